@@ -26,6 +26,8 @@ app = typer.Typer()
 
 _QUICK = 2 / 15
 """Of the time that the sections have."""
+_WITH_INTERPRETED = 2
+"""So many times as long they may take with a third server, which is the slowest."""
 
 
 def _names(text: str) -> list[str]:
@@ -63,14 +65,15 @@ def bench(
         table.require_page(write)
         require_matplotlib()
     programs = [STARLING, redis_server(), *([INTERPRETED] if interpreted and IS_COMPILED else [])]
-    plan = Plan(programs, 1, 0.1, 30_000) if quick else Plan(programs, 3, 0.5, 300_000)
+    plan = Plan(programs, 1, 0.1, 30_000) if quick else Plan(programs, 5, 0.3, 1_000_000)
     tell = _ignore if as_json else say
     tell(machine())
     tell(table.line(table.COLUMNS if len(programs) > 2 else table.COLUMNS[: table.INTERPRETED_RATIO - 1]))
     readings = {}
+    share = (_QUICK if quick else 1) * (_WITH_INTERPRETED if INTERPRETED in programs else 1)
     with ending_once():
         for name in names:
-            ends_s = time.monotonic() + SECTIONS[name].limit_s * (_QUICK if quick else 1)
+            ends_s = time.monotonic() + SECTIONS[name].limit_s * share
             readings[name], lines = _measure(SECTIONS[name], replace(plan, ends_s=ends_s), tell)
             if write is not None:
                 _write(write, SECTIONS[name].title, lines)
