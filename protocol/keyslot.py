@@ -11,6 +11,8 @@ from __future__ import annotations
 from binascii import crc_hqx
 
 SLOTS = 16384
+_BRACE = ord("{")
+"""`in` finds a number in bytes several times as fast as it finds bytes."""
 
 
 def hash_tag(key: bytes) -> bytes:
@@ -26,6 +28,6 @@ def hash_tag(key: bytes) -> bytes:
 
 def key_slot(key: bytes) -> int:
     """The hash slot of a key, 0 to 16383."""
-    if b"{" in key:
+    if _BRACE in key:
         key = hash_tag(key)
     return crc_hqx(key, 0) & 0x3FFF

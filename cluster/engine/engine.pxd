@@ -37,7 +37,7 @@ cdef class Engine:
     @cython.locals(slot=cython.int)
     cpdef bint _is_here(self, Session session, Entry entry, list argv) except -1
     @cython.locals(server=Server, context=Context, stats=CommandStats, began_ns=cython.longlong,
-                   usec=cython.double, dirty=cython.longlong)
+                   spent_ns=cython.longlong, usec=cython.double, dirty=cython.longlong)
     cpdef object _call(self, Session session, Entry entry, list argv)
     cpdef object _call_gated(self, Session session, Entry entry, list argv)
     cpdef object _serve_gated(self, Session session, list argv)

@@ -143,7 +143,9 @@ class Engine:
     def serve(self, session: Session, argv: list[bytes]) -> Reply:
         """The reply to a request: LATER when it comes through session.finish(), NO_REPLY when there is
         none."""
-        entry = self._hot.get(argv[0]) or self._table.hot_subcommand(argv)
+        entry = self._hot.get(argv[0])
+        if entry is None:
+            entry = self._table.hot_subcommand(argv)
         server = self._server
         if (
             entry is None
@@ -244,7 +246,8 @@ class Engine:
             reply = self._server.mistake(argv[0])
             context.instead = None
         self.ended_ns = self._clock.stopwatch_ns()
-        usec = (self.ended_ns - began_ns) / 1000
+        spent_ns = self.ended_ns - began_ns
+        usec = spent_ns / 1000
         self._depth -= 1
         stats = entry.stats
         stats.calls += 1
@@ -252,7 +255,7 @@ class Engine:
         if usec >= server.ordinary_usec:
             note_duration(server, session, entry, argv, int(usec))
         else:
-            stats.count((self.ended_ns - began_ns) // 1000)
+            stats.count(spent_ns // 1000)
         if server.monitors.sessions and entry.flags.isdisjoint(UNSHOWN):
             self._show(session, entry, argv)
         if session.tracking is not None:

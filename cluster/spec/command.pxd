@@ -1,5 +1,7 @@
 cimport cython
 
+cdef long long SHORT_USEC
+
 
 @cython.final
 cdef class CommandStats:

@@ -80,42 +80,41 @@ class Entry:
 
     def __init__(self, value: Value | None, expire_ms: int, access_ms: int) -> None:
         self.held: Any = None
-        self.value = value
+        put_in(self, value)
         self.expire_ms = expire_ms
         self.access_ms = access_ms
         self.frequency = START
 
     @property
     def value(self) -> Value:
-        held = self.held
-        if type(held) is Words:
-            held = self._view(_KINDS[held[0] & KIND_MASK])
-        elif type(held) is Large:
-            held = self._view(held.kind)
-        value: Value = held
-        return value
+        return value_in(self)
 
     @value.setter
     def value(self, value: Any) -> None:
-        if isinstance(value, View) and _KINDS[value.kind_number] is type(value):
-            value.move_to(self)
-        else:
-            self.held = value
-
-    def _view(self, kind: type[View]) -> View:
-        made = kind.__new__(kind)
-        made._home = self
-        return made
+        put_in(self, value)
 
 
 def value_in(entry: Entry) -> Value:
-    """As `entry.value`: compiled, a property takes longer than a function."""
-    return entry.value
+    """As `entry.value`: a property takes longer than a function."""
+    held = entry.held
+    value: Value = held
+    if type(held) is Large:
+        kind = held.kind
+    elif type(held) is Words:
+        kind = _KINDS[held[0] & KIND_MASK]
+    else:
+        return value
+    value = view = kind.__new__(kind)
+    view._home = entry
+    return value
 
 
-def put_in(entry: Entry, value: Value) -> None:
+def put_in(entry: Entry, value: Value | None) -> None:
     """Sets `entry.value`."""
-    entry.value = value
+    if type(value) is not bytes and isinstance(value, View) and _KINDS[value.kind_number] is type(value):
+        value.move_to(entry)
+    else:
+        entry.held = value
 
 
 def collection_in(entry: Entry) -> Members | None:

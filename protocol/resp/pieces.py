@@ -29,7 +29,9 @@ def add_integer(out: bytearray, value: int) -> None:
 def add_line(out: bytearray, mark: bytes, text: bytes) -> None:
     """Appends a reply of one line, behind the character that tells its type. A line break inside the text
     would let data pass for protocol; it becomes a space."""
-    out += b"%b%b\r\n" % (mark, text.translate(_ONE_LINE))
+    out += mark
+    out += text if text.isalnum() else text.translate(_ONE_LINE)
+    out += b"\r\n"
 
 
 def add_array(out: bytearray, size: int) -> None:

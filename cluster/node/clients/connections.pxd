@@ -11,6 +11,8 @@ from starling.cluster.store.clock cimport Clock
 from starling.protocol.resp.reader cimport RequestReader
 from starling.protocol.resp.writer cimport encode
 
+cdef long long PREPARED_NS
+
 
 cdef class Clients:
     cdef public object host

@@ -55,6 +55,8 @@ all that came at once (256 kB): its end may have come as well, and what is left 
 UNLIMITED_NS = 1 << 60
 PREPARED_NS = 1_000_000
 """For so long the node need not look again whether it may serve requests."""
+_REPLICA = Kind.REPLICA
+"""To look up a member of an enum takes as long as to look up a key."""
 
 
 class ClientHost(Protocol):
@@ -333,14 +335,14 @@ class ClientConnection:
         elif self._link is not None and data:
             if len(data) >= self._clients.reply_bytes_max and not self.check_output(len(data)):
                 return
-            if self._clients.is_stream_due and self.session.kind is not Kind.REPLICA:
+            if self._clients.is_stream_due and self.session.kind is not _REPLICA:
                 if not self._behind:
                     self._clients.wait_for_stream(self)
                 self._behind += data
                 return
             self._traffic.writes += 1
             self._traffic.bytes_written += len(data)
-            if self.session.kind is Kind.REPLICA:
+            if self.session.kind is _REPLICA:
                 self._traffic.bytes_written_to_replicas += len(data)
             self._link.write(data)
             if self._link.unsent_bytes():
