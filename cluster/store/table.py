@@ -15,6 +15,10 @@ from starling.cluster.store.values.large import Large
 if TYPE_CHECKING:
     from starling.cluster.store.keyspace import Value
     from starling.cluster.store.leftovers import Members
+    from starling.cluster.store.values.hash import Hash
+    from starling.cluster.store.values.list import List
+    from starling.cluster.store.values.set import Set
+    from starling.cluster.store.values.sorted_set import SortedSet
 
 START = 5
 """The frequency of a new key, so that it is not evicted before it had its chance."""
@@ -104,9 +108,9 @@ def value_in(entry: Entry) -> Value:
         kind = _KINDS[held[0] & KIND_MASK]
     else:
         return value
-    value = view = kind.__new__(kind)
+    view: Hash | List | Set | SortedSet = kind.__new__(kind)
     view._home = entry
-    return value
+    return view
 
 
 def put_in(entry: Entry, value: Value | None) -> None:
