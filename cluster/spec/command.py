@@ -272,13 +272,13 @@ class CommandSpec:
         return found
 
     def flagged_keys(self, argv: list[bytes]) -> list[tuple[int, tuple[str, ...]]]:
-        """As key_positions(), each with what this very request does to the key."""
+        """As key_positions(), each with what this very request does to the key. One that only
+        `key_finder` finds stands behind an option, and has the flags of the last specification."""
         flags = {place: each.flags for each in self.key_specs for place in each.positions(argv)}
         places = self.key_positions(argv)
         if self.key_flags is not None:
-            last = _key_flags(self.key_flags(argv))
-            flags.update(dict.fromkeys(places[1:] or places, last))
-        return [(place, flags.get(place, ())) for place in places]
+            flags = dict.fromkeys(places, _key_flags(self.key_flags(argv)))
+        return [(place, flags.get(place) or self.key_specs[-1].flags) for place in places]
 
     def _key_spec(self, index: int, text: str) -> KeySpec:
         """Reads "RW ACCESS", "RO ACCESS @ index:2 keynum:0,1,1", "OW @ keyword:STORE,6 range:0,1,0"."""

@@ -275,8 +275,20 @@ def _search(ctx: Context, key: bytes, words: Sequence[bytes], store: bytes | Non
     return request.answer("GEOSEARCHSTORE", b"geosearchstore")
 
 
+def _radius_keys(argv: list[bytes], at: int) -> list[int]:
+    """The key to search, and those behind the last STORE and STOREDIST; options begin `at`. A key
+    specification finds the first ones, which are not written to."""
+    stores: dict[bytes, int] = {}
+    while at < len(argv) - 1:
+        if (word := argv[at].lower()) in (b"store", b"storedist"):
+            at = stores[word] = at + 1
+        at += 1
+    return [1, *(stores[word] for word in sorted(stores))] if len(argv) > 1 else []
+
+
 @command("GEORADIUS", _RADIUS + _STORE, group="geo", since="3.2.0", flags="WRITE DENYOOM MOVABLEKEYS",
          keys=_STORE_KEYS.format(at=6), complexity=_COST, doc_flags=("deprecated",), deprecated_since="6.2.0",
+         key_finder=lambda argv: _radius_keys(argv, 6),
          replaced_by="`GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS` argument",
          history=(_ANY_ADDED, _UPPERCASE_ADDED))  # fmt: skip
 def georadius(
@@ -298,7 +310,7 @@ def georadius_ro(
 
 @command("GEORADIUSBYMEMBER", _BY_MEMBER + _STORE, group="geo", since="3.2.0",
          flags="WRITE DENYOOM MOVABLEKEYS", keys=_STORE_KEYS.format(at=5), complexity=_COST,
-         doc_flags=("deprecated",), deprecated_since="6.2.0",
+         key_finder=lambda argv: _radius_keys(argv, 5), doc_flags=("deprecated",), deprecated_since="6.2.0",
          replaced_by="`GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS` and `FROMMEMBER` arguments",
          history=(_UPPERCASE_ADDED,))  # fmt: skip
 def georadiusbymember(

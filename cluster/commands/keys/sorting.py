@@ -106,8 +106,7 @@ _ELSEWHERE = "RO ACCESS @ unknown: unknown: # For BY and GET, which make names o
 @command("SORT", _SYNTAX + " [STORE destination:key@2]", group="generic", since="1.0.0",
          flags="WRITE DENYOOM MOVABLEKEYS", acl="SET SORTEDSET LIST DANGEROUS", complexity=_COST,
          keys=f"RO ACCESS; {_ELSEWHERE}; OW UPDATE @ unknown: unknown: # For STORE, which may stand anywhere",
-         key_finder=_sort_keys,
-         key_flags=lambda argv: "OW UPDATE" if len(_sort_keys(argv)) > 1 else "RO ACCESS")  # fmt: skip
+         key_finder=_sort_keys)  # fmt: skip
 def sort(ctx: Context, key: bytes, *words: bytes) -> Reply:
     """Sorts the elements of a list, set or sorted set, and may keep them under a key."""
     return _sort(ctx, key, _Wanted(ctx, words, stores=True))

@@ -44,7 +44,8 @@ def digest(ctx: Context, key: bytes) -> Reply:
 
 @command("DELEX",
          "key condition=[IFEQ ifeq-value | IFNE ifne-value | IFDEQ ifdeq-digest | IFDNE ifdne-digest]",
-         group="string", since="8.4.0", flags="WRITE FAST", keys="RW DELETE",
+         group="string", since="8.4.0", flags="WRITE FAST", keys="RW DELETE VARIABLE_FLAGS",
+         key_flags=lambda argv: "RW ACCESS DELETE" if len(argv) > 2 else "RW DELETE",
          complexity="O(1), with IFDEQ and IFDNE O(N) for a string of N bytes")  # fmt: skip
 def delex(ctx: Context, key: bytes, *words: bytes) -> Reply:
     """Removes a key if its string value, or the digest of it, is the given one, or is not."""

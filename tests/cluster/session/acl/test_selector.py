@@ -15,7 +15,7 @@ def made(*rules: bytes) -> Selector:
 
 
 def denial(selector: Selector, request: str) -> Denial | None:
-    argv = request.encode().split()
+    argv = request.encode().split(b" ")
     spec = find_command(argv[0])
     assert spec is not None
     return selector.denial(spec, argv)
@@ -65,3 +65,20 @@ def test_a_copy_goes_its_own_way() -> None:
     assert denial(rights, "set a 1") == Denial(Reason.COMMAND, 0)
     assert denial(other, "set b 1") is None
     assert denial(rights, "get b") == Denial(Reason.KEY, 1)
+
+
+@pytest.mark.parametrize(
+    ("request_line", "place"),
+    [
+        ("georadius both 1 1 9 km store write store other", 9),
+        ("georadius both 1 1 9 km storedist write storedist read", 9),
+        ("georadiusbymember both m 9 km store write store read", 8),
+        ("sort both store write store read", 5),
+        ("migrate host 1  0 1 keys write keys both", 7),
+        ("xreadgroup count 1 group streams c streams write >", 7),
+        ("delex write ifeq guess", 1),
+    ],
+)
+def test_no_wording_of_a_request_gets_past_the_rights_to_a_key(request_line: str, place: int) -> None:
+    selector = made(b"+@all", b"~both", b"~keys", b"%R~read", b"%W~write")
+    assert denial(selector, request_line) == Denial(Reason.KEY, place)
