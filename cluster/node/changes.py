@@ -108,6 +108,11 @@ class Changes:
             host.ports.move(name)
         if name in ("cluster-secret", "tls-cluster") and host.bus is not None:
             host.bus.trust(host.options.cluster_secret, by_tls=host.options.tls_cluster)
+        if name.startswith("tls-") and host.options.tls_cluster and host.bus is not None:
+            host.bus.authenticate_anew()
+        if host.bus is not None and host.options.bus_port() != host.bus_port:
+            # The bus stays where the others know it, and by CONFIG REWRITE after a restart as well.
+            host.options.cluster_port = host.bus_port
         if name.startswith("cluster-") or name in _TOLD_TO_CORE:
             update_settings(host.settings, host.options, host.bus_port)
             if host.core is not None:

@@ -50,7 +50,6 @@ from starling.protocol.resp.types import Reply
 if TYPE_CHECKING:
     from starling.cluster.node.monitoring.http import Monitor
 
-BUS_PORT_OFFSET = 10000
 _TICK_MS = 100
 _TICKS_A_SECOND = 10
 _DROP_BATCH = 128
@@ -86,7 +85,7 @@ class Node:
         self._background = Background(world, self.clock, self.after_requests)
         self.replication = Replication(options, world.random)
         self.settings = Settings()
-        self.bus_port = _bus_port(options)
+        self.bus_port = options.bus_port()
         """Where the cluster bus listens; stays when CONFIG SET moves the port for clients."""
         update_settings(self.settings, options, self.bus_port)
         self.core = self._load_core() if options.cluster_enabled else None
@@ -556,8 +555,3 @@ class Node:
                     self.world.files.remove(name)
                 except OSError as error:
                     self.log("warning", f"Error removing the {what} file: {error.strerror}")
-
-
-def _bus_port(options: Options) -> int:
-    """As Redis derives it, from the port that the cluster's nodes have of each other."""
-    return options.cluster_port or options.client_port(by_tls=options.tls_cluster) + BUS_PORT_OFFSET

@@ -13,7 +13,8 @@ those come from a sample of the keys, which tells how many objects a key has and
 objects are those of code that was loaded since the start, and of clients; they are taken to be ordinary ones.
 
 What waits for replicas, or for the append only file, is in memory too but does not count against maxmemory: a
-slow replica would have keys evicted, and each eviction is one more write that waits for it.
+slow replica would have keys evicted, and each eviction is one more write that waits for it. Nor do TLS
+handshakes, which anybody can begin who reaches a port.
 
 To count is not for nothing (10 ms at a million keys), so the process remembers its last count while a new one
 would cost too great a share of its time. What has been written and evicted since is added as estimated, and
@@ -68,6 +69,8 @@ class Allocated:
 
     small_blocks: int
     large_bytes: int
+    strangers_bytes_max: int = 0
+    """So much of it may belong to TLS handshakes."""
 
 
 class CountsMemory(Protocol):
@@ -108,7 +111,7 @@ class Gauge:
         if counted is not self._counted:
             self._counted = counted
             self._estimated_bytes = 0
-            self._waited_bytes = self._waiting_bytes()
+            self._waited_bytes = self._waiting_bytes() + counted.strangers_bytes_max
             self._held_by_lua_bytes = self._lua_bytes()
             self._counts += 1
             moved = abs(counted.small_blocks - self._sampled_at_blocks)

@@ -378,6 +378,8 @@ BY_NAME: dict[str, Option[Any]] = DIRECTIVES | {
 
 _DEFAULTS = {option.attribute: option.default for option in DIRECTIVES.values()}
 
+BUS_PORT_OFFSET = 10000
+
 
 class Options(_Directives):
     """One node's values."""
@@ -412,6 +414,10 @@ class Options(_Directives):
     def client_port(self, *, by_tls: bool = False) -> int:
         """Where clients connect that speak TLS, or do not; the other port where there is only that."""
         return self.tls_port or self.port if by_tls else self.port or self.tls_port
+
+    def bus_port(self) -> int:
+        """As Redis derives it, from the port that the cluster's nodes have of each other."""
+        return self.cluster_port or self.client_port(by_tls=self.tls_cluster) + BUS_PORT_OFFSET
 
     def value(self, option: Option[Any]) -> Any:
         """What an option's value is now."""

@@ -21,9 +21,9 @@ from starling.cluster.core.orders import (
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import command, container
 from starling.cluster.spec.errors import SYNTAX, CommandError
+from starling.cluster.spec.options import BUS_PORT_OFFSET
 from starling.protocol.resp.types import Reply, Status
 
-BUS_PORT_OFFSET = 10000
 ADMIN = "ADMIN STALE NO_ASYNC_LOADING"
 
 container("CLUSTER", "Tells of the cluster and changes it", group="cluster", since="3.0.0")

@@ -129,6 +129,14 @@ class Bus:
             heard.abort()
         self._estranged.clear()
 
+    def authenticate_anew(self) -> None:
+        """Has every peer show its certificate again. Keys for datagrams last for ever otherwise, and so would
+        the voice of a node whose authority is trusted no more."""
+        for link in self._links():
+            link.abort()
+        if self.keyring is not None:
+            self.keyring.forget_keys()
+
     def close_links(self, host: str, port: int, *, to: bool, from_: bool) -> None:
         """Ends the TCP links to a node, and from it."""
         ended: list[OutgoingLink | IncomingLink] = []

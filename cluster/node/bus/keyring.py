@@ -43,6 +43,11 @@ class KeyRing:
         kept = {peer: tuple(each for each in of if each.secret in secrets) for peer, of in self._of.items()}
         self._of = {peer: of for peer, of in kept.items() if of}
 
+    def forget_keys(self) -> None:
+        """All that were agreed on, as a restart does."""
+        self._by_id.clear()
+        self._of.clear()
+
     def call(self, bus_port: int) -> Call:
         """Begins a link to another node."""
         return Call(self.secrets[0], bus_port, self._random_bytes(NONCE_BYTES))

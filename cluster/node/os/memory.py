@@ -16,7 +16,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 
-from starling.cluster.node.os.tls_buffers import buffers_bytes
+from starling.cluster.node.os.tls_buffers import buffers_bytes, handshakes_bytes_max
 from starling.cluster.server.gauge import Allocated
 
 REST_PER_COST = 20
@@ -91,7 +91,7 @@ def _counter() -> Callable[[], Allocated]:
     def count() -> Allocated:
         told = ask()
         large = int(told.uordblks) + int(told.hblkhd) - buffers_bytes()
-        return Allocated(sys.getallocatedblocks(), large)
+        return Allocated(sys.getallocatedblocks(), large, handshakes_bytes_max())
 
     return count
 
@@ -100,4 +100,4 @@ def resident() -> Allocated:
     """For a C library that keeps its figures to itself: all that is resident. It grows as what is allocated
     does but does not shrink with it, so eviction may take more than it must."""
     pages = int(Path("/proc/self/statm").read_text().split()[1])
-    return Allocated(0, pages * os.sysconf("SC_PAGE_SIZE"))
+    return Allocated(0, pages * os.sysconf("SC_PAGE_SIZE"), handshakes_bytes_max())

@@ -10,7 +10,7 @@ import ssl
 from contextvars import ContextVar
 from typing import Any
 
-from starling.cluster.node.os.tls_buffers import BufferedContext
+from starling.cluster.node.os.tls_buffers import HANDSHAKES, BufferedContext
 
 ALERTS: ContextVar[list[bytes]] = ContextVar("alerts")
 """Set by whoever welcomes a connection: gets its alert, if there comes to be one."""
@@ -28,6 +28,7 @@ class _Alerting(ssl.SSLObject):
         except ssl.SSLError:
             self.alerts.append(self.outgoing.read())
             raise
+        HANDSHAKES.discard(self)
 
 
 class AlertingContext(BufferedContext):
@@ -39,4 +40,5 @@ class AlertingContext(BufferedContext):
         made = super().wrap_bio(incoming, outgoing, *args, **options)
         assert isinstance(made, _Alerting)
         made.outgoing, made.alerts = outgoing, ALERTS.get()
+        HANDSHAKES.add(made)
         return made

@@ -16,6 +16,17 @@ _BUFFER_BYTES: Final = 256 << 10
 _CONNECTIONS: Final[WeakSet[ssl.SSLObject]] = WeakSet()
 """uvloop keeps each for as long as its buffer."""
 
+_HANDSHAKE_BYTES_MAX: Final = 400 << 10
+"""A handshake takes 60 kB, and so much with the longest greeting that OpenSSL reads."""
+
+HANDSHAKES: Final[WeakSet[ssl.SSLObject]] = WeakSet()
+"""Connections that have come to us, until their handshakes have succeeded."""
+
+
+def handshakes_bytes_max() -> int:
+    """What those who have shown no certificate yet may hold besides."""
+    return len(HANDSHAKES) * _HANDSHAKE_BYTES_MAX
+
 
 def buffers_bytes() -> int:
     """What is set aside now, handshakes under way among it."""

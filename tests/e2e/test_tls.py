@@ -1,0 +1,67 @@
+"""Strangers at the ports of a cluster that speaks TLS, and what its operator changes while it runs."""
+
+from __future__ import annotations
+
+import socket
+from collections.abc import Iterator
+from contextlib import ExitStack
+from itertools import chain
+from pathlib import Path
+
+import pytest
+
+from starling.tools.admin.form import view
+from starling.tools.admin.waiting import wait_until
+from starling.tools.bench.servers import info
+from starling.tools.up.local import HOST
+from starling.tools.up.ports import free_port
+from tests.e2e.cluster import RunningCluster
+from tests.support.certificates import Certificates
+
+pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
+
+
+@pytest.fixture
+def cluster(tmp_path: Path) -> Iterator[RunningCluster]:
+    running = RunningCluster(tmp_path, 3, 0, tls=True)
+    yield running
+    running.stop()
+
+
+@pytest.mark.parametrize("offset", [0, 10000], ids=["clients", "bus"])
+def test_no_key_is_evicted_for_handshakes(cluster: RunningCluster, offset: int) -> None:
+    client = cluster.client(cluster.port)
+
+    def used_bytes() -> int:
+        return int(info(client, "memory")["used_memory"])
+
+    client.call_all([("SET", f"{{b}}{number}", "v") for number in range(100)])
+    limit = used_bytes() + (3 << 20)
+    client.call("CONFIG", "SET", "maxmemory", limit, "maxmemory-policy", "allkeys-lru")
+    with ExitStack() as stack:
+        for _ in range(200):
+            stack.enter_context(socket.create_connection((HOST, cluster.port + offset)))
+        wait_until("the handshakes", lambda: "" if used_bytes() > limit + (1 << 20) else "not yet", 30)
+        client.call("SET", "{b}0", "w")
+        assert client.call("DBSIZE") == 100
+
+
+def test_a_node_whose_authority_is_dropped_is_heard_no_more(
+    cluster: RunningCluster, certificates: Certificates
+) -> None:
+    *renewed, _ = cluster.local.clients.values()
+    for client in renewed:
+        client.call("CONFIG", "SET", *chain(*certificates.options().items()))
+
+    def amiss() -> str:
+        failed = [one.address[1] for client in renewed for one in view(client) if "fail" in one.flags]
+        return "" if failed == [cluster.port + 2] * 2 else f"failed are {failed}"
+
+    wait_until("the two to agree that the third has failed", amiss, 30)
+
+
+def test_the_bus_keeps_its_port_when_that_of_clients_changes(cluster: RunningCluster) -> None:
+    client = cluster.client(cluster.port)
+    client.call("CONFIG", "SET", "tls-port", free_port())
+    client.call("CONFIG", "REWRITE")
+    assert cluster.local.places[0].saved("cluster-port") == str(cluster.port + 10000)
