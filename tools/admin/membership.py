@@ -26,8 +26,8 @@ def add_node(
     require_empty(client)
     if primary is None and _share_functions(cluster.client(cluster.members[0]), client, report):
         report(f"{show(address)} now has the cluster's functions")
-    if _share_secret(cluster.client(cluster.members[0]), client):
-        report(f"{show(address)} now has the cluster's secret; CONFIG REWRITE keeps it there")
+    if _share_secret(cluster.client(cluster.members[0]), client, report):
+        report(f"{show(address)} now has the cluster's secret")
     host, port = resolve(address)
     bus_port = view(client)[0].bus_port or port + 10000
     # One MEET would do, but not for a node that came, went and comes again: who was told to forget it
@@ -61,7 +61,19 @@ def new_secret() -> str:
     return secrets.token_hex(32)
 
 
-def _share_secret(member: Client, newcomer: Client) -> bool:
+def give_secret(node: Client, secret: str | bytes, report: Callable[[str], None]) -> None:
+    """Sets it, and saves it in the node's config file: one that starts without it is heard by nobody."""
+    node.call("CONFIG", "SET", "cluster-secret", secret)
+    try:
+        node.call("CONFIG", "REWRITE")
+    except ServerError as error:
+        report(
+            f"[WARNING] {show(node.address)} could not save the secret ({error.reply}): start it next time "
+            "with what CONFIG GET cluster-secret tells"
+        )
+
+
+def _share_secret(member: Client, newcomer: Client, report: Callable[[str], None]) -> bool:
     """Without the cluster's secret nobody would hear the new node; whether it lacked it."""
     try:
         name, secret = member.call("CONFIG", "GET", "cluster-secret")
@@ -69,7 +81,7 @@ def _share_secret(member: Client, newcomer: Client) -> bool:
         return False  # Redis has none, and some services do not let anyone ask.
     if not secret or newcomer.call("CONFIG", "GET", name) == [name, secret]:
         return False
-    newcomer.call("CONFIG", "SET", name, secret)
+    give_secret(newcomer, secret, report)
     return True
 
 

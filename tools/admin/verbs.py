@@ -157,8 +157,8 @@ def create(
     if secret:
         word = membership.new_secret()
         for client in clients.values():
-            client.call("CONFIG", "SET", "cluster-secret", word)
-        say("All nodes have a new cluster-secret; CONFIG REWRITE keeps it there")
+            membership.give_secret(client, word, say)
+        say("All nodes have a new cluster-secret")
     form(seats, clients, meet_timeout_s=_MEET_TIMEOUT_S, tell=say)
     say(f"[OK] {len(seats)} nodes, cluster_state:ok")
 

@@ -15,7 +15,7 @@ from starling.tools.admin.plan import seat
 from starling.tools.up.fork_server import Process
 from starling.tools.up.ports import require_free
 from starling.tools.up.processes import NODE_COMMAND, Place, start, stop, wait_until_serving
-from starling.tools.up.tls import tls_files
+from starling.tools.up.tls import TlsFiles, tls_files
 
 HOST = "127.0.0.1"
 DEFAULTS = {"bind": HOST, "cluster-node-timeout": "5000", "shutdown-on-sigterm": "failover"}
@@ -84,15 +84,34 @@ class LocalCluster:
         self.secret = secret
         self._asked = asked or {}
         self._tell = tell
-        self.tls = tls_files(self.folder) if layout.tls else None
-        password = layout.options.get("requirepass")
-        own_login = () if password is None else (password,)
-        self.access = Access(login or own_login, self.tls.context() if self.tls else None)
+        self.tls = self._tls_of(self.places[0])
+        accesses = [self._access_to(place, login) for place in self.places]
+        self.access = accesses[0]
         self.clients = {
-            (HOST, place.port): Client((HOST, place.port), self.access, timeout_s=_PATIENCE_S)
-            for place in self.places
+            (HOST, place.port): Client((HOST, place.port), access, timeout_s=_PATIENCE_S)
+            for place, access in zip(self.places, accesses, strict=True)
         }
         self.processes: dict[int, Process] = {}
+
+    def _setting(self, place: Place, name: str) -> str:
+        """What the operator has chosen for a node, in whichever way; "" for nothing."""
+        kept = place.saved(name) if place.settles(name) else self.layout.options.get(name, "")
+        return self._asked.get(name, kept)
+
+    def _tls_of(self, place: Place) -> TlsFiles | None:
+        """The files that were made for the cluster, unless a node has been given others."""
+        if not self.layout.tls:
+            return None
+        made = tls_files(self.folder)
+        return TlsFiles(
+            place.folder / (self._setting(place, "tls-ca-cert-file") or made.authority),
+            place.folder / (self._setting(place, "tls-cert-file") or made.certificate),
+            place.folder / (self._setting(place, "tls-key-file") or made.key),
+        )
+
+    def _access_to(self, place: Place, login: tuple[str, ...]) -> Access:
+        password, tls = self._setting(place, "requirepass"), self._tls_of(place)
+        return Access(login or ((password,) if password else ()), tls.context() if tls else None)
 
     def up(self, *, timeout_s: float = 60.0) -> None:
         """Starts every node that does not run and waits until the cluster is whole.
@@ -134,7 +153,8 @@ class LocalCluster:
 
     def start(self, place: Place) -> None:
         """Starts one node, with its data if it has any."""
-        tls = self.tls.options(place.port) if self.tls else {}
+        files = self._tls_of(place)
+        tls = files.options(place.port) if files else {}
         usual = {**self.defaults(), **self.layout.options}
         # What the operator has saved by CONFIG REWRITE, or written there, is not to be undone.
         unsettled = {name: value for name, value in usual.items() if not place.settles(name)}

@@ -14,6 +14,7 @@ from pathlib import Path
 from threading import current_thread, main_thread
 
 import starling
+from starling.protocol.resp.inline import split_words
 from starling.tools.admin.client import AdminError, Client, ServerError, UnreachableError
 from starling.tools.admin.waiting import wait_until
 from starling.tools.up.fork_server import CAN_FORK, ForkServer, Process
@@ -59,7 +60,15 @@ class Place:
 
     def has_secret(self) -> bool:
         """Whether the config file has a `cluster-secret`."""
-        return any(line.startswith("cluster-secret ") for line in self._config_lines())
+        return bool(self.saved("cluster-secret"))
+
+    def saved(self, directive: str) -> str:
+        """The first word of what the config file says last of a directive; "" where it says nothing."""
+        for line in reversed(self._config_lines()):
+            words = split_words(line.encode()) or []
+            if len(words) > 1 and words[0].lower() == directive.encode():
+                return words[1].decode(errors="replace")
+        return ""
 
     def settles(self, directive: str) -> bool:
         """Whether the config file says what this one is. CONFIG REWRITE leaves out what has Redis's default:

@@ -21,7 +21,7 @@ from starling.tools.admin.waiting import wait_until
 from starling.tools.output import out, say
 from starling.tools.up.local import HOST, Layout, LocalCluster, read_layout
 from starling.tools.up.ports import LAST
-from starling.tools.up.processes import Place
+from starling.tools.up.processes import Place, stop
 
 app = typer.Typer()
 
@@ -57,7 +57,8 @@ def up(
     password: PASSWORD = None,
 ) -> None:
     """Starts a cluster on this machine; a folder that has one starts again with its data."""
-    asked = _options(option or [])
+    sets_password = password and not user and read_layout(folder) is None
+    asked = _options([*([f"requirepass={password}"] if sets_password else []), *(option or [])])
     layout = _layout(folder, primaries, replicas, port, asked, tls=tls)
     login = login_of(user, password) if user or password or "requirepass" not in layout.options else ()
     cluster = LocalCluster(
@@ -82,7 +83,7 @@ def down(folder: Folder = Path("starling-cluster")) -> None:
     layout = read_layout(folder)
     if layout is None:
         raise AdminError(f"there is no cluster in {folder}")
-    say(f"{LocalCluster(folder, layout).down()} nodes stopped")
+    say(f"{len(stop(layout.places(folder.resolve())))} nodes stopped")
 
 
 def _options(given: list[str]) -> dict[str, str]:

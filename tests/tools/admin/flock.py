@@ -139,7 +139,8 @@ class FlockClient(Client):
         if words[0] == "GET":
             value = {"cluster-secret": node.secret, "cluster-write-acks": str(node.write_acks)}.get(words[1])
             return [] if value is None else [words[1].encode(), value.encode()]
-        node.secret = words[2]
+        if words[0] == "SET":
+            node.secret = words[2]
         return b"OK"
 
     def _function(self, node: Node, words: list[str]) -> Any:

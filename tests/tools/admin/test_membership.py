@@ -27,6 +27,7 @@ def test_a_new_node_is_given_the_clusters_secret() -> None:
     flock.nodes[9] = Node(9, known={9})
     said = join(flock)
     assert flock.nodes[9].secret == "of the cluster"
+    assert flock.sent("CONFIG REWRITE") == [9]
     assert len(said) == 1
 
 

@@ -3,6 +3,8 @@ from __future__ import annotations
 import json
 import subprocess
 import sys
+from contextlib import closing
+from itertools import chain
 from pathlib import Path
 
 import pytest
@@ -13,6 +15,8 @@ from starling.tools.cli import main
 from starling.tools.up.local import Layout, LocalCluster
 from starling.tools.up.ports import free_port
 from starling.tools.up.processes import environment
+from starling.tools.up.tls import TlsFiles, tls_files
+from tests.support.certificates import Certificates
 
 
 @pytest.fixture
@@ -153,4 +157,30 @@ def test_what_config_rewrite_has_saved_lasts_until_an_option_says_otherwise(tmp_
         assert told() == ["7000", "70 2"]
     finally:
         client.close()
+        starling("down", "--dir", str(tmp_path))
+
+
+def test_a_new_cluster_gets_the_password_that_is_given(tmp_path: Path, asked: list[Layout]) -> None:
+    main(["up", "--detach", "--dir", str(tmp_path), "--password", "p"])
+    assert asked[0].options == {"requirepass": "p", "masterauth": "p"}
+
+
+def test_certificates_and_passwords_that_were_replaced_stay_so(
+    tmp_path: Path, certificates: Certificates
+) -> None:
+    port = free_port(3)
+    words = ["--detach", "--dir", str(tmp_path)]
+    old = Access(("old",), tls_files(tmp_path).context())
+    files = TlsFiles(certificates.authority, certificates.node.certificate, certificates.node.key)
+    try:
+        assert not starling("up", *words, "--port", str(port), "--replicas", "0", "--tls", "-a", "old")
+        for each in range(port, port + 3):
+            with closing(Client(("127.0.0.1", each), old)) as client:
+                client.call("CONFIG", "SET", "requirepass", "new", *chain(*certificates.options().items()))
+                client.call("CONFIG", "REWRITE")
+        starling("down", "--dir", str(tmp_path))
+        assert not starling("up", *words)
+        with closing(Client(("127.0.0.1", port), Access(("new",), files.context()))) as client:
+            assert client.text("PING") == "PONG"
+    finally:
         starling("down", "--dir", str(tmp_path))
