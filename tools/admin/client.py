@@ -92,7 +92,7 @@ class Client:
     def text(self, *words: Word) -> str:
         """As `call`, for a reply that is text."""
         reply = self.call(*words)
-        return reply.decode() if isinstance(reply, bytes) else str(reply)
+        return reply.decode(errors="replace") if isinstance(reply, bytes) else str(reply)
 
     def pipeline(self, requests: Sequence[Sequence[Word]], *, timeout_s: float | None = None) -> list[Any]:
         """All replies of several commands sent at once; an error reply is a ServerError in the list."""

@@ -169,8 +169,8 @@ class Nodes:
 
     def _ask(self, node: Node, client: Client) -> None:
         texts = client.call_all([("INFO",), ("CLUSTER", "INFO")])
-        lines = [line for text in texts for line in text.decode().splitlines() if ":" in line]
-        fields = dict(line.split(":", 1) for line in lines)
+        lines = [line.decode(errors="replace") for text in texts for line in text.splitlines()]
+        fields = dict(line.split(":", 1) for line in lines if ":" in line)
         if fields.get("run_id") != node.fields.get("run_id"):
             node.process = process_of(client, int(fields.get("process_id", 0)))
         node.fields = fields

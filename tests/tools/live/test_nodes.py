@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from starling.testing import Cluster
 from starling.tools.admin.client import Address, AdminError, Client, Word
 from starling.tools.live.nodes import Nodes
 from tests.tools.admin.flock import HOST, Flock, FlockClient, Node, three
@@ -117,3 +118,16 @@ def test_nodes_without_events_are_asked_for_them_once() -> None:
 def test_an_entry_that_does_not_answer_is_an_error() -> None:
     with pytest.raises(AdminError, match="cannot talk to"):
         Nodes((HOST, 1), Flock().client)
+
+
+@pytest.mark.e2e
+@pytest.mark.xdist_group("testing")
+def test_a_node_whose_info_is_no_utf8_is_not_silent(starling_cluster: Cluster) -> None:
+    admin = starling_cluster.nodes[0].admin
+    admin.pipeline([("EVAL", r'return redis.error_reply("\255 x")', 0)])
+    assert "errorstat_\ufffd" in admin.text("INFO")
+    nodes = Nodes(admin.address, Client)
+    try:
+        wait_for(lambda: all(nodes.of(one).fields for one in nodes.members))
+    finally:
+        nodes.end()
