@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from itertools import count
 from pathlib import Path
 from typing import Self
@@ -148,10 +149,20 @@ class Cluster(RunningCluster):
         node.end()
         self.nodes.remove(node)
 
+    def _unserved(self, lost: Node, key: str) -> str:
+        reason = super()._unserved(lost, key)
+        if "NOREPLICAS" in reason and self.options.replicas <= self.options.write_acks:
+            return f"{reason} (to outlive its primary a shard needs more replicas, or write_acks=0)"
+        return reason
+
     def reset(self) -> None:
         """Makes the cluster as good as new for the next test: healed, empty, and the slots spread evenly. One
         that can't be healed is formed anew, at the same ports."""
         try:
+            for node in self.nodes:
+                if node.is_running:
+                    with suppress(AdminError):  # heal() waits for one that is not ready
+                        node.admin.call("CLIENT", "UNPAUSE")
             self.heal()
             self._require_first_nodes()  # Another primary may have no replica, and can't be emptied then.
             self._empty()
@@ -181,4 +192,6 @@ class Cluster(RunningCluster):
                 return refusal(node.admin, error)
             if node.admin.call("WAIT", self.options.replicas, 1000) < self.options.replicas:
                 return f"{node} waits for its replicas"
+        for node in self.nodes:
+            node.admin.call("SCRIPT", "FLUSH")
         return ""

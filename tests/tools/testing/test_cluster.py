@@ -168,3 +168,12 @@ def test_what_nobody_can_mean_is_refused(starling_cluster: Cluster) -> None:
     for harm in (replica.pause, replica.resume, lambda: cluster.remove_node(replica)):
         with pytest.raises(ValueError, match=r"is dead: only restart|is not running"):
             harm()
+
+
+def test_neither_a_pause_nor_a_script_is_left_for_the_next_test(starling_cluster: Cluster) -> None:
+    admin = starling_cluster.primary_of("a").admin
+    node_id, digest = admin.call("CLUSTER", "MYID"), admin.call("SCRIPT", "LOAD", "return 1")
+    admin.call("CLIENT", "PAUSE", 600_000, "WRITE")
+    starling_cluster.reset()
+    assert admin.call("SCRIPT", "EXISTS", digest) == [0]
+    assert admin.call("CLUSTER", "MYID") == node_id, "it was not formed anew"
