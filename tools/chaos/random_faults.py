@@ -35,5 +35,19 @@ def random_rounds(random: Random) -> Iterator[list[str]]:
         yield [*lines, "heal"]
 
 
+def careful_rounds(random: Random) -> Iterator[list[str]]:
+    """As random_rounds(), for a cluster that somebody else has started: its network is not ours to cut, and
+    its data count. So a primary comes back only when it has been replaced: earlier, and with less on disk
+    than it had in memory, it would have its replicas drop the rest."""
+    while True:
+        harm, key = random.choice(("kill", "pause")), _key(random)
+        choices = (
+            [f"{harm} primary-of {key}", "wait-failover"],
+            [f"{harm} replica-of {key}"],
+            [f"move-slots {random.randint(1, 50)} primary-of {key}"],
+        )
+        yield [*random.choice(choices), f"wait {random.uniform(0, 4):.1f}", "heal"]
+
+
 def _key(random: Random) -> str:
     return f"key:{random.randrange(_KEYS)}"

@@ -9,7 +9,7 @@ from typing import Any
 from starling.tools.admin.client import AdminError
 from starling.tools.chaos.player import Failover, Player
 from starling.tools.chaos.scenario import HEAL, Step
-from starling.tools.testing.cluster import Cluster
+from starling.tools.testing.running import RunningCluster
 from starling.tools.testing.writes import Writes
 
 
@@ -42,31 +42,37 @@ class Report:
 class Run:
     """With `is_lenient`, a step that does not work now is told and passed over; else it ends the run."""
 
-    def __init__(self, cluster: Cluster, say: Callable[[str], None], *, is_lenient: bool) -> None:
+    def __init__(self, cluster: RunningCluster, say: Callable[[str], None], *, is_lenient: bool) -> None:
         self._player = Player(cluster, say)
         self.report = Report(self._player.faults, self._player.failovers)
         self._cluster = cluster
         self._is_lenient = is_lenient
+        self._written: list[Writes] = []
 
     def play(self, rounds: Iterable[Sequence[Step]]) -> None:
         """Ends with the first round after which something is lost or not healed: what the nodes have logged
         last is about it then. Each round ends with `heal`."""
-        checked = []
         try:
             for steps in rounds:
-                checked.append(self._round(steps))
+                self._round(steps)
                 if self.report.lost:
                     return
-            for writes in checked:
+            for writes in self._written:
                 writes.check()
                 self.report.lost += writes.lost
         except AdminError as error:
             self.report.failure = str(error)
             self._player.tell(f"failed: {error}")
 
-    def _round(self, steps: Sequence[Step]) -> Writes:
+    def clear(self) -> None:
+        """Deletes what its clients have written."""
+        for writes in self._written:
+            writes.clear()
+
+    def _round(self, steps: Sequence[Step]) -> None:
         report = self.report
         writes = self._cluster.writes()
+        self._written.append(writes)
         is_checked = False
         try:
             with writes:
@@ -80,7 +86,6 @@ class Run:
             report.lost += writes.lost
         if writes.lost:
             self._player.tell(f"{len(writes.lost)} acknowledged writes are lost")
-        return writes
 
     def _play(self, step: Step, writes: Writes) -> None:
         try:

@@ -9,6 +9,7 @@ import sys
 import tempfile
 import time
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import closing, contextmanager, suppress
 from importlib.util import find_spec
 from itertools import count
 from pathlib import Path
@@ -17,14 +18,18 @@ from typing import Annotated, Any
 
 import typer
 
-from starling.tools.admin.client import AdminError
+from starling.tools.admin.access import with_access
+from starling.tools.admin.client import Access, AdminError, parse_address
+from starling.tools.admin.replicas import in_step
 from starling.tools.chaos.page import read_page
-from starling.tools.chaos.random_faults import random_rounds
+from starling.tools.chaos.random_faults import careful_rounds, random_rounds
 from starling.tools.chaos.run import Report, Run
 from starling.tools.chaos.scenario import Step, read_scenario, rounds_of
 from starling.tools.output import say
 from starling.tools.testing.cluster import Cluster
+from starling.tools.testing.found import find_cluster
 from starling.tools.testing.options import Options
+from starling.tools.testing.running import RunningCluster
 
 app = typer.Typer()
 
@@ -33,10 +38,18 @@ _SHOWN_MAX = 10
 
 
 @app.command()
+@with_access
 def chaos(
-    scenario: Annotated[
-        Path | None, typer.Option(help="Play the faults in this file; random ones when not given.")
+    where: Annotated[
+        str | None,
+        typer.Argument(
+            metavar="[HOST:PORT]",
+            help="Any node of a cluster on this machine; without it one is started for this.",
+            show_default=False,
+        ),
     ] = None,
+    is_random: Annotated[bool, typer.Option("--random", help="Make random faults.")] = False,
+    scenario: Annotated[Path | None, typer.Option(help="Play the faults in this file.")] = None,
     minutes: Annotated[
         float | None,
         typer.Option(min=0, help="Go on for so long: 10 when not given, and a scenario is played once."),
@@ -54,8 +67,10 @@ def chaos(
         str, typer.Option(help="Run this in place of Starling's nodes, such as redis-server.")
     ] = "",
     as_json: Annotated[bool, typer.Option("--json", help="Print the report as JSON, and only that.")] = False,
+    *,
+    access: Access,
 ) -> None:
-    """Makes faults in a cluster of its own while clients write, and checks that nothing is lost.
+    """Makes faults in a cluster while clients write, and checks that nothing is lost.
 
     The exit code is 0 when no acknowledged write was lost and the cluster healed each time, else 1.
     """
@@ -63,6 +78,8 @@ def chaos(
         raise AdminError("redis-py is missing: pip install 'PATH-TO-STARLING[testing]'")
     if scenario and seed is not None:
         raise AdminError("--seed is for random faults, and --scenario says which to make")
+    if (scenario and is_random) or (where and not scenario and not is_random):
+        raise AdminError("say which faults to make: either --scenario FILE or --random")
     options = _options(
         primaries=primaries,
         replicas=replicas,
@@ -70,19 +87,24 @@ def chaos(
         write_acks=write_acks,
         server=server,
     )
+    found = _find(where, access, options, is_random=is_random) if where else None
     tell: Callable[[str], None] = (lambda _: None) if as_json else say
     if scenario:
         rounds = _repeated(scenario, once=minutes is None)
     else:
         seed = SystemRandom().randrange(1_000_000) if seed is None else seed
         minutes = _RANDOM_MINUTES if minutes is None else minutes
-        rounds = (read_scenario(lines) for lines in random_rounds(Random(seed)))
+        draw = careful_rounds if found else random_rounds
+        rounds = (read_scenario(lines) for lines in draw(Random(seed)))
         tell(f"random faults of --seed {seed}")
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    for number in (signal.SIGTERM, signal.SIGHUP):
+        signal.signal(number, signal.default_int_handler)
     if minutes is not None:
         rounds = _until(rounds, 60 * minutes)
     folder = Path(tempfile.mkdtemp(prefix="starling-chaos-"))
-    report, is_stopped = _play(folder, options, rounds, tell, is_lenient=scenario is None)
+    report, is_stopped = _play(
+        folder, found or Cluster(folder, options), rounds, tell, is_lenient=scenario is None
+    )
     kept = "" if report.is_good else str(folder)
     if not kept:
         shutil.rmtree(folder)
@@ -100,6 +122,31 @@ def _options(**given: Any) -> Options:
     except ValueError as error:
         name, _, reason = str(error).partition(" ")
         raise AdminError(f"--{name.replace('_', '-')} {reason}") from error
+
+
+def _find(where: str, access: Access, options: Options, *, is_random: bool) -> RunningCluster:
+    """The cluster at an address. Raises AdminError where it can't be harmed as was asked."""
+    if options != Options():
+        raise AdminError(f"{where} runs already: options that say how to start a cluster are not for it")
+    cluster = find_cluster(parse_address(where), access)
+    with closing(cluster):
+        cluster.wait_ok()
+        if is_random and (alone := [node for node in cluster.primaries() if not in_step(node.admin)]):
+            raise AdminError(f"{alone[0]} has no replica: random faults would cost it its data")
+    return cluster
+
+
+@contextmanager
+def _borrowed(cluster: RunningCluster, run: Run) -> Iterator[None]:
+    """However a run ends, the nodes of somebody else's cluster run again, without the keys of our clients."""
+    with closing(cluster):
+        try:
+            yield
+        finally:
+            with suppress(AdminError):
+                cluster.wait_failover()  # careful_rounds() says why
+            cluster.heal()
+            run.clear()
 
 
 def _repeated(path: Path, *, once: bool) -> Iterator[Sequence[Step]]:
@@ -123,18 +170,17 @@ def _until(rounds: Iterator[Sequence[Step]], seconds: float) -> Iterator[Sequenc
 
 def _play(
     folder: Path,
-    options: Options,
+    cluster: RunningCluster,
     rounds: Iterator[Sequence[Step]],
     tell: Callable[[str], None],
     *,
     is_lenient: bool,
 ) -> tuple[Report, bool]:
     """The report, and whether Ctrl-C has ended it early."""
-    cluster = Cluster(folder, options)
     run = Run(cluster, tell, is_lenient=is_lenient)
     is_stopped = False
     try:
-        with cluster:
+        with cluster if isinstance(cluster, Cluster) else _borrowed(cluster, run):
             run.play(rounds)
     except KeyboardInterrupt:
         is_stopped = True
@@ -158,4 +204,4 @@ def _show(report: Report, kept: str) -> None:
     if report.failure:
         say(f"failed:              {report.failure}")
     if kept:
-        say(f"what happened is in {kept}/journal.txt, with the nodes' logs beside it")
+        say(f"what happened is in {kept}/journal.txt, with what the nodes have logged")

@@ -294,7 +294,10 @@ class RunningCluster:
 
     def _harm(self, **faults: Any) -> None:
         if self.network is None:
-            raise AdminError(f"the nodes need addresses of their own, {own_address(0)} and following")
+            raise AdminError(
+                "the network can be harmed only in a cluster that was started for this, where "
+                f"the nodes need addresses of their own, {own_address(0)} and following"
+            )
         self.faults = replace(self.faults, **faults)
         self.network.tell("harm", *astuple(self.faults))
 

@@ -1,13 +1,17 @@
 from __future__ import annotations
 
+import json
+import shutil
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from redis.cluster import RedisCluster
 
 from starling.tools.admin.client import OPEN, AdminError
-from starling.tools.play.found import find_cluster
+from starling.tools.cli import main
 from starling.tools.play.play import ClusterPlay
+from starling.tools.testing.found import find_cluster
 from starling.tools.up.local import HOST, Layout, LocalCluster
 from starling.tools.up.ports import free_port
 
@@ -56,3 +60,26 @@ def test_clusters_that_could_not_be_healed(local: LocalCluster, monkeypatch: pyt
     cluster.close()
     with pytest.raises(AdminError, match="the cluster is not whole: "):
         find_cluster(where, OPEN)
+
+
+def test_chaos_leaves_a_cluster_whole_with_its_own_keys_and_no_others(
+    local: LocalCluster, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    where, keys = f"{HOST}:{local.layout.port}", {b"a", b"b", b"c"}
+    with RedisCluster(HOST, local.layout.port) as client:
+        for key in keys:
+            client.set(key, "v")
+    assert main(["chaos", where]) == 1
+    assert "--scenario FILE or --random" in capsys.readouterr().err
+    main(["chaos", where, "--random", "--seed", "1", "--minutes", "0", "--json"])
+    report = json.loads(capsys.readouterr().out)
+    assert (len(report["failovers"]), report["failure"]) == (1, "")
+    scenario = tmp_path / "ends-early.txt"
+    scenario.write_text("kill primary-of a\ndelay 5\n")
+    assert main(["chaos", where, "--scenario", str(scenario), "--json"]) == 1
+    report = json.loads(capsys.readouterr().out)
+    shutil.rmtree(report["logs"])
+    assert "only in a cluster that was started for this" in report["failure"]
+    assert all(place.pid() for place in local.places)
+    with RedisCluster(HOST, local.layout.port) as client:
+        assert set(client.scan_iter()) == keys

@@ -78,7 +78,7 @@ class FoundNode(Node):
 def find_cluster(where: Address, access: Access) -> RunningCluster:
     """Raises AdminError unless all of its nodes answer and are processes of this machine."""
     if access.tls is not None:
-        raise AdminError("--play can't be used with a cluster that speaks TLS, unless it starts its own")
+        raise AdminError("a running cluster that speaks TLS can't be harmed")
     found = topology.Cluster(where, access)
     try:
         if found.lost:
@@ -94,7 +94,7 @@ def find_cluster(where: Address, access: Access) -> RunningCluster:
             if not shutil.which(process.cmdline()[0]):
                 raise AdminError(
                     f"{show(member.address)} does not tell how it was started, and could not be started "
-                    "again: --play is for Starling's nodes"
+                    "again: only Starling's nodes can be harmed"
                 )
             cluster.nodes.append(FoundNode(member.address, process, access, cluster.journal))
     except psutil.Error as error:
