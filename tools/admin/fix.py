@@ -7,8 +7,10 @@ from itertools import islice
 
 from starling.tools.admin.check import check
 from starling.tools.admin.client import AdminError, ServerError
+from starling.tools.admin.exclusion import undisturbed
 from starling.tools.admin.move import BATCH_KEYS, drain, hand_over, migrate
 from starling.tools.admin.progress import MoveProgress
+from starling.tools.admin.replicas import shortage
 from starling.tools.admin.slots import show_ranges
 from starling.tools.admin.topology import Cluster, Member
 
@@ -19,10 +21,17 @@ def fix(
     cluster: Cluster, progress: MoveProgress, report: Report, *, with_unreachable_primaries: bool = False
 ) -> None:
     """Closes every open slot and finds an owner for every uncovered one. Raises AdminError, also where the
-    owner of slots can't be reached, unless it is to lose them.
+    owner of slots can't be reached, unless it is to lose them, and while another tool moves slots.
     """
-    if not with_unreachable_primaries:
-        _refuse_if_an_owner_is_down(cluster)
+    with undisturbed(cluster, "repair"):
+        for step in (_close_open_slots, _cover):
+            cluster.load()
+            if not with_unreachable_primaries:
+                _refuse_if_an_owner_is_down(cluster)
+            step(cluster, progress, report)
+
+
+def _close_open_slots(cluster: Cluster, progress: MoveProgress, report: Report) -> None:
     health = check(cluster)
     begun: dict[tuple[str, str], list[int]] = {}
     for slot in sorted(health.open_slots):
@@ -39,9 +48,9 @@ def fix(
         report(f"slots {shown}: going on with the move from {source.title} to {target.title}")
         drain(cluster, slots, source, target, progress)
         hand_over(cluster, slots, source, target, progress)
-    cluster.load()
-    if not with_unreachable_primaries:
-        _refuse_if_an_owner_is_down(cluster)
+
+
+def _cover(cluster: Cluster, progress: MoveProgress, report: Report) -> None:
     for owner, slots in _takers(cluster, sorted(check(cluster).uncovered)):
         report(f"slots {show_ranges(slots)}: nobody owned them, now {owner.title} does")
         settle(cluster, slots, owner, progress)
@@ -75,7 +84,7 @@ def _begun_move(cluster: Cluster, slot: int) -> tuple[str, str] | None:
 
 def _takers(cluster: Cluster, slots: Sequence[int]) -> list[tuple[Member, list[int]]]:
     """Who is to have slots that nobody owns: the primary with most of a slot's keys. Empty ones are dealt so
-    that all come to have as many slots, and neighbours stay together."""
+    that all that take writes come to have as many slots, and neighbours stay together."""
     primaries = cluster.primaries
     if not primaries:
         raise AdminError("no primary can be reached")
@@ -87,8 +96,9 @@ def _takers(cluster: Cluster, slots: Sequence[int]) -> list[tuple[Member, list[i
         (taken[held.index(max(held))] if any(held) else empty).append(slot)
     sizes = [len(member.slots) + len(some) for member, some in zip(primaries, taken, strict=True)]
     shares = [0] * len(primaries)
+    unfit = [bool(shortage(cluster.client(one), len(cluster.replicas_of(one)))) for one in primaries]
     for _ in empty:
-        poorest = min(range(len(sizes)), key=lambda number: sizes[number] + shares[number])
+        poorest = min(range(len(sizes)), key=lambda number: (unfit[number], sizes[number] + shares[number]))
         shares[poorest] += 1
     left = iter(empty)
     for some, share in zip(taken, shares, strict=True):

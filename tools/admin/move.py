@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from itertools import groupby
 
 from starling.tools.admin.client import AdminError, Client, ServerError, Word
+from starling.tools.admin.exclusion import undisturbed
 from starling.tools.admin.plan import Move
 from starling.tools.admin.progress import MoveProgress
 from starling.tools.admin.slots import show_ranges
@@ -45,7 +46,13 @@ def count_keys(cluster: Cluster, moves: Sequence[Move]) -> int:
 def move_slots(
     cluster: Cluster, moves: Sequence[Move], progress: MoveProgress, batch: int = BATCH_KEYS
 ) -> None:
-    """Moves the slots, some at once. Raises MoveError, naming those on their way and the way on."""
+    """Moves the slots, some at once. Raises MoveError, naming those on their way and the way on, and
+    AdminError while the cluster is being repaired."""
+    with undisturbed(cluster, "move"):
+        _move_all(cluster, moves, progress, batch)
+
+
+def _move_all(cluster: Cluster, moves: Sequence[Move], progress: MoveProgress, batch: int) -> None:
     by_id = {member.id: member for member in cluster.members}
     done = 0
     for (source_id, target_id), going in groupby(moves, lambda move: (move.source_id, move.target_id)):

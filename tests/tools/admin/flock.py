@@ -135,6 +135,10 @@ class FlockClient(Client):
     def _cluster_rumors(self, node: Node, words: list[str]) -> list[Any]:
         return _after(int(words[0]), node.rumors)
 
+    def _client(self, node: Node, words: list[str]) -> bytes:
+        """Nobody else is connected."""
+        return b"" if words[0] == "LIST" else b"OK"
+
     def _config(self, node: Node, words: list[str]) -> Any:
         if words[0] == "GET":
             value = {"cluster-secret": node.secret, "cluster-write-acks": str(node.write_acks)}.get(words[1])

@@ -93,3 +93,11 @@ def test_the_slots_of_a_primary_that_is_down_stay_its_own_unless_told_otherwise(
     assert not flock.sent("CLUSTER SETSLOT")
     fix(flock.cluster(1), Counted(), said.append, with_unreachable_primaries=True)
     assert owned <= flock.nodes[1].slots | flock.nodes[3].slots
+
+
+def test_orphans_go_to_no_primary_that_takes_no_writes() -> None:
+    flock = three()
+    flock.nodes[2].slots -= {6000, 6001}
+    flock.nodes[2].write_acks = 1
+    fixed(flock)
+    assert {6000, 6001} <= flock.nodes[1].slots | flock.nodes[3].slots
