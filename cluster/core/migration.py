@@ -99,6 +99,9 @@ class Migration:
         else:
             # The owner's own word will follow: nothing here that the disk must have.
             self._slots.bind(1 << slot, target)
+            if order.keys_left:
+                # An owner would have refused. The news was here before the tool, which may want the keys.
+                self.keys_loaded(KeysLoaded((slot,)))
             return
         self._changed()
 

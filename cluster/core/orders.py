@@ -68,7 +68,7 @@ class SetSlotNode:
 
 @value
 class KeysLoaded:
-    """Told by the node once, when the data of the start is here: the slots that have keys."""
+    """Told by the node when its data is loaded, and when it is promoted: the slots that have keys."""
 
     slots: tuple[int, ...]
 

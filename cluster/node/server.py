@@ -35,6 +35,7 @@ from starling.cluster.node.replication.failover import Failover
 from starling.cluster.node.replication.replicas import ReplicaLinks
 from starling.cluster.node.replication.transfers import Transfers
 from starling.cluster.node.shutdown import Shutdown
+from starling.cluster.node.stray_keys import StrayKeys
 from starling.cluster.node.users_file import load_users, read_text
 from starling.cluster.node.world import Endpoint, World
 from starling.cluster.replication.replication import Replication
@@ -52,7 +53,6 @@ if TYPE_CHECKING:
 
 _TICK_MS = 100
 _TICKS_A_SECOND = 10
-_DROP_BATCH = 128
 
 
 class Node:
@@ -116,6 +116,7 @@ class Node:
         self.replicas = ReplicaLinks(self)
         self.failover = Failover(self)
         self.transfers = Transfers(self)
+        self._stray_keys = StrayKeys(world, self.log, self.server, self.engine)
         self._shutdown = Shutdown(self)
         self.ports = ClientPorts(world, options, self.log, self._acceptor)
         self._changes = Changes(self)
@@ -315,24 +316,12 @@ class Node:
     def role_changed(self, primary: tuple[str, int] | None) -> None:
         """The core's word on whom we follow."""
         self.engine.when_idle(lambda: self.follow(primary))
+        if primary is None:
+            self.engine.when_idle(self._stray_keys.promoted)
 
     def slots_dropped(self, slots: tuple[int, ...]) -> None:
-        """Deletes the keys of slots that another node owns now; our replicas delete them as well."""
-        self.engine.when_idle(lambda: self._drop_slots(slots))
-
-    def _drop_slots(self, slots: tuple[int, ...]) -> None:
-        database = self.server.databases[0]
-        for slot in slots:
-            count = database.slot_count(slot)
-            if not count:
-                continue
-            self.log("verbose", f"Deleting {count} keys of hash slot {slot}, which is another node's now")
-            if self.replication.feeds_anyone() or self.server.journal.is_open:
-                keys = database.slot_keys(slot, count)
-                for start in range(0, count, _DROP_BATCH):
-                    self.engine.propagate(0, [b"DEL", *keys[start : start + _DROP_BATCH]])
-            database.clear_slot(slot)
-            self.server.dirty += count
+        """The keys of these slots are not ours any more."""
+        self.engine.when_idle(lambda: self._stray_keys.drop(slots))
 
     def serving_changed(self) -> None:
         """Parked requests may go on now, or be sent elsewhere; so may those who listen to shard channels."""
@@ -500,6 +489,8 @@ class Node:
         if section == "persistence":
             files = self.disk.info_fields() | self.aof_rewriter.info_fields()
             return files | self.loading.info_fields()
+        if section == "clients":
+            return self.clients.info_fields()
         if section == "server":
             return {"shutdown_in_milliseconds": self._shutdown.left_ms} if self.is_shutting_down else {}
         if section == "cluster":

@@ -67,6 +67,7 @@ def _clients(ctx: Context) -> Fields:
         "blocked_clients": sum(session.waiting is not None for session in sessions),
         "tracking_clients": len(ctx.server.tracking.clients),
         "clients_in_timeout_table": ctx.server.waiters.timed_count,
+        **ctx.server.host.info_fields("clients"),
     }
 
 

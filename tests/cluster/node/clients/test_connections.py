@@ -203,3 +203,12 @@ def test_a_client_that_has_given_way_may_go_meanwhile() -> None:
     greedy.link.abort()
     single.simulation.run_for(1000)
     assert not single.node.clients.connections
+
+
+def test_info_tells_of_a_large_buffer_for_some_seconds() -> None:
+    single = Single()
+    slow, asker = single.connect(), single.connect()
+    slow.send(b"*2\r\n$6\r\nEXISTS\r\n$50000\r\n" + b"x" * 40_000, wait_ms=1500)
+    slow.send(b"x" * 10_000 + b"\r\n", wait_ms=2000)
+    assert b"client_recent_max_input_buffer:400" in asker.send(b"INFO clients\r\n", wait_ms=8000)
+    assert b"client_recent_max_input_buffer:0" in asker.send(b"INFO clients\r\n")

@@ -1,0 +1,67 @@
+"""Keys that a node has of slots which are not its own."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from functools import partial
+
+from starling.cluster.core.orders import KeysLoaded
+from starling.cluster.engine.engine import Engine
+from starling.cluster.node.log import Log
+from starling.cluster.node.world import World
+from starling.cluster.server.context import Server
+
+GRACE_MS = 1000
+"""`redis-cli --cluster fix` gives a slot to the node with most of its keys, and only then opens it at the
+others to fetch theirs. It counts on news that travels as slowly as Redis's."""
+
+_DROP_BATCH = 128
+
+
+class StrayKeys:
+    """Deletes them, or has them found."""
+
+    def __init__(self, world: World, log: Log, server: Server, engine: Engine) -> None:
+        self._world = world
+        self._log = log
+        self._server = server
+        self._engine = engine
+
+    def promoted(self) -> None:
+        """A replica has become a primary. It has the keys that its primary was importing, and was never told
+        that their slots are open: no tool would look for them."""
+        core = self._server.core
+        if core is not None:
+            owned = filter(core.owners.id_of, self._server.databases[0].filled_slots())
+            core.order(self._world.now_ms(), KeysLoaded(tuple(owned)))
+
+    def drop(self, slots: tuple[int, ...]) -> None:
+        """Deletes the keys of slots that this node has lost: after GRACE_MS where another node owns them now.
+        Our replicas delete them as well."""
+        core = self._server.core
+        filled = list(filter(self._server.databases[0].slot_count, slots))
+        if core is not None and any(map(core.owners.id_of, filled)):
+            later = partial(self._engine.when_idle, partial(self._drop_unwanted, filled))
+            self._world.call_at(self._world.now_ms() + GRACE_MS, later)
+        else:
+            self._delete(filled)
+
+    def _drop_unwanted(self, slots: list[int]) -> None:
+        core = self._server.core
+        if core is not None and not core.me.is_replica:
+            self._delete(
+                slot for slot in slots if slot not in core.importing and core.owners[slot] is not core.me
+            )
+
+    def _delete(self, slots: Iterable[int]) -> None:
+        server = self._server
+        database = server.databases[0]
+        for slot in filter(database.slot_count, slots):
+            count = database.slot_count(slot)
+            self._log("verbose", f"Deleting {count} keys of hash slot {slot}, which is another node's now")
+            if server.replication.feeds_anyone() or server.journal.is_open:
+                keys = database.slot_keys(slot, count)
+                for start in range(0, count, _DROP_BATCH):
+                    self._engine.propagate(0, [b"DEL", *keys[start : start + _DROP_BATCH]])
+            database.clear_slot(slot)
+            server.dirty += count
