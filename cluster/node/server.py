@@ -116,7 +116,6 @@ class Node:
         self.replicas = ReplicaLinks(self)
         self.failover = Failover(self)
         self.transfers = Transfers(self)
-        self._stray_keys = StrayKeys(world, self.log, self.server, self.engine)
         self._shutdown = Shutdown(self)
         self.ports = ClientPorts(world, options, self.log, self._acceptor)
         self._changes = Changes(self)
@@ -134,6 +133,10 @@ class Node:
         from starling.cluster.node.monitoring.http import Monitor
 
         return Monitor(self)
+
+    @cached_property
+    def _stray_keys(self) -> StrayKeys:
+        return StrayKeys(self.world, self.log, self.server, self.engine)
 
     def _database_count(self) -> int:
         return 1 if self.options.cluster_enabled else self.options.databases
@@ -490,7 +493,7 @@ class Node:
             files = self.disk.info_fields() | self.aof_rewriter.info_fields()
             return files | self.loading.info_fields()
         if section == "clients":
-            return self.clients.info_fields()
+            return self.clients.traffic.buffer_fields()
         if section == "server":
             return {"shutdown_in_milliseconds": self._shutdown.left_ms} if self.is_shutting_down else {}
         if section == "cluster":

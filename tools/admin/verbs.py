@@ -5,6 +5,7 @@ rooms.
 from __future__ import annotations
 
 import sys
+from contextlib import closing
 from functools import partial
 from typing import Annotated
 
@@ -274,15 +275,11 @@ def fix(
     access: Access,
 ) -> None:
     """Finishes or undoes interrupted moves, and finds owners for slots that have none."""
-    cluster = Cluster(parse_address(where), access)
-    health = check_cluster(cluster)
-    fix_cluster(
-        cluster,
-        progress(out, keys=0, slots=len(health.uncovered | health.open_slots.keys())),
-        say,
-        with_unreachable_primaries=with_unreachable_primaries,
-    )
-    cluster.load()
+    with closing(Cluster(parse_address(where), access)) as cluster:
+        health = check_cluster(cluster)
+        shown = progress(out, keys=0, slots=len(health.uncovered | health.open_slots.keys()))
+        fix_cluster(cluster, shown, say, with_unreachable_primaries=with_unreachable_primaries)
+        cluster.load()
     for line in check_cluster(cluster).lines():
         say(line)
     if not check_cluster(cluster).is_sound:

@@ -27,7 +27,6 @@ from starling.tools.chaos.run import Report, Run
 from starling.tools.chaos.scenario import Step, read_scenario, rounds_of
 from starling.tools.output import say
 from starling.tools.testing.cluster import Cluster
-from starling.tools.testing.found import find_cluster
 from starling.tools.testing.options import Options
 from starling.tools.testing.running import RunningCluster
 
@@ -36,18 +35,16 @@ app = typer.Typer()
 _RANDOM_MINUTES = 10.0
 _SHOWN_MAX = 10
 
+Where = Annotated[
+    str | None,
+    typer.Argument(metavar="[HOST:PORT]", help="Any node of a cluster on this machine; else one is started."),
+]
+
 
 @app.command()
 @with_access
 def chaos(
-    where: Annotated[
-        str | None,
-        typer.Argument(
-            metavar="[HOST:PORT]",
-            help="Any node of a cluster on this machine; without it one is started for this.",
-            show_default=False,
-        ),
-    ] = None,
+    where: Where = None,
     is_random: Annotated[bool, typer.Option("--random", help="Make random faults.")] = False,
     scenario: Annotated[Path | None, typer.Option(help="Play the faults in this file.")] = None,
     minutes: Annotated[
@@ -97,14 +94,15 @@ def chaos(
         draw = careful_rounds if found else random_rounds
         rounds = (read_scenario(lines) for lines in draw(Random(seed)))
         tell(f"random faults of --seed {seed}")
-    for number in (signal.SIGTERM, signal.SIGHUP):
-        signal.signal(number, signal.default_int_handler)
     if minutes is not None:
         rounds = _until(rounds, 60 * minutes)
     folder = Path(tempfile.mkdtemp(prefix="starling-chaos-"))
-    report, is_stopped = _play(
-        folder, found or Cluster(folder, options), rounds, tell, is_lenient=scenario is None
-    )
+    cluster = found or Cluster(folder, options)
+    report, is_stopped = _play(folder, cluster, rounds, tell, is_lenient=scenario is None)
+    _conclude(report, folder, seed, as_json=as_json, is_stopped=is_stopped)
+
+
+def _conclude(report: Report, folder: Path, seed: int | None, *, as_json: bool, is_stopped: bool) -> None:
     kept = "" if report.is_good else str(folder)
     if not kept:
         shutil.rmtree(folder)
@@ -126,6 +124,9 @@ def _options(**given: Any) -> Options:
 
 def _find(where: str, access: Access, options: Options, *, is_random: bool) -> RunningCluster:
     """The cluster at an address. Raises AdminError where it can't be harmed as was asked."""
+    # The other verbs need not wait for psutil.
+    from starling.tools.testing.found import find_cluster
+
     if options != Options():
         raise AdminError(f"{where} runs already: options that say how to start a cluster are not for it")
     cluster = find_cluster(parse_address(where), access)
@@ -177,6 +178,8 @@ def _play(
     is_lenient: bool,
 ) -> tuple[Report, bool]:
     """The report, and whether Ctrl-C has ended it early."""
+    for number in (signal.SIGTERM, signal.SIGHUP):
+        signal.signal(number, signal.default_int_handler)
     run = Run(cluster, tell, is_lenient=is_lenient)
     is_stopped = False
     try:

@@ -8,6 +8,7 @@ import socket
 import threading
 import time
 from collections.abc import Callable
+from contextlib import closing
 from dataclasses import dataclass, field
 
 from starling.tools.admin.client import Address, AdminError, Client, ServerError, show
@@ -77,7 +78,8 @@ class Nodes:
         self._nodes: dict[Address, Node] = {}
         self.names: dict[str, str] = {}
         self.events: list[Event] = []
-        self._learn(parse_nodes(connect(self._teller).text("CLUSTER", "NODES"), self._teller))
+        with closing(connect(self._teller)) as first:
+            self._learn(parse_nodes(first.text("CLUSTER", "NODES"), self._teller))
         threading.Thread(target=self._tell, daemon=True).start()
 
     def end(self) -> None:

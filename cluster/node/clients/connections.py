@@ -7,8 +7,7 @@ bounded, and so is what it has not read.
 
 from __future__ import annotations
 
-from collections import deque
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from typing import Protocol
 
 from starling.cluster.engine.engine import Engine
@@ -56,8 +55,6 @@ all that came at once (256 kB): its end may have come as well, and what is left 
 UNLIMITED_NS = 1 << 60
 PREPARED_NS = 1_000_000
 """For so long the node need not look again whether it may serve requests."""
-RECENT_S = 8
-"""For so long INFO tells of the largest buffers of clients, as in Redis."""
 _REPLICA = Kind.REPLICA
 """To look up a member of an enum takes as long as to look up a key."""
 
@@ -106,7 +103,6 @@ class Clients:
         """Whether what they all have written is seen to when all have been served, and not after each."""
         host.world.around_reads(self._begin_reads, self._end_reads)
         self.accepted = 0
-        self._recent_buffers: deque[tuple[int, int]] = deque(maxlen=RECENT_S)
         self.traffic = Traffic()
         self.reset_statistics()
 
@@ -154,15 +150,10 @@ class Clients:
         for connection in connections:
             connection.catch_up()
 
-    def info_fields(self) -> dict[str, str | int]:
-        """Of the section `clients`."""
-        unserved, unsent = _largest(self._recent_buffers)
-        return {"client_recent_max_input_buffer": unserved, "client_recent_max_output_buffer": unsent}
-
     def tick(self) -> None:
-        """Once a second: idle clients, soft output limits, buffers and rates."""
-        self._recent_buffers.append(_largest([connection.buffers() for connection in self]))
+        """Once a second: idle clients, soft output limits and rates."""
         self.traffic.sample(self.host.world.now_ms())
+        self.traffic.note_buffers([connection.buffers() for connection in self])
         timeout_ms = self.host.options.timeout * 1000
         now_ms = self.host.clock.now_ms
         for connection in self:
@@ -577,10 +568,6 @@ class ClientConnection:
         else:
             # Not from here: whoever finishes requests is in the middle of a list of them.
             self._clients.host.world.call_at(self._clients.host.world.now_ms(), self._process)
-
-
-def _largest(buffers: Sequence[tuple[int, int]]) -> tuple[int, int]:
-    return max([each[0] for each in buffers], default=0), max([each[1] for each in buffers], default=0)
 
 
 def _limit_class(session: Session) -> str:

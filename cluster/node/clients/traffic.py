@@ -1,4 +1,4 @@
-"""What clients, replicas and our primary have sent us and been sent, for INFO stats."""
+"""What clients, replicas and our primary have sent us and been sent, for INFO."""
 
 from __future__ import annotations
 
@@ -6,6 +6,8 @@ from collections import deque
 
 SAMPLES = 3
 """One comes each second: rates are those of the last two."""
+RECENT_S = 8
+"""For so long INFO tells of the largest buffers of clients, as in Redis."""
 
 
 class Traffic:
@@ -14,6 +16,8 @@ class Traffic:
 
     def __init__(self) -> None:
         self._samples: deque[tuple[int, tuple[int, ...]]] = deque(maxlen=SAMPLES)
+        self._inputs: deque[int] = deque([0], maxlen=RECENT_S)
+        self._outputs: deque[int] = deque([0], maxlen=RECENT_S)
         self.reset()
 
     def reset(self) -> None:
@@ -39,6 +43,18 @@ class Traffic:
     def sample(self, now_ms: int) -> None:
         """Once a second: for the rates."""
         self._samples.append((now_ms, self._counts()))
+
+    def note_buffers(self, buffers: list[tuple[int, int]]) -> None:
+        """Once a second: of each client, the bytes that wait to be served, and to be taken."""
+        self._inputs.append(max([unserved for unserved, _ in buffers], default=0))
+        self._outputs.append(max([unsent for _, unsent in buffers], default=0))
+
+    def buffer_fields(self) -> dict[str, str | int]:
+        """For INFO clients."""
+        return {
+            "client_recent_max_input_buffer": max(self._inputs),
+            "client_recent_max_output_buffer": max(self._outputs),
+        }
 
     def _rates(self) -> list[str]:
         """Kilobytes a second."""

@@ -27,12 +27,13 @@ def test_a_bus_port_too_high_is_refused() -> None:
         Single(cluster_enabled="yes", port="60000")
 
 
-def test_keys_of_a_slot_that_another_node_owns_are_dropped() -> None:
+def test_keys_of_a_slot_that_nobody_owns_are_dropped_at_once() -> None:
     single = Single(cluster_enabled="yes")
     raw = single.connect()
     raw.send(b"CLUSTER ADDSLOTSRANGE 0 16383\r\n", wait_ms=3000)
     for name in (b"{a}1", b"{a}2", b"b"):
         assert raw.send(encode_command([b"SET", name, b"x"])) == b"+OK\r\n"
+    raw.send(b"CLUSTER DELSLOTS %d\r\n" % key_slot(b"a"))
     single.node.slots_dropped((key_slot(b"a"),))
     assert raw.send(b"DBSIZE\r\n") == b":1\r\n"
 
