@@ -37,8 +37,7 @@ def random_rounds(random: Random) -> Iterator[list[str]]:
 
 def careful_rounds(random: Random) -> Iterator[list[str]]:
     """As random_rounds(), for a cluster that somebody else has started: its network is not ours to cut, and
-    its data count. So a primary comes back only when it has been replaced: earlier, and with less on disk
-    than it had in memory, it would have its replicas drop the rest."""
+    its data count, so that a primary comes back only when it has been replaced."""
     while True:
         harm, key = random.choice(("kill", "pause")), _key(random)
         choices = (

@@ -9,7 +9,7 @@ import sys
 import tempfile
 import time
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import closing, contextmanager, suppress
+from contextlib import closing, contextmanager
 from importlib.util import find_spec
 from itertools import count
 from pathlib import Path
@@ -138,14 +138,14 @@ def _find(where: str, access: Access, options: Options, *, is_random: bool) -> R
 
 
 @contextmanager
-def _borrowed(cluster: RunningCluster, run: Run) -> Iterator[None]:
+def _borrowed(cluster: RunningCluster, run: Run, tell: Callable[[str], None]) -> Iterator[None]:
     """However a run ends, the nodes of somebody else's cluster run again, without the keys of our clients."""
+    tell("Keys that are only in memory are lost where a primary starts again before it has been replaced.")
     with closing(cluster):
         try:
             yield
         finally:
-            with suppress(AdminError):
-                cluster.wait_failover()  # careful_rounds() says why
+            tell("Healing the cluster. Ctrl-C now leaves its dead nodes dead, and our clients' keys in it.")
             cluster.heal()
             run.clear()
 
@@ -183,7 +183,7 @@ def _play(
     run = Run(cluster, tell, is_lenient=is_lenient)
     is_stopped = False
     try:
-        with cluster if isinstance(cluster, Cluster) else _borrowed(cluster, run):
+        with cluster if isinstance(cluster, Cluster) else _borrowed(cluster, run, tell):
             run.play(rounds)
     except KeyboardInterrupt:
         is_stopped = True

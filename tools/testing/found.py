@@ -5,6 +5,7 @@ from __future__ import annotations
 import shutil
 import subprocess
 import time
+from contextlib import suppress
 from pathlib import Path
 
 import psutil
@@ -75,6 +76,22 @@ class FoundNode(Node):
             self._place.pidfile.write_text(f"{process.pid}\n")
 
 
+class FoundCluster(RunningCluster):
+    """Its data are somebody's."""
+
+    def heal(self) -> None:
+        """A dead primary is started only when it has been replaced, or can't be: with less on disk than it
+        had in memory, it would have its replicas drop the rest."""
+        for node in self.nodes:
+            if node.is_paused:
+                node.resume()  # Its vote may be needed.
+            if node.loss and (node.is_running or not node.loss.had_replicas):
+                node.loss = None
+        with suppress(AdminError):
+            self.wait_failover()
+        super().heal()
+
+
 def find_cluster(where: Address, access: Access) -> RunningCluster:
     """Raises AdminError unless all of its nodes answer and are processes of this machine."""
     if access.tls is not None:
@@ -83,7 +100,7 @@ def find_cluster(where: Address, access: Access) -> RunningCluster:
     try:
         if found.lost:
             raise AdminError(f"the cluster is not whole: {next(iter(found.lost.values()))}")
-        cluster = RunningCluster(access)
+        cluster = FoundCluster(access)
         for member in sorted(found.members, key=lambda each: each.address):
             client = found.client(member)
             fields = client.text("INFO", "server").splitlines()

@@ -75,7 +75,7 @@ def test_chaos_leaves_a_cluster_whole_with_its_own_keys_and_no_others(
     report = json.loads(capsys.readouterr().out)
     assert (len(report["failovers"]), report["failure"]) == (1, "")
     scenario = tmp_path / "ends-early.txt"
-    scenario.write_text("kill primary-of a\ndelay 5\n")
+    scenario.write_text("kill primary-of a\npause primary-of b\ndelay 5\n")
     assert main(["chaos", where, "--scenario", str(scenario), "--json"]) == 1
     report = json.loads(capsys.readouterr().out)
     shutil.rmtree(report["logs"])
