@@ -199,6 +199,7 @@ class Node:
         if self.core is not None and self.driver is not None:
             self.core.order(self.world.now_ms(), KeysLoaded(self.server.databases[0].filled_slots()))
             self.driver.tick()
+            self.write_acks.tick(self.world.now_ms())
         elif self.options.replicaof is not None:
             self.follow(self.options.replicaof)
         self.log("notice", "Ready to accept connections")

@@ -43,11 +43,12 @@ class Raw:
 
 
 def formed(replicas: int = 1, **settings: str) -> SimCluster:
-    """Three primaries and their replicas, with an agreement on who is in sync."""
+    """Three primaries and their replicas, with an agreement on who is in sync, and leases for reads."""
     settings = {"cluster_write_acks": "1", "cluster_node_timeout": "1000"} | settings
     cluster = SimCluster(5, 3 + 3 * replicas, **settings)
     cluster.form(primaries=3)
     cluster.until(lambda: all(len(in_sync(host)) == replicas for host in cluster.hosts[:3]), 10_000)
+    cluster.until(lambda: all(host.node.write_acks.leased_ms() for host in cluster.hosts[:3]), 1000)
     return cluster
 
 

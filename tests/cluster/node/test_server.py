@@ -131,3 +131,8 @@ def test_the_voters_are_told_of_a_new_way_to_keep_what_is_written() -> None:
     assert not single.node.settings.keeps_all
     single.connect().send(b"CONFIG SET appendonly yes\r\n")
     assert single.node.settings.keeps_all
+
+
+def test_write_acks_hold_from_the_first_moment() -> None:
+    raw = Single(cluster_enabled="yes", cluster_write_acks="1").connect()
+    assert raw.send(b"FLUSHALL\r\n", wait_ms=3000).startswith(b"-NOREPLICAS")
