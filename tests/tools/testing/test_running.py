@@ -1,6 +1,6 @@
 from __future__ import annotations
 
-import time
+import sys
 
 import pytest
 
@@ -52,9 +52,10 @@ def test_slots_are_refused_to_a_primary_that_could_take_no_writes(starling_clust
 
 def test_the_cluster_is_soon_ready_again_after_a_node_was_added(starling_cluster: Cluster) -> None:
     starling_cluster.add_node()
-    begun_s = time.monotonic()
     starling_cluster.reset()
-    assert time.monotonic() - begun_s < 5
+    assert "healed: nodes were added or removed" in starling_cluster.journal.text(sys.maxsize), (
+        "no wait in vain"
+    )
     assert len(starling_cluster.nodes) == 9
 
 
