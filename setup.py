@@ -114,6 +114,7 @@ CYTHON = [
     "starling.protocol.resp.plain",
     "starling.protocol.stream_id",
     "starling.cluster.store.clock",
+    "starling.cluster.store.prefetch",
     "starling.cluster.store.table",
     "starling.cluster.store.values.doubles",
     "starling.cluster.store.values.elements",

@@ -24,7 +24,7 @@ def make_id(ms: int, seq: int) -> int:
 
 def next_id(top_id: int, now_ms: int) -> int:
     """The id that an entry gets by itself: the time, or the one after the top where that is not below it."""
-    return max(make_id(now_ms, 0), top_id + 1)
+    return top_id + 1 if top_id >> HALF_BITS >= now_ms else make_id(now_ms, 0)
 
 
 def format_id(id_: int) -> bytes:

@@ -122,7 +122,7 @@ def score_range(low: bytes, high: bytes) -> ScoreRange:
 def _score_bound(text: bytes) -> float:
     """Read by strtod alone, as Redis does here: leading spaces pass, and so does an empty text, as 0."""
     number = text[1:] if text.startswith(b"(") else text
-    if b"\0" in number:
+    if 0 in number:
         number = number.partition(b"\0")[0]
     if not number:
         return 0.0

@@ -4,6 +4,7 @@ from starling.cluster.engine.entries cimport Entry, Table
 from starling.cluster.engine.gates cimport Request
 from starling.cluster.engine.invoke cimport invoke
 from starling.cluster.engine.propagate cimport Propagation
+from starling.cluster.engine.room cimport Room
 from starling.cluster.replication.replication cimport Replication
 from starling.cluster.server.context cimport Context, Server
 from starling.cluster.session.acl.user cimport User
@@ -20,6 +21,7 @@ cdef class Engine:
     cdef Replication _replication
     cdef public Table _table
     cdef Propagation _propagation
+    cdef Room _room
     cdef Waiters _waiters
     cdef Session _serving
     cdef dict _hot, _parked
@@ -37,10 +39,11 @@ cdef class Engine:
     @cython.locals(slot=cython.int)
     cpdef bint _is_here(self, Session session, Entry entry, list argv) except -1
     @cython.locals(server=Server, context=Context, stats=CommandStats, began_ns=cython.longlong,
-                   spent_ns=cython.longlong, usec=cython.double, dirty=cython.longlong)
+                   spent_ns=cython.longlong, usec=cython.longlong, dirty=cython.longlong)
     cpdef object _call(self, Session session, Entry entry, list argv)
     cpdef object _call_gated(self, Session session, Entry entry, list argv)
     cpdef object _serve_gated(self, Session session, list argv)
     @cython.locals(entry=Entry, found=Entry, request=Request, server=Server)
     cpdef object _pass_gates(self, Session session, list argv)
+    cdef _flush(self, Session session)
     cpdef _wrote(self, Context context, list argv, int targets)

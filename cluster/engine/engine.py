@@ -166,9 +166,9 @@ class Engine:
         if session.queue is not None:
             return self._serve_in_transaction(session, entry, argv)
         if server.near_limit and not entry.only_reads:
-            if not server.make_room():
+            if not self._room.make():
                 return self._serve_gated(session, argv)
-            if "denyoom" in entry.flags:
+            if entry.grows:
                 server.gauge.wrote(argv)
         if entry.runs_scripts:
             return self._run_in_turns(session, entry, argv)
@@ -247,15 +247,15 @@ class Engine:
             context.instead = None
         self.ended_ns = self._clock.stopwatch_ns()
         spent_ns = self.ended_ns - began_ns
-        usec = spent_ns / 1000
         self._depth -= 1
         stats = entry.stats
         stats.calls += 1
-        stats.usec += usec
+        stats.spent_ns += spent_ns
+        usec = spent_ns // 1000
         if usec >= server.ordinary_usec:
-            note_duration(server, session, entry, argv, int(usec))
+            note_duration(server, session, entry, argv, usec)
         else:
-            stats.count(spent_ns // 1000)
+            stats.count(usec)
         if server.monitors.sessions and entry.flags.isdisjoint(UNSHOWN):
             self._show(session, entry, argv)
         if session.tracking is not None:
@@ -263,7 +263,10 @@ class Engine:
         if type(reply) is ErrorReply:
             stats.failed_calls += 1
             server.statistics.count_error(reply)
-        if entry.may_replicate and (server.dirty != dirty or context.instead is not None):
+        if entry.may_replicate and (
+            context.instead is not None
+            or (server.dirty != dirty and (server.journal.is_open or self._replication.backlog is not None))
+        ):
             self._wrote(context, argv, entry.targets)
         if not self._depth:
             if self._propagation.pending:

@@ -12,7 +12,7 @@ cdef class Entry:
     cdef public frozenset flags
     cdef public dict subcommands
     cdef public int words_min, first, targets, first_key, last_key, key_step
-    cdef public bint words_exact, is_keyed, writes, may_replicate, may_script, runs_scripts, asks, only_reads
+    cdef public bint words_exact, is_keyed, writes, may_replicate, may_script, runs_scripts, asks, only_reads, grows
 
     @cython.locals(at=cython.int, step=cython.int, last=cython.int, slot=cython.int)
     cpdef int slot(self, list argv) except -3

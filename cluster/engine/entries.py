@@ -9,6 +9,7 @@ from starling.cluster.engine.propagate import ALL, REPLICAS
 from starling.cluster.server.statistics import Statistics
 from starling.cluster.spec.command import COMMANDS, CommandSpec, CommandStats, Handler
 from starling.protocol.keyslot import key_slot
+from starling.protocol.resp.plain import intern_name
 
 NO_KEYS, SEVERAL_SLOTS = -1, -2
 
@@ -45,6 +46,7 @@ class Entry:
         "first",
         "first_key",
         "flags",
+        "grows",
         "handler",
         "is_keyed",
         "key_step",
@@ -80,6 +82,7 @@ class Entry:
         self.targets = REPLICAS if "pubsub" in self.flags else ALL
         self.may_script = "noscript" not in self.flags
         self.runs_scripts = "runs_scripts" in self.flags
+        self.grows = "denyoom" in self.flags
         self.asks = "asking" in self.flags
         self.only_reads = not (self.may_replicate or self.runs_scripts)
         self.first = spec.name.count("|") + 1
@@ -132,7 +135,7 @@ class Table:
         if entry is None and name in self.specs:
             entry = self._entries[name] = self._entry(self.specs[name])
             if not entry.subcommands and not entry.is_container and "protected" not in entry.flags:
-                self.hot[name] = self.hot[name.upper()] = entry
+                self.hot[intern_name(name)] = self.hot[intern_name(name.upper())] = entry
         return entry
 
     def hot_subcommand(self, argv: Sequence[bytes]) -> Entry | None:

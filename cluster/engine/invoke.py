@@ -11,11 +11,14 @@ from starling.protocol.resp.types import Reply
 def invoke(handler: Callable[..., Reply], context: Context, argv: list[bytes], first: int) -> Reply:
     """With the arguments from `first` on, which come after the command's own words. The commonest
     numbers of them are spelled out: a call with a star takes three times as long."""
-    count = len(argv) - first
-    if count == 1:
-        return handler(context, argv[first])
-    if count == 2:
-        return handler(context, argv[first], argv[first + 1])
-    if count == 3:
-        return handler(context, argv[first], argv[first + 1], argv[first + 2])
+    if first == 1:
+        words = len(argv)
+        if words == 2:
+            return handler(context, argv[1])
+        if words == 3:
+            return handler(context, argv[1], argv[2])
+        if words == 4:
+            return handler(context, argv[1], argv[2], argv[3])
+        if words == 1:
+            return handler(context)
     return handler(context, *argv[first:])

@@ -2,8 +2,10 @@ cimport cython
 
 from starling.cluster.replication.replication cimport Replication
 from starling.cluster.server.journal cimport Journal
+from starling.protocol.resp.pieces cimport encode_command
 
 
+@cython.final
 cdef class Propagation:
     cdef Journal _journal
     cdef Replication _replication
@@ -12,3 +14,5 @@ cdef class Propagation:
 
     @cython.locals(has_file=cython.bint, has_replicas=cython.bint)
     cpdef int wanted(self, int targets) except -1
+    cpdef add(self, object database, list argv)
+    cdef _feed(self, bytes data, int database, int targets)

@@ -3,6 +3,7 @@ cimport cython
 from starling.cluster.engine.propagate cimport Propagation
 from starling.cluster.server.context cimport Server
 from starling.cluster.store.eviction cimport Evictor
+from starling.cluster.store.footprint cimport estimated_bytes
 from starling.cluster.store.keyspace cimport Keyspace
 
 

@@ -10,10 +10,12 @@ Source: https://redis.io/docs/latest/develop/reference/eviction/ and redis.conf 
 
 from __future__ import annotations
 
+from functools import cache
+
 from starling.cluster.engine.propagate import Propagation
 from starling.cluster.server.context import Server
 from starling.cluster.store.eviction import Evictor
-from starling.cluster.store.footprint import footprint
+from starling.cluster.store.footprint import estimated_bytes
 from starling.cluster.store.keyspace import Keyspace
 
 TENACITY_DEFAULT = 10
@@ -48,15 +50,16 @@ class Room:
         if server.loading or not server.limits_memory():
             return True
         over = server.gauge.limited_bytes() - options.maxmemory
-        server.statistics.exceeds_memory(over > 0, server.clock.now_ms)
-        if over <= 0 or server.paused(writes=True):
+        if (over > 0) != bool(server.statistics.memory_exceeded_since_ms):
+            server.statistics.exceeds_memory(over > 0, server.clock.now_ms)
+        if over <= 0 or (not server.lets_read and server.paused(writes=True)):
             return True
         if server.leftovers:  # they count until they have gone, and no key has to go for them
             self.has_more = True
             for _ in range(LEFTOVER_STEPS):
                 server.leftovers.step()
             return True
-        self._evictor.begin()
+        self._evictor.begin(server.clock.now_ms)
         left = evictions_max(options.maxmemory_eviction_tenacity)
         while over > 0 and left > 0:
             victim = self._evictor.choose()
@@ -65,7 +68,8 @@ class Room:
             database, key = victim
             over -= self._evict(database, key)
             left -= 1
-        self._propagation.flush(together=False)
+        if self._propagation.pending:
+            self._propagation.flush(together=False)
         self.has_more = over > 0 and left <= 0
         return over <= 0 or left <= 0
 
@@ -73,7 +77,7 @@ class Room:
         """Removes a key; how many bytes that should free."""
         server = self._server
         entry = database.evict(key)
-        size = footprint(key, entry, SAMPLED_MEMBERS).total_bytes
+        size = estimated_bytes(key, entry, SAMPLED_MEMBERS)
         server.gauge.freed(size)
         server.statistics.evicted_keys += 1
         server.touched(database.index, key, b"evicted")
@@ -82,6 +86,7 @@ class Room:
         return size
 
 
+@cache
 def evictions_max(tenacity: int) -> int:
     """How many keys one request may evict at a maxmemory-eviction-tenacity of 0 to 100."""
     if tenacity >= TENACITY_UNBOUNDED:

@@ -11,8 +11,10 @@ from starling.cluster.session.waiters cimport Waiters
 from starling.cluster.session.watches cimport Watches
 from starling.cluster.store.clock cimport Clock
 from starling.cluster.store.keyspace cimport Keyspace
+from starling.cluster.store.prefetch cimport prefetch
 
 
+@cython.final
 cdef class Server:
     cdef public Clock clock
     cdef public Replication replication
@@ -23,13 +25,17 @@ cdef class Server:
     cdef public TrackingTable tracking
     cdef public Monitors monitors
     cdef public Gauge gauge
-    cdef public object options, core, statistics, scripting
+    cdef public object options, core, statistics, scripting, leftovers
+    cdef public bint _loading
     cdef public set in_transfer
     cdef public long long dirty
-    cdef public double ordinary_usec
+    cdef public long long ordinary_usec
     cdef public bint calm, lets_read, near_limit, save_failed, lacks_in_sync, awaits_in_sync
     cdef dict __dict__
     cdef object __weakref__
+
+    cpdef touched(self, object database, object key, object event, object by=*)
+    cpdef bint limits_memory(self) except -1
 
 
 cdef class Context:

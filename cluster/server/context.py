@@ -35,6 +35,7 @@ from starling.cluster.store.clock import Clock
 from starling.cluster.store.frequency import count_uses
 from starling.cluster.store.keyspace import Keyspace
 from starling.cluster.store.leftovers import Leftovers
+from starling.cluster.store.prefetch import prefetch
 from starling.protocol.rdb.records import PLAIN_BYTES
 from starling.protocol.resp.types import ErrorReply, Reply
 
@@ -300,7 +301,7 @@ class Server:
         self.active_expiry = True
         self.faults = Faults()
         self.plain_bytes = PLAIN_BYTES
-        self.gauge = Gauge(host, databases, self.waiting_bytes, lambda: self.scripting.allocated_bytes)
+        self.gauge = Gauge(host, clock, databases, self.waiting_bytes, lambda: self.scripting.allocated_bytes)
         self.make_room: Callable[[], bool]
         self.near_limit = False
         self.save_failed = False
@@ -374,10 +375,14 @@ class Server:
     def touched(self, database: int, key: bytes, event: bytes, by: Session | None = None) -> None:
         """Tells whoever wants to know that a key has changed; `by` is the client that has changed it, which
         for a script is that of all scripts."""
-        self.tracking.changed(key, by)
-        self.watches.touch((database, key))
-        self.waiters.touch((database, key))
-        self.events.tell(database, event, key)
+        if self.tracking.is_used:
+            self.tracking.changed(key, by)
+        if self.watches.sessions:
+            self.watches.touch((database, key))
+        if self.waiters.all:
+            self.waiters.touch((database, key))
+        if self.events.wanted:
+            self.events.tell(database, event, key)
 
     def exchanged(self, database: int, exists: Callable[[bytes], bool]) -> None:
         """A database has other keys now, or none: tells who waits for some, and who watches one that was
@@ -497,6 +502,10 @@ class Context:
     def now_ms(self) -> int:
         """Unix time, the same all through a command."""
         return self.server.clock.now_ms
+
+    def expect(self, requests: list[list[bytes]]) -> None:
+        """These have been read, and are going to be served one after the other."""
+        prefetch(self.db.slots, requests)
 
     def changed(self, key: bytes, event: bytes, count: int = 1, database: Keyspace | None = None) -> None:
         """Says that this command has changed a key: it is propagated and watchers see it.

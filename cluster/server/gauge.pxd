@@ -1,5 +1,9 @@
 cimport cython
 
+from starling.cluster.store.clock cimport Clock
+
+cdef Py_ssize_t ESTIMATED_BYTES_MIN, ESTIMATED_SHARE
+
 
 @cython.final
 cdef class Gauge:
@@ -7,6 +11,7 @@ cdef class Gauge:
     cdef Py_ssize_t _waited_bytes, _held_by_lua_bytes, _estimated_bytes, _estimated_bytes_max, _counted_bytes
     cdef Py_ssize_t _sampled_at_blocks
     cdef double _sampled_blocks, _sampled_bytes, _sampled_keys
+    cdef Clock _clock
     cdef long _counts
     cdef public Py_ssize_t peak_bytes
 

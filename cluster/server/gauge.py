@@ -29,6 +29,7 @@ from itertools import islice
 from random import Random
 from typing import Protocol
 
+from starling.cluster.store.clock import Clock
 from starling.cluster.store.footprint import footprint_in
 from starling.cluster.store.keyspace import Keyspace
 from starling.protocol.keyslot import key_slot
@@ -71,6 +72,8 @@ class Allocated:
     large_bytes: int
     strangers_bytes_max: int = 0
     """So much of it may belong to TLS handshakes."""
+    kept_until_ns: int = 0
+    """By the clock's stopwatch: until then nothing is counted unless it is asked for `anew`."""
 
 
 class CountsMemory(Protocol):
@@ -84,11 +87,13 @@ class Gauge:
     def __init__(
         self,
         host: CountsMemory,
+        clock: Clock,
         databases: Sequence[Keyspace],
         waiting_bytes: Callable[[], int] = lambda: 0,
         lua_bytes: Callable[[], int] = lambda: 0,
     ) -> None:
         self._host = host
+        self._clock = clock
         self._databases = databases
         self._waiting_bytes = waiting_bytes
         self._lua_bytes = lua_bytes
@@ -107,7 +112,9 @@ class Gauge:
 
     def used_bytes(self) -> int:
         """Counted anew, as far as that may be; with what is estimated since."""
-        counted = self._host.allocated(anew=self._estimated_bytes > self._estimated_bytes_max)
+        counted, is_vague = self._counted, self._estimated_bytes > self._estimated_bytes_max
+        if is_vague or self._clock.stopwatch_ns() >= counted.kept_until_ns:
+            counted = self._host.allocated(anew=is_vague)
         if counted is not self._counted:
             self._counted = counted
             self._estimated_bytes = 0
@@ -149,7 +156,9 @@ class Gauge:
 
     def wrote(self, argv: Sequence[bytes]) -> None:
         """A request that may add data is going to run."""
-        self._estimated_bytes += sum(map(len, argv)) + WRITE_BYTES
+        self._estimated_bytes += WRITE_BYTES
+        for word in argv:
+            self._estimated_bytes += len(word)
 
     def freed(self, count: int) -> None:
         """So many bytes have been given up since the last count."""

@@ -10,3 +10,5 @@ cdef class Journal:
     cdef object _options
     cdef int _database
     cdef long long _stamped_s
+
+    cpdef feed(self, object data, int database=*)

@@ -124,8 +124,7 @@ class Statistics:
     def reset(self) -> None:
         """CONFIG RESETSTAT. The slow log and the latency history stay."""
         for stats in self.commands.values():
-            stats.calls = stats.rejected_calls = stats.failed_calls = 0
-            stats.usec = 0.0
+            stats.calls = stats.rejected_calls = stats.failed_calls = stats.spent_ns = 0
             stats.durations.clear()
         self.errors.clear()
         self._samples.clear()

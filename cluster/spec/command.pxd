@@ -5,9 +5,8 @@ cdef long long SHORT_USEC
 
 @cython.final
 cdef class CommandStats:
-    cdef public long long calls, rejected_calls, failed_calls
-    cdef public double usec
+    cdef public long long calls, rejected_calls, failed_calls, spent_ns
     cdef dict _durations
-    cdef long long[::1] _latest
+    cdef long long[32] _latest  # SHORT_USEC
 
     cpdef count(self, long long usec)

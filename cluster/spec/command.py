@@ -13,7 +13,6 @@ Source: https://redis.io/docs/latest/commands/command/ and the key specification
 
 from __future__ import annotations
 
-from array import array
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import cached_property
@@ -110,15 +109,15 @@ SHORT_USEC = 32
 class CommandStats:
     """What INFO commandstats counts for one command."""
 
-    __slots__ = ("_durations", "_latest", "calls", "failed_calls", "rejected_calls", "usec")
+    __slots__ = ("_durations", "_latest", "calls", "failed_calls", "rejected_calls", "spent_ns")
 
     def __init__(self) -> None:
         self.calls = 0
-        self.usec = 0.0
+        self.spent_ns = 0
         self.rejected_calls = 0
         self.failed_calls = 0
         self._durations: dict[int, int] = {}
-        self._latest = array("q", bytes(8 * SHORT_USEC))
+        self._latest = list(bytes(SHORT_USEC))
 
     def count(self, usec: int) -> None:
         """A call took so many whole microseconds."""
@@ -126,6 +125,11 @@ class CommandStats:
             self._latest[usec] += 1
         else:
             self._durations[usec] = self._durations.get(usec, 0) + 1
+
+    @property
+    def usec(self) -> float:
+        """What all calls have taken."""
+        return self.spent_ns / 1000
 
     @property
     def durations(self) -> dict[int, int]:

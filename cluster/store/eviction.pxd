@@ -9,15 +9,18 @@ cdef class Evictor:
     cdef object _databases, _options, _random
     cdef str _policy, _order
     cdef bint _spares_lasting
-    cdef list _filled, _pool
-    cdef Py_ssize_t _next_database
+    cdef list _pool
+    cdef Py_ssize_t _next_database, _choices_left
+    cdef long long _now_ms
 
-    @cython.locals(each=Keyspace)
-    cpdef begin(self)
-    @cython.locals(database=Keyspace, entry=Entry, index=Py_ssize_t)
+    cpdef begin(self, long long now_ms)
+    @cython.locals(database=Keyspace, entry=Entry, score=cython.longlong)
     cpdef tuple choose(self)
-    @cython.locals(database=Keyspace, entry=Entry, place=Py_ssize_t)
+    @cython.locals(database=Keyspace)
+    cdef tuple _any(self)
+    @cython.locals(database=Keyspace, entry=Entry, score=cython.longlong, lowest=cython.longlong)
     cdef bint _add_candidates(self) except -1
-    @cython.locals(score=cython.longlong)
-    cdef tuple _scored(self, Keyspace database, bytes key, Entry entry)
+    @cython.locals(place=Py_ssize_t)
+    cdef _keep(self, tuple candidate)
+    cdef long long _score(self, Entry entry)
     cdef list _sample(self, Keyspace database, Py_ssize_t count)

@@ -1,27 +1,32 @@
 """Which key goes when memory runs out: the policies of maxmemory-policy, by sampling.
 
-Each round looks at maxmemory-samples random keys of each database and keeps the best candidates of all
-rounds so far in a pool of 16, so that the choice comes close to the true order without keeping one: with 5
-samples the evicted keys are nearly those that an exact LRU would take. Unlike Redis, which keeps the scores
-of pooled keys as they were, the best one is scored anew before it goes: who has been used since is safe
-again.
+For each victim maxmemory-samples random keys of each database are looked at, and the best candidates so far
+are kept in a pool, so that the choice comes close to the true order without keeping one: with 5 samples the
+evicted keys are nearly those that an exact LRU would take. Unlike Redis, which keeps the scores of pooled
+keys as they were, the best one is scored anew before it goes: who has been used since is safe again.
 
 Source: https://redis.io/docs/latest/develop/reference/eviction/ ("Approximated LRU algorithm")
 """
 
 from __future__ import annotations
 
-from bisect import bisect_left, insort
+from bisect import bisect_left
 from collections.abc import Sequence
 from random import Random
+from sys import intern
 
 from starling.cluster.spec.options import Options
 from starling.cluster.store.frequency import MOST, frequency
 from starling.cluster.store.keyspace import Keyspace
 from starling.cluster.store.table import Entry
 
-POOL_MAX = 16
-"""Candidates that are kept from round to round."""
+ROUND_KEYS = 40
+"""So many keys are looked at in one go, for several victims of the same millisecond: to find a random place
+among the keys takes longer than to look at some."""
+POOL_MAX = 128
+"""Candidates that are kept from round to round: Redis's 16 for each victim of a usual one."""
+
+_NO_SCORE = -(1 << 63)
 
 Victim = tuple[Keyspace, bytes]
 
@@ -36,18 +41,20 @@ class Evictor:
         self._random = random
         self._policy = self._order = ""
         self._spares_lasting = False
-        self._filled: list[Keyspace] = []
         self._pool: list[tuple[int, int, bytes]] = []
         self._next_database = 0
+        self._now_ms = self._choices_left = 0
 
-    def begin(self) -> None:
+    def begin(self, now_ms: int) -> None:
         """Under another policy old candidates say nothing."""
         if self._policy != self._options.maxmemory_policy:
             self._policy = self._options.maxmemory_policy
-            which, _, self._order = self._policy.partition("-")
+            which, _, order = self._policy.partition("-")
+            self._order = intern(order)
             self._spares_lasting = which == "volatile"
             self._pool.clear()
-        self._filled = [each for each in self._databases if each.may_have_keys()]
+        if now_ms != self._now_ms:
+            self._now_ms, self._choices_left = now_ms, 0
 
     def choose(self) -> Victim | None:
         """The key to evict next; None when the policy leaves none."""
@@ -55,56 +62,55 @@ class Evictor:
             return None
         if self._order == "random":
             return self._any()
-        while self._add_candidates():
-            while self._pool:
-                best = self._pool.pop()
-                _, index, key = best
-                database = self._databases[index]
-                entry = database.stored(key)
-                if entry is None or (candidate := self._scored(database, key, entry)) is None:
-                    continue
-                if candidate >= best:
-                    return database, key
-                insort(self._pool, candidate)
+        while (self._pool and self._choices_left > 0) or self._add_candidates():
+            score, index, key = self._pool.pop()
+            self._choices_left -= 1
+            database = self._databases[index]
+            entry = database.stored(key)
+            if entry is None or (self._spares_lasting and not entry.expire_ms):
+                continue
+            if self._score(entry) >= score:
+                return database, key
+            self._keep((self._score(entry), index, key))
         return None
 
     def _any(self) -> Victim | None:
         """The databases take turns."""
-        for _ in self._filled:
-            database = self._filled[self._next_database % len(self._filled)]
-            self._next_database += 1
-            for key, _ in self._sample(database, 1):
-                return database, key
+        for _ in self._databases:
+            self._next_database = (self._next_database + 1) % len(self._databases)
+            database = self._databases[self._next_database]
+            if database.may_have_keys():
+                for key, _ in self._sample(database, 1):
+                    return database, key
         return None
 
     def _add_candidates(self) -> bool:
         """One round. False when there is nothing to choose from."""
-        seen = False
-        pool = self._pool
-        for database in self._filled:
-            for key, entry in self._sample(database, self._options.maxmemory_samples):
-                seen = True
-                candidate = self._scored(database, key, entry)
-                if candidate is None or (len(pool) >= POOL_MAX and candidate < pool[0]):
-                    continue
-                place = bisect_left(pool, candidate)
-                if place == len(pool) or pool[place] != candidate:
-                    pool.insert(place, candidate)
+        pool, samples = self._pool, self._options.maxmemory_samples
+        self._choices_left = max(1, ROUND_KEYS // samples)
+        # What was taken from the top has left room at the bottom, where none would ever have its turn.
+        lowest = pool[0][0] if len(pool) > POOL_MAX // 2 else _NO_SCORE
+        for database in self._databases:
+            if database.may_have_keys():
+                for key, entry in self._sample(database, samples * self._choices_left):
+                    score = self._score(entry)
+                    if score > lowest:
+                        self._keep((score, database.index, key))
         del pool[:-POOL_MAX]
-        return seen
+        return bool(pool)
 
-    def _scored(self, database: Keyspace, key: bytes, entry: Entry) -> tuple[int, int, bytes] | None:
-        """A candidate with its score, None where it is none. The higher the score, the sooner it goes; only a
-        key that is used, or given more time, gets a lower one."""
-        if self._spares_lasting and not entry.expire_ms:
-            return None
+    def _keep(self, candidate: tuple[int, int, bytes]) -> None:
+        place = bisect_left(self._pool, candidate)
+        if place == len(self._pool) or self._pool[place] != candidate:
+            self._pool.insert(place, candidate)
+
+    def _score(self, entry: Entry) -> int:
+        """The higher, the sooner a key goes; only one that is used, or given more time, gets a lower one."""
         if self._order == "lru":
-            score = -entry.access_ms
-        elif self._order == "lfu":
-            score = MOST - frequency(entry, database.clock.now_ms, self._options.lfu_decay_time)
-        else:
-            score = -entry.expire_ms
-        return score, database.index, key
+            return -entry.access_ms
+        if self._order == "lfu":
+            return MOST - frequency(entry, self._now_ms, self._options.lfu_decay_time)
+        return -entry.expire_ms
 
     def _sample(self, database: Keyspace, count: int) -> list[tuple[bytes, Entry]]:
         if not self._spares_lasting:

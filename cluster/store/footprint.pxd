@@ -1,6 +1,8 @@
 cimport cython
 
-from starling.cluster.store.table cimport Entry, Slot
+from starling.cluster.store.table cimport Entry, Slot, value_in
+
+cdef Py_ssize_t _STRING_BYTES, _EXPIRING_STRING_BYTES
 
 
 @cython.final
@@ -17,6 +19,7 @@ cdef class Footprint:
 
 
 cpdef Footprint footprint(bytes key, Entry entry, Py_ssize_t samples)
+cpdef Py_ssize_t estimated_bytes(bytes key, Entry entry, Py_ssize_t samples) except -1
 cpdef Footprint footprint_in(Slot slot, bytes key, Py_ssize_t samples)
 @cython.locals(found=Footprint)
 cdef Footprint _without_place(bytes key, Entry entry, Py_ssize_t samples)

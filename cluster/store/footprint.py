@@ -15,9 +15,10 @@ from typing import Any, Final
 
 from sortedcontainers import SortedList
 
-from starling.cluster.store.table import IS_PACKED, Entry, Slot
+from starling.cluster.store.table import IS_PACKED, Entry, Slot, value_in
 from starling.cluster.store.values.expiring_hash import ExpiringHash
 from starling.cluster.store.values.packed import Packed
+from starling.cluster.store.values.ranking import Ranking
 from starling.cluster.store.values.sparse_registers import EditableSketch
 from starling.cluster.store.values.stream_groups import Pending
 
@@ -55,6 +56,7 @@ _SORTED_LIST_BYTES: Final = 64
 _FOLLOWED: Final[dict[type, tuple[str, ...]]] = {
     Pending: ("delivered_ms",),
     ExpiringHash: ("ends", "_heap"),
+    Ranking: (),
 }
 """Where not all attributes lead to something of the object's own."""
 
@@ -152,6 +154,14 @@ def footprint(key: bytes, entry: Entry, samples: int) -> Footprint:
     return found
 
 
+def estimated_bytes(key: bytes, entry: Entry, samples: int) -> int:
+    """About the total of footprint(), and for a string in a tenth of the time."""
+    value = value_in(entry)
+    if type(value) is not bytes:
+        return footprint(key, entry, samples).total_bytes
+    return len(key) + len(value) + (_EXPIRING_STRING_BYTES if entry.expire_ms else _STRING_BYTES)
+
+
 def footprint_in(slot: Slot, key: bytes, samples: int) -> Footprint:
     """As footprint(), with the key's share of the table that its slot is now."""
     found = _without_place(key, slot[key], samples)
@@ -171,7 +181,9 @@ def _without_place(key: bytes, entry: Entry, samples: int) -> Footprint:
         found.add(value.large(), samples)
         if value.held_bytes():
             found.count(value.held_bytes())
-    if value is entry.value or not (IS_PACKED or isinstance(value, Packed)):
+    # What lies in the entry is another object each time, but for the shortest bytes, which Python has once.
+    is_kept = value is entry.value and (type(value) is not bytes or len(value) > 1)
+    if is_kept or not (IS_PACKED or isinstance(value, Packed)):
         found.add(value, samples)
     if entry.expire_ms:
         if IS_PACKED:
@@ -195,3 +207,13 @@ def _attributes(thing: Any) -> Iterable[Any]:
         slots = (kind.__dict__.get("__slots__", ()) for kind in type(thing).__mro__)
         followed = tuple(name for each in slots for name in ((each,) if isinstance(each, str) else each))
     return (getattr(thing, name, None) for name in followed if not name.startswith("__"))
+
+
+def _beside_string_bytes(expire_ms: int) -> int:
+    """What a string takes up beyond its bytes and its key's, going by an ordinary one."""
+    key, value = bytes(20), bytes(20)
+    return footprint(key, Slot().add(key, value, expire_ms, 0), 0).total_bytes - len(key) - len(value)
+
+
+_STRING_BYTES: Final = _beside_string_bytes(0)
+_EXPIRING_STRING_BYTES: Final = _beside_string_bytes(1 << 40)

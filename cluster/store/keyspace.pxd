@@ -41,6 +41,11 @@ cdef class Keyspace:
     @cython.locals(slot=Slot, entry=Entry)
     cpdef bint load(self, bytes key, object value, long long expire_ms=*) except -1
     @cython.locals(slot=Slot, entry=Entry)
+    cpdef bint delete(self, bytes key) except -1
+    cdef Slot _begin_slot(self, bytes key)
+    @cython.locals(keys=Slot)
+    cdef _tighten(self, int slot)
+    @cython.locals(slot=Slot, entry=Entry, count=Py_ssize_t)
     cpdef Entry evict(self, bytes key)
     cpdef bint may_have_keys(self) except -1
     cpdef list sample(self, object random, Py_ssize_t count)

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from array import array
 from bisect import bisect_right
-from itertools import accumulate, chain
+from collections.abc import Sequence
+from itertools import chain
 from random import Random
 
 from starling.cluster.store.table import Entry, Slot
@@ -28,7 +30,7 @@ class RandomKeys:
 
     def __init__(self) -> None:
         self._pool: list[bytes] = []
-        self._ends: list[int] = []
+        self._ends: Sequence[int] = ()
         self._keys_left = 0
 
     def forget(self) -> None:
@@ -57,15 +59,13 @@ class RandomKeys:
             ends = self._slot_ends(slots, count)
             slot = filled.find(1, bisect_right(ends, int(random.random() * ends[-1])))
         while slot >= 0 and len(found) < count:
-            keys, wanted = slots[slot], count - len(found)
+            keys = slots[slot]
             if len(keys) > DRAWN_SLOT_MAX:
                 break
-            found += (
-                keys.items()
-                if len(keys) <= wanted
-                else [(key, keys[key]) for key in keys.draw(random, wanted)]
-            )
-            slot = filled.find(1, slot + 1)
+            keys.sample(random, count - len(found), found)
+            slot += 1
+            if slot == len(slots) or not (len(keys) or filled[slot]):
+                slot = filled.find(1, slot)
         if not found and size:
             drawn = [self.one(slots, filled, size, random) for _ in range(count)]
             found = [(key, slots[key_slot(key)][key]) for key in drawn if key is not None]
@@ -96,11 +96,15 @@ class RandomKeys:
         self._pool = list(chain.from_iterable(keys))
         return bool(self._pool)
 
-    def _slot_ends(self, slots: list[Slot], count: int) -> list[int]:
+    def _slot_ends(self, slots: list[Slot], count: int) -> Sequence[int]:
         """How many keys there are up to the end of each slot, or were until lately; for one who draws `count`
         keys by it."""
         self._keys_left -= count
         if self._keys_left < 0:
-            self._ends = list(accumulate(map(len, slots)))
+            self._ends = ends = array("q", bytes(8 * len(slots)))
+            total = 0
+            for slot, keys in enumerate(slots):
+                total += len(keys)
+                ends[slot] = total
             self._keys_left = SIZES_KEYS
         return self._ends

@@ -1,6 +1,9 @@
 cimport cython
 from libc.string cimport memcpy
 
+cdef extern from *:
+    void fetch "__builtin_prefetch" (void* memory)
+
 cdef enum:
     AN_OBJECT = -1
     WORDS = -2  # the pointer is to the words of a collection; a number for each kind, from here down
@@ -65,6 +68,10 @@ cdef class Slot:
     cpdef Entry get(self, bytes key)
     cpdef Entry add(self, bytes key, object value, long long expire_ms, long long access_ms)
     cpdef Entry pop(self, bytes key)
+    cpdef sample(self, random, Py_ssize_t count, list found)
+    cpdef tighten(self)
+    cdef void fetch_place(self, unsigned int hash) noexcept
+    cdef void* likely_entry(self, unsigned int hash) noexcept
     cdef bytes _drawn(self, random)
     cdef Slot _part(self, unsigned int hash)
     cdef int _split(self) except -1

@@ -29,6 +29,7 @@ IS_PACKED = False
 KIND_MASK: Final = 0x7F
 
 _KINDS: Final[list[type[View]]] = []
+_new: Final = object.__new__
 
 
 def admit(kind: type[View]) -> None:
@@ -108,7 +109,7 @@ def value_in(entry: Entry) -> Value:
         kind = _KINDS[held[0] & KIND_MASK]
     else:
         return value
-    view: Hash | List | Set | SortedSet = kind.__new__(kind)
+    view: Hash | List | Set | SortedSet = _new(kind)
     view._home = entry
     return view
 
@@ -139,6 +140,12 @@ class Slot(dict[bytes, Entry]):
     def draw(self, random: Random, count: int) -> list[bytes]:
         """So many times one of the keys, each as likely as any other; there are some."""
         return random.choices(list(self), k=count)
+
+    def sample(self, random: Random, count: int, found: list[tuple[bytes, Entry]]) -> None:
+        """Appends keys with their entries: all, or where there are more than `count`, so many drawn ones."""
+        found += (
+            self.items() if len(self) <= count else [(key, self[key]) for key in self.draw(random, count)]
+        )
 
     def shed(self, count: int) -> list[Entry]:
         """Takes out up to so many entries; the slot is not asked for any of the others then."""

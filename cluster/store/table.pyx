@@ -10,6 +10,7 @@ large slot is made of parts that are slots themselves: to grow as one it would n
 
 cimport cython
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
+from cpython.list cimport PyList_GET_ITEM, PyList_GET_SIZE
 from cpython.mem cimport PyMem_Calloc, PyMem_Free
 from cpython.object cimport PyObject, PyObject_Hash, PyTypeObject
 from cpython.ref cimport Py_DECREF, Py_INCREF
@@ -47,11 +48,10 @@ def admit(kind):
 
 cdef short code_of(kind) noexcept:
     """What stands in Entry._text_bytes for the words of such a collection; AN_OBJECT where it is to be one."""
-    cdef short code = WORDS
-    for each in kinds:
-        if each is kind:
-            return code
-        code -= 1
+    cdef short at
+    for at in range(PyList_GET_SIZE(kinds)):
+        if PyList_GET_ITEM(kinds, at) == <PyObject*>kind:
+            return WORDS - at
     return AN_OBJECT
 
 
@@ -268,6 +268,30 @@ cdef class Slot:
                 return &self._places[number - FIRST]
             at = at + 1 & self._mask
 
+    cdef void fetch_place(self, unsigned int hash) noexcept:
+        """Asks for the memory where the search for a key begins."""
+        if self._parts != NULL:
+            (<Slot>self._parts[hash >> PART_SHIFT]).fetch_place(hash)
+        elif self._index != NULL:
+            fetch(<char*>self._index + (hash & self._mask) * number_bytes(self._room))
+        elif self._used:
+            fetch(self._places)
+            fetch(&self._places[self._used // 2])
+            fetch(&self._places[self._used - 1].hash)
+
+    cdef void* likely_entry(self, unsigned int hash) noexcept:
+        """That of a key with this hash, or another one, or NULL; no entry is looked at."""
+        cdef unsigned int at
+        if self._parts != NULL:
+            return (<Slot>self._parts[hash >> PART_SHIFT]).likely_entry(hash)
+        if self._index != NULL:
+            at = number_at(self._index, self._room, hash & self._mask)
+            return self._places[at - FIRST].entry if at >= FIRST else NULL
+        for at in range(self._used):
+            if self._places[at].hash == hash:
+                return self._places[at].entry
+        return NULL
+
     cpdef Entry get(self, bytes key):
         cdef Place* found
         if self._parts != NULL:
@@ -329,6 +353,23 @@ cdef class Slot:
     def draw(self, random, Py_ssize_t count):
         return [self._drawn(random) for _ in range(count)]
 
+    cpdef sample(self, random, Py_ssize_t count, list found):
+        cdef unsigned int at
+        cdef Entry entry
+        if self._count > count:
+            for _ in range(count):
+                key = self._drawn(random)
+                found.append((key, self.get(key)))
+        elif self._parts != NULL:
+            found += self.items()
+        else:
+            for at in range(self._used):
+                fetch(self._places[at].entry)
+            for at in range(self._used):
+                if self._places[at].entry != NULL:
+                    entry = <Entry>self._places[at].entry
+                    found.append((PyBytes_FromStringAndSize(key_of(entry), entry._key_bytes), entry))
+
     cdef bytes _drawn(self, random):
         cdef Place* place
         cdef Slot part
@@ -385,7 +426,7 @@ cdef class Slot:
         self._places, self._index, self._mask, self._room, self._used = places, index, size - 1, room, used
         return 0
 
-    def tighten(self):
+    cpdef tighten(self):
         if self._parts == NULL and self._room > 2 * self._count + ROOM_MIN:
             self._resize(self._count)
 

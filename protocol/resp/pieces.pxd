@@ -29,6 +29,7 @@ cdef inline bint read_integer(const char* text, Py_ssize_t size, long long* valu
 
 
 cpdef add_bulk(bytearray out, object value)
+cpdef bint add_bulks(bytearray out, object values) except -1
 cpdef add_integer(bytearray out, object value)
 cpdef add_line(bytearray out, bytes mark, object text)
 cpdef add_array(bytearray out, Py_ssize_t size)

@@ -5,15 +5,28 @@ from cpython.bytearray cimport PyByteArray_AS_STRING, PyByteArray_GET_SIZE, PyBy
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
 from libc.string cimport memcpy
 
+cdef extern from "Python.h":
+    ctypedef struct PyByteArrayObject:
+        Py_ssize_t ob_alloc, ob_exports
+        char* ob_bytes
+        char* ob_start
+    void Py_SET_SIZE(PyByteArrayObject* array, Py_ssize_t size)
+
 cdef enum:
     DIGITS = 24
+    SPARE_BYTES = 200
 
 
 cdef inline char* extend(bytearray out, Py_ssize_t size) except NULL:
-    """Room for so many bytes more, and where it begins."""
+    """Room for so many bytes more, and where it begins. Left to itself, a short bytearray would move for nearly
+    each reply."""
+    cdef PyByteArrayObject* array = <PyByteArrayObject*>out
     cdef Py_ssize_t before = PyByteArray_GET_SIZE(out)
-    PyByteArray_Resize(out, before + size)
-    return PyByteArray_AS_STRING(out) + before
+    if array.ob_exports or array.ob_start - array.ob_bytes + before + size >= array.ob_alloc:
+        PyByteArray_Resize(out, before + size + SPARE_BYTES)
+    Py_SET_SIZE(array, before + size)
+    array.ob_start[before + size] = 0
+    return array.ob_start + before
 
 
 cdef inline char* written(char* end, char mark, long long value) noexcept:
@@ -53,6 +66,19 @@ cpdef add_bulk(bytearray out, object value):
     else:
         size = PyByteArray_GET_SIZE(<bytearray?>value)
         bulk(extend(out, bulk_size(size)), PyByteArray_AS_STRING(value), size)
+
+
+cpdef bint add_bulks(bytearray out, object values) except -1:
+    cdef Py_ssize_t size = 0
+    cdef char* at
+    for value in values:
+        if type(value) is not bytes:
+            return False
+        size += bulk_size(PyBytes_GET_SIZE(value))
+    at = extend(out, size)
+    for value in values:
+        at = bulk(at, PyBytes_AS_STRING(value), PyBytes_GET_SIZE(value))
+    return True
 
 
 cpdef add_integer(bytearray out, object value):

@@ -1,1 +1,1 @@
-cpdef Py_ssize_t read_plain(bytes data, list found) except -1
+cpdef Py_ssize_t read_plain(object data, Py_ssize_t start, list found) except -1

@@ -1,9 +1,8 @@
 """Requests in the form in which nearly all of them come: small, and whole in one read.
 
 What has come is split at its line ends, and taken as long as it is plain, line for line: small counts and
-sizes, no line end inside an argument. That costs about what hiredis costs for a long pipeline and half for a
-single request; and hiredis, which is made for replies, would have to be guarded against nested and other
-types and against reserving memory on a mere promise.
+sizes, no line end inside an argument. hiredis is quicker, but made for replies: it would have to be guarded
+against nested and other types and against reserving memory on a mere promise.
 """
 
 from __future__ import annotations
@@ -15,8 +14,16 @@ _PARTS: Final = {b"*%d" % count: 2 * count for count in range(1, 1025)}
 _BULK_HEADERS: Final = tuple(b"$%d" % size for size in range(4096))
 
 
-def read_plain(data: bytes, found: list[list[bytes]]) -> int:
-    """Appends the plain requests at the start of `data` to `found`; how many bytes they take."""
+def intern_name(word: bytes) -> bytes:
+    """The object that the compiled form gives from now on for a request's first word where it is this one: a
+    dict finds its own key sooner than an equal one."""
+    return word
+
+
+def read_plain(data: bytes | bytearray, start: int, found: list[list[bytes]]) -> int:
+    """Appends the plain requests that `data` has from `start` on to `found`; where they end."""
+    if start or type(data) is not bytes:
+        return start + read_plain(bytes(memoryview(data)[start:]), 0, found)
     parts = data.split(b"\r\n")
     start, last = 0, len(parts) - 1
     headers = _BULK_HEADERS

@@ -2,6 +2,7 @@
 """The twin of plain.py: reads requests where they stand. An argument may have line ends in it here, and be as
 large as what has come."""
 
+from cpython.bytearray cimport PyByteArray_AS_STRING
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
 from cpython.list cimport PyList_New, PyList_SET_ITEM
 from cpython.ref cimport Py_INCREF
@@ -14,6 +15,12 @@ cdef enum:
     NAME_BYTES_MAX = 16
 
 cdef list names = [b""] * NAMES
+cdef dict interned = {}
+
+
+def intern_name(bytes word):
+    names[:] = [b""] * NAMES
+    return interned.setdefault(word, word)
 
 
 cdef inline bytes name(const char* at, Py_ssize_t size):
@@ -26,7 +33,8 @@ cdef inline bytes name(const char* at, Py_ssize_t size):
     place = (at[0] * 5 + at[size >> 1] * 3 + size) % <unsigned int>NAMES
     known = <bytes>names[place]
     if PyBytes_GET_SIZE(known) != size or memcmp(PyBytes_AS_STRING(known), at, size):
-        known = names[place] = PyBytes_FromStringAndSize(at, size)
+        known = PyBytes_FromStringAndSize(at, size)
+        known = names[place] = interned.get(known, known)
     return known
 
 
@@ -48,10 +56,10 @@ cdef inline const char* number(const char* at, const char* end, char mark, Py_ss
     return at + 2
 
 
-cpdef Py_ssize_t read_plain(bytes data, list found) except -1:
-    cdef const char* start = PyBytes_AS_STRING(data)
-    cdef const char* end = start + PyBytes_GET_SIZE(data)
-    cdef const char* taken = start
+cpdef Py_ssize_t read_plain(object data, Py_ssize_t start, list found) except -1:
+    cdef const char* first = PyBytes_AS_STRING(data) if type(data) is bytes else PyByteArray_AS_STRING(<bytearray?>data)
+    cdef const char* end = first + len(data)
+    cdef const char* taken = first + start
     cdef const char* at
     cdef Py_ssize_t count, size, place
     cdef list argv
@@ -59,12 +67,12 @@ cpdef Py_ssize_t read_plain(bytes data, list found) except -1:
     while True:
         at = number(taken, end, c"*", &count)
         if at == NULL or not 0 < count <= WORDS_MAX:
-            return taken - start
+            return taken - first
         argv = PyList_New(count)
         for place in range(count):
             at = number(at, end, c"$", &size)
             if at == NULL or end - at < size + 2 or at[size] != c"\r" or at[size + 1] != c"\n":
-                return taken - start
+                return taken - first
             word = PyBytes_FromStringAndSize(at, size) if place else name(at, size)
             Py_INCREF(word)  # for the list
             PyList_SET_ITEM(argv, place, word)

@@ -11,12 +11,22 @@ cdef class Limits:
 cdef class RequestReader:
     cdef public Limits limits
     cdef public bint authenticated
+    cdef public object on_pipeline
     cdef list _ready, _argv
     cdef bytearray _buffer
     cdef Py_ssize_t _position, _missing, _bulk_size, _taken
     cdef bint _split
 
+    @cython.locals(end=cython.Py_ssize_t)
     cpdef feed(self, bytes data)
     cpdef list next(self)
-    @cython.locals(found=list, taken=cython.Py_ssize_t)
-    cdef _read_plain(self, bytes data)
+    @cython.locals(found=list, end=cython.Py_ssize_t)
+    cdef Py_ssize_t _read_plain(self, object data, Py_ssize_t start) except -1
+    cdef list _next_carefully(self)
+    cdef list _one(self)
+    cdef list _arguments(self)
+    cdef bint _multibulk_header(self) except -1
+    cdef bint _bulk_header(self) except -1
+    @cython.locals(at=cython.Py_ssize_t)
+    cdef bytes _line(self, bytes end, str too_big)
+    cdef _advance(self, Py_ssize_t position)

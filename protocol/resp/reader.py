@@ -5,6 +5,7 @@ Source: https://redis.io/docs/latest/develop/reference/protocol-spec/
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Final, cast
 
 import hiredis
@@ -66,6 +67,7 @@ class RequestReader:
         "_taken",
         "authenticated",
         "limits",
+        "on_pipeline",
     )
 
     def __init__(self, limits: Limits | None = None) -> None:
@@ -74,6 +76,8 @@ class RequestReader:
         """While False, the small limits for strangers hold. Set it before feeding, or between two calls of
         next().
         """
+        self.on_pipeline: Callable[[list[list[bytes]]], None] | None = None
+        """Is shown requests that have been read together, before next() gives them."""
         self._ready: list[list[bytes]] = []
         """The next one last."""
         self._buffer = bytearray()
@@ -101,8 +105,8 @@ class RequestReader:
             self._split = True
             if self.pending_bytes > self.limits.query_buffer_bytes:
                 raise QueryBufferExceeded("Protocol error: query buffer limit exceeded")
-        else:
-            self._read_plain(data)
+        elif (end := self._read_plain(data, 0)) < len(data):
+            self._buffer += data[end:]
 
     def next(self) -> list[bytes] | None:
         """The next request, never empty; None when more bytes are needed. Raises ProtocolError, and then
@@ -112,19 +116,18 @@ class RequestReader:
             return self._ready.pop()
         return self._next_carefully() if self._buffer else None
 
-    def _read_plain(self, data: bytes) -> None:
-        """Makes requests of what is plain at the start of `data`, and keeps the rest for the careful
-        reader.
-        """
-        if not self.authenticated or len(data) > self.limits.bulk_bytes:
-            self._buffer += data
-            return
+    def _read_plain(self, data: bytes | bytearray, start: int) -> int:
+        """Makes requests of what is plain from `start` on; where the careful reader's part begins."""
+        if not self.authenticated or len(data) - start > self.limits.bulk_bytes:
+            return start
         found: list[list[bytes]] = []
-        taken = read_plain(data, found)
-        found.reverse()
+        end = read_plain(data, start, found)
+        if len(found) > 1:
+            found.reverse()
+            if self.on_pipeline is not None:
+                self.on_pipeline(found)
         self._ready = found + self._ready if self._ready else found
-        if taken < len(data):
-            self._buffer += data[taken:]
+        return end
 
     # The careful reader.
 
@@ -135,23 +138,16 @@ class RequestReader:
             self._position = 0
             return None
         self._taken = 0
-        if self._position == len(self._buffer):
+        if self._split:
+            # The cut request is complete; what follows it may be whole and plain again. Tried once for each
+            # feed, so that reading stays linear in the bytes fed.
+            self._split = False
+            del self._buffer[: self._read_plain(self._buffer, self._position)]
+            self._position = 0
+        elif self._position == len(self._buffer):
             self._buffer.clear()
             self._position = 0
-            self._split = False
-        elif self._split:
-            self._hand_back()
         return argv
-
-    def _hand_back(self) -> None:
-        """The cut request is complete; what follows it may be whole and plain again. Tried once for each
-        feed, so that reading stays linear in the bytes fed.
-        """
-        self._split = False
-        rest = bytes(self._buffer[self._position :])
-        self._buffer.clear()
-        self._position = 0
-        self._read_plain(rest)
 
     def _one(self) -> list[bytes] | None:
         """One request that is not empty, or None."""

@@ -5,10 +5,10 @@ Source: https://redis.io/docs/latest/develop/reference/protocol-spec/
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Sequence
 from typing import Final
 
-from starling.protocol.resp.pieces import add_array, add_bulk, add_integer, add_line
+from starling.protocol.resp.pieces import add_array, add_bulk, add_bulks, add_integer, add_line
 from starling.protocol.resp.types import (
     LATER,
     NO_REPLY,
@@ -54,7 +54,9 @@ def _encode_bulk(value: bytes, _protocol: int, out: bytearray) -> None:
     add_bulk(out, value)
 
 
-def _encode_items(items: Iterable[Reply], protocol: int, out: bytearray) -> None:
+def _encode_items(items: Sequence[Reply], protocol: int, out: bytearray) -> None:
+    if add_bulks(out, items):
+        return
     for item in items:
         if type(item) is bytes:
             add_bulk(out, item)

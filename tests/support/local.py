@@ -9,6 +9,7 @@ from typing import cast
 from starling.cluster.core.core import Core, Settings
 from starling.cluster.core.orders import AddSlots
 from starling.cluster.engine.engine import Engine
+from starling.cluster.replication.backlog import Backlog
 from starling.cluster.replication.replication import Replication
 from starling.cluster.server.context import Context, Host, Server, Usage
 from starling.cluster.server.gauge import Allocated
@@ -31,6 +32,7 @@ class TappedReplication(Replication):
 
     def __init__(self, options: Options, rng: random.Random) -> None:
         super().__init__(options, rng)
+        self.backlog = Backlog(0, 1)
         self.fed: list[list[bytes]] = []
 
     def feeds_anyone(self) -> bool:

@@ -32,7 +32,7 @@ def ping(ctx: Context, *message: bytes) -> Reply:
     """Answers, to show that the connection and the server are alive."""
     if len(message) > 1:
         raise CommandError("ERR wrong number of arguments for 'ping' command")
-    if ctx.session.protocol == 2 and ctx.session.kind is _SUBSCRIBED:
+    if ctx.session.kind is _SUBSCRIBED and ctx.session.protocol == 2:
         return [b"pong", message[0] if message else b""]
     return message[0] if message else PONG
 

@@ -61,10 +61,11 @@ def _set_fields(ctx: Context, key: bytes, words: tuple[bytes, ...], name: str) -
         raise wrong_arity(name)
     value = ctx.db.typed_or_new(key, Hash)
     bounds = limits(ctx)
-    added = 0
-    for at in range(0, len(words), 2):
+    added = at = 0
+    while at < len(words):
         added += value.set(words[at], words[at + 1], bounds)
-    ctx.changed(key, b"hset", len(words) // 2)
+        at += 2
+    ctx.changed(key, b"hset", at // 2)
     return added
 
 

@@ -34,9 +34,9 @@ def rpush(ctx: Context, key: bytes, *elements: bytes) -> Reply:
 
 def _push(ctx: Context, key: bytes, elements: tuple[bytes, ...], event: bytes) -> int:
     value = ctx.db.typed_or_new(key, List)
-    value.push(elements, event == b"lpush")
+    size = value.push(elements, event == b"lpush")
     ctx.changed(key, event, len(elements))
-    return len(value)
+    return size
 
 
 @command("LPUSHX", "key element+", group="list", since="2.2.0", flags="WRITE DENYOOM FAST", keys="RW INSERT",
@@ -77,7 +77,7 @@ def _pop(ctx: Context, key: bytes, count: tuple[bytes, ...], left: bool) -> Repl
     if len(count) > 1:
         raise wrong_arity("lpop" if left else "rpop")
     wanted = positive(count[0]) if count else 1
-    value = target(ctx, key, List)
+    value = ctx.db.typed_target(key, List)
     if value is None:
         return NULL_ARRAY if count else None
     if count:

@@ -55,7 +55,7 @@ class Hash(Packed):
 
     def __len__(self) -> int:
         large = self.large()
-        return self.count() // 2 if large is None else len(large)
+        return self.count() // 2 if large is None else large.count
 
     def __contains__(self, field: bytes) -> bool:
         large = self.large()

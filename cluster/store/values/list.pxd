@@ -9,6 +9,6 @@ from starling.cluster.store.values.packed cimport Packed
 @cython.no_gc
 cdef class List(Packed):
     @cython.locals(large=Large, held=Elements)
-    cpdef push(self, object elements, bint left)
+    cpdef Py_ssize_t push(self, object elements, bint left) except -1
     @cython.locals(large=Large, held=Elements, place=cython.Py_ssize_t)
     cpdef pop(self, bint left)

@@ -44,18 +44,19 @@ class List(Packed):
         elements: Iterable[bytes] = self.elements
         return iter(elements)
 
-    def push(self, elements: Sequence[bytes], left: bool) -> None:
-        """Puts elements to an end, one after the other."""
+    def push(self, elements: Sequence[bytes], left: bool) -> int:
+        """Puts elements to an end, one after the other; how many there are then."""
         large = self.large()
         if large is None:
             if self.splice(self.place(0) if left else self.end(), 0, elements[::-1] if left else elements):
-                return
+                return self.count()
             large = self.enlarge(Elements(self.words()))
         held = large.elements
         if left:
             held.extendleft(elements)
         else:
             held.extend(elements)
+        return len(held)
 
     def pop(self, left: bool) -> bytes:
         """Takes the element at an end; there is one."""

@@ -52,7 +52,7 @@ class Set(Packed):
 
     def __len__(self) -> int:
         large = self.large()
-        return self.count() if large is None else len(large)
+        return self.count() if large is None else large.count
 
     def __contains__(self, member: bytes) -> bool:
         large = self.large()

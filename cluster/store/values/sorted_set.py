@@ -66,7 +66,7 @@ class SortedSet(Packed):
 
     def __len__(self) -> int:
         large = self.large()
-        return self.count() // 2 if large is None else len(large)
+        return self.count() // 2 if large is None else large.count
 
     def __contains__(self, member: bytes) -> bool:
         return self.score(member) is not None

@@ -6,13 +6,14 @@ import pytest
 
 from starling.cluster.engine.room import KEYS_MIN, evictions_max
 from starling.cluster.server.gauge import Allocated
-from starling.cluster.store.table import IS_PACKED
+from starling.cluster.store.footprint import estimated_bytes
+from starling.cluster.store.table import Slot
 from starling.protocol.resp.types import OK
 from tests.support.local import Local
 
 OOM = b"OOM command not allowed when used memory > 'maxmemory'."
 VALUE = "v" * 1000
-KEY_BYTES = 1074 if IS_PACKED else 1200
+KEY_BYTES = estimated_bytes(b"k", Slot().add(b"k", VALUE.encode(), 0, 0), 0)
 """What a key with such a value is taken to free."""
 
 

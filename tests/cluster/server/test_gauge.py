@@ -22,7 +22,7 @@ class Process:
 
 def gauge(*databases: Keyspace) -> tuple[Gauge, Process]:
     process = Process()
-    return Gauge(process, databases), process
+    return Gauge(process, Clock(), databases), process
 
 
 def test_what_was_there_at_the_start_does_not_count() -> None:
@@ -61,7 +61,7 @@ def test_only_so_much_is_estimated_before_memory_is_counted_anew() -> None:
 
 def test_what_waits_for_others_is_not_limited() -> None:
     process, waiting = Process(), [3000]
-    measured = Gauge(process, (), lambda: waiting[0])
+    measured = Gauge(process, Clock(), (), lambda: waiting[0])
     process.told = Allocated(1000, 60_000)
     assert (measured.used_bytes(), measured.limited_bytes()) == (10_000, 7000)
     waiting[0] = 0  # it has gone, but is still in what was counted
@@ -72,7 +72,7 @@ def test_what_waits_for_others_is_not_limited() -> None:
 
 def test_luas_heap_is_not_ours_to_make_smaller() -> None:
     process = Process()
-    measured = Gauge(process, (), lua_bytes=lambda: 4000)
+    measured = Gauge(process, Clock(), (), lua_bytes=lambda: 4000)
     process.told = Allocated(1000, 60_000)
     assert (measured.used_bytes(), measured.limited_bytes()) == (6000, 6000)
 
@@ -127,3 +127,18 @@ def test_all_keys_may_be_in_one_slot() -> None:
     process.told = Allocated(400_000, 50_000)
     measured.used_bytes()
     assert measured.small_object_bytes > 150
+
+
+def test_the_process_is_not_asked_while_it_keeps_its_count_unless_much_is_written() -> None:
+    _, process = gauge()
+    now_ns = [0]
+    measured = Gauge(process, Clock(stopwatch_ns=lambda: now_ns[0]), ())
+    process.told = Allocated(1000, 51_000, kept_until_ns=10)
+    assert measured.used_bytes() == 1000
+    process.told = Allocated(1000, 52_000, kept_until_ns=20)
+    assert measured.used_bytes() == 1000
+    now_ns[0] = 10
+    assert measured.used_bytes() == 2000
+    process.told = Allocated(1000, 53_000)
+    measured.wrote([bytes(1 << 20)])
+    assert measured.used_bytes() == 3000

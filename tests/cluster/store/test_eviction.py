@@ -30,7 +30,7 @@ class Room:
 
     def evict(self, count: int) -> list[tuple[int, bytes]]:
         gone = []
-        self.evictor.begin()
+        self.evictor.begin(self.clock.now_ms)
         for _ in range(count):
             victim = self.evictor.choose()
             if victim is None:

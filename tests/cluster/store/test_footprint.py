@@ -9,7 +9,7 @@ import tracemalloc
 import pytest
 
 import starling
-from starling.cluster.store.footprint import Footprint, footprint, footprint_in, shares
+from starling.cluster.store.footprint import Footprint, estimated_bytes, footprint, footprint_in, shares
 from starling.cluster.store.keyspace import Value
 from starling.cluster.store.table import Entry, Slot
 from starling.cluster.store.values.hash import Hash
@@ -137,3 +137,11 @@ def test_a_share_of_the_slots_table_belongs_to_the_key() -> None:
         slot.add(b"k%d" % at, b"value", 0, 1)
     crowded = footprint_in(slot, b"key", 0)
     assert alone.total_bytes > crowded.total_bytes + 20
+
+
+@pytest.mark.parametrize("size", [0, 100, 5000])
+@pytest.mark.parametrize("expire_ms", [0, 1 << 41])
+def test_the_estimate_of_a_string_is_off_by_rounding_only(size: int, expire_ms: int) -> None:
+    entry = Slot().add(b"key", bytes(size), expire_ms, 0)
+    exact = footprint(b"key", entry, 0).total_bytes
+    assert estimated_bytes(b"key", entry, 0) == pytest.approx(exact, abs=32, rel=0.02)

@@ -14,7 +14,7 @@ PING = b"*1\r\n$4\r\nPING\r\n"
 
 def read(data: bytes) -> tuple[list[list[bytes]], int]:
     found: list[list[bytes]] = []
-    return found, read_plain(data, found)
+    return found, read_plain(data, 0, found)
 
 
 @given(st.lists(st.lists(st.binary(max_size=20), min_size=1, max_size=4), max_size=6), st.integers(0, 200))

@@ -230,3 +230,12 @@ def test_replies_that_are_none() -> None:
     reader.feed(b"what?\r\n")
     with pytest.raises(ProtocolError, match="Protocol error"):
         reader.replies()
+
+
+def test_a_pipeline_is_shown_beforehand_also_behind_a_cut_request() -> None:
+    reader, shown = RequestReader(), list[list[bytes]]()
+    reader.on_pipeline = shown.extend
+    argvs = [[b"GET", b"%d" % number] for number in range(5)]
+    data = b"".join(map(encode_command, argvs))
+    assert read(*cut(data, [len(data) // 2]), reader=reader) == argvs
+    assert sorted(shown) == argvs[:2] + argvs[3:]

@@ -35,7 +35,7 @@ def test_commands_keys_and_errors_are_told_as_info_has_them() -> None:
 def test_durations_are_a_histogram_and_in_seconds() -> None:
     single = Single()
     stats = single.node.server.statistics.of("get")
-    stats.calls, stats.usec = 6, 2_000_312.0
+    stats.calls, stats.spent_ns = 6, 2_000_312_000
     stats.durations.update({1: 2, 5: 1, 6: 1, 300: 1, 2_000_000: 1})
     found = told(single.node.server)
     name = "redis_commands_latencies_usec"

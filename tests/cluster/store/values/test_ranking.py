@@ -60,3 +60,18 @@ def test_members_live_as_long_as_they_are_there() -> None:
     del ranking
     gc.collect()
     assert getrefcount(member) == before
+
+
+@pytest.mark.parametrize("start", [0, 1000, 2048, 6000])
+def test_members_come_back_where_thousands_have_gone(start: int) -> None:
+    places = [(float(number // 7), b"%05d" % number) for number in range(9000)]
+    ranking = Ranking(places)
+    ranking.remove_ranks(start, start + 3000)
+    left = places[:start] + places[start + 3000 :]
+    assert [ranking.rank(*place) for place in left] == list(range(6000))
+    for place in reversed(places[start : start + 3000]):
+        ranking.add(*place)
+    assert ranking.names(0, 9000) == [member for _, member in places]
+    ranking.remove_ranks(0, 9000)
+    ranking.add(1.0, b"alone")
+    assert ranking.slice(0, 5) == [(b"alone", 1.0)]

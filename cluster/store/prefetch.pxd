@@ -1,0 +1,1 @@
+cpdef prefetch(list slots, list requests)

@@ -1,0 +1,117 @@
+# cython: boundscheck=False, wraparound=False
+"""The twin of prefetch.py, which says what this is for. Each loop takes one step for all requests of a batch, and
+reads only what the loop before it has asked for."""
+
+from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_GET_SIZE
+from libc.string cimport memcmp
+
+from starling.cluster.store.table cimport AN_OBJECT, Entry, Slot, fetch, held_in
+from starling.cluster.store.values.large cimport Large
+from starling.protocol.keyslot cimport key_slot
+
+cdef extern from *:
+    """
+    /* Python has no interface for this. The layout is that of Include/internal/pycore_dict.h; other versions than
+       these go without. Only the first place that a hash leads to is looked at, and only indexes of two bytes
+       (256 to 32768 places) or four. */
+    static inline __attribute__((always_inline)) void fetch_in_dict(void* dict, size_t hash, int step) {
+    #if PY_VERSION_HEX < 0x03100000 && !defined(Py_GIL_DISABLED) && !defined(PYPY_VERSION)
+        struct {
+            Py_ssize_t references;
+            uint8_t size_log2, index_bytes_log2, kind;
+            uint32_t version;
+            Py_ssize_t usable, used;
+            char index[];
+        }* keys = (void*)((PyDictObject*)dict)->ma_keys;
+        struct { Py_hash_t hash; char *key, *value; }* entries;
+        int width_log2 = keys->index_bytes_log2 - keys->size_log2, at;
+        char* number;
+        if (keys->kind || (width_log2 != 1 && width_log2 != 2)) return;
+        number = keys->index + ((hash & (((size_t)1 << keys->size_log2) - 1)) << width_log2);
+        if (step == 0) { __builtin_prefetch(number); return; }
+        at = width_log2 == 1 ? *(int16_t*)number : *(int32_t*)number;
+        if (at < 0 || at >= keys->used) return;
+        entries = (void*)(keys->index + ((size_t)1 << keys->index_bytes_log2));
+        if (step == 1) { __builtin_prefetch(&entries[at].key); return; }
+        __builtin_prefetch(entries[at].key);
+        __builtin_prefetch(entries[at].key + sizeof(PyBytesObject));
+        __builtin_prefetch(entries[at].value);
+    #endif
+    }
+    """
+    void fetch_in_dict(void* members, size_t hash, int step)
+
+cdef extern from "Python.h":
+    void* list_item "PyList_GET_ITEM" (list items, Py_ssize_t place)
+
+cdef enum:
+    BATCH = 32
+    WORD_BYTES_MAX = 128  # a longer word is hardly a key
+    DICT_STEPS = 3
+
+
+cpdef prefetch(list slots, list requests):
+    cdef void* entries[BATCH]
+    cdef Py_ssize_t start = 0, count
+    while start < len(requests):
+        count = min(<Py_ssize_t>BATCH, len(requests) - start)
+        fetch_keys(slots, requests, start, count, entries)
+        fetch_members(requests, start, count, entries)
+        start += count
+
+
+cdef inline bytes word_of(list argv, int place):
+    if len(argv) > place and PyBytes_GET_SIZE(<bytes>argv[place]) <= WORD_BYTES_MAX:
+        return <bytes>argv[place]
+    return None
+
+
+cdef fetch_keys(list slots, list requests, Py_ssize_t start, int count, void** entries):
+    """Gives for each request the entry that is likely to be its key's, or NULL."""
+    cdef void* tables[BATCH]
+    cdef unsigned int hashes[BATCH]
+    cdef bytes key, before = None
+    cdef int at
+    for at in range(count):
+        key = word_of(<list>requests[start + at], 1)
+        if key is None:
+            tables[at] = NULL
+        elif (
+            before is not None
+            and PyBytes_GET_SIZE(key) == PyBytes_GET_SIZE(before)
+            and not memcmp(PyBytes_AS_STRING(key), PyBytes_AS_STRING(before), PyBytes_GET_SIZE(key))
+        ):
+            tables[at], hashes[at] = tables[at - 1], hashes[at - 1]
+        else:
+            tables[at] = list_item(slots, key_slot(key))
+            fetch(tables[at])
+            fetch(&(<Slot>tables[at])._parts)
+            hashes[at] = <unsigned int>hash(key)
+        before = key
+    for at in range(count):
+        if tables[at] != NULL:
+            (<Slot>tables[at]).fetch_place(hashes[at])
+    for at in range(count):
+        entries[at] = NULL if tables[at] == NULL else (<Slot>tables[at]).likely_entry(hashes[at])
+        if entries[at] != NULL:
+            fetch(entries[at])
+            fetch(<char*>entries[at] + 63)
+
+
+cdef fetch_members(list requests, Py_ssize_t start, int count, void** entries):
+    cdef void* dicts[BATCH]
+    cdef size_t hashes[BATCH]
+    cdef bytes member
+    cdef int at, step, found = 0
+    for at in range(count):
+        member = word_of(<list>requests[start + at], 2)
+        if member is None or entries[at] == NULL or (<Entry>entries[at])._text_bytes != AN_OBJECT:
+            continue
+        value = <object>held_in(<Entry>entries[at])
+        if type(value) is Large and (<Large>value).count:
+            members = (<Large>value).part_of(member)
+            dicts[found], hashes[found] = <void*>members, hash(member)
+            found += 1
+    for step in range(DICT_STEPS):
+        for at in range(found):
+            fetch_in_dict(dicts[at], hashes[at], step)
