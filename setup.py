@@ -101,6 +101,8 @@ PYTHON = [
     "starling.cluster.node.clients.connections",
     "starling.cluster.node.clients.memory",
     "starling.cluster.node.clients.traffic",
+    "starling.cluster.node.os.tls_link",
+    "starling.cluster.node.os.turns",
     "starling.cluster.node.replication.transfers",
 ]
 """Compiled from the .py file, with the .pxd file beside it."""
@@ -124,7 +126,7 @@ CYTHON = [
     "starling.cluster.engine.invoke",
     "starling.cluster.scripting.bridge",
     "starling.cluster.node.os.datagrams",
-    "starling.cluster.node.os.turns",
+    "starling.cluster.node.os.transmit",
 ]
 """Written in Cython: mechanism, no command. A .py file of that name does the same in the interpreted form."""
 

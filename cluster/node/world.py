@@ -236,7 +236,7 @@ class World(Protocol):
         """`host` "*" is every IPv4 address, "::*" every IPv6 one. Raises OSError (port in use)."""
 
     def around_reads(self, before: Callable[[], None], after: Callable[[], None]) -> None:
-        """Has a world that reads from several accepted connections in one go call these around that: `after`
+        """Has a world that reads from several connections in one go call these around that: `after`
         when nothing of what was written meanwhile has left yet. Others read from one at a time, and call
         neither."""
 

@@ -40,7 +40,8 @@ def test_no_key_is_evicted_for_handshakes(cluster: RunningCluster, offset: int) 
     client.call("CONFIG", "SET", "maxmemory", limit, "maxmemory-policy", "allkeys-lru")
     with ExitStack() as stack:
         for _ in range(200):
-            stack.enter_context(socket.create_connection((HOST, cluster.port + offset)))
+            stranger = stack.enter_context(socket.create_connection((HOST, cluster.port + offset)))
+            stranger.sendall(b"\x16\x03")  # how a handshake begins
         wait_until("the handshakes", lambda: "" if used_bytes() > limit + (1 << 20) else "not yet", 30)
         client.call("SET", "{b}0", "w")
         assert client.call("DBSIZE") == 100

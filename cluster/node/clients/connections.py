@@ -50,9 +50,7 @@ HELD_BYTES_PAUSE = 8 << 20
 UNSERVED_BYTES_PAUSE = 1 << 20
 """A client that waits for a reply may send so much more before we stop reading from it."""
 TURN_NS = 2_000_000
-"""A client is served for so long, and the request that it is in; then it is the others' turn. By TLS it is
-all that came at once (256 kB): its end may have come as well, and what is left would go unanswered."""
-UNLIMITED_NS = 1 << 60
+"""A client is served for so long, and the request that it is in; then it is the others' turn."""
 PREPARED_NS = 1_000_000
 """For so long the node need not look again whether it may serve requests."""
 _REPLICA = Kind.REPLICA
@@ -190,7 +188,6 @@ class ClientConnection:
         "_soft_since_ms",
         "_traffic",
         "_turn_ends_ns",
-        "_turn_ns",
         "_waiting",
         "_was_connected",
         "heard_ms",
@@ -203,7 +200,6 @@ class ClientConnection:
         self._clients = clients
         self._traffic = clients.traffic
         self._by_tls = by_tls
-        self._turn_ns = UNLIMITED_NS if by_tls else TURN_NS
         self._was_connected = False
         self._clock = clients.host.clock
         self._acks = clients.host.write_acks
@@ -247,6 +243,7 @@ class ClientConnection:
         self.session.by_tls = self._by_tls
         self.session.buffers = self.buffers
         self._reader.authenticated = self.session.authenticated
+        self._reader.on_pipeline = self.session.context.expect
         self._clients.connections[self.session.id] = self
         if self._clients.memory.limit_bytes:
             self._clients.memory.join(self)
@@ -297,7 +294,7 @@ class ClientConnection:
             self.on_closed()
         self._clients.host.after_requests()
         # These lead back here: what the client has sent last would stay until the cyclic collector came.
-        self.on_closed = self.owed_bytes = None
+        self.on_closed = self.owed_bytes = self._reader.on_pipeline = None
         self._clients.host.engine.when_idle(self.session.detach)
 
     # the engine's side
@@ -409,7 +406,7 @@ class ClientConnection:
             return
         self.heard_ms = self._clock.look()
         began_ns = self._clock.stopwatch_ns()
-        self._turn_ends_ns = began_ns + self._turn_ns
+        self._turn_ends_ns = began_ns + TURN_NS
         if not 0 < began_ns - self._clients.prepared_ns < PREPARED_NS:
             self._clients.prepared_ns = began_ns
             self._clients.host.before_requests()

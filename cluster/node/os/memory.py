@@ -14,9 +14,9 @@ import sys
 import time
 from collections.abc import Callable
 from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
 
-from starling.cluster.node.os.tls_buffers import buffers_bytes, handshakes_bytes_max
 from starling.cluster.server.gauge import Allocated
 
 REST_PER_COST = 20
@@ -54,22 +54,26 @@ turn are made in new pages: a GET of 10,000 bytes among sixteen took 14 us, and 
 class OsMemory:
     """Counts, when it may."""
 
-    def __init__(self) -> None:
+    def __init__(self, strangers_bytes_max: Callable[[], int] = lambda: 0) -> None:
+        self._strangers_bytes_max = strangers_bytes_max
         with suppress(AttributeError, OSError):
             library = ctypes.CDLL(None)
             library.mallopt(_M_TRIM_THRESHOLD, _KEPT_BYTES)
             library.mallopt(_M_MMAP_THRESHOLD, _SEPARATE_BYTES)
         self._count = _counter()
         self._kept: Allocated | None = None
-        self._keep_until = 0.0
 
     def allocated(self, *, anew: bool = False) -> Allocated:
         """A count that is new, or not older than it may be."""
-        start = time.perf_counter()
-        if anew or self._kept is None or start >= self._keep_until:
-            self._kept = self._count()
-            end = time.perf_counter()
-            self._keep_until = end + REST_PER_COST * (end - start)
+        start_ns = time.perf_counter_ns()
+        if anew or self._kept is None or start_ns >= self._kept.kept_until_ns:
+            counted = self._count()
+            end_ns = time.perf_counter_ns()
+            self._kept = replace(
+                counted,
+                strangers_bytes_max=self._strangers_bytes_max(),
+                kept_until_ns=end_ns + REST_PER_COST * (end_ns - start_ns),
+            )
         return self._kept
 
     def release(self) -> None:
@@ -77,7 +81,7 @@ class OsMemory:
         when all that is in one has gone."""
         with suppress(AttributeError, OSError):
             ctypes.CDLL(None).malloc_trim(0)
-        self._keep_until = 0.0
+        self._kept = None
 
 
 def _counter() -> Callable[[], Allocated]:
@@ -90,8 +94,7 @@ def _counter() -> Callable[[], Allocated]:
 
     def count() -> Allocated:
         told = ask()
-        large = int(told.uordblks) + int(told.hblkhd) - buffers_bytes()
-        return Allocated(sys.getallocatedblocks(), large, handshakes_bytes_max())
+        return Allocated(sys.getallocatedblocks(), int(told.uordblks) + int(told.hblkhd))
 
     return count
 
@@ -100,4 +103,4 @@ def resident() -> Allocated:
     """For a C library that keeps its figures to itself: all that is resident. It grows as what is allocated
     does but does not shrink with it, so eviction may take more than it must."""
     pages = int(Path("/proc/self/statm").read_text().split()[1])
-    return Allocated(0, pages * os.sysconf("SC_PAGE_SIZE"), handshakes_bytes_max())
+    return Allocated(0, pages * os.sysconf("SC_PAGE_SIZE"))

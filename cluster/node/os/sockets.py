@@ -1,21 +1,17 @@
-"""Streams and datagrams of the real World."""
+"""Sockets of the real World: how they are made, and those for datagrams."""
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
 import errno
-import os
-import select
 import socket
 import stat
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any, cast
+from typing import Any
 
 from starling.cluster.node.os.datagrams import receive
-from starling.cluster.node.os.tls import reason_of
-from starling.cluster.node.world import Endpoint
 
 _DATAGRAMS_A_TURN = 256
 _CALM_DATAGRAMS = 300
@@ -24,117 +20,6 @@ taken together, since it is the waking that costs, and anyone may send rubbish."
 
 _GATHERING_S = 0.1
 _SOCKET_BUFFER_BYTES = 1 << 21
-_READ_BYTES = 1 << 14
-_SOON_MS = 1
-
-
-class OsLink(asyncio.BaseProtocol):
-    """A stream connection: asyncio's protocol on one side, cluster.node.world.Link on the other.
-
-    `data_received` and `write` are the endpoint's and the transport's own methods, so that a byte passes no
-    code of ours on its way.
-    """
-
-    data_received: Callable[[bytes], None]
-    write: Callable[[bytes | bytearray], None]
-
-    def __init__(
-        self, endpoint: Endpoint, keepalive_s: int, open_links: set[OsLink], stall_ms: int = 0
-    ) -> None:
-        """`open_links` holds the link as long as it is connected."""
-        self.endpoint = endpoint
-        self._stall_ms = stall_ms
-        self._open_links = open_links
-        self._keepalive_s = keepalive_s
-        self._transport: asyncio.Transport | None = None
-        self.data_received = endpoint.received
-        self.peer_address = ("", 0)
-        self.local_address = ("", 0)
-
-    def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        self._transport = made = cast(asyncio.Transport, transport)
-        self._open_links.add(self)
-        self.write = self.writer(made)
-        names = made.get_extra_info("peername"), made.get_extra_info("sockname")
-        self.peer_address, self.local_address = addresses(*names)
-        sock = made.get_extra_info("socket")
-        self._descriptor = sock.fileno()
-        if sock.family != socket.AF_UNIX:
-            set_stream_options(sock, self._keepalive_s, self._stall_ms)
-        self.endpoint.connected(self)
-
-    def writer(self, transport: asyncio.Transport) -> Callable[[bytes | bytearray], None]:
-        """What write() is. It never waits: the node itself looks at unsent_bytes()."""
-        return transport.write
-
-    def eof_received(self) -> bool:
-        """A peer that has closed its half is gone, as Redis sees it."""
-        return False
-
-    def connection_lost(self, error: Exception | None) -> None:
-        self._open_links.discard(self)
-        self.endpoint.closed(reason_of(error) if error else "")
-        self._transport = None
-
-    def close(self) -> None:
-        if self._transport is not None:
-            self._transport.close()
-
-    def abort(self) -> None:
-        if self._transport is not None:
-            self._transport.abort()
-
-    def pause_reading(self) -> None:
-        if self._transport is not None and self._transport.is_reading():
-            self._transport.pause_reading()
-
-    def resume_reading(self) -> None:
-        if self._transport is not None and not self._transport.is_closing():
-            self._transport.resume_reading()
-
-    def read_soon(self) -> bytes:
-        """World.read_soon(): past the transport, which has not looked yet. An end it is to find itself."""
-        transport = self._transport
-        if transport is None or transport.is_closing() or transport.get_write_buffer_size():
-            return b""
-        poll = select.poll()
-        poll.register(self._descriptor, select.POLLIN)
-        try:
-            return os.read(self._descriptor, _READ_BYTES) if poll.poll(_SOON_MS) else b""
-        except OSError:
-            return b""
-
-    def unsent_bytes(self) -> int:
-        return self._transport.get_write_buffer_size() if self._transport is not None else 0
-
-
-class OsListener:
-    """Listening sockets are made at once, so that a port in use is known at once; serving starts with the
-    loop.
-    """
-
-    def __init__(
-        self, loop: asyncio.AbstractEventLoop, sock: socket.socket, backlog: int, make: Callable[[], OsLink]
-    ) -> None:
-        self._sock = sock
-        self._backlog = backlog
-        self._loop = loop
-        self._server: asyncio.AbstractServer | None = None
-        self._is_unix = sock.family == socket.AF_UNIX
-        self.port = 0 if self._is_unix else int(sock.getsockname()[1])
-        self._task = loop.create_task(self._serve(make))
-
-    async def _serve(self, make: Callable[[], OsLink]) -> None:
-        create: Any = self._loop.create_unix_server if self._is_unix else self._loop.create_server
-        # The loop calls listen() once more: it must be with the same backlog.
-        self._server = await create(make, sock=self._sock, backlog=self._backlog)
-
-    def close(self) -> None:
-        if self._server is not None:
-            self._server.close()
-        else:
-            self._task.cancel()
-            self._sock.close()
 
 
 class OsDatagramPort:
@@ -189,16 +74,44 @@ class OsDatagramPort:
             self._loop.add_reader(self._sock.fileno(), self._readable)
 
 
-def addresses(peer_name: Any, own_name: Any) -> tuple[tuple[str, int], tuple[str, int]]:
-    """The two ends of a connection as a Link has them: a unix socket has a path, for both, and no port."""
-    if isinstance(own_name, tuple) or isinstance(peer_name, tuple):
-        return _address(peer_name), _address(own_name)
-    path = (str(own_name or peer_name or ""), 0)
-    return path, path
+def addresses(sock: socket.socket, peer_name: Any) -> tuple[tuple[str, int], tuple[str, int]]:
+    """The peer's end of a connection and ours, as a Link has them: a unix socket has a path, for both, and no
+    port."""
+    own = sock.getsockname()
+    if sock.family == socket.AF_UNIX:
+        return (str(own), 0), (str(own), 0)
+    return peer_name[:2], own[:2]
 
 
-def _address(name: Any) -> tuple[str, int]:
-    return (str(name[0]), int(name[1])) if name else ("", 0)
+async def connected_socket(source: str, host: str, port: int) -> tuple[socket.socket, Any]:
+    """A connection to the first of a host's addresses that takes it, and that address. As in Redis, it comes
+    from the address `source` if that is possible.
+
+    Raises OSError, OverflowError for what is no port, UnicodeError for what is no name.
+    """
+    found = await asyncio.get_running_loop().getaddrinfo(host, 0, type=socket.SOCK_STREAM)
+    failure = (errno.EHOSTUNREACH, host)
+    for family, *_, (address, _, *scope) in found:
+        for own in (source, "") if source else ("",):
+            try:
+                return await _connected(family, own, (address, port, *scope)), (address, port)
+            except OSError as error:
+                failure = error.args
+                if error.errno == errno.ECONNREFUSED:
+                    break
+    raise OSError(*failure)
+
+
+async def _connected(family: int, source: str, address: tuple[Any, ...]) -> socket.socket:
+    sock = socket.socket(family, socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
+    try:
+        if source:
+            sock.bind((source, 0))
+        await asyncio.get_running_loop().sock_connect(sock, address)
+    except BaseException:
+        sock.close()
+        raise
+    return sock
 
 
 def set_stream_options(sock: socket.socket, keepalive_s: int, stall_ms: int = 0) -> None:

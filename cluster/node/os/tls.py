@@ -15,8 +15,6 @@ import ssl
 from dataclasses import dataclass
 from pathlib import Path
 
-from starling.cluster.node.os.tls_alert import AlertingContext
-from starling.cluster.node.os.tls_buffers import BufferedContext
 from starling.cluster.node.world import TLS_FAILED, Guests, TlsError
 from starling.cluster.spec.options import Options
 
@@ -73,7 +71,7 @@ def load_contexts(options: Options) -> TlsContexts:
 def _context(
     side: int, options: Options, identity: tuple[str, str, str], verified_when: ssl.VerifyMode
 ) -> ssl.SSLContext:
-    context = (AlertingContext if side == ssl.PROTOCOL_TLS_SERVER else BufferedContext)(side)
+    context = ssl.SSLContext(side)
     context.check_hostname = False
     context.verify_mode = verified_when
     _choose_versions(context, options.tls_protocols)

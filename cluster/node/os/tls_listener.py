@@ -7,23 +7,19 @@ stranger's who stalls, since an honest one takes a few round trips.
 
 from __future__ import annotations
 
-import asyncio
-import contextlib
 import socket
 import ssl
 from collections.abc import Callable
 
 from starling.cluster.node.os.acceptor import Acceptor
-from starling.cluster.node.os.sockets import OsLink
-from starling.cluster.node.os.tls import reason_of
-from starling.cluster.node.os.tls_alert import ALERTS
+from starling.cluster.node.os.tls_link import TlsLink
+from starling.cluster.node.os.turns import Turns
+from starling.cluster.node.world import Endpoint
 
 HANDSHAKE_S = 10.0
 HANDSHAKES_MAX = 512
-SHUTDOWN_S = 1.0
-"""How long a peer may take to say that it has seen our end of a connection."""
-
-_CHUNK_BYTES = 1 << 14
+HANDSHAKE_BYTES_MAX = 400 << 10
+"""A handshake takes 60 kB, and so much with the longest greeting that OpenSSL reads."""
 
 
 class TlsListener:
@@ -31,61 +27,26 @@ class TlsListener:
 
     def __init__(
         self,
-        loop: asyncio.AbstractEventLoop,
+        turns: Turns,
         sock: socket.socket,
-        make: Callable[[], OsLink],
+        accept: Callable[[socket.socket], Endpoint],
         context: Callable[[], ssl.SSLContext],
     ) -> None:
-        self._loop = loop
-        self._make = make
+        self._turns = turns
+        self._accept = accept
         self._context = context
-        self._handshakes: dict[asyncio.Task[None], socket.socket] = {}
-        self._acceptor = Acceptor(loop, sock, self._accepted)
+        self.handshakes: dict[TlsLink, None] = {}
+        """Those under way, the oldest first."""
+        self._acceptor = Acceptor(turns.loop, sock, self._accepted)
         self.port = self._acceptor.port
 
     def close(self) -> None:
         """Connections that stand stay."""
         self._acceptor.close()
 
-    def _accepted(self, accepted: socket.socket, address: tuple[str, int]) -> None:
-        if len(self._handshakes) >= HANDSHAKES_MAX:
-            self._end_oldest()
-        task = self._loop.create_task(self._welcome(accepted, f"{address[0]}:{address[1]}"))
-        self._handshakes[task] = accepted
-        task.add_done_callback(lambda done: self._handshakes.pop(done, None))
-
-    def _end_oldest(self) -> None:
-        task = next(iter(self._handshakes))
-        with contextlib.suppress(OSError):
-            self._handshakes.pop(task).shutdown(socket.SHUT_RDWR)
-
-    async def _welcome(self, accepted: socket.socket, address: str) -> None:
-        link, alerts = self._make(), list[bytes]()
-        ALERTS.set(alerts)
-        try:
-            # uvloop will have closed the other one when there is something left to say.
-            with accepted.dup() as spare:
-                try:
-                    await self._loop.connect_accepted_socket(
-                        lambda: link,
-                        accepted,
-                        ssl=self._context(),
-                        ssl_handshake_timeout=HANDSHAKE_S,
-                        ssl_shutdown_timeout=SHUTDOWN_S,
-                    )
-                except ssl.SSLError as error:
-                    link.endpoint.closed(f"{reason_of(error)} (addr={address})")
-                if alerts:
-                    # Not above, where the error still holds uvloop's buffers, 256 kB each.
-                    await self._explain(spare, alerts[0])
-        except (OSError, ValueError) as error:
-            link.endpoint.closed(f"{reason_of(error)} (addr={address})")
-
-    async def _explain(self, spare: socket.socket, alert: bytes) -> None:
-        """Waits for the client's end: to close before what it sends has come would make it lose the alert."""
-        with contextlib.suppress(OSError):  # a timeout is one, too
-            async with asyncio.timeout(SHUTDOWN_S):
-                await self._loop.sock_sendall(spare, alert)
-                spare.shutdown(socket.SHUT_WR)
-                while await self._loop.sock_recv(spare, _CHUNK_BYTES):
-                    pass
+    def _accepted(self, sock: socket.socket, peer_name: object) -> None:
+        if len(self.handshakes) >= HANDSHAKES_MAX:
+            next(iter(self.handshakes)).abort()
+        link = TlsLink(self._turns, sock, peer_name, self._accept(sock), self._context(), HANDSHAKE_S)
+        self.handshakes[link] = None
+        link.on_settled = self.handshakes.pop

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import errno
 import faulthandler
 import os
 import random
@@ -16,7 +15,7 @@ import sys
 import time
 from collections.abc import Callable, Coroutine, Iterable
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, NoReturn, TextIO
+from typing import Any, NoReturn, TextIO
 
 import uvloop
 
@@ -28,10 +27,8 @@ from starling.cluster.node.os.memory import OsMemory
 from starling.cluster.node.os.oom_score import OomScore
 from starling.cluster.node.os.sockets import (
     OsDatagramPort,
-    OsLink,
-    OsListener,
     address_towards,
-    addresses,
+    connected_socket,
     datagram_socket,
     set_stream_options,
     stream_socket,
@@ -39,27 +36,18 @@ from starling.cluster.node.os.sockets import (
 )
 from starling.cluster.node.os.tls import TlsContexts, load_contexts, reason_of
 from starling.cluster.node.os.tls_link import TlsLink
-from starling.cluster.node.os.tls_listener import SHUTDOWN_S, TlsListener
+from starling.cluster.node.os.tls_listener import HANDSHAKE_BYTES_MAX, TlsListener
+from starling.cluster.node.os.turns import SocketLink, Turns
 from starling.cluster.node.world import ChildAccount, Endpoint, Guests, Link
 from starling.cluster.server.context import Usage
 from starling.cluster.server.gauge import Allocated
 from starling.cluster.spec.options import Options
-from starling.hot_path import IS_COMPILED
-
-if TYPE_CHECKING:
-    from starling.cluster.node.os.turns import Turns
 
 _UNIX_BACKLOG = 511
 _ACCEPTED_AT_ONCE = 100
-
-
-def _turns(loop: asyncio.AbstractEventLoop) -> Turns | None:
-    """What carries accepted connections; without it, which only the compiled form has, the loop does."""
-    if not IS_COMPILED:
-        return None
-    from starling.cluster.node.os.turns import Turns
-
-    return Turns(loop)
+_READS_OF_OWN = 4
+"""A connection that we have made is read so often in a turn: a primary's stream has the writes of all its
+clients."""
 
 
 def _ignore(_chunk: bytes) -> None:
@@ -106,15 +94,14 @@ class OsWorld:
         self.exit_code = 0
         self.stopwatch_ns = time.perf_counter_ns
         self._log: TextIO = sys.stdout
-        self._memory = OsMemory()
+        self._memory = OsMemory(self._handshakes_bytes_max)
         self._oom_score = OomScore()
         self._forks = self._last_fork_us = 0
         self._epoch_ms = self.unix_ms() - time.monotonic_ns() // 1_000_000
-        self._listeners: list[OsListener | Acceptor | TlsListener] = []
-        self._links: set[OsLink] = set()
+        self._listeners: list[Acceptor | TlsListener] = []
         self._tasks: set[asyncio.Task[None]] = set()
         self._tls: TlsContexts | None = None
-        self._turns = _turns(self.loop)
+        self._turns = Turns(self.loop)
 
     def run(self) -> int:
         """Runs until stop(); the exit code."""
@@ -128,13 +115,9 @@ class OsWorld:
         """Lets go of the loop; nothing works any more."""
         for task in asyncio.all_tasks(self.loop):
             task.cancel()
-        # The loop cannot be closed while it serves: it would wait for ever.
         for listener in self._listeners:
             listener.close()
-        for link in list(self._links):
-            link.abort()
-        if self._turns is not None:
-            self._turns.close()
+        self._turns.close()
         self.loop.run_until_complete(asyncio.sleep(0))
         self.loop.close()
 
@@ -195,47 +178,36 @@ class OsWorld:
         *,
         backlog: int = 511,
         tls: Guests | None = None,
-    ) -> OsListener | Acceptor | TlsListener:
+    ) -> Acceptor | TlsListener:
         sock = stream_socket(host, port, backlog)
 
+        def prepare(accepted: socket.socket) -> Endpoint:
+            set_stream_options(accepted, self.keepalive_s)
+            return accept()
+
         if tls is None:
-            return self._serve(sock, backlog, accept, self.keepalive_s)
-        listener = TlsListener(
-            self.loop,
-            sock,
-            lambda: TlsLink(accept(), self.keepalive_s, self._links),
-            lambda: self._contexts().of(tls),
-        )
+            return self._serve(sock, prepare)
+        listener = TlsListener(self._turns, sock, prepare, lambda: self._contexts().of(tls))
         self._listeners.append(listener)
         return listener
 
     def around_reads(self, before: Callable[[], None], after: Callable[[], None]) -> None:
-        if self._turns is not None:
-            self._turns.before, self._turns.after = before, after
+        self._turns.before, self._turns.after = before, after
 
-    def listen_unix(self, path: str, mode: int, accept: Callable[[], Endpoint]) -> OsListener | Acceptor:
-        sock = unix_socket(path, mode, _UNIX_BACKLOG)
-        return self._serve(sock, _UNIX_BACKLOG, accept, 0)
+    def listen_unix(self, path: str, mode: int, accept: Callable[[], Endpoint]) -> Acceptor:
+        return self._serve(unix_socket(path, mode, _UNIX_BACKLOG), lambda _accepted: accept())
 
-    def _serve(
-        self, sock: socket.socket, backlog: int, accept: Callable[[], Endpoint], keepalive_s: int
-    ) -> OsListener | Acceptor:
-        listener: OsListener | Acceptor
-        turns = self._turns
-        if turns is None:
-            listener = OsListener(
-                self.loop, sock, backlog, lambda: OsLink(accept(), keepalive_s, self._links)
-            )
-        else:
+    def _serve(self, sock: socket.socket, accept: Callable[[socket.socket], Endpoint]) -> Acceptor:
+        def adopt(accepted: socket.socket, peer_name: object) -> None:
+            SocketLink(self._turns, accepted, peer_name, accept(accepted)).begin()
 
-            def adopt(accepted: socket.socket, peer_name: Any) -> None:
-                if accepted.family != socket.AF_UNIX:
-                    set_stream_options(accepted, keepalive_s)
-                turns.adopt(accepted, accept(), *addresses(peer_name, accepted.getsockname()))
-
-            listener = Acceptor(self.loop, sock, adopt, at_once=_ACCEPTED_AT_ONCE)
+        listener = Acceptor(self.loop, sock, adopt, at_once=_ACCEPTED_AT_ONCE)
         self._listeners.append(listener)
         return listener
+
+    def _handshakes_bytes_max(self) -> int:
+        listeners = [each for each in self._listeners if isinstance(each, TlsListener)]
+        return sum(len(each.handshakes) for each in listeners) * HANDSHAKE_BYTES_MAX
 
     def connect(
         self,
@@ -247,11 +219,10 @@ class OsWorld:
         stall_ms: int = 0,
         by_tls: bool = False,
     ) -> None:
-        link = (TlsLink if by_tls else OsLink)(endpoint, self.keepalive_s, self._links, stall_ms)
-        self._run(self._connect(host, port, link, timeout_ms, by_tls=by_tls))
+        self._run(self._connect(host, port, endpoint, timeout_ms, stall_ms, by_tls=by_tls))
 
     def read_soon(self, link: Link) -> bytes:
-        return link.read_soon() if type(link) is OsLink else b""
+        return link.read_soon() if type(link) is SocketLink else b""
 
     def address_towards(self, host: str) -> str:
         return address_towards(host)
@@ -262,28 +233,24 @@ class OsWorld:
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
 
-    async def _connect(self, host: str, port: int, link: OsLink, timeout_ms: int, *, by_tls: bool) -> None:
+    async def _connect(
+        self, host: str, port: int, endpoint: Endpoint, timeout_ms: int, stall_ms: int, *, by_tls: bool
+    ) -> None:
+        ends_s = self.loop.time() + timeout_ms / 1000
         try:
-            async with asyncio.timeout(timeout_ms / 1000):
-                await self._connect_from(self.source_host, host, port, link, by_tls=by_tls)
-        except TimeoutError:
-            link.endpoint.closed("Connection timed out")
+            async with asyncio.timeout_at(ends_s):
+                sock, peer = await connected_socket(self.source_host, host, port)
         except (OSError, OverflowError, UnicodeError) as error:
-            link.endpoint.closed(reason_of(error))
-
-    async def _connect_from(self, source: str, host: str, port: int, link: OsLink, *, by_tls: bool) -> None:
-        tls: dict[str, Any] = {}
+            endpoint.closed("Connection timed out" if isinstance(error, TimeoutError) else reason_of(error))
+            return
+        set_stream_options(sock, self.keepalive_s, stall_ms)
         if by_tls:
-            outgoing = self._contexts().outgoing
-            tls = {"ssl": outgoing, "server_hostname": "", "ssl_shutdown_timeout": SHUTDOWN_S}
-        try:
-            local = (source, 0) if source else None
-            await self.loop.create_connection(lambda: link, host, port, local_addr=local, **tls)
-        except OSError as error:
-            if not source or error.errno == errno.ECONNREFUSED:
-                raise
-            # as in Redis: from there if that is possible
-            await self._connect_from("", host, port, link, by_tls=by_tls)
+            left_s = ends_s - self.loop.time()
+            TlsLink(
+                self._turns, sock, peer, endpoint, self._contexts().outgoing, left_s, _READS_OF_OWN
+            ).begin()
+        else:
+            SocketLink(self._turns, sock, peer, endpoint, _READS_OF_OWN).begin()
 
     def resolve(self, name: str, done: Callable[[tuple[str, ...]], None]) -> None:
         self._run(self._resolve(name, done))

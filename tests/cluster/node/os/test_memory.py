@@ -5,6 +5,8 @@ from __future__ import annotations
 import gc
 from resource import RUSAGE_SELF, getrusage
 
+import pytest
+
 from starling.cluster.node.os.memory import OsMemory, resident
 
 MEGABYTE = 1 << 20
@@ -48,10 +50,10 @@ def test_what_one_turn_has_freed_serves_the_next() -> None:
     assert faults_of_turns(20) < 1000
 
 
-def test_a_count_is_kept_for_a_while() -> None:
+def test_a_count_is_kept_for_a_while(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("starling.cluster.node.os.memory.REST_PER_COST", 10**9)
     memory = OsMemory()
     first = memory.allocated()
-    memory._keep_until = float("inf")
     kept = [bytes(MEGABYTE)]
     assert memory.allocated() is memory.allocated()
     del kept

@@ -1,10 +1,16 @@
 from __future__ import annotations
 
+import socket
+import ssl
+from concurrent.futures import ThreadPoolExecutor
+from random import Random
+
 import pytest
 
-from starling.cluster.node.os import tls_listener
+from starling.cluster.node.os import tls_link
 from starling.cluster.node.os.world import OsWorld
 from starling.cluster.node.world import Link
+from starling.tools.admin.access import tls_context
 from tests.cluster.node.loops import Recorder, run_until
 from tests.cluster.node.os.test_tls import options
 from tests.support.certificates import Certificates
@@ -46,7 +52,7 @@ def test_a_close_waits_until_all_is_taken(world: OsWorld, pair: tuple[Recorder, 
     link_of(server).write(LARGE)
     link_of(server).close()
     link_of(server).write(b"too late")
-    world.loop.call_later(2 * tls_listener.SHUTDOWN_S, link_of(client).resume_reading)
+    world.loop.call_later(2 * tls_link.SHUTDOWN_S, link_of(client).resume_reading)
     run_until(world, lambda: bool(client.ends) and bool(server.ends))
     assert client.data == LARGE
 
@@ -61,3 +67,57 @@ def test_what_was_held_back_goes_with_a_peer_that_is_gone(
     link_of(client).abort()
     run_until(world, lambda: bool(server.ends))
     assert link.unsent_bytes() == 0
+
+
+@pytest.mark.parametrize(
+    ("name", "alert"),
+    [("", "CERTIFICATE_REQUIRED"), ("expired", "CERTIFICATE_EXPIRED"), ("strange", "UNKNOWN_CA")],
+)
+def test_a_client_is_told_what_is_wrong_with_its_certificate(
+    world: OsWorld, certificates: Certificates, name: str, alert: str
+) -> None:
+    world.use_tls(options(certificates))
+    listener = world.listen("127.0.0.1", 0, Recorder, tls="clients")
+    shown = getattr(certificates, name, None)
+    context = tls_context(
+        certificates.authority, *((shown.certificate, shown.key) if shown else (None, None))
+    )
+
+    def ask() -> str:
+        with socket.create_connection(("127.0.0.1", listener.port), timeout=10) as plain:
+            try:
+                with context.wrap_socket(plain, server_hostname="localhost") as encrypted:
+                    encrypted.sendall(b"PING\r\n")
+                    encrypted.sendall(b"PING\r\n")
+                    return encrypted.recv(100).decode()
+            except ssl.SSLError as error:
+                return str(error.reason)
+
+    with ThreadPoolExecutor(1) as threads:
+        answer = threads.submit(ask)
+        run_until(world, answer.done)
+    assert answer.result().endswith(alert)
+
+
+def test_small_and_large_writes_keep_their_order(world: OsWorld, pair: tuple[Recorder, Recorder]) -> None:
+    server, client = pair
+    rng = Random(1)
+    pieces = [rng.randbytes(rng.choice((1, 100, 5000, 70_000))) for _ in range(1000)]
+    for piece in pieces:
+        link_of(server).write(piece)
+    link_of(server).close()
+    run_until(world, lambda: bool(client.ends))
+    assert client.data == b"".join(pieces)
+
+
+def test_an_end_that_came_with_data_waits_while_reading_is_paused(
+    world: OsWorld, pair: tuple[Recorder, Recorder], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    server, client = pair
+    monkeypatch.setattr(server, "received", lambda _data: link_of(server).pause_reading())
+    link_of(client).write(b"a long pipeline")
+    link_of(client).close()
+    run_until(world, lambda: bool(client.ends))
+    assert not server.ends
+    link_of(server).resume_reading()
+    run_until(world, lambda: bool(server.ends))

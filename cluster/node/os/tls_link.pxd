@@ -1,0 +1,18 @@
+from starling.cluster.node.os.transmit cimport send
+from starling.cluster.node.os.turns cimport SocketLink
+
+cdef Py_ssize_t _PIECE_BYTES
+
+
+cdef class TlsLink(SocketLink):
+    cdef public object on_settled
+    cdef object _incoming, _outgoing, _tls, _failure, _timer
+    cdef bint _is_connected, _has_peer_closed
+    cdef bytes _encrypted
+    cdef Py_ssize_t _encrypted_of_bytes
+
+    cdef _received(self, bytes data)
+    cdef _decrypt(self)
+    cdef Py_ssize_t _send(self, object data, Py_ssize_t start) except -1
+    cdef _finish(self)
+    cpdef _end(self, reason)

@@ -1,0 +1,2 @@
+cpdef bytes receive(int descriptor)
+cpdef Py_ssize_t send(int descriptor, object data, Py_ssize_t start) except -1

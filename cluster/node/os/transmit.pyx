@@ -1,0 +1,34 @@
+"""The twin of transmit.py, which says what these functions do."""
+
+from cpython.bytearray cimport PyByteArray_AS_STRING
+from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
+from cpython.exc cimport PyErr_SetFromErrno
+
+cdef extern from "<sys/socket.h>" nogil:
+    enum:
+        MSG_NOSIGNAL
+    Py_ssize_t recv(int descriptor, void* data, size_t size, int flags)
+    Py_ssize_t c_send "send"(int descriptor, const void* data, size_t size, int flags)
+
+READ_BYTES = 1 << 16
+
+cdef bytes buffer = PyBytes_FromStringAndSize(NULL, READ_BYTES)  # handed on as it is when a read fills it
+
+
+cpdef bytes receive(int descriptor):
+    global buffer
+    cdef Py_ssize_t size = recv(descriptor, PyBytes_AS_STRING(buffer), PyBytes_GET_SIZE(buffer), 0)
+    if size < 0:
+        PyErr_SetFromErrno(OSError)
+    if size < PyBytes_GET_SIZE(buffer):
+        return PyBytes_FromStringAndSize(PyBytes_AS_STRING(buffer), size)
+    full, buffer = buffer, PyBytes_FromStringAndSize(NULL, size)
+    return full
+
+
+cpdef Py_ssize_t send(int descriptor, object data, Py_ssize_t start) except -1:
+    cdef const char* at = PyBytes_AS_STRING(data) if isinstance(data, bytes) else PyByteArray_AS_STRING(<bytearray?>data)
+    cdef Py_ssize_t sent = c_send(descriptor, at + start, len(data) - start, MSG_NOSIGNAL)
+    if sent < 0:
+        PyErr_SetFromErrno(OSError)
+    return sent

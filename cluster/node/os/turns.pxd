@@ -1,0 +1,43 @@
+cimport cython
+
+from starling.cluster.node.os.transmit cimport receive, send
+
+cdef int _READING, _WRITING, _TURNS
+cdef Py_ssize_t _KEPT_BYTES, _SENT_BYTES_MAX
+
+
+@cython.final
+cdef class Turns:
+    cdef public object loop, epoll, before, after
+    cdef public dict links
+    cdef public bint is_turning
+    cdef list _writing
+
+    cpdef will_write(self, SocketLink link)
+    @cython.locals(link=SocketLink, ready=list)
+    cpdef _turn(self)
+    @cython.locals(link=SocketLink)
+    cpdef _flush(self)
+
+
+cdef class SocketLink:
+    cdef readonly object peer_address, local_address
+    cdef Turns _turns
+    cdef object _sock, _endpoint
+    cdef int _descriptor, _reads_max, _watched
+    cdef list _queue
+    cdef Py_ssize_t _queued_bytes, _taken_bytes
+    cdef bint _is_full, _is_ending
+
+    @cython.locals(reads=cython.int)
+    cdef serve(self, int events)
+    @cython.locals(left=Py_ssize_t, sent=Py_ssize_t)
+    cdef flush(self)
+    cdef _received(self, bytes data)
+    cdef Py_ssize_t _send(self, object data, Py_ssize_t start) except -1
+    cdef _finish(self)
+    cpdef _end(self, reason)
+    cdef _enqueue(self, object data)
+    @cython.locals(count=Py_ssize_t, size=Py_ssize_t)
+    cdef _join_first(self)
+    cdef _watch(self, int events)

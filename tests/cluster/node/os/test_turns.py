@@ -1,0 +1,70 @@
+"""The twin of cluster/node/os/turns.py."""
+
+from __future__ import annotations
+
+import select
+import socket
+from contextlib import ExitStack
+
+from starling.cluster.node.os.world import OsWorld
+from tests.cluster.node.loops import Recorder, run_until
+
+
+def connected(world: OsWorld, stack: ExitStack, ends: list[Recorder]) -> list[socket.socket]:
+    """A client for each of these ends."""
+    port = world.listen("127.0.0.1", 0, iter(ends).__next__).port
+    clients = [stack.enter_context(socket.create_connection(("127.0.0.1", port), 5)) for _ in ends]
+    run_until(world, lambda: all(end.link for end in ends))
+    return clients
+
+
+def test_nothing_leaves_before_the_turn_has_ended(world: OsWorld) -> None:
+    class Talkative(Recorder):
+        def received(self, data: bytes) -> None:
+            super().received(data * 100_000)
+
+    with ExitStack() as stack:
+        (client,) = connected(world, stack, [Talkative(echo=True)])
+        answered: list[list[socket.socket]] = []
+        world.around_reads(lambda: None, lambda: answered.append(select.select([client], [], [], 0.05)[0]))
+        client.sendall(b"x")
+        run_until(world, lambda: bool(answered))
+        assert answered[0] == []
+        assert client.recv(1) == b"x"
+
+
+def test_an_end_that_fails_costs_its_own_connection_only(world: OsWorld) -> None:
+    class Failing(Recorder):
+        def received(self, data: bytes) -> None:
+            raise RuntimeError(data)
+
+    ends = [Failing(), Recorder(echo=True)]
+    with ExitStack() as stack:
+        clients = connected(world, stack, ends)
+        for client in clients:
+            client.sendall(b"x")
+        run_until(world, lambda: bool(ends[0].ends and ends[1].data))
+        assert [client.recv(1) for client in clients] == [b"", b"x"]
+
+
+def test_a_paused_link_with_unsent_bytes_ends_with_its_peer(world: OsWorld) -> None:
+    end = Recorder()
+    with ExitStack() as stack:
+        connected(world, stack, [end])
+        assert end.link is not None
+        end.link.pause_reading()
+        end.link.write(bytes(30_000_000))
+        assert end.link.unsent_bytes()
+    run_until(world, lambda: bool(end.ends))
+    assert end.link.unsent_bytes() == 0
+
+
+def test_a_connection_gets_the_keepalive_of_its_moment(world: OsWorld) -> None:
+    end = Recorder()
+    port = world.listen("127.0.0.1", 0, lambda: end).port
+    world.keepalive_s = 7
+    with socket.create_connection(("127.0.0.1", port)):
+        run_until(world, lambda: end.link is not None)
+        (descriptor,) = world._turns.links
+        with socket.fromfd(descriptor, socket.AF_INET, socket.SOCK_STREAM) as accepted:
+            assert accepted.getsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE) == 7
