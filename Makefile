@@ -5,23 +5,26 @@ TESTS ?=
 # Twice the usual two cores: tests that start processes wait for them, and others run meanwhile.
 WORKERS ?= 4
 BIN := .venv/bin
+# Touched when .venv has what a node needs, and when it has what tests, lint and the compiler need as well.
+RUNNABLE := .venv/.runnable
 STAMP := .venv/.installed
+INSTALL := STARLING_HOT_PATH=interpreted $(BIN)/python -m pip install --quiet --disable-pip-version-check --editable
 
 # Some images set it. Six nodes that are compiled at each start take three times as long.
 unexport PYTHONDONTWRITEBYTECODE
 
 .PHONY: up down compiled wheels test parity failovers lint sim bench clean
 
-up: $(STAMP)
+up: $(RUNNABLE)
 	$(BIN)/starling up --detach
 	@ls starling/compiled/*.json >/dev/null 2>&1 || \
 	echo "These nodes are interpreted. With a C compiler, make compiled lets new ones serve two to three times as much."
 
-down: $(STAMP)
+down: $(RUNNABLE)
 	$(BIN)/starling down
 
 # The hot path as C: nodes started from then on serve two to three times as many requests. Needs a C compiler and a
-# minute or two.
+# few minutes.
 compiled: $(STAMP)
 	$(BIN)/python setup.py --quiet build_ext --inplace
 
@@ -67,8 +70,14 @@ bench: $(STAMP)
 clean:
 	rm -rf .venv build dist starling/compiled *.egg-info .mypy_cache .ruff_cache .import_linter_cache .hypothesis
 
-$(STAMP): pyproject.toml
-	test -x $(BIN)/python || $(PYTHON) -m venv .venv
-	STARLING_HOT_PATH=interpreted \
-	$(BIN)/python -m pip install --quiet --disable-pip-version-check --editable '.[dev]'
+$(BIN)/python:
+	$(PYTHON) -m venv .venv
+
+$(RUNNABLE): pyproject.toml | $(BIN)/python
+	@echo "Installing what a node needs. Libraries without a wheel for this Python are compiled, which takes minutes."
+	$(INSTALL) .
 	touch $@
+
+$(STAMP): pyproject.toml | $(BIN)/python
+	$(INSTALL) '.[dev]'
+	touch $(RUNNABLE) $@
