@@ -6,6 +6,7 @@ import subprocess
 import sys
 from collections.abc import Sequence
 from contextlib import ExitStack
+from dataclasses import replace
 
 from starling.tools.admin.client import AdminError
 from starling.tools.bench.figures import Plan, Reading, Rows, in_turns
@@ -14,8 +15,10 @@ from starling.tools.bench.servers import LOAD_CORE, Subject, on_core, running
 from starling.tools.up.processes import environment
 
 REQUESTS = {"SET": ("SET", "key", "abc"), "GET": ("GET", "key")}
-TIMES_LONGER = 4
+TIMES_LONGER = 2
 """A percentile needs longer runs than an average."""
+TIMES_MORE = 5
+"""And more rounds: on a virtual machine the p99 of one and the same server differs tenfold between them."""
 
 
 def run_latency(plan: Plan) -> Rows:
@@ -31,7 +34,7 @@ def run_latency(plan: Plan) -> Rows:
                     subject, f"{name}, {half:,.0f}/s", half, plan.seconds * TIMES_LONGER, REQUESTS[name]
                 )
 
-            yield from in_turns(plan, subjects, read)
+            yield from in_turns(replace(plan, rounds=plan.rounds * TIMES_MORE), subjects, read)
 
 
 def paced(
