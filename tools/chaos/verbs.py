@@ -18,7 +18,7 @@ from typing import Annotated, Any
 
 import typer
 
-from starling.tools.admin.access import with_access
+from starling.tools.admin.access import login_of, with_access
 from starling.tools.admin.client import Access, AdminError, parse_address
 from starling.tools.admin.replicas import in_step
 from starling.tools.chaos.page import read_page
@@ -77,6 +77,8 @@ def chaos(
         raise AdminError("--seed is for random faults, and --scenario says which to make")
     if (scenario and is_random) or (where and not scenario and not is_random):
         raise AdminError("say which faults to make: either --scenario FILE or --random")
+    if not where and access != Access(login_of(None, None)):
+        raise AdminError("--user, --password and --tls are for a cluster that runs already: give its address")
     options = _options(
         primaries=primaries,
         replicas=replicas,

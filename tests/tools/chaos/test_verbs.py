@@ -52,6 +52,9 @@ def test_mistakes_are_told_before_a_cluster_starts(
     assert f"{file}: line 2: 'kil' is none of kill" in capsys.readouterr().err
     assert main(["chaos", "--scenario", str(file), "--seed", "1"]) == 1
     assert "--seed is for random faults" in capsys.readouterr().err
+    for words in (["--password", "secret"], ["--tls"]):
+        assert main(["chaos", *words]) == 1
+        assert "are for a cluster that runs already" in capsys.readouterr().err
     assert main(["chaos", "--server", "nope"]) == 1
     assert "--server has to be a program that is installed, such as redis-server" in capsys.readouterr().err
     assert main(["chaos", "--write-acks", "3"]) == 1
