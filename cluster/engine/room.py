@@ -25,6 +25,10 @@ KEYS_MIN = 16
 GROWTH = 1.15
 """By which each point of tenacity above the default multiplies the bound."""
 
+WRITTEN_BYTES_PER_KEY = 256
+WRITTEN_KEYS_MAX = 2000
+"""After a large write up to so many keys may go, or large values would come faster than small ones leave."""
+
 SAMPLED_MEMBERS = 5
 
 LEFTOVER_STEPS = 10
@@ -47,6 +51,7 @@ class Room:
         self.has_more = False
         server = self._server
         options = server.options
+        written_bytes, server.gauge.written_bytes = server.gauge.written_bytes, 0
         if server.loading or not server.limits_memory():
             return True
         over = server.gauge.limited_bytes() - options.maxmemory
@@ -61,6 +66,7 @@ class Room:
             return True
         self._evictor.begin(server.clock.now_ms)
         left = evictions_max(options.maxmemory_eviction_tenacity)
+        left = max(left, min(written_bytes // WRITTEN_BYTES_PER_KEY, WRITTEN_KEYS_MAX))
         while over > 0 and left > 0:
             victim = self._evictor.choose()
             if victim is None:

@@ -13,11 +13,12 @@ cdef class Gauge:
     cdef double _sampled_blocks, _sampled_bytes, _sampled_keys
     cdef Clock _clock
     cdef long _counts
-    cdef public Py_ssize_t peak_bytes
+    cdef public Py_ssize_t peak_bytes, written_bytes
 
     @cython.locals(large=Py_ssize_t, used=Py_ssize_t)
     cpdef Py_ssize_t used_bytes(self) except -1
     cpdef Py_ssize_t limited_bytes(self) except? -1
     cdef Py_ssize_t _small_bytes(self, Py_ssize_t blocks) except? -1
+    @cython.locals(size=Py_ssize_t)
     cpdef wrote(self, argv)
     cpdef freed(self, Py_ssize_t count)

@@ -109,6 +109,8 @@ class Gauge:
         self._sampled_at_blocks = 0
         self._counts = 0
         self.peak_bytes = 0
+        self.written_bytes = 0
+        """What requests may have added since this was last set to 0."""
 
     def used_bytes(self) -> int:
         """Counted anew, as far as that may be; with what is estimated since."""
@@ -156,9 +158,11 @@ class Gauge:
 
     def wrote(self, argv: Sequence[bytes]) -> None:
         """A request that may add data is going to run."""
-        self._estimated_bytes += WRITE_BYTES
+        size = WRITE_BYTES
         for word in argv:
-            self._estimated_bytes += len(word)
+            size += len(word)
+        self._estimated_bytes += size
+        self.written_bytes += size
 
     def freed(self, count: int) -> None:
         """So many bytes have been given up since the last count."""

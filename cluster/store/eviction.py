@@ -50,7 +50,7 @@ class Evictor:
         if self._policy != self._options.maxmemory_policy:
             self._policy = self._options.maxmemory_policy
             which, _, order = self._policy.partition("-")
-            self._order = intern(order)
+            self._order = intern(order)  # compared for each key
             self._spares_lasting = which == "volatile"
             self._pool.clear()
         if now_ms != self._now_ms:
@@ -88,7 +88,7 @@ class Evictor:
         """One round. False when there is nothing to choose from."""
         pool, samples = self._pool, self._options.maxmemory_samples
         self._choices_left = max(1, ROUND_KEYS // samples)
-        # What was taken from the top has left room at the bottom, where none would ever have its turn.
+        # Below a pool that is half full a key would be pushed out long before its turn.
         lowest = pool[0][0] if len(pool) > POOL_MAX // 2 else _NO_SCORE
         for database in self._databases:
             if database.may_have_keys():

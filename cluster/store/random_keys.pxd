@@ -9,9 +9,10 @@ cdef class RandomKeys:
     cdef list _pool
     cdef object _ends
     cdef Py_ssize_t _keys_left
+    cdef bint _has_crowds
 
     cpdef object one(self, list slots, bytearray filled, Py_ssize_t size, object random)
     @cython.locals(slot=Py_ssize_t, keys=Slot)
     cpdef list sample(self, list slots, bytearray filled, Py_ssize_t size, object random, Py_ssize_t count)
-    @cython.locals(ends=cython.longlong[::1], total=Py_ssize_t, slot=Py_ssize_t)
+    @cython.locals(ends=cython.longlong[::1], total=Py_ssize_t, most=Py_ssize_t, size=Py_ssize_t, slot=Py_ssize_t)
     cdef object _slot_ends(self, list slots, Py_ssize_t count)

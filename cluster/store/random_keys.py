@@ -19,6 +19,9 @@ milliseconds."""
 DRAWN_SLOT_MAX = 4096
 """Of a slot with more keys none are drawn for one sample alone: where the table is a dict, that takes a look
 at all."""
+CROWDED_KEYS, CROWDED_TIMES = 64, 8
+"""A slot with so many keys more than so many times the average has them by a hash tag. Such keys tend to be
+used alike, so they are no sample of all."""
 
 
 class RandomKeys:
@@ -26,11 +29,12 @@ class RandomKeys:
     have some. What has been drawn and not been asked for is kept: the database says forget() when its keys
     are others."""
 
-    __slots__ = ("_ends", "_keys_left", "_pool")
+    __slots__ = ("_ends", "_has_crowds", "_keys_left", "_pool")
 
     def __init__(self) -> None:
         self._pool: list[bytes] = []
         self._ends: Sequence[int] = ()
+        self._has_crowds = False
         self._keys_left = 0
 
     def forget(self) -> None:
@@ -51,19 +55,21 @@ class RandomKeys:
         self, slots: list[Slot], filled: bytearray, size: int, random: Random, count: int
     ) -> list[tuple[bytes, Entry]]:
         """Up to `count` keys with their entries, none only where there are none, each about as likely as any
-        other. They come from neighbouring slots: to go elsewhere in memory for each would take longer than
-        all else here."""
+        other. Unless some slots are crowded they come from neighbouring ones: to go elsewhere in memory for
+        each takes longer than all else here."""
         found: list[tuple[bytes, Entry]] = []
         slot = -1
         if size > RANDOM_POOL:
             ends = self._slot_ends(slots, count)
-            slot = filled.find(1, bisect_right(ends, int(random.random() * ends[-1])))
+            if not self._has_crowds:
+                slot = filled.find(1, bisect_right(ends, int(random.random() * ends[-1])))
         while slot >= 0 and len(found) < count:
             keys = slots[slot]
             if len(keys) > DRAWN_SLOT_MAX:
                 break
             keys.sample(random, count - len(found), found)
             slot += 1
+            # A search takes longer than to pass one empty slot.
             if slot == len(slots) or not (len(keys) or filled[slot]):
                 slot = filled.find(1, slot)
         if not found and size:
@@ -94,6 +100,8 @@ class RandomKeys:
             drawn[slot] = drawn.get(slot, 0) + 1
         keys = (slots[slot].draw(random, count) for slot, count in drawn.items() if slots[slot])
         self._pool = list(chain.from_iterable(keys))
+        if self._has_crowds:
+            random.shuffle(self._pool)
         return bool(self._pool)
 
     def _slot_ends(self, slots: list[Slot], count: int) -> Sequence[int]:
@@ -102,9 +110,13 @@ class RandomKeys:
         self._keys_left -= count
         if self._keys_left < 0:
             self._ends = ends = array("q", bytes(8 * len(slots)))
-            total = 0
+            total = most = 0
             for slot, keys in enumerate(slots):
-                total += len(keys)
+                size = len(keys)
+                total += size
                 ends[slot] = total
+                if size > most:
+                    most = size
+            self._has_crowds = most > min(DRAWN_SLOT_MAX, CROWDED_KEYS + CROWDED_TIMES * total // len(slots))
             self._keys_left = SIZES_KEYS
         return self._ends

@@ -159,3 +159,14 @@ def test_nothing_is_evicted_while_a_file_is_loaded() -> None:
     local.server.loading = False
     local.engine.tick()
     assert local.server.statistics.evicted_keys > 0
+
+
+def test_a_large_write_is_made_up_for_by_the_next_request() -> None:
+    local = limited("allkeys-lru", 500)
+    database = local.server.databases[0]
+    for number in range(500):
+        local.call("SET", f"k{number}", VALUE)
+    local.call("MSET", *(word for number in range(300) for word in (f"m{number}", VALUE)))
+    assert len(database) == 800
+    local.call("SET", "next", VALUE)
+    assert len(database) == pytest.approx(501, abs=2)

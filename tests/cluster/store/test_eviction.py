@@ -151,3 +151,13 @@ def test_all_keys_in_one_slot() -> None:
     for number in range(KEYS):
         room.databases[0].put(b"{tag}%d" % number, b"v")
     assert len(room.evict(2 * KEYS)) == KEYS
+
+
+@pytest.mark.parametrize("count", [2000, 10_000])
+def test_cold_keys_go_first_though_they_share_a_slot(count: int) -> None:
+    room = Room("allkeys-lru")
+    for prefix in (b"{cold}", b"hot"):
+        room.clock.now_ms += 5000
+        for number in range(count):
+            room.databases[0].put(b"%b%d" % (prefix, number), b"v")
+    assert [key for _, key in room.evict(count // 4) if key.startswith(b"hot")] == []
