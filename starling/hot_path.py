@@ -66,4 +66,9 @@ def use_compiled() -> bool:
     return is_current
 
 
+def is_outdated() -> bool:
+    """Whether there is a compiled form that is not used only because it was made from other sources."""
+    return not IS_COMPILED and os.environ.get(VARIABLE) != "interpreted" and (COMPILED / MANIFEST).exists()
+
+
 IS_COMPILED = use_compiled()

@@ -51,6 +51,14 @@ def test_the_environment_can_ask_for_the_interpreted_form(
     assert not hot_path.use_compiled()
 
 
+def test_only_a_form_that_is_there_can_be_outdated(made: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (made / "module.py").write_text("VALUE = 2")
+    monkeypatch.setattr(hot_path, "IS_COMPILED", hot_path.use_compiled())
+    assert hot_path.is_outdated()
+    (made / hot_path.MANIFEST).unlink()
+    assert not hot_path.is_outdated()
+
+
 def test_nothing_compiled_is_no_mistake(made: Path) -> None:
     (made / hot_path.MANIFEST).unlink()
     assert not hot_path.use_compiled()

@@ -20,6 +20,7 @@ from starling.cluster.node.log import Log
 from starling.cluster.node.os.world import OsWorld
 from starling.cluster.node.server import Node
 from starling.cluster.spec.options import Options
+from starling.hot_path import is_outdated
 
 REDIS_VERSION = "7.0.15"
 
@@ -151,6 +152,8 @@ def _run(world: OsWorld, options: Options, config_path: str, argv: list[str], fo
         log("warning", "Configuration loaded")
     else:
         log("warning", "Warning: no config file specified, using the default config.")
+    if is_outdated():
+        log("warning", "The hot path is interpreted: its sources have changed since `make compiled`.")
     _allow_clients(world, options, log)
     try:
         load_libraries([path for (path,) in options.load_library], log)
