@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import random
 from collections.abc import Callable, Iterable, Iterator
-from typing import Final, Literal, NoReturn, Protocol
+from typing import Final, Literal, NoReturn, Protocol, runtime_checkable
 
 from starling.cluster.server.context import Usage
 from starling.cluster.server.gauge import Allocated
@@ -71,6 +71,14 @@ class Endpoint(Protocol):
     def received(self, data: bytes, /) -> None: ...
 
     def closed(self, reason: str, /) -> None: ...
+
+
+@runtime_checkable
+class Lingering(Endpoint, Protocol):
+    """An endpoint that may have something left to send when its peer has closed its half: it closes the link
+    itself. The link of any other is closed then."""
+
+    def peer_closed(self) -> None: ...
 
 
 class Listener(Protocol):

@@ -13,6 +13,7 @@ from typing import Protocol
 from starling.cluster.engine.engine import Engine
 from starling.cluster.engine.held_replies import HeldReplies
 from starling.cluster.engine.write_acks import WriteAcks
+from starling.cluster.node.clients.addresses import PROTECTED, is_local, shown_address
 from starling.cluster.node.clients.memory import ClientMemory
 from starling.cluster.node.clients.traffic import Traffic
 from starling.cluster.node.log import Log, Throttle
@@ -26,20 +27,6 @@ from starling.protocol.resp.reader import Limits, ProtocolError, QueryBufferExce
 from starling.protocol.resp.types import LATER, NO_REPLY, Reply
 from starling.protocol.resp.writer import encode
 
-PROTECTED = (
-    b"-DENIED Redis is running in protected mode because protected mode is enabled and no password is "
-    b"set for the default user. In this mode connections are only accepted from the loopback interface. "
-    b"If you want to connect from external computers to Redis you may adopt one of the following "
-    b"solutions: 1) Just disable protected mode sending the command 'CONFIG SET protected-mode no' from "
-    b"the loopback interface by connecting to Redis from the same host the server is running, however "
-    b"MAKE SURE Redis is not publicly accessible from internet if you do so. Use CONFIG REWRITE to make "
-    b"this change permanent. 2) Alternatively you can just disable the protected mode by editing the "
-    b"Redis configuration file, and setting the protected mode option to 'no', and then restarting the "
-    b"server. 3) If you started the server manually just for testing, restart it with the '--protected-"
-    b"mode no' option. 4) Setup a an authentication password for the default user. NOTE: You only need "
-    b"to do one of the above things in order for the server to start accepting connections from the "
-    b"outside.\r\n"
-)
 NO_LIMIT = 1 << 62
 UNCOUNTED_BYTES = 16 << 10
 """So much may wait for any client and counts towards no limit: Redis has it in a buffer of a fixed size."""
@@ -237,7 +224,7 @@ class ClientConnection:
         self._clients.accepted += 1
         self._clock.look()
         self.session = host.engine.open(
-            shown_address(link.peer_address), shown_address(link.local_address), self.deliver, self.close
+            shown_address(link.peer_address), shown_address(link.local_address), self.deliver, self._kill
         )
         self.session.on_finish = self._finished
         self.session.by_tls = self._by_tls
@@ -280,6 +267,14 @@ class ClientConnection:
         if self._clients.memory.limit_bytes and self._link is not None:
             self._clients.memory.note(self)
 
+    def peer_closed(self) -> None:
+        """Replies that wait for replicas are still sent, unless a request waits as well: that one might take
+        an element that nobody would get."""
+        if self._waiting and self._link is not None:
+            self._link.close()
+        else:
+            self.close()
+
     def closed(self, reason: str) -> None:
         if self._link is None:
             if not self._was_connected:
@@ -318,6 +313,13 @@ class ClientConnection:
             self.session.close_after_reply = True
         elif self._link is not None:
             self._link.close()
+
+    def _kill(self) -> None:
+        """A client that does not read would stay for ever if it were only closed."""
+        if self._link is not None and self._link.unsent_bytes():
+            self._link.abort()
+        else:
+            self.close()
 
     def abort(self) -> None:
         """Closes at once."""
@@ -571,15 +573,3 @@ def _limit_class(session: Session) -> str:
     if session.kind is Kind.REPLICA:
         return "slave"
     return "pubsub" if session.kind is Kind.PUBSUB else "normal"
-
-
-def shown_address(address: tuple[str, int]) -> str:
-    """As CLIENT LIST has it."""
-    host, port = address
-    return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
-
-
-def is_local(address: tuple[str, int]) -> bool:
-    """From this machine; a unix socket has no port."""
-    host, port = address
-    return not port or host.startswith("127.") or host == "::1"

@@ -16,7 +16,7 @@ from collections.abc import Mapping
 from http import HTTPStatus
 from typing import Final, Protocol
 
-from starling.cluster.node.clients.connections import is_local
+from starling.cluster.node.clients.addresses import is_local
 from starling.cluster.node.monitoring.readiness import why_not_ready
 from starling.cluster.node.monitoring.scrapes import Scrapes
 from starling.cluster.node.world import Link, Timer, World

@@ -68,6 +68,8 @@ class TlsLink(SocketLink):
         if self._is_ending:
             if not data:
                 self._end("")
+        elif not data and self._is_connected:
+            self._peer_closed()
         elif not data:
             self.close()
         elif not self._has_peer_closed:
@@ -108,8 +110,8 @@ class TlsLink(SocketLink):
 
     def _close_unless_paused(self) -> None:
         """An endpoint that has paused is still busy with what came before the peer's end."""
-        if self._watched & EPOLLIN:
-            self.close()
+        if self._watched & EPOLLIN and not self._is_ending:
+            self._peer_closed()
 
     def _fail(self, reason: str) -> None:
         """Nothing can be sent any more but OpenSSL's alert, which tells the peer why."""

@@ -15,7 +15,7 @@ from collections.abc import Callable
 from starling.cluster.node.os.sockets import addresses
 from starling.cluster.node.os.tls import reason_of
 from starling.cluster.node.os.transmit import READ_BYTES, receive, send
-from starling.cluster.node.world import Endpoint
+from starling.cluster.node.world import Endpoint, Lingering
 
 _READING, _WRITING = select.EPOLLIN, select.EPOLLOUT
 _EVENTS = 256
@@ -26,6 +26,7 @@ _KEPT_BYTES = 1 << 16
 _SENT_BYTES_MAX = 4 << 20
 """After so much, a peer that takes all it is sent has to let others in between."""
 _SOON_MS = 1
+_GRACE_S = 1.0
 
 
 def _nothing() -> None:
@@ -199,7 +200,7 @@ class SocketLink:
         except BlockingIOError:
             pass
         except OSError as error:
-            self._end(reason_of(error))
+            self._cannot_send(reason_of(error))
             return
         if queue or self._is_full:
             self._is_full = bool(queue)
@@ -210,9 +211,8 @@ class SocketLink:
     # what a TlsLink does otherwise
 
     def _received(self, data: bytes) -> None:
-        """A peer that has closed its half is gone, as Redis sees it."""
         if not data:
-            self.close()
+            self._peer_closed()
         elif self._endpoint is not None:
             self._endpoint.received(data)
 
@@ -237,6 +237,25 @@ class SocketLink:
         self._turns.loop.call_soon(endpoint.closed, reason)
 
     # the rest
+
+    def _peer_closed(self) -> None:
+        """A peer that has closed its half is gone, as Redis sees it."""
+        self.pause_reading()
+        if isinstance(self._endpoint, Lingering):
+            self._endpoint.peer_closed()
+        else:
+            self.close()
+
+    def _cannot_send(self, reason: str) -> None:
+        """An endpoint that has paused is still busy with what came before, and gets some time to finish."""
+        if self._is_ending or self._watched & _READING:
+            self._end(reason)
+            return
+        self._queue.clear()
+        self._queued_bytes = self._taken_bytes = 0
+        self._is_full = False
+        self._watch(0)
+        self._turns.loop.call_later(_GRACE_S, self._end, reason)
 
     def _enqueue(self, data: bytes | bytearray) -> None:
         if not self._queue:

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from starling.cluster.node.clients.connections import shown_address
+from starling.cluster.node.clients.addresses import shown_address
 from starling.cluster.node.replication import copying
 from starling.cluster.node.replication.copying import Copy
 from starling.cluster.node.replication.host import ReplicaHost
@@ -183,6 +183,8 @@ class Following:
     def _carry_out(self, effect: Effect) -> None:
         match effect:
             case Apply(commands):
+                if self._session is not None:
+                    self._session.context.expect(commands)
                 apply = self._host.engine.apply
                 for argv in commands:
                     apply(argv)

@@ -1,0 +1,30 @@
+"""Where a client comes from, and what protected mode tells one from elsewhere."""
+
+from __future__ import annotations
+
+PROTECTED = (
+    b"-DENIED Redis is running in protected mode because protected mode is enabled and no password is "
+    b"set for the default user. In this mode connections are only accepted from the loopback interface. "
+    b"If you want to connect from external computers to Redis you may adopt one of the following "
+    b"solutions: 1) Just disable protected mode sending the command 'CONFIG SET protected-mode no' from "
+    b"the loopback interface by connecting to Redis from the same host the server is running, however "
+    b"MAKE SURE Redis is not publicly accessible from internet if you do so. Use CONFIG REWRITE to make "
+    b"this change permanent. 2) Alternatively you can just disable the protected mode by editing the "
+    b"Redis configuration file, and setting the protected mode option to 'no', and then restarting the "
+    b"server. 3) If you started the server manually just for testing, restart it with the '--protected-"
+    b"mode no' option. 4) Setup a an authentication password for the default user. NOTE: You only need "
+    b"to do one of the above things in order for the server to start accepting connections from the "
+    b"outside.\r\n"
+)
+
+
+def shown_address(address: tuple[str, int]) -> str:
+    """As CLIENT LIST has it."""
+    host, port = address
+    return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
+
+
+def is_local(address: tuple[str, int]) -> bool:
+    """From this machine; a unix socket has no port."""
+    host, port = address
+    return not port or host.startswith("127.") or host == "::1"

@@ -1,0 +1,48 @@
+"""End to end: connections that end while something is still on their way."""
+
+from __future__ import annotations
+
+import socket
+from pathlib import Path
+
+import pytest
+
+from starling.protocol.resp.pieces import encode_command
+from starling.tools.admin.waiting import wait_until
+from tests.support import connecting
+from tests.support.process import Start, ready
+
+pytestmark = pytest.mark.e2e
+
+DEBUG = ("--enable-debug-command", "yes", "--save", "")
+LONG_PIPELINE = (encode_command([b"DEBUG", b"SLEEP", b"0.003"]) + encode_command([b"INCR", b"k"])) * 5
+"""Takes several of a client's turns."""
+
+
+def test_replies_that_wait_for_a_replica_reach_who_has_closed_its_half(start: Start, tmp_path: Path) -> None:
+    _, primary = ready(start, *DEBUG)
+    port = primary.get_connection_kwargs()["port"]
+    (tmp_path / "replica").mkdir()
+    ready(start, "--replicaof", connecting.HOST, str(port), folder=tmp_path / "replica")
+    assert primary.wait(1, 4000) == 1
+    replies = b"".join(b"+OK\r\n:%d\r\n" % count for count in range(1, 6))
+    assert connecting.exchange(port, LONG_PIPELINE) == replies
+
+
+def test_what_has_been_read_is_served_though_nobody_takes_the_replies(start: Start, tmp_path: Path) -> None:
+    path = str(tmp_path / "s")
+    _, client = ready(start, *DEBUG, "--unixsocket", path)
+    with socket.socket(socket.AF_UNIX) as hasty:
+        hasty.connect(path)
+        hasty.sendall(LONG_PIPELINE)
+    wait_until("all writes", lambda: "" if client.get("k") == "5" else "some are missing", 10)
+
+
+def test_a_client_that_does_not_read_can_be_killed(start: Start) -> None:
+    _, client = ready(start, "--save", "")
+    client.setrange("large", 30_000_000, "x")
+    with connecting.dial(client.get_connection_kwargs()["port"]) as deaf:
+        deaf.sendall(b"GET large\r\n")
+        assert deaf.recv(1) == b"$"
+        assert client.client_kill_filter(_type="normal") == 1
+        wait_until("its end", lambda: "" if len(client.client_list()) == 1 else "it is still there", 10)
