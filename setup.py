@@ -24,6 +24,7 @@ from starling.hot_path import COMPILED, IS_COMPILED, MANIFEST, VARIABLE, digest 
 
 PYTHON = [
     "starling.protocol.glob",
+    "starling.protocol.psync",
     "starling.protocol.rdb.decode",
     "starling.protocol.rdb.encode",
     "starling.protocol.rdb.file_reader",
@@ -59,7 +60,9 @@ PYTHON = [
     "starling.cluster.server.gauge",
     "starling.cluster.server.journal",
     "starling.cluster.server.scripting",
+    "starling.cluster.replication.replica",
     "starling.cluster.replication.replication",
+    "starling.cluster.engine.applier",
     "starling.cluster.engine.entries",
     "starling.cluster.engine.engine",
     "starling.cluster.engine.gates",

@@ -7,6 +7,8 @@ from __future__ import annotations
 
 from typing import Final
 
+from starling.protocol.resp.ahead import read_ahead
+from starling.protocol.resp.pieces import encode_command
 from starling.protocol.values import value
 
 HEADER_BYTES_MAX: Final = 32
@@ -52,6 +54,10 @@ class AofReader:
         self._buffer = bytearray()
         self._at = 0
         self._wanted_bytes = 0
+        self._ahead: list[list[bytes]] = []
+        self._words: list[bytes] = []
+        self._words_bytes = 0
+        """What has been read of a command whose end has not come, and up to where: it is not read again."""
 
     @property
     def rest_bytes(self) -> int:
@@ -64,9 +70,17 @@ class AofReader:
         del self._buffer[: self._at]
         self._at = 0
         self._buffer += data
+        self._ahead = read_ahead(self._buffer, len(data))
+        if self._ahead:
+            self._words, self._wanted_bytes = [], 0
 
     def next(self) -> AofRecord | None:
         """The next record; None when its end has not been fed. Raises CorruptAof."""
+        if self._ahead:
+            size = len(encode_command(self._ahead[-1]))
+            self._at += size
+            self.position += size
+            return self._ahead.pop()
         buffer, start = self._buffer, self._at
         if len(buffer) - start < max(1, self._wanted_bytes):
             return None
@@ -92,8 +106,10 @@ class AofReader:
         count, at = header
         if not count:
             raise self._corrupt(start, "A command without a name")
-        argv = []
-        for _ in range(count):
+        argv = self._words
+        if argv:
+            at = start + self._words_bytes
+        for _ in range(len(argv), count):
             header = self._count(at, b"$", "Expected an argument's length", ARGUMENT_BYTES_MAX)
             if header is None:
                 return None
@@ -108,7 +124,8 @@ class AofReader:
                 raise self._corrupt(end, "Expected a line end behind an argument")
             argv.append(bytes(buffer[begin:end]))
             at = end + 2
-        self._at = at
+            self._words_bytes = at - start
+        self._at, self._words = at, []
         return argv
 
     def _line(self, at: int, bytes_max: int) -> bytes | None:

@@ -10,12 +10,14 @@ Source: https://redis.io/docs/latest/operate/oss_and_stack/management/replicatio
 
 from __future__ import annotations
 
+from starling.protocol.resp.ahead import read_ahead
+from starling.protocol.resp.pieces import encode_command
 from starling.protocol.values import value
 
 MARKER_BYTES = 40
 LINE_BYTES_MAX = 64 * 1024
 BULK_BYTES_MAX = 4 * 1024**3
-ITEMS_MAX = 1024 * 1024
+ITEMS_MAX = 2**31 - 1
 FIELD_ENDS = b"field-ends"
 """Our own capability, which redis-server passes over: to read hashes whose fields expire."""
 
@@ -136,6 +138,10 @@ class CommandStream:
     def __init__(self) -> None:
         self._data = bytearray()
         self._at = 0
+        self._ahead: list[list[bytes]] = []
+        self._words: list[bytes] = []
+        self._words_bytes = 0
+        """What has been read of a command whose end has not come, and up to where: it is not read again."""
 
     def feed(self, data: bytes) -> None:
         """Appends what has arrived."""
@@ -143,9 +149,17 @@ class CommandStream:
             del self._data[: self._at]
             self._at = 0
         self._data += data
+        self._ahead = read_ahead(self._data, len(data))
+        if self._ahead:
+            self._words = []
 
     def next(self) -> tuple[list[bytes], bytes] | None:
         """The next whole command and its very bytes; None until more arrives. Raises PsyncError."""
+        if self._ahead:
+            argv = self._ahead.pop()
+            raw = encode_command(argv)
+            self._at += len(raw)
+            return argv, raw
         start = self._at
         found = self._line(start)
         if found is None:
@@ -153,8 +167,10 @@ class CommandStream:
         line, position = found
         if not line.startswith(b"*"):
             return self._taken(line.split(), position)
-        argv: list[bytes] = []
-        for _ in range(_number(line[1:], ITEMS_MAX)):
+        argv = self._words
+        if argv:
+            position = start + self._words_bytes
+        for _ in range(len(argv), _number(line[1:], ITEMS_MAX)):
             found = self._line(position)
             if found is None:
                 return None
@@ -166,6 +182,8 @@ class CommandStream:
                 return None
             argv.append(bytes(self._data[position:end]))
             position = end + 2
+            self._words_bytes = position - start
+        self._words = []
         return self._taken(argv, position)
 
     def _taken(self, argv: list[bytes], end: int) -> tuple[list[bytes], bytes]:

@@ -54,7 +54,8 @@ class Applier:
 
     def _apply(self, argv: list[bytes]) -> None:
         """The clock of whoever wrote the stream decides what had expired, not ours."""
-        database = self.session.context.db
+        context: Context = self.session.context
+        database = context.db
         database.hides_expired = False
         try:
             reply = self._run(self.session, argv)

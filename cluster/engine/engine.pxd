@@ -1,5 +1,6 @@
 cimport cython
 
+from starling.cluster.engine.applier cimport Applier
 from starling.cluster.engine.entries cimport Entry, Table
 from starling.cluster.engine.gates cimport Request
 from starling.cluster.engine.invoke cimport invoke
@@ -21,6 +22,7 @@ cdef class Engine:
     cdef Replication _replication
     cdef public Table _table
     cdef Propagation _propagation
+    cdef Applier _applier, _replayer
     cdef Room _room
     cdef Waiters _waiters
     cdef Session _serving

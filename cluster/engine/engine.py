@@ -522,13 +522,13 @@ class Engine:
 
     def _replayed(self, session: Session, argv: list[bytes]) -> Reply:
         entry = self._table.find(argv)
-        if entry is None or entry.is_container or not entry.spec.takes(len(argv)):
+        if entry is None or not entry.can_run(len(argv)):
             return ErrorReply(b"ERR no such command")
         context: Context = session.context
         context.argv = argv
         reply: Reply
         try:
-            reply = entry.handler(context, *argv[entry.first :])
+            reply = invoke(entry.handler, context, argv, entry.first)
         except CommandError as error:
             reply = error.reply
         except Exception:
@@ -547,7 +547,7 @@ class Engine:
 
     def _applied(self, session: Session, argv: list[bytes]) -> Reply:
         entry = self._table.find(argv)
-        if entry is None or entry.is_container or not entry.spec.takes(len(argv)):
+        if entry is None or not entry.can_run(len(argv)):
             return ErrorReply(b"ERR no such command")
         self._depth += 1
         reply = self._call(session, entry, argv)

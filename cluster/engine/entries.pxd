@@ -12,8 +12,10 @@ cdef class Entry:
     cdef public frozenset flags
     cdef public dict subcommands
     cdef public int words_min, first, targets, first_key, last_key, key_step
-    cdef public bint words_exact, is_keyed, writes, may_replicate, may_script, runs_scripts, asks, only_reads, grows
+    cdef public bint words_exact, is_keyed, writes, may_replicate, may_script, runs_scripts, asks, only_reads
+    cdef public bint grows, is_container
 
+    cpdef bint can_run(self, Py_ssize_t words) except -1
     @cython.locals(at=cython.int, step=cython.int, last=cython.int, slot=cython.int)
     cpdef int slot(self, list argv) except -3
 
@@ -23,6 +25,7 @@ cdef class Table:
     cdef dict _entries
     cdef object _statistics
 
+    cpdef Entry find(self, object argv)
     cpdef Entry hot_subcommand(self, object argv)
 
 

@@ -48,6 +48,7 @@ class Entry:
         "flags",
         "grows",
         "handler",
+        "is_container",
         "is_keyed",
         "key_step",
         "last_key",
@@ -86,14 +87,16 @@ class Entry:
         self.asks = "asking" in self.flags
         self.only_reads = not (self.may_replicate or self.runs_scripts)
         self.first = spec.name.count("|") + 1
+        self.is_container = spec.handler is None
+        """Whether only its subcommands do anything."""
         self.subcommands: dict[bytes, Entry] = {}
         if spec.handler is not None:
             self.handler = spec.handler
 
-    @property
-    def is_container(self) -> bool:
-        """Whether only its subcommands do anything."""
-        return self.spec.handler is None
+    def can_run(self, words: int) -> bool:
+        """Whether it does something with a request of so many words."""
+        fits = words == self.words_min or (words > self.words_min and not self.words_exact)
+        return fits and not self.is_container
 
     def slot(self, argv: list[bytes]) -> int:
         """The slot of all keys that a request names, as common_slot() has it."""
@@ -153,5 +156,8 @@ class Table:
 
     def find(self, argv: Sequence[bytes]) -> Entry | None:
         """The command or subcommand that a request names."""
+        entry = self.hot.get(argv[0])
+        if entry is not None:
+            return entry
         entry = self.get(argv[0])
         return entry.find(argv) if entry is not None else None

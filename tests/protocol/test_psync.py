@@ -16,6 +16,7 @@ from starling.protocol.psync import (
     parse_answer,
 )
 from starling.protocol.resp.pieces import encode_command
+from starling.protocol.resp.reader import MULTIBULK_MAX
 
 ID = "0123456789abcdef0123456789abcdef01234567"
 MARKER = b"m" * 20 + b"k" * 20
@@ -127,3 +128,9 @@ def test_a_full_copy_may_say_where_the_histories_part() -> None:
     assert told.line() == b"+FULLRESYNC " + b"a" * 40 + b" 7 5\r\n"
     assert parse_answer(told.line().rstrip()) == told
     assert FullResync("a" * 40, 7).line().endswith(b" 7\r\n")
+
+
+def test_a_command_may_have_as_many_words_as_a_client_s() -> None:
+    stream = CommandStream()
+    stream.feed(b"*%d\r\n$5\r\nRPUSH\r\n" % MULTIBULK_MAX)
+    assert stream.next() is None

@@ -1,0 +1,16 @@
+cimport cython
+
+from starling.cluster.server.context cimport Context, Server
+from starling.cluster.session.session cimport Session
+
+
+@cython.final
+cdef class Applier:
+    cdef Server _server
+    cdef object _run
+    cdef list _transaction
+    cdef public Session session
+
+    cpdef apply(self, list argv)
+    @cython.locals(context=Context)
+    cdef _apply(self, list argv)

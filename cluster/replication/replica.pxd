@@ -1,0 +1,16 @@
+cimport cython
+
+from starling.protocol.psync cimport CommandStream
+
+
+@cython.final
+cdef class PrimaryLink:
+    cdef CommandStream _stream
+    cdef list _batch
+    cdef bytearray _raw
+    cdef tuple _transaction
+    cdef dict __dict__
+
+    @cython.locals(word=bytes)
+    cdef _on_command(self, list argv, bytes raw)
+    cdef _in_transaction(self, bytes word, list argv, bytes raw)

@@ -1,0 +1,12 @@
+cimport cython
+
+from starling.protocol.resp.pieces cimport encode_command
+
+
+@cython.final
+cdef class CommandStream:
+    cdef bytearray _data
+    cdef list _ahead, _words
+    cdef Py_ssize_t _at, _words_bytes
+
+    cpdef tuple next(self)
