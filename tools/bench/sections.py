@@ -9,6 +9,7 @@ from functools import partial
 from starling.tools.bench.conditions import CLIENT_KINDS, GUARDED, KEPT, SERVER_KINDS, VALUES, run_conditions
 from starling.tools.bench.failover import run_failover
 from starling.tools.bench.figures import Plan, Rows
+from starling.tools.bench.following import run_following
 from starling.tools.bench.kinds import run_kinds
 from starling.tools.bench.latency import run_latency
 from starling.tools.bench.memory import run_memory
@@ -31,6 +32,7 @@ class Section:
 
 def _run_kept(plan: Plan) -> Rows:
     yield from run_conditions(plan, KEPT)
+    yield from run_following(plan)
     yield from run_promised(plan)
 
 
@@ -40,17 +42,17 @@ def _run_guarded(plan: Plan) -> Rows:
 
 
 SECTIONS = {
-    "requests": Section("Requests", run_kinds, 200),
-    "values": Section("Larger values", partial(run_conditions, conditions=VALUES), 60),
-    "clients": Section("Other clients", partial(run_conditions, conditions=CLIENT_KINDS), 80),
+    "requests": Section("Requests", run_kinds, 160),
+    "values": Section("Larger values", partial(run_conditions, conditions=VALUES), 45),
+    "clients": Section("Other clients", partial(run_conditions, conditions=CLIENT_KINDS), 110),
     "servers": Section("Other servers", partial(run_conditions, conditions=SERVER_KINDS), 50),
     "guarded": Section("Guarded", _run_guarded, 80),
     "kept": Section("Kept writes", _run_kept, 50),
     "scripts": Section("Scripts", run_scripts, 40),
-    "latency": Section("Latency at half load", run_latency, 50),
+    "latency": Section("Latency at half load", run_latency, 90),
     "memory": Section("Memory a key", run_memory, 60),
     "snapshots": Section("Snapshots and copies", run_snapshots, 90),
-    "slots": Section("Slots that move", run_slots, 60),
-    "failover": Section("Failover", run_failover, 60),
+    "slots": Section("Slots that move", run_slots, 50),
+    "failover": Section("Failover", run_failover, 55),
     "start": Section("Start", run_start, 20),
 }

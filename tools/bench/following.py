@@ -1,0 +1,37 @@
+"""What a write costs a replica. Where that is more than it costs the primary, the replica falls behind."""
+
+from __future__ import annotations
+
+from contextlib import ExitStack
+
+from starling.tools.bench.figures import Plan, Reading, Rows, in_turns
+from starling.tools.bench.load import TIMEOUT_S, Load
+from starling.tools.bench.servers import LOAD_CORE, Subject, cpu_s, follow, info, running
+
+TITLE = "SET, 16 at a time: the replica's work"
+
+
+def run_following(plan: Plan) -> Rows:
+    """The replica's CPU time until it has all, for each write."""
+    load = Load(TITLE, ["SET", "key:__rand_int__", "abc"], plan.seconds, pipeline=16)
+    with ExitStack() as stack:
+        primaries = [
+            stack.enter_context(running(program, "--repl-diskless-sync-delay", "0"))
+            for program in plan.programs
+        ]
+        replicas = {
+            each.name: stack.enter_context(running(each.program, core=LOAD_CORE)) for each in primaries
+        }
+        for each in primaries:
+            follow(replicas[each.name], each)
+
+        def read(primary: Subject) -> list[Reading]:
+            replica = replicas[primary.name].client
+            replica.call("CONFIG", "RESETSTAT")
+            before_s = cpu_s(replica)
+            load(primary)
+            primary.client.call_all([("SET", "last", "abc"), ("WAIT", 1, TIMEOUT_S * 1000)])
+            writes = int(info(replica, "stats")["total_commands_processed"])
+            return [Reading(TITLE, (cpu_s(replica) - before_s) / writes * 1e6, " us CPU")]
+
+        yield from in_turns(plan, primaries, read)
