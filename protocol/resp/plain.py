@@ -7,11 +7,15 @@ against nested and other types and against reserving memory on a mere promise.
 
 from __future__ import annotations
 
+import re
 from typing import Final
 
 _PARTS: Final = {b"*%d" % count: 2 * count for count in range(1, 1025)}
 """The count line of a plain request, and how many parts follow it."""
 _BULK_HEADERS: Final = tuple(b"$%d" % size for size in range(4096))
+_LARGE_BULK: Final = re.compile(rb"\r\n\$(?:[5-9]|\d\d)\d{3}")
+_LOOKED_AT_BYTES: Final = 128
+"""Where a large argument comes so soon, to split all that follows would be in vain."""
 
 
 def intern_name(word: bytes) -> bytes:
@@ -24,6 +28,8 @@ def read_plain(data: bytes | bytearray, start: int, found: list[list[bytes]]) ->
     """Appends the plain requests that `data` has from `start` on to `found`; where they end."""
     if start or type(data) is not bytes:
         return start + read_plain(bytes(memoryview(data)[start:]), 0, found)
+    if len(data) > len(_BULK_HEADERS) and _LARGE_BULK.search(data, 0, _LOOKED_AT_BYTES):
+        return 0
     parts = data.split(b"\r\n")
     start, last = 0, len(parts) - 1
     headers = _BULK_HEADERS

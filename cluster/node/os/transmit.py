@@ -1,11 +1,18 @@
-"""One read or one write of a stream socket that does not block."""
+"""The system calls that each request needs, for stream sockets that do not block."""
 
 from __future__ import annotations
 
 import os
+import select
 from typing import Final
 
 READ_BYTES: Final = 1 << 16
+_EVENTS = 256
+
+
+def ready_in(epoll: select.epoll) -> list[tuple[int, int]]:
+    """Descriptors that are ready now, with their events."""
+    return epoll.poll(0, _EVENTS)
 
 
 def receive(descriptor: int) -> bytes:

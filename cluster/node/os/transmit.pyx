@@ -10,9 +10,26 @@ cdef extern from "<sys/socket.h>" nogil:
     Py_ssize_t recv(int descriptor, void* data, size_t size, int flags)
     Py_ssize_t c_send "send"(int descriptor, const void* data, size_t size, int flags)
 
+cdef extern from "<sys/epoll.h>" nogil:
+    ctypedef union epoll_data_t:
+        int fd
+    cdef struct epoll_event:
+        unsigned int events
+        epoll_data_t data
+    int epoll_wait(int epoll, epoll_event* events, int count, int timeout_ms)
+
+cdef enum:
+    EVENTS = 256
+
 READ_BYTES = 1 << 16
 
 cdef bytes buffer = PyBytes_FromStringAndSize(NULL, READ_BYTES)  # handed on as it is when a read fills it
+
+
+cpdef list ready_in(object epoll):
+    cdef epoll_event[EVENTS] found
+    cdef int at, count = epoll_wait(epoll.fileno(), found, EVENTS, 0)
+    return [(found[at].data.fd, found[at].events) for at in range(count)]
 
 
 cpdef bytes receive(int descriptor):

@@ -1,6 +1,6 @@
 cimport cython
 
-from starling.cluster.node.os.transmit cimport receive, send
+from starling.cluster.node.os.transmit cimport ready_in, receive, send
 
 cdef int _READING, _WRITING, _TURNS
 cdef Py_ssize_t _KEPT_BYTES, _SENT_BYTES_MAX

@@ -14,11 +14,10 @@ from collections.abc import Callable
 
 from starling.cluster.node.os.sockets import addresses
 from starling.cluster.node.os.tls import reason_of
-from starling.cluster.node.os.transmit import READ_BYTES, receive, send
+from starling.cluster.node.os.transmit import READ_BYTES, ready_in, receive, send
 from starling.cluster.node.world import Endpoint, Lingering
 
 _READING, _WRITING = select.EPOLLIN, select.EPOLLOUT
-_EVENTS = 256
 _TURNS = 4
 """So many follow each other before the loop sees to its timers and other sockets."""
 _KEPT_BYTES = 1 << 16
@@ -64,7 +63,7 @@ class Turns:
 
     def _turn(self) -> None:
         for _ in range(_TURNS):
-            ready = self.epoll.poll(0, _EVENTS)
+            ready = ready_in(self.epoll)
             if not ready:
                 return
             self.is_turning = True
@@ -78,8 +77,6 @@ class Turns:
             finally:
                 self.is_turning = False
                 self._flush()
-            if len(ready) == 1:  # hardly has another come meanwhile
-                return
 
     def _flush(self) -> None:
         writing, self._writing = self._writing, []
