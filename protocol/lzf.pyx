@@ -116,7 +116,7 @@ def compress(bytes data, size_max):
 def decompress(data, size):
     cdef bytes source = bytes(data), out
     cdef const byte* packed = <const byte*>PyBytes_AS_STRING(source)
-    cdef Py_ssize_t position = 0, end = PyBytes_GET_SIZE(source), made = 0, length, distance, promised, at
+    cdef Py_ssize_t position = 0, end = PyBytes_GET_SIZE(source), made = 0, length, distance, promised, step
     cdef byte* text
     if size > end * MATCH_MAX:
         raise CorruptLzf("LZF: promises more than it can hold")
@@ -148,9 +148,10 @@ def decompress(data, size):
             raise CorruptLzf("LZF: reference before the start")
         if made + length > promised:
             raise CorruptLzf("LZF: longer than promised")
-        for at in range(made, made + length):
-            text[at] = text[at - distance]
-        made += length
+        while length:  # what overlaps its own source repeats it, so twice as much can be copied each time
+            step = min(length, distance)
+            memcpy(text + made, text + made - distance, step)
+            made, length, distance = made + step, length - step, distance + step
     if position > end:
         raise CorruptLzf("LZF: literal cut short")
     if made != promised:

@@ -5,7 +5,7 @@ reads only what the loop before it has asked for."""
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_GET_SIZE
 from libc.string cimport memcmp
 
-from starling.cluster.store.table cimport AN_OBJECT, Entry, Slot, fetch, held_in
+from starling.cluster.store.table cimport AN_OBJECT, CACHE_LINE_BYTES, Entry, Slot, fetch, held_in
 from starling.cluster.store.values.large cimport Large
 from starling.protocol.keyslot cimport key_slot
 
@@ -95,7 +95,7 @@ cdef fetch_keys(list slots, list requests, Py_ssize_t start, int count, void** e
         entries[at] = NULL if tables[at] == NULL else (<Slot>tables[at]).likely_entry(hashes[at])
         if entries[at] != NULL:
             fetch(entries[at])
-            fetch(<char*>entries[at] + 63)
+            fetch(<char*>entries[at] + CACHE_LINE_BYTES)
 
 
 cdef fetch_members(list requests, Py_ssize_t start, int count, void** entries):

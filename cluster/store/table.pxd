@@ -8,6 +8,7 @@ cdef enum:
     AN_OBJECT = -1
     WORDS = -2  # the pointer is to the words of a collection; a number for each kind, from here down
     POINTER_BYTES = 8
+    CACHE_LINE_BYTES = 64
 
 
 @cython.final

@@ -36,6 +36,7 @@ cdef enum:
     WHOLE_MAX = 1 << 15  # a slot with more keys is split
     PARTS = 1 << 8
     PART_SHIFT = 24
+    AHEAD = 3  # who goes through the entries asks for the memory of each so many before it
 
 
 cdef list kinds = []
@@ -461,6 +462,9 @@ cdef class Slot:
             for part in [<Slot>self._parts[at] for at in range(PARTS)]:
                 yield from part.items()
         while at < self._used:
+            if at + AHEAD < self._used:
+                fetch(self._places[at + AHEAD].entry)
+                fetch(<char*>self._places[at + AHEAD].entry + CACHE_LINE_BYTES)
             if self._places[at].entry != NULL:
                 entry = <Entry>self._places[at].entry
                 yield PyBytes_FromStringAndSize(key_of(entry), entry._key_bytes), entry
