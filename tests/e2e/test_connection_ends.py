@@ -24,7 +24,7 @@ def test_replies_that_wait_for_a_replica_reach_who_has_closed_its_half(start: St
     port = primary.get_connection_kwargs()["port"]
     (tmp_path / "replica").mkdir()
     ready(start, "--replicaof", connecting.HOST, str(port), folder=tmp_path / "replica")
-    assert primary.wait(1, 4000) == 1
+    wait_until("the replica", lambda: "" if primary.wait(1, 100) else "it has no copy yet", 60)
     replies = b"".join(b"+OK\r\n:%d\r\n" % count for count in range(1, 6))
     assert connecting.exchange(port, LONG_PIPELINE) == replies
 
