@@ -32,6 +32,9 @@ def latencies_s(port: int, requests_per_s: float, seconds: float, words: Sequenc
     try:
         for link in links:
             link.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            # Once it has answered, the server has accepted the connection: that is no part of a request.
+            link.sendall(request)
+            link.recv(1 << 16)
         return sorted(_send_all(links, request, answer, requests_per_s, int(requests_per_s * seconds)))
     finally:
         for link in links:
