@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import socket
+import time
 from pathlib import Path
 
 import pytest
@@ -46,3 +47,19 @@ def test_a_client_that_does_not_read_can_be_killed(start: Start) -> None:
         assert deaf.recv(1) == b"$"
         assert client.client_kill_filter(_type="normal") == 1
         wait_until("its end", lambda: "" if len(client.client_list()) == 1 else "it is still there", 10)
+
+
+def test_the_timeout_ends_a_client_that_does_not_read_but_not_a_slow_one(start: Start) -> None:
+    _, client = ready(start, "--save", "", "--timeout", "2")
+    size = client.setrange("large", 60_000_000, "x")
+    port = client.get_connection_kwargs()["port"]
+    with connecting.dial(port) as deaf, connecting.dial(port) as slow, slow.makefile("rb") as reply:
+        deaf.sendall(b"GET large\r\n")
+        slow.sendall(b"GET large\r\n")
+        assert reply.readline() == b"$%d\r\n" % size
+        for _ in range(60):
+            assert len(reply.read(1_000_000)) == 1_000_000
+            assert client.ping()
+            time.sleep(0.1)
+        slow.shutdown(socket.SHUT_RDWR)
+        wait_until("their end", lambda: "" if len(client.client_list()) == 1 else "one is still there", 10)

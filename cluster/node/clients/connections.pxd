@@ -39,7 +39,7 @@ cdef class ClientConnection:
     cdef HeldReplies _held
     cdef bytearray _out, _behind
     cdef bint _by_tls, _was_connected, _waiting, _resumed
-    cdef long long _bytes_unread, _soft_since_ms, _began_offset, _turn_ends_ns
+    cdef long long _bytes_unread, _soft_since_ms, _began_offset, _turn_ends_ns, _unsent_before_bytes
     cdef object __weakref__
 
     cpdef received(self, bytes data)

@@ -144,10 +144,11 @@ class Clients:
         for connection in self:
             session = connection.session
             connection.check_output()
+            connection.note_progress()
             may_idle = session.kind is not Kind.NORMAL or session.monitors or session.waiting is not None
             if timeout_ms and not may_idle and now_ms - session.last_interaction_ms > timeout_ms:
                 self.host.log("verbose", "Closing idle client")
-                connection.close()
+                session.close()
 
     def close_all(self) -> None:
         """The node is ending."""
@@ -175,6 +176,7 @@ class ClientConnection:
         "_soft_since_ms",
         "_traffic",
         "_turn_ends_ns",
+        "_unsent_before_bytes",
         "_waiting",
         "_was_connected",
         "heard_ms",
@@ -199,6 +201,7 @@ class ClientConnection:
         self._bytes_unread = 0
         self._soft_since_ms = 0
         self._turn_ends_ns = 0
+        self._unsent_before_bytes = 0
         self._held = HeldReplies()
         self._behind = bytearray()
         """What is written once the replicas have been sent the stream."""
@@ -358,6 +361,12 @@ class ClientConnection:
     def unsent_bytes(self) -> int:
         """What the peer has not taken yet."""
         return self._link.unsent_bytes() + len(self._behind) if self._link is not None else 0
+
+    def note_progress(self) -> None:
+        """A client that has taken some of a long reply since the last call is not idle, as in Redis."""
+        before_bytes, self._unsent_before_bytes = self._unsent_before_bytes, self.unsent_bytes()
+        if self._unsent_before_bytes != before_bytes:
+            self.session.last_interaction_ms = self._clock.now_ms
 
     def output_bytes(self) -> int:
         """What waits to be taken by the peer."""
