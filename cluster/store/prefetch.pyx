@@ -12,7 +12,7 @@ from starling.protocol.keyslot cimport key_slot
 cdef extern from *:
     """
     /* Python has no interface for this. The layout is that of Include/internal/pycore_dict.h; other versions than
-       these go without. Only the first place that a hash leads to is looked at, and only indexes of two bytes
+       these go without. Only the first two places that a hash leads to are looked at, and only indexes of two bytes
        (256 to 32768 places) or four. */
     static inline __attribute__((always_inline)) void fetch_in_dict(void* dict, size_t hash, int step) {
     #if PY_VERSION_HEX < 0x03100000 && !defined(Py_GIL_DISABLED) && !defined(PYPY_VERSION)
@@ -25,17 +25,24 @@ cdef extern from *:
         }* keys = (void*)((PyDictObject*)dict)->ma_keys;
         struct { Py_hash_t hash; char *key, *value; }* entries;
         int width_log2 = keys->index_bytes_log2 - keys->size_log2, at;
-        char* number;
+        size_t place = hash, mask = ((size_t)1 << keys->size_log2) - 1;
         if (keys->kind || (width_log2 != 1 && width_log2 != 2)) return;
-        number = keys->index + ((hash & (((size_t)1 << keys->size_log2) - 1)) << width_log2);
-        if (step == 0) { __builtin_prefetch(number); return; }
-        at = width_log2 == 1 ? *(int16_t*)number : *(int32_t*)number;
-        if (at < 0 || at >= keys->used) return;
         entries = (void*)(keys->index + ((size_t)1 << keys->index_bytes_log2));
-        if (step == 1) { __builtin_prefetch(&entries[at].key); return; }
-        __builtin_prefetch(entries[at].key);
-        __builtin_prefetch(entries[at].key + sizeof(PyBytesObject));
-        __builtin_prefetch(entries[at].value);
+        for (int probe = 0; probe < 2; probe++, place = place * 5 + (hash >> 5) + 1) {
+            char* number = keys->index + ((place & mask) << width_log2);
+            if (step == 0) { __builtin_prefetch(number); continue; }
+            at = width_log2 == 1 ? *(int16_t*)number : *(int32_t*)number;
+            if (at < 0 || at >= keys->used) return;
+            if (step == 1) {
+                __builtin_prefetch(&entries[at].hash);
+                __builtin_prefetch(&entries[at].value);
+            } else if ((size_t)entries[at].hash == hash) {
+                __builtin_prefetch(entries[at].key);
+                __builtin_prefetch(entries[at].key + sizeof(PyBytesObject) + 8);
+                __builtin_prefetch(entries[at].value);
+                return;
+            }
+        }
     #endif
     }
     """

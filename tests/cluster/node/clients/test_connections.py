@@ -1,10 +1,13 @@
 from __future__ import annotations
 
+import gc
+
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from starling.protocol.resp.pieces import encode_command
+from starling.protocol.resp.reader import RequestReader
 from tests.cluster.node.single import Single
 
 
@@ -212,3 +215,12 @@ def test_info_tells_of_a_large_buffer_for_some_seconds() -> None:
     slow.send(b"x" * 10_000 + b"\r\n", wait_ms=2000)
     assert b"client_recent_max_input_buffer:400" in asker.send(b"INFO clients\r\n", wait_ms=8000)
     assert b"client_recent_max_input_buffer:0" in asker.send(b"INFO clients\r\n")
+
+
+def test_the_reader_shows_pipelines_to_the_store() -> None:
+    """No reply tells whether keys are fetched ahead."""
+    single = Single()
+    single.connect().send(b"PING\r\n")
+    (connection,) = single.node.clients
+    (reader,) = (each for each in gc.get_referents(connection) if isinstance(each, RequestReader))
+    assert reader.on_pipeline == connection.session.context.expect
