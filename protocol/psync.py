@@ -12,12 +12,12 @@ from __future__ import annotations
 
 from starling.protocol.resp.ahead import read_ahead
 from starling.protocol.resp.pieces import encode_command
+from starling.protocol.resp.reader import MULTIBULK_MAX
 from starling.protocol.values import value
 
 MARKER_BYTES = 40
 LINE_BYTES_MAX = 64 * 1024
 BULK_BYTES_MAX = 4 * 1024**3
-ITEMS_MAX = 2**31 - 1
 FIELD_ENDS = b"field-ends"
 """Our own capability, which redis-server passes over: to read hashes whose fields expire."""
 
@@ -170,7 +170,7 @@ class CommandStream:
         argv = self._words
         if argv:
             position = start + self._words_bytes
-        for _ in range(len(argv), _number(line[1:], ITEMS_MAX)):
+        for _ in range(len(argv), _number(line[1:], MULTIBULK_MAX)):
             found = self._line(position)
             if found is None:
                 return None

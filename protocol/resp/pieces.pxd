@@ -32,5 +32,6 @@ cpdef add_bulk(bytearray out, object value)
 cpdef bint add_bulks(bytearray out, object values) except -1
 cpdef add_integer(bytearray out, object value)
 cpdef add_line(bytearray out, bytes mark, object text)
+cpdef add_ok(bytearray out)
 cpdef add_array(bytearray out, Py_ssize_t size)
 cpdef bytes encode_command(object argv)

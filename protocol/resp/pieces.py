@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from typing import Final
 
 _ONE_LINE: Final = bytes.maketrans(b"\r\n", b"  ")
-_SHORT_BYTES: Final = 1024
-_HEADERS: Final = tuple(b"$%d" % size for size in range(_SHORT_BYTES))
+_SHORT_BYTES: Final = 4096
+BULK_HEADERS: Final = tuple(b"$%d" % size for size in range(_SHORT_BYTES))
 """To look up a short bulk's header, and to join lines, takes half as long as to format them."""
 _SMALL: Final = 256
 _INTEGERS: Final = tuple(b":%d\r\n" % value for value in range(_SMALL))
@@ -19,7 +19,7 @@ def add_bulk(out: bytearray, value: bytes) -> None:
     """Appends a bulk string; a bytearray will do."""
     size = len(value)
     if size < _SHORT_BYTES:
-        out += b"\r\n".join((_HEADERS[size], value, b""))
+        out += b"\r\n".join((BULK_HEADERS[size], value, b""))
     else:
         out += b"$%d\r\n" % size
         out += value
@@ -34,7 +34,7 @@ def add_bulks(out: bytearray, values: Sequence[object]) -> bool:
     for value in values:
         if type(value) is not bytes or (size := len(value)) >= _SHORT_BYTES:
             return False
-        lines.append(_HEADERS[size])
+        lines.append(BULK_HEADERS[size])
         lines.append(value)
     lines.append(b"")
     out += b"\r\n".join(lines)
@@ -52,6 +52,11 @@ def add_line(out: bytearray, mark: bytes, text: bytes) -> None:
     out += b"".join((mark, text if text.isalnum() else text.translate(_ONE_LINE), b"\r\n"))
 
 
+def add_ok(out: bytearray) -> None:
+    """Appends the commonest of those."""
+    out += b"+OK\r\n"
+
+
 def add_array(out: bytearray, size: int) -> None:
     """Appends what an array of so many elements begins with."""
     out += b"*%d\r\n" % size
@@ -62,7 +67,7 @@ def encode_command(argv: Sequence[bytes]) -> bytes:
     lines = [b"*%d" % len(argv)]
     for word in argv:
         size = len(word)
-        lines.append(_HEADERS[size] if size < _SHORT_BYTES else b"$%d" % size)
+        lines.append(BULK_HEADERS[size] if size < _SHORT_BYTES else b"$%d" % size)
         lines.append(word)
     lines.append(b"")
     return b"\r\n".join(lines)

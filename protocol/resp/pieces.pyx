@@ -105,6 +105,10 @@ cpdef add_line(bytearray out, bytes mark, object text):
     at[size + 1], at[size + 2] = c"\r", c"\n"
 
 
+cpdef add_ok(bytearray out):
+    memcpy(extend(out, 5), b"+OK\r\n", 5)
+
+
 cpdef add_array(bytearray out, Py_ssize_t size):
     cdef char[DIGITS] text
     cdef char* start = written(text + DIGITS, c"*", size)

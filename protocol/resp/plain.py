@@ -10,12 +10,16 @@ from __future__ import annotations
 import re
 from typing import Final
 
+from starling.protocol.resp.layouts import Layouts
+from starling.protocol.resp.pieces import BULK_HEADERS
+
 _PARTS: Final = {b"*%d" % count: 2 * count for count in range(1, 1025)}
 """The count line of a plain request, and how many parts follow it."""
-_BULK_HEADERS: Final = tuple(b"$%d" % size for size in range(4096))
 _LARGE_BULK: Final = re.compile(rb"\r\n\$(?:[5-9]|\d\d)\d{3}")
 _LOOKED_AT_BYTES: Final = 128
 """Where a large argument comes so soon, to split all that follows would be in vain."""
+
+_layouts: Final = Layouts()
 
 
 def intern_name(word: bytes) -> bytes:
@@ -25,14 +29,19 @@ def intern_name(word: bytes) -> bytes:
 
 
 def read_plain(data: bytes | bytearray, start: int, found: list[list[bytes]]) -> int:
-    """Appends the plain requests that `data` has from `start` on to `found`; where they end."""
+    """Appends the plain requests that `data` has from `start` on to `found`, which is empty; where they
+    end."""
     if start or type(data) is not bytes:
         return start + read_plain(bytes(memoryview(data)[start:]), 0, found)
-    if len(data) > len(_BULK_HEADERS) and _LARGE_BULK.search(data, 0, _LOOKED_AT_BYTES):
+    size = len(data)
+    layout = _layouts.by_size.get(size)
+    if layout is not None and layout.read(data, found):
+        return size
+    if size > len(BULK_HEADERS) and _LARGE_BULK.search(data, 0, _LOOKED_AT_BYTES):
         return 0
     parts = data.split(b"\r\n")
     start, last = 0, len(parts) - 1
-    headers = _BULK_HEADERS
+    headers = BULK_HEADERS
     try:
         while start < last:
             index = start + 1
@@ -49,5 +58,6 @@ def read_plain(data: bytes | bytearray, start: int, found: list[list[bytes]]) ->
     except LookupError:
         pass
     if start == last and not parts[last]:
-        return len(data)
+        _layouts.parsed(size, found)
+        return size
     return sum(map(len, parts[:start])) + 2 * start

@@ -8,11 +8,12 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Final
 
-from starling.protocol.resp.pieces import add_array, add_bulk, add_bulks, add_integer, add_line
+from starling.protocol.resp.pieces import add_array, add_bulk, add_bulks, add_integer, add_line, add_ok
 from starling.protocol.resp.types import (
     LATER,
     NO_REPLY,
     NULL_ARRAY,
+    OK,
     Attributed,
     Batch,
     BigNumber,
@@ -40,6 +41,8 @@ def encode(value: Reply, protocol: int, out: bytearray) -> None:
         add_bulk(out, value)  # type: ignore[arg-type]  # cast() would be a call for each value
     elif kind is int:
         add_integer(out, value)  # type: ignore[arg-type]
+    elif value is OK:
+        add_ok(out)
     elif kind is Status:
         add_line(out, b"+", value)  # type: ignore[arg-type]
     elif value is None:

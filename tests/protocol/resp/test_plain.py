@@ -6,6 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from starling.protocol.resp.layouts import LEARNT_EVERY
 from starling.protocol.resp.pieces import encode_command
 from starling.protocol.resp.plain import read_plain
 
@@ -54,3 +55,12 @@ def test_plain_requests_are_all_taken() -> None:
 )
 def test_what_is_not_plain_is_left(odd: bytes) -> None:
     assert read(PING + odd) == ([[b"PING"]], len(PING))
+
+
+def test_what_has_come_often_is_not_taken_for_something_else_of_its_size() -> None:
+    for _ in range(LEARNT_EVERY):
+        read(encode_command([b"SET", b"ab", b"cd"]) + PING)
+    # The first is plain to the interpreted form only by its layout.
+    for argv in ([b"SET", b"\r\n", b"$2"], [b"SET", b"a", b"bcd"], [b"GET", b"123456789"]):
+        data = encode_command(argv) + PING
+        assert read(data) == ([argv, [b"PING"]], len(data))
