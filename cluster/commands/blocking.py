@@ -27,7 +27,6 @@ from collections.abc import Callable, Sequence
 from typing import TypeVar
 
 from starling.cluster.commands.arguments import integer
-from starling.cluster.commands.collections import target
 from starling.cluster.commands.long_doubles import long_double
 from starling.cluster.server.context import Context
 from starling.cluster.session.waiters import Waiter
@@ -106,12 +105,12 @@ def first_or_wait(
     """Pops from the first of the keys that has a collection of this kind, or from the first that will have
     one. Raises CommandError where a key before it has another type."""
     for key in keys:
-        value = target(ctx, key, kind)
+        value = ctx.db.typed_target(key, kind)
         if value is not None:
             return pop(key, value)
 
     def attempt(key: bytes) -> Reply:
-        value = target(ctx, key, kind)
+        value = ctx.db.typed_target(key, kind)
         return LATER if value is None else pop(key, value)
 
     return wait_for(ctx, keys, attempt, kind=kind, deadline_ms=deadline_ms)

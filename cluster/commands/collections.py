@@ -10,7 +10,6 @@ from starling.cluster.commands.arguments import integer, integer_between, scan_c
 from starling.cluster.server.context import Context
 from starling.cluster.spec.errors import SYNTAX, CommandError
 from starling.cluster.store.values.hash import Hash
-from starling.cluster.store.values.limits import Limits
 from starling.cluster.store.values.list import List
 from starling.cluster.store.values.set import Set
 from starling.cluster.store.values.sorted_set import SortedSet
@@ -26,19 +25,6 @@ NO_KEYS: Final = "ERR numkeys should be greater than 0"
 
 _V = TypeVar("_V", Hash, List, Set, SortedSet, Stream)
 _S = TypeVar("_S", Hash, Set, SortedSet)
-
-
-def limits(ctx: Context) -> Limits:
-    """Up to where a collection is packed: the node's options of these names."""
-    return ctx.server.options
-
-
-def target(ctx: Context, key: bytes, kind: type[_V]) -> _V | None:
-    """The value that a command is about to change; unlike a read it counts neither hit nor miss.
-
-    Raises CommandError(WRONG_TYPE).
-    """
-    return ctx.db.typed_target(key, kind)
 
 
 def removed(ctx: Context, key: bytes, event: bytes, count: int, value: Sized) -> None:

@@ -35,6 +35,7 @@ cdef class Server:
     cdef object __weakref__
 
     cpdef touched(self, object database, object key, object event, object by=*)
+    cpdef bint propagates(self) except -1
     cpdef bint limits_memory(self) except -1
 
 

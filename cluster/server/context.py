@@ -259,6 +259,15 @@ class Server:
     sync; with `awaits_in_sync` that may change at any moment, and writes wait.
     """
 
+    # Without slots, the interpreter looks up each attribute of an object that has more than 30 in a dict.
+    __slots__ = (
+        "_loading", "_pauses", "active_expiry", "awaits_in_sync", "calm", "clock", "cluster_events", "core",
+        "databases", "denials", "dirty", "events", "faults", "gauge", "host", "in_transfer", "journal",
+        "lacks_in_sync", "leftovers", "lets_read", "loads_aside", "make_room", "monitors", "near_limit",
+        "options", "ordinary_usec", "plain_bytes", "pubsub", "random", "replication", "runner", "save_failed",
+        "scripting", "sessions", "started_ms", "statistics", "tracking", "users", "waiters", "watches",
+    )  # fmt: skip
+
     def __init__(
         self,
         options: Options,
@@ -431,6 +440,10 @@ class Server:
     def waiting_bytes(self) -> int:
         """What is in memory only until replicas, or the append only file, have taken it."""
         return self.replication.surplus_bytes() + len(self.journal.pending)
+
+    def propagates(self) -> bool:
+        """Whether writes may go anywhere: to an append only file, or to replicas."""
+        return self.journal.is_open or self.replication.backlog is not None
 
     def limits_memory(self) -> bool:
         """Whether there is a maxmemory, and we go by it: a replica has what its primary has, and evicts with

@@ -53,14 +53,17 @@ class StreamNode:
         "_loose_bytes",
         "_measured",
         "_measured_bytes",
+        "count",
         "first_id",
         "last_id",
+        "living",
         "names",
     )
 
     def __init__(self, first_id: int, names: tuple[bytes, ...]) -> None:
         self.first_id = self.last_id = first_id
         self.names = names
+        self.count = self.living = 0
         self._ids: list[int] = []
         self._entries: list[tuple[bytes, ...]] = []
         self._deleted: set[int] = set()
@@ -77,14 +80,6 @@ class StreamNode:
     def adopt(_first_id: int, _data: bytes) -> StreamNode | None:
         """The node that a listpack is, if that can serve as it stands: here none can."""
         return None
-
-    @property
-    def count(self) -> int:
-        return len(self._ids)
-
-    @property
-    def living(self) -> int:
-        return len(self._ids) - len(self._deleted)
 
     def has_room(self, more_bytes: int, bytes_max: int) -> bool:
         """Whether the listpack, with so many bytes more, is smaller than that."""
@@ -149,20 +144,27 @@ class StreamNode:
     def append(self, id_: int, items: tuple[bytes, ...], deleted: bool = False) -> None:
         """Puts an entry at the end."""
         names, words = self.names, items
-        if items[::2] == names:
-            # Entries share the names' bytes objects: with short values that halves what a stream takes up.
+        # Entries share the names' bytes objects: with short values that halves what a stream takes up.
+        if len(items) == 2 and (items[0],) == names:
+            items, words = (names[0], items[1]), (items[1],)
+        elif items[::2] == names:
             words = items[1::2]
             shared = [*items]
             shared[::2] = names
             items = tuple(shared)
         if deleted:
-            self._deleted.add(len(self._ids))
+            self._deleted.add(self.count)
+        else:
+            self.living += 1
+        self.count += 1
         if id_ <= self.last_id and self._ids:
             self._ascends = False
         self.last_id = id_
         self._ids.append(id_)
         self._entries.append(items)
-        text_bytes = sum(map(len, words))
+        text_bytes = 0
+        for word in words:
+            text_bytes += len(word)
         self._loose_bytes += _HEAD_BYTES_MAX + 2 * len(words) + text_bytes + text_bytes // 16
 
     def delete(self, id_: int) -> bool:
@@ -170,6 +172,7 @@ class StreamNode:
         for place in self._places(id_, id_, self._alive):
             if place not in self._deleted:
                 self._deleted.add(place)
+                self.living -= 1
                 return True
         return False
 
@@ -183,6 +186,7 @@ class StreamNode:
                 left -= 1
             place += 1
         self._alive = place
+        self.living -= most - left
         return most - left
 
     # Whole

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from starling.cluster.commands.arguments import double, integer
-from starling.cluster.commands.collections import limits, store_result
+from starling.cluster.commands.collections import store_result
 from starling.cluster.commands.geo.places import place, shown_distance, shown_place, unit_m
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import command
@@ -187,7 +187,7 @@ class _Request:
             (point.member, point.distance_m / self.unit_m if self.store_distances else point.score)
             for point in points
         ]
-        made = SortedSet.from_items(items, limits(self.ctx))
+        made = SortedSet.from_items(items, self.ctx.server.options)
         return store_result(self.ctx, key, event, made, changes=len(items))
 
     def _shown(self, point: _Point) -> Reply:

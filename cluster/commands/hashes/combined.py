@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from starling.cluster.commands.arguments import integer_between
-from starling.cluster.commands.collections import limits, removed, target, wrong_arity
+from starling.cluster.commands.collections import removed, wrong_arity
 from starling.cluster.commands.expirations import TIME_UNITS
 from starling.cluster.commands.hashes.expiry import EACH, FIELDS, end_of_field, named_fields, set_ends
 from starling.cluster.commands.hashes.fields import end_of
@@ -33,7 +33,7 @@ _TIMES: Final = (
          keys="RW ACCESS DELETE", complexity=EACH)  # fmt: skip
 def hgetdel(ctx: Context, key: bytes, *words: bytes) -> Reply:
     """Returns the values of fields of a hash and removes the fields, and the hash with its last one."""
-    value = target(ctx, key, Hash)
+    value = ctx.db.typed_target(key, Hash)
     fields = named_fields(words)
     if value is None:
         return [None] * len(fields)
@@ -54,7 +54,7 @@ def hgetdel(ctx: Context, key: bytes, *words: bytes) -> Reply:
          complexity=EACH)  # fmt: skip
 def hgetex(ctx: Context, key: bytes, *words: bytes) -> Reply:
     """Returns the values of fields of a hash and may change when the fields expire."""
-    value = target(ctx, key, Hash)
+    value = ctx.db.typed_target(key, Hash)
     option, at_ms = words[0].upper(), 0
     if option in TIME_UNITS:
         at_ms = _end(ctx, option, words[1], "hgetex")
@@ -82,7 +82,7 @@ def hgetex(ctx: Context, key: bytes, *words: bytes) -> Reply:
 def hsetex(ctx: Context, key: bytes, *words: bytes) -> Reply:
     """Sets fields of a hash and when they expire, if all or none of them exist."""
     options = _options(ctx, words)
-    value = target(ctx, key, Hash)
+    value = ctx.db.typed_target(key, Hash)
     fields = options.data[::2]
     wants = options.condition == b"FXX"
     if options.condition and any((value is not None and field in value) != wants for field in fields):
@@ -90,7 +90,7 @@ def hsetex(ctx: Context, key: bytes, *words: bytes) -> Reply:
     value = ctx.db.typed_or_new(key, Hash)
     put = value.alter if options.expiry == b"KEEPTTL" else value.set
     for field, text in zip(fields, options.data[1::2], strict=True):
-        put(field, text, limits(ctx))
+        put(field, text, ctx.server.options)
     ctx.changed(key, b"hset", len(fields))
     instead = [[b"HSET", key, *options.data]]
     if options.expiry in TIME_UNITS:

@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 
 from starling.cluster.commands.arguments import integer
-from starling.cluster.commands.collections import removed, target
+from starling.cluster.commands.collections import removed
 from starling.cluster.commands.expirations import is_over
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import command
@@ -99,7 +99,7 @@ def hpexpiretime(ctx: Context, key: bytes, *words: bytes) -> Reply:
          complexity=EACH)  # fmt: skip
 def hpersist(ctx: Context, key: bytes, *words: bytes) -> Reply:
     """Has fields of a hash live for ever again."""
-    value = target(ctx, key, Hash)
+    value = ctx.db.typed_target(key, Hash)
     fields = named_fields(words)
     if value is None:
         return [NO_FIELD] * len(fields)
@@ -153,7 +153,7 @@ def _expire(
     unit_ms: int,
     relative: bool,
 ) -> Reply:
-    value = target(ctx, key, Hash)
+    value = ctx.db.typed_target(key, Hash)
     at_ms = end_of_field(ctx, time, name, unit_ms=unit_ms, relative=relative)
     condition = words[0].upper() if words[0].upper() in CONDITIONS else b""
     fields = named_fields(words[1:] if condition else words, _TOO_FEW_TO_SET)

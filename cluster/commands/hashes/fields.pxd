@@ -1,6 +1,5 @@
 cimport cython
 
-from starling.cluster.commands.collections cimport limits
 from starling.cluster.server.context cimport Context
 from starling.cluster.store.values.hash cimport Hash
 

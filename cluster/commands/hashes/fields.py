@@ -6,15 +6,7 @@ Source: https://redis.io/docs/latest/commands/?group=hash
 from __future__ import annotations
 
 from starling.cluster.commands.arguments import integer
-from starling.cluster.commands.collections import (
-    limits,
-    pairs,
-    random_count,
-    removed,
-    scan,
-    target,
-    wrong_arity,
-)
+from starling.cluster.commands.collections import pairs, random_count, removed, scan, wrong_arity
 from starling.cluster.commands.long_doubles import (
     LONG_ZERO,
     add_long_doubles,
@@ -60,7 +52,7 @@ def _set_fields(ctx: Context, key: bytes, words: tuple[bytes, ...], name: str) -
     if len(words) % 2:
         raise wrong_arity(name)
     value = ctx.db.typed_or_new(key, Hash)
-    bounds = limits(ctx)
+    bounds = ctx.server.options
     added = at = 0
     while at < len(words):
         added += value.set(words[at], words[at + 1], bounds)
@@ -73,10 +65,10 @@ def _set_fields(ctx: Context, key: bytes, words: tuple[bytes, ...], name: str) -
          keys="RW INSERT")  # fmt: skip
 def hsetnx(ctx: Context, key: bytes, field: bytes, text: bytes) -> Reply:
     """Sets a field of a hash unless it is there already."""
-    value = target(ctx, key, Hash)
+    value = ctx.db.typed_target(key, Hash)
     if value is not None and field in value:
         return 0
-    ctx.db.typed_or_new(key, Hash).set(field, text, limits(ctx))
+    ctx.db.typed_or_new(key, Hash).set(field, text, ctx.server.options)
     ctx.changed(key, b"hset")
     return 1
 
@@ -148,7 +140,7 @@ def hexists(ctx: Context, key: bytes, field: bytes) -> Reply:
          history=(("2.4.0", "Takes more than one field."),))  # fmt: skip
 def hdel(ctx: Context, key: bytes, *fields: bytes) -> Reply:
     """Removes fields of a hash, and the hash with its last one."""
-    value = target(ctx, key, Hash)
+    value = ctx.db.typed_target(key, Hash)
     if value is None:
         return 0
     count = sum(map(value.delete, fields))
@@ -162,14 +154,14 @@ def hdel(ctx: Context, key: bytes, *fields: bytes) -> Reply:
 def hincrby(ctx: Context, key: bytes, field: bytes, increment: bytes) -> Reply:
     """Adds an integer to a field of a hash; a missing one counts as 0."""
     step = integer(increment)
-    value = target(ctx, key, Hash)
+    value = ctx.db.typed_target(key, Hash)
     old = value.get(field) if value is not None else None
     total = step
     if old is not None:
         total += integer(old, "ERR hash value is not an integer")
     if not INT64_MIN <= total <= INT64_MAX:
         raise CommandError("ERR increment or decrement would overflow")
-    ctx.db.typed_or_new(key, Hash).alter(field, b"%d" % total, limits(ctx))
+    ctx.db.typed_or_new(key, Hash).alter(field, b"%d" % total, ctx.server.options)
     ctx.changed(key, b"hincrby")
     return total
 
@@ -181,7 +173,7 @@ def hincrbyfloat(ctx: Context, key: bytes, field: bytes, increment: bytes) -> Re
     step = long_double(increment)
     if step is None:
         raise CommandError("ERR value is NaN or Infinity")
-    value = target(ctx, key, Hash)
+    value = ctx.db.typed_target(key, Hash)
     old = value.get(field) if value is not None else None
     start = long_double(old, "ERR hash value is not a float") if old is not None else LONG_ZERO
     total = add_long_doubles(start, step)
@@ -189,7 +181,7 @@ def hincrbyfloat(ctx: Context, key: bytes, field: bytes, increment: bytes) -> Re
         raise CommandError(_NOT_FINITE_SUM)
     text = format_long_double(total)
     changed = ctx.db.typed_or_new(key, Hash)
-    changed.alter(field, text, limits(ctx))
+    changed.alter(field, text, ctx.server.options)
     # A replica on another processor might round otherwise, so it is told the sum; and the end, which HSET
     # takes away.
     ctx.propagate_instead([[b"HSET", key, field, text], *end_of(key, changed, field)])

@@ -6,7 +6,7 @@ Source: https://redis.io/docs/latest/commands/?group=list
 from __future__ import annotations
 
 from starling.cluster.commands.blocking import first_or_wait, timeout_s, wait_for
-from starling.cluster.commands.collections import first_of_several, target
+from starling.cluster.commands.collections import first_of_several
 from starling.cluster.commands.lists.elements import pop_elements
 from starling.cluster.commands.lists.moves import is_left, move
 from starling.cluster.server.context import Context
@@ -106,6 +106,6 @@ def _move(
         ctx.propagate_instead([instead])
         return element
 
-    if target(ctx, source, List) is not None:
+    if ctx.db.typed_target(source, List) is not None:
         return attempt(source)
     return wait_for(ctx, (source,), attempt, kind=List, deadline_ms=deadline_ms, in_exec=None)

@@ -8,7 +8,7 @@ from __future__ import annotations
 from itertools import islice
 
 from starling.cluster.commands.arguments import integer, positive
-from starling.cluster.commands.collections import removed, target, wrong_arity
+from starling.cluster.commands.collections import removed, wrong_arity
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import NO_SUCH_KEY, OUT_OF_RANGE, SYNTAX, CommandError
@@ -43,7 +43,7 @@ def _push(ctx: Context, key: bytes, elements: tuple[bytes, ...], event: bytes) -
          complexity=_EACH_PUSHED, history=(("4.0.0", "Takes more than one element."),))  # fmt: skip
 def lpushx(ctx: Context, key: bytes, *elements: bytes) -> Reply:
     """Puts elements before the first of a list that is there already."""
-    if target(ctx, key, List) is None:
+    if ctx.db.typed_target(key, List) is None:
         return 0
     return lpush(ctx, key, *elements)
 
@@ -52,7 +52,7 @@ def lpushx(ctx: Context, key: bytes, *elements: bytes) -> Reply:
          complexity=_EACH_PUSHED, history=(("4.0.0", "Takes more than one element."),))  # fmt: skip
 def rpushx(ctx: Context, key: bytes, *elements: bytes) -> Reply:
     """Puts elements behind the last of a list that is there already."""
-    if target(ctx, key, List) is None:
+    if ctx.db.typed_target(key, List) is None:
         return 0
     return rpush(ctx, key, *elements)
 
@@ -118,7 +118,7 @@ def lindex(ctx: Context, key: bytes, index: bytes) -> Reply:
          keys="RW UPDATE", complexity="O(N) for N elements between the index and the nearer end")  # fmt: skip
 def lset(ctx: Context, key: bytes, index: bytes, element: bytes) -> Reply:
     """Replaces the element at an index."""
-    value = target(ctx, key, List)
+    value = ctx.db.typed_target(key, List)
     if value is None:
         raise CommandError(NO_SUCH_KEY)
     place = integer(index)
@@ -154,7 +154,7 @@ def bounds(first: int, last: int, size: int) -> tuple[int, int]:
 def ltrim(ctx: Context, key: bytes, start: bytes, stop: bytes) -> Reply:
     """Removes all elements of a list but those between two indexes."""
     first, last = integer(start), integer(stop)
-    value = target(ctx, key, List)
+    value = ctx.db.typed_target(key, List)
     if value is not None:
         size = len(value)
         value.keep(*bounds(first, last, size))
@@ -167,7 +167,7 @@ def ltrim(ctx: Context, key: bytes, start: bytes, stop: bytes) -> Reply:
 def lrem(ctx: Context, key: bytes, count: bytes, element: bytes) -> Reply:
     """Removes elements equal to one: the first ones, the last ones when negative, or all when 0."""
     wanted = integer(count)
-    value = target(ctx, key, List)
+    value = ctx.db.typed_target(key, List)
     if value is None:
         return 0
     gone = value.remove(element, wanted)
@@ -184,7 +184,7 @@ def linsert(ctx: Context, key: bytes, where: bytes, pivot: bytes, element: bytes
     side = where.lower()
     if side not in (b"before", b"after"):
         raise CommandError(SYNTAX)
-    value = target(ctx, key, List)
+    value = ctx.db.typed_target(key, List)
     if value is None:
         return 0
     if not value.insert(pivot, element, before=side == b"before"):

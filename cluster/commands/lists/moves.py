@@ -5,7 +5,7 @@ Source: https://redis.io/docs/latest/commands/?group=list
 
 from __future__ import annotations
 
-from starling.cluster.commands.collections import first_of_several, removed, target
+from starling.cluster.commands.collections import first_of_several, removed
 from starling.cluster.commands.lists.elements import pop_elements
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import command
@@ -39,10 +39,10 @@ def rpoplpush(ctx: Context, source: bytes, destination: bytes) -> Reply:
 
 def move(ctx: Context, source: bytes, destination: bytes, *, from_left: bool, to_left: bool) -> Reply:
     """Moves an element, if the source has any, and returns it. Raises CommandError before anything moves."""
-    giver = target(ctx, source, List)
+    giver = ctx.db.typed_target(source, List)
     if giver is None:
         return None
-    taker = target(ctx, destination, List)
+    taker = ctx.db.typed_target(destination, List)
     element = giver.pop(from_left)
     if taker is None:
         taker = ctx.db.typed_or_new(destination, List)
@@ -59,7 +59,7 @@ def lmpop(ctx: Context, numkeys: bytes, *words: bytes) -> Reply:
     """Pops elements from the first of several lists that is not empty."""
     keys, left, count = first_of_several(numkeys, words, (b"left", b"right"))
     for key in keys:
-        value = target(ctx, key, List)
+        value = ctx.db.typed_target(key, List)
         if value is not None:
             found = pop_elements(ctx, key, value, count, left=left)
             ctx.propagate_instead([[b"LPOP" if left else b"RPOP", key, b"%d" % len(found)]])

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable, Sequence
 from itertools import islice
 
 from starling.cluster.commands.arguments import integer_between, positive
-from starling.cluster.commands.collections import NO_KEYS, limits, store_result
+from starling.cluster.commands.collections import NO_KEYS, store_result
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import SYNTAX, CommandError
@@ -51,12 +51,12 @@ def _sets(ctx: Context, keys: Sequence[bytes]) -> list[Set]:
 
 
 def _store(ctx: Context, destination: bytes, keys: Sequence[bytes], combine: _Combine, event: bytes) -> int:
-    made = Set.from_items(combine(_sets(ctx, keys)), limits(ctx))
+    made = Set.from_items(combine(_sets(ctx, keys)), ctx.server.options)
     return store_result(ctx, destination, event, made)
 
 
 def _reply(ctx: Context, keys: Sequence[bytes], combine: _Combine) -> SetReply:
-    made = Set.from_items(combine(_sets(ctx, keys)), limits(ctx))
+    made = Set.from_items(combine(_sets(ctx, keys)), ctx.server.options)
     return SetReply(made)
 
 

@@ -6,7 +6,7 @@ Source: https://redis.io/docs/latest/commands/?group=set
 from __future__ import annotations
 
 from starling.cluster.commands.arguments import positive
-from starling.cluster.commands.collections import limits, random_count, removed, scan, target
+from starling.cluster.commands.collections import random_count, removed, scan
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import SYNTAX, CommandError
@@ -28,7 +28,7 @@ def sadd(ctx: Context, key: bytes, *members: bytes) -> Reply:
 
 def _add(ctx: Context, key: bytes, members: tuple[bytes, ...]) -> int:
     value = ctx.db.typed_or_new(key, Set)
-    bounds = limits(ctx)
+    bounds = ctx.server.options
     count = 0
     for member in members:
         count += value.add(member, bounds)
@@ -42,7 +42,7 @@ def _add(ctx: Context, key: bytes, members: tuple[bytes, ...]) -> int:
          history=(("2.4.0", "Takes more than one member."),))  # fmt: skip
 def srem(ctx: Context, key: bytes, *members: bytes) -> Reply:
     """Removes members of a set, and the set with its last one."""
-    value = target(ctx, key, Set)
+    value = ctx.db.typed_target(key, Set)
     if value is None:
         return 0
     count = sum(map(value.remove, members))
@@ -87,10 +87,10 @@ def smove(ctx: Context, source: bytes, destination: bytes, member: bytes) -> Rep
     """Moves a member from one set to another; whether it was there."""
     for key in (source, destination):
         ctx.db.peek(key)  # as in Redis, what is over goes before anything else is found out
-    giver = target(ctx, source, Set)
+    giver = ctx.db.typed_target(source, Set)
     if giver is None:
         return 0
-    taker = target(ctx, destination, Set)
+    taker = ctx.db.typed_target(destination, Set)
     if source == destination:
         return int(member in giver)
     if not giver.remove(member):
@@ -98,7 +98,7 @@ def smove(ctx: Context, source: bytes, destination: bytes, member: bytes) -> Rep
     removed(ctx, source, b"srem", 1, giver)
     if taker is None:
         taker = ctx.db.typed_or_new(destination, Set)
-    if taker.add(member, limits(ctx)):
+    if taker.add(member, ctx.server.options):
         ctx.changed(destination, b"sadd")
     return 1
 
@@ -114,7 +114,7 @@ def spop(ctx: Context, key: bytes, *options: bytes) -> Reply:
 
 
 def _pop(ctx: Context, key: bytes) -> Reply:
-    value = target(ctx, key, Set)
+    value = ctx.db.typed_target(key, Set)
     if value is None:
         return None
     member = value.take_one(ctx.server.random)
@@ -125,7 +125,7 @@ def _pop(ctx: Context, key: bytes) -> Reply:
 
 
 def _pop_several(ctx: Context, key: bytes, count: int) -> Reply:
-    value = target(ctx, key, Set)
+    value = ctx.db.typed_target(key, Set)
     if value is None:
         return SetReply()
     found = value.draw(ctx.server.random, count)
@@ -137,7 +137,7 @@ def _pop_several(ctx: Context, key: bytes, count: int) -> Reply:
         for member in found:
             value.remove(member)
         if 0 < left * FEW_LEFT <= len(found):
-            ctx.db.replace_value(key, Set.from_items(value, limits(ctx)))
+            ctx.db.replace_value(key, Set.from_items(value, ctx.server.options))
         removed(ctx, key, b"spop", len(found), value)
     return SetReply(found)
 

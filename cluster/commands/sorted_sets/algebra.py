@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from itertools import islice
 
 from starling.cluster.commands.arguments import double, format_double, integer, positive
-from starling.cluster.commands.collections import limits, pairs, store_result
+from starling.cluster.commands.collections import pairs, store_result
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import SYNTAX, WRONG_TYPE, CommandError
@@ -165,7 +165,9 @@ def _store(
     if request.counts:  # a redis-server 7.0 that follows us doesn't know COUNT
         rows = [part for member, score in made.items() for part in (format_double(score), member)]
         ctx.propagate_instead([[b"DEL", destination], *([[b"ZADD", destination, *rows]] if rows else [])])
-    return store_result(ctx, destination, name.encode(), SortedSet.from_items(made.items(), limits(ctx)))
+    return store_result(
+        ctx, destination, name.encode(), SortedSet.from_items(made.items(), ctx.server.options)
+    )
 
 
 @command("ZUNION", "numkeys:integer key+ " + _WEIGHTS + " [WITHSCORES]", group="sorted-set", since="6.2.0",

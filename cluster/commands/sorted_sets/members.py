@@ -8,15 +8,7 @@ from __future__ import annotations
 import math
 
 from starling.cluster.commands.arguments import double, format_double
-from starling.cluster.commands.collections import (
-    limits,
-    pairs,
-    random_count,
-    random_places,
-    removed,
-    scan,
-    target,
-)
+from starling.cluster.commands.collections import pairs, random_count, random_places, removed, scan
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import SYNTAX, CommandError
@@ -60,12 +52,12 @@ def _add(ctx: Context, key: bytes, flags: frozenset[bytes], words: tuple[bytes, 
         _check_flags(flags, len(words))
     scores = [double(text) for text in words[::2]]
     increments = b"incr" in flags
-    found = target(ctx, key, SortedSet)
+    found = ctx.db.typed_target(key, SortedSet)
     if found is None and b"xx" in flags:
         return None if increments else 0
     value = SortedSet() if found is None else found
     added = updated = 0
-    bounds = limits(ctx)
+    bounds = ctx.server.options
     final: float | None = None
     for at in range(len(scores)):
         member = words[2 * at + 1]
@@ -112,7 +104,7 @@ def _new_score(flags: frozenset[bytes], old: float | None, score: float) -> floa
          history=(("2.4.0", "Takes more than one member."),))  # fmt: skip
 def zrem(ctx: Context, key: bytes, *members: bytes) -> Reply:
     """Removes members of a sorted set, and the sorted set with its last one."""
-    value = target(ctx, key, SortedSet)
+    value = ctx.db.typed_target(key, SortedSet)
     if value is None:
         return 0
     count = sum(map(value.remove, members))

@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Final
 
 from starling.cluster.commands.arguments import integer, lex_range, score_range
-from starling.cluster.commands.collections import limits, pairs, removed, store_result, target
+from starling.cluster.commands.collections import pairs, removed, store_result
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import SYNTAX, CommandError
@@ -179,7 +179,7 @@ def zrangestore(
     within = wanted.within(low, high)
     value = ctx.db.typed(source, SortedSet)
     members = value.slice(*wanted.find(value, within)) if value is not None else []
-    return store_result(ctx, destination, b"zrangestore", SortedSet.from_items(members, limits(ctx)))
+    return store_result(ctx, destination, b"zrangestore", SortedSet.from_items(members, ctx.server.options))
 
 
 @command("ZCOUNT", "key min:double max:double", group="sorted-set", since="2.0.0", flags="READONLY FAST",
@@ -226,7 +226,7 @@ def zremrangebylex(ctx: Context, key: bytes, low: bytes, high: bytes) -> Reply:
 
 
 def _remove(ctx: Context, key: bytes, within: _Range, event: bytes) -> int:
-    value = target(ctx, key, SortedSet)
+    value = ctx.db.typed_target(key, SortedSet)
     if value is None:
         return 0
     gone = value.remove_ranks(*_find(value, within))

@@ -1,6 +1,5 @@
 cimport cython
 
-from starling.cluster.commands.collections cimport target
 from starling.cluster.commands.streams.arguments cimport first_id, last_id, stream_id
 from starling.cluster.commands.streams.trimming cimport Options, parse_options, trim_stream
 from starling.cluster.server.context cimport Context
@@ -14,7 +13,7 @@ cdef Id ID_MAX
 cdef object _add(Context ctx, bytes key, tuple words)
 @cython.locals(id_=Id)
 cdef Id _next_id(Context ctx, Id top_id, Options options) except? 0
-@cython.locals(trim=Trim, is_newer=cython.bint, argv=list, told=list)
+@cython.locals(is_rewritten=cython.bint, argv=list, told=list)
 cdef _added(Context ctx, bytes key, Stream stream, Options options, bytes id_, object message)
-@cython.locals(options=Options, stream=Stream, trim=Trim, argv=list, told=list)
+@cython.locals(options=Options, stream=Stream, trim=Trim, told=list)
 cdef object _trim(Context ctx, bytes key)

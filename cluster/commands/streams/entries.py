@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Final
 
 from starling.cluster.commands.arguments import integer
-from starling.cluster.commands.collections import target, wrong_arity
+from starling.cluster.commands.collections import wrong_arity
 from starling.cluster.commands.streams.arguments import count_option, first_id, last_id, stream_id
 from starling.cluster.commands.streams.producers import Message, earlier_entry, message_of, remember
 from starling.cluster.commands.streams.removal import REFERENCES
@@ -48,7 +48,7 @@ def _add(ctx: Context, key: bytes, words: tuple[bytes, ...]) -> Reply:
         raise wrong_arity("xadd")
     if options.id_ == 0 and options.has_seq:
         raise CommandError("ERR The ID specified in XADD must be greater than 0-0")
-    found = target(ctx, key, Stream)
+    found = ctx.db.typed_target(key, Stream)
     if found is None and not options.makes_stream:
         return None
     stream = Stream() if found is None else found
@@ -89,24 +89,18 @@ def _added(
 ) -> None:
     """Trims, tells and propagates, with the id and the trimming as they have come out."""
     ctx.changed(key, b"xadd")
-    trim = options.trim() if options.threshold_at else None
-    is_newer = options.has_newer_words()
-    if trim is None and options.id_ is not None and options.has_seq and not is_newer:
-        return
-    argv = [*ctx.argv]
-    argv[options.id_at] = id_
-    ctx.instead = [argv]
-    if trim is not None:
-        removed, told = trim_stream(key, stream, trim, options.references)
-        ctx.instead += told
+    told: list[list[bytes]] = []
+    if options.trim is not None:
+        removed, told = trim_stream(key, stream, options.trim, options.references)
         if removed:
             ctx.changed(key, b"xtrim", 0)
-        if not trim.exact:
-            options.rewrite(argv, stream)
-    if is_newer:
-        ctx.instead[0] = options.without_newer_words(argv)
     if message is not None:
-        ctx.instead += remember(ctx, key, stream, message)
+        told += remember(ctx, key, stream, message)
+    is_rewritten = options.id_ is None or not options.has_seq or options.trim or options.has_newer_words()
+    if is_rewritten and ctx.server.propagates():
+        argv = [*ctx.argv]
+        argv[options.id_at] = id_
+        ctx.instead = [options.rewritten(argv, stream), *told]
 
 
 @command("XTRIM", f"key trim={{{_TRIM}}} {REFERENCES}", group="stream", since="5.0.0", flags="WRITE",
@@ -121,19 +115,14 @@ def xtrim(ctx: Context, key: bytes, *_words: bytes) -> Reply:
 
 def _trim(ctx: Context, key: bytes) -> int:
     options = parse_options(ctx, False)
-    stream = target(ctx, key, Stream)
-    trim = options.trim()
+    stream = ctx.db.typed_target(key, Stream)
+    trim = options.trim
     if stream is None or trim is None:
         return 0
     deleted, told = trim_stream(key, stream, trim, options.references)
     if deleted:
         ctx.changed(key, b"xtrim", deleted)
-        argv = [*ctx.argv]
-        if not trim.exact:
-            options.rewrite(argv, stream)
-        if options.has_newer_words():
-            argv = options.without_newer_words(argv)
-        ctx.instead = told or [argv]
+        ctx.instead = told or [options.rewritten([*ctx.argv], stream)]
     return deleted
 
 
@@ -141,7 +130,7 @@ def _trim(ctx: Context, key: bytes) -> int:
          complexity="O(log N) for each entry removed")  # fmt: skip
 def xdel(ctx: Context, key: bytes, *ids: bytes) -> Reply:
     """Removes entries of a stream by their ids; the reply is how many were there."""
-    stream = target(ctx, key, Stream)
+    stream = ctx.db.typed_target(key, Stream)
     if stream is None:
         return 0
     deleted = stream.delete([stream_id(text) for text in ids])
@@ -194,7 +183,7 @@ def xsetid(ctx: Context, key: bytes, top: bytes, *options: bytes) -> Reply:
     """Sets a stream's last id, as a replica is told to."""
     id_ = stream_id(top)
     entries_added, max_deleted_id = _setid_options(options, id_)
-    stream = target(ctx, key, Stream)
+    stream = ctx.db.typed_target(key, Stream)
     if stream is None:
         raise CommandError(NO_SUCH_KEY)
     if len(stream):

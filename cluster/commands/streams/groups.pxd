@@ -1,4 +1,3 @@
-from starling.cluster.commands.collections cimport target
 from starling.cluster.commands.streams.arguments cimport Named, stream_id
 from starling.cluster.store.values.integers cimport integer_text
 from starling.cluster.store.values.stream_groups cimport Consumer, Group, Pending

@@ -6,7 +6,6 @@ Source: https://redis.io/docs/latest/commands/?group=stream
 from __future__ import annotations
 
 from starling.cluster.commands.arguments import integer
-from starling.cluster.commands.collections import target
 from starling.cluster.commands.helptext import help_of, wrong_subcommand
 from starling.cluster.commands.streams.arguments import (
     Named,
@@ -44,7 +43,7 @@ container("XGROUP", "Makes and removes consumer groups", group="stream", since="
 def create(ctx: Context, key: bytes, name: bytes, last: bytes, *words: bytes) -> Reply:
     """Makes a consumer group, which is to read what comes behind an id."""
     makes_stream, entries_read = _options(ctx, words, takes_mkstream=True)
-    stream = target(ctx, key, Stream)
+    stream = ctx.db.typed_target(key, Stream)
     if stream is None and not makes_stream:
         raise CommandError(_NO_STREAM)
     if len(words) > _CREATE_OPTIONS_MAX:
@@ -179,7 +178,7 @@ def _options(ctx: Context, words: tuple[bytes, ...], *, takes_mkstream: bool) ->
 
 
 def _stream(ctx: Context, key: bytes) -> Stream:
-    stream = target(ctx, key, Stream)
+    stream = ctx.db.typed_target(key, Stream)
     if stream is None:
         raise CommandError(_NO_STREAM)
     return stream

@@ -13,7 +13,6 @@ from hashlib import blake2b
 from typing import Final
 
 from starling.cluster.commands.arguments import integer
-from starling.cluster.commands.collections import target
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import NO_SUCH_KEY, SYNTAX, CommandError
@@ -90,7 +89,7 @@ def _settings_note(key: bytes, producers: Producers) -> list[bytes]:
          group="stream", since="8.6.0", flags="WRITE FAST", keys="RW UPDATE")  # fmt: skip
 def xcfgset(ctx: Context, key: bytes, *words: bytes) -> Reply:
     """Sets for how long, and how many, messages of each producer a stream remembers."""
-    stream = target(ctx, key, Stream)
+    stream = ctx.db.typed_target(key, Stream)
     if stream is None:
         raise CommandError(NO_SUCH_KEY)
     producers = stream.producers or _producers(ctx)

@@ -9,7 +9,6 @@ from collections.abc import Callable, Iterable
 from typing import Final
 
 from starling.cluster.commands.blocking import wait_for
-from starling.cluster.commands.collections import target
 from starling.cluster.commands.streams.arguments import Named, group_of, is_word, stream_id
 from starling.cluster.commands.streams.delivery import Delivery
 from starling.cluster.commands.streams.read_requests import ReadRequest, Room, named_keys, read_request
@@ -72,7 +71,7 @@ def xread(ctx: Context, *words: bytes) -> Reply:
     count = request.count or _WAITED_COUNT
 
     def attempt(key: bytes) -> Reply:
-        stream = target(ctx, key, Stream)
+        stream = ctx.db.typed_target(key, Stream)
         if stream is None or not news.has_come(key, stream) or stream.last_id <= first[key]:
             return LATER
         room = Room(request, ctx.session.protocol)

@@ -7,6 +7,7 @@ the groups have a say (DELREF, ACKED), it says which entries have gone.
 
 from __future__ import annotations
 
+from functools import lru_cache
 from typing import Final
 
 from starling.cluster.commands.arguments import integer
@@ -57,6 +58,7 @@ class Options:
         "references",
         "strategy_at",
         "threshold_at",
+        "trim",
     )
 
     def __init__(self) -> None:
@@ -68,24 +70,25 @@ class Options:
         self.id_: int | None = None
         self.references: References | None = None
         self.message: tuple[bytes, bytes | None] | None = None
-
-    def trim(self) -> Trim | None:
+        self.trim: Trim | None = None
         """What to trim to; None for not at all."""
-        if not self.threshold_at:
-            return None
-        return Trim(self.length_max, self.id_min or 0, self.exact, self.limit or 0)
 
-    def rewrite(self, argv: list[bytes], stream: Stream) -> None:
-        """Makes an approximate trimming in a request the exact one that it has come to."""
-        by_length = self.length_max is not None
-        argv[self.threshold_at - 1] = b"="
-        argv[self.threshold_at] = integer_text(stream.length) if by_length else format_id(stream.lowest_id())
+    def rewritten(self, argv: list[bytes], stream: Stream) -> list[bytes]:
+        """What is propagated of a request, whose list is used up: an approximate trimming is the exact one
+        that it has come to."""
+        if not self.exact:
+            by_length = self.length_max is not None
+            argv[self.threshold_at - 1] = b"="
+            argv[self.threshold_at] = (
+                integer_text(stream.length) if by_length else format_id(stream.lowest_id())
+            )
+        return self._without_newer_words(argv) if self.has_newer_words() else argv
 
     def has_newer_words(self) -> bool:
         """Whether there are words that a redis-server 7.0 does not know."""
         return self.references is not None or self.message is not None
 
-    def without_newer_words(self, argv: list[bytes]) -> list[bytes]:
+    def _without_newer_words(self, argv: list[bytes]) -> list[bytes]:
         """A request as a redis-server 7.0 knows it: without a trimming in which the groups have a say."""
         heeds_groups = self.references not in (None, References.KEPT)
         trimming = [] if heeds_groups else argv[self.strategy_at : self.threshold_at + 1]
@@ -112,8 +115,22 @@ def parse_options(ctx: Context, adds: bool) -> Options:
     argv = ctx.argv
     if adds and argv[2] == b"*":
         return _NONE
+    is_primary, node_entries = ctx.session.kind is _PRIMARY, ctx.server.options.stream_node_max_entries
+    if adds and len(argv) > 5 and argv[5] == b"*" and argv[3] == b"~" and argv[2] in (b"MAXLEN", b"maxlen"):
+        return _capped(argv[4], is_primary, node_entries)
+    return _parse(argv, adds, is_primary, node_entries)
+
+
+@lru_cache(maxsize=64)
+def _capped(length: bytes, is_primary: bool, node_entries: int) -> Options:
+    """Of "XADD key MAXLEN ~ length * ...", which an application sends again and again."""
+    return _parse([b"XADD", b"", b"MAXLEN", b"~", length, b"*"], True, is_primary, node_entries)
+
+
+def _parse(argv: list[bytes], adds: bool, is_primary: bool, node_entries: int) -> Options:
+    """`is_primary`: whether our primary has sent it. `node_entries` is stream-node-max-entries."""
     options = Options()
-    at, end = 2, len(ctx.argv)
+    at, end = 2, len(argv)
     while at < end:
         if adds and argv[at] == b"*":
             break
@@ -136,7 +153,9 @@ def parse_options(ctx: Context, adds: bool) -> Options:
             raise CommandError(SYNTAX)
         at += 1
     options.id_at = at
-    _check(ctx, options, adds)
+    _check(options, adds, is_primary, node_entries)
+    if options.threshold_at:
+        options.trim = Trim(options.length_max, options.id_min or 0, options.exact, options.limit or 0)
     return options
 
 
@@ -188,17 +207,17 @@ def _new_id(text: bytes) -> tuple[int, bool]:
         raise CommandError(BAD_ID) from None
 
 
-def _check(ctx: Context, options: Options, adds: bool) -> None:
+def _check(options: Options, adds: bool, is_primary: bool, node_entries: int) -> None:
     if options.message is not None and options.id_ is not None:
         raise CommandError(_MESSAGE_WITH_ID)
     if options.limit and not options.threshold_at:
         raise CommandError(_LIMIT_ALONE)
     if not adds and not options.threshold_at:
         raise CommandError(_NO_STRATEGY)
-    if ctx.session.kind is _PRIMARY:
+    if is_primary:
         options.limit = 0  # What the primary says is exactly what it did, whatever LIMIT came with it.
     elif options.limit is not None and options.exact:
         raise CommandError(_LIMIT_EXACT)
     elif options.limit is None and not options.exact:
-        default = _NODES_MAX * ctx.server.options.stream_node_max_entries or _LIMIT_WITHOUT_NODES
+        default = _NODES_MAX * node_entries or _LIMIT_WITHOUT_NODES
         options.limit = min(default, _LIMIT_MAX)

@@ -77,3 +77,12 @@ def test_a_replica_does_what_its_primary_did_whatever_limit_came_with_it() -> No
 def test_options_that_do_not_go(options: str, error: str) -> None:
     reply = filled(1).call("XTRIM", "s", *options.split())
     assert isinstance(reply, ErrorReply) and error in reply.decode()
+
+
+def test_the_same_xadd_trims_by_the_node_size_of_its_moment() -> None:
+    """Without LIMIT, a hundred times stream-node-max-entries go at the most."""
+    local = filled(1000)
+    for entries, length in ((1, 901), (3, 602)):
+        local.call("CONFIG", "SET", "stream-node-max-entries", entries)
+        local.call("XADD", "s", "MAXLEN", "~", 1, "*", "f", "v")
+        assert local.call("XLEN", "s") == length
