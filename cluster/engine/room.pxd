@@ -14,9 +14,13 @@ cdef class Room:
     cdef Server _server
     cdef Propagation _propagation
     cdef Evictor _evictor
+    cdef Py_ssize_t _spare_bytes
+    cdef long long _spare_until_ns
+    cdef object _spare_below_bytes
     cdef public bint has_more
 
-    @cython.locals(server=Server, over=Py_ssize_t, left=Py_ssize_t, written_bytes=Py_ssize_t)
-    cpdef bint make(self) except -1
     @cython.locals(server=Server)
-    cdef Py_ssize_t _evict(self, Keyspace database, bytes key) except? -1
+    cpdef bint make(self) except -1
+    @cython.locals(server=Server, database=Keyspace, most=Py_ssize_t, wanted=Py_ssize_t, freed=Py_ssize_t,
+                   size=Py_ssize_t, count=Py_ssize_t)
+    cdef Py_ssize_t _free(self, Py_ssize_t over, Py_ssize_t written_bytes) except? -1

@@ -14,9 +14,9 @@ from functools import cache
 
 from starling.cluster.engine.propagate import Propagation
 from starling.cluster.server.context import Server
+from starling.cluster.server.gauge import ESTIMATED_BYTES_MIN
 from starling.cluster.store.eviction import Evictor
 from starling.cluster.store.footprint import estimated_bytes
-from starling.cluster.store.keyspace import Keyspace
 
 TENACITY_DEFAULT = 10
 TENACITY_UNBOUNDED = 100
@@ -28,6 +28,10 @@ GROWTH = 1.15
 WRITTEN_BYTES_PER_KEY = 256
 WRITTEN_KEYS_MAX = 2000
 """After a large write up to so many keys may go, or large values would come faster than small ones leave."""
+
+AHEAD_BYTES, AHEAD_SHARE = 4096, 1024
+"""Where keys are small, about so much more is evicted than is over, or this share of maxmemory if that is
+less: then several writes have room, and memory is looked at once for all of them."""
 
 SAMPLED_MEMBERS = 5
 
@@ -42,54 +46,69 @@ class Room:
         self._server = server
         self._propagation = propagation
         self._evictor = Evictor(server.databases, server.options, server.random)
+        self._spare_bytes = self._spare_until_ns = self._spare_below_bytes = 0
+        """What was free at the latest look, until when the count of it holds, and below which maxmemory."""
         self.has_more = False
         """Whether memory was over at the end of make(), and can be brought down further."""
 
     def make(self) -> bool:
         """Evicts what it must, as far as one request may; False when memory stays over and the policy leaves
         nothing to evict."""
-        self.has_more = False
         server = self._server
-        options = server.options
-        written_bytes, server.gauge.written_bytes = server.gauge.written_bytes, 0
+        gauge, limit_bytes = server.gauge, server.options.maxmemory
+        if (
+            gauge.written_bytes < self._spare_bytes
+            and limit_bytes == self._spare_below_bytes
+            and server.clock.stopwatch_ns() < self._spare_until_ns
+        ):
+            return True
+        self.has_more, self._spare_bytes = False, 0
+        written_bytes, gauge.written_bytes = gauge.written_bytes, 0
         if server.loading or not server.limits_memory():
             return True
-        over = server.gauge.limited_bytes() - options.maxmemory
+        over = gauge.limited_bytes() - limit_bytes
+        is_paused = server.paused(writes=True)
+        if over > 0 and not is_paused:
+            over = self._free(over, written_bytes)
         if (over > 0) != bool(server.statistics.memory_exceeded_since_ms):
             server.statistics.exceeds_memory(over > 0, server.clock.now_ms)
-        if over <= 0 or (not server.lets_read and server.paused(writes=True)):
-            return True
+        self._spare_bytes = min(-over, ESTIMATED_BYTES_MIN)
+        self._spare_until_ns, self._spare_below_bytes = gauge.kept_until_ns, limit_bytes
+        return over <= 0 or self.has_more or is_paused
+
+    def _free(self, over: int, written_bytes: int) -> int:
+        """Memory is so many bytes over its limit; by how many it is afterwards, as estimated."""
+        server = self._server
+        options = server.options
         if server.leftovers:  # they count until they have gone, and no key has to go for them
             self.has_more = True
             for _ in range(LEFTOVER_STEPS):
                 server.leftovers.step()
-            return True
+            return over
+        most = evictions_max(options.maxmemory_eviction_tenacity)
+        most = max(most, min(written_bytes // WRITTEN_BYTES_PER_KEY, WRITTEN_KEYS_MAX))
+        wanted = over + min(AHEAD_BYTES, options.maxmemory // AHEAD_SHARE)
+        word = b"UNLINK" if options.lazyfree_lazy_eviction else b"DEL"
+        propagates = server.propagates()
+        freed = size = count = 0
         self._evictor.begin(server.clock.now_ms)
-        left = evictions_max(options.maxmemory_eviction_tenacity)
-        left = max(left, min(written_bytes // WRITTEN_BYTES_PER_KEY, WRITTEN_KEYS_MAX))
-        while over > 0 and left > 0:
+        while (freed < over or freed + size <= wanted) and count < most:
             victim = self._evictor.choose()
             if victim is None:
                 break
             database, key = victim
-            over -= self._evict(database, key)
-            left -= 1
+            size = estimated_bytes(key, database.evict(key), SAMPLED_MEMBERS)
+            freed += size
+            count += 1
+            server.touched(database.index, key, b"evicted")
+            if propagates:
+                self._propagation.add(database.index, [word, key])
+        server.gauge.freed(freed)
+        server.statistics.evicted_keys += count
         if self._propagation.pending:
             self._propagation.flush(together=False)
-        self.has_more = over > 0 and left <= 0
-        return over <= 0 or left <= 0
-
-    def _evict(self, database: Keyspace, key: bytes) -> int:
-        """Removes a key; how many bytes that should free."""
-        server = self._server
-        entry = database.evict(key)
-        size = estimated_bytes(key, entry, SAMPLED_MEMBERS)
-        server.gauge.freed(size)
-        server.statistics.evicted_keys += 1
-        server.touched(database.index, key, b"evicted")
-        word = b"UNLINK" if server.options.lazyfree_lazy_eviction else b"DEL"
-        self._propagation.add(database.index, [word, key])
-        return size
+        self.has_more = freed < over and count == most
+        return over - freed
 
 
 @cache

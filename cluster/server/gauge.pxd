@@ -2,7 +2,7 @@ cimport cython
 
 from starling.cluster.store.clock cimport Clock
 
-cdef Py_ssize_t ESTIMATED_BYTES_MIN, ESTIMATED_SHARE
+cdef Py_ssize_t ESTIMATED_SHARE
 
 
 @cython.final

@@ -138,6 +138,11 @@ class Gauge:
         self._estimated_bytes_max = ESTIMATED_BYTES_MIN + used // ESTIMATED_SHARE
         return used
 
+    @property
+    def kept_until_ns(self) -> int:
+        """By the clock's stopwatch: until then used_bytes() changes by estimates only, while they are few."""
+        return self._counted.kept_until_ns
+
     def limited_bytes(self) -> int:
         """What maxmemory limits of it. What waits is taken as it was when memory was counted: it may have
         gone since, and the count still has it."""

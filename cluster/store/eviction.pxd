@@ -14,13 +14,11 @@ cdef class Evictor:
     cdef long long _now_ms
 
     cpdef begin(self, long long now_ms)
-    @cython.locals(database=Keyspace, entry=Entry, score=cython.longlong)
+    @cython.locals(database=Keyspace, entry=Entry, score=cython.double)
     cpdef tuple choose(self)
     @cython.locals(database=Keyspace)
     cdef tuple _any(self)
-    @cython.locals(database=Keyspace, entry=Entry, score=cython.longlong, lowest=cython.longlong)
+    @cython.locals(database=Keyspace, entry=Entry, score=cython.double, lowest=cython.double)
     cdef bint _add_candidates(self) except -1
-    @cython.locals(place=Py_ssize_t)
-    cdef _keep(self, tuple candidate)
-    cdef long long _score(self, Entry entry)
-    cdef list _sample(self, Keyspace database, Py_ssize_t count)
+    cdef double _score(self, Entry entry)
+    cdef list _sample(self, Keyspace database, Py_ssize_t count, long long before_ms)

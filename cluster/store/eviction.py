@@ -10,23 +10,25 @@ Source: https://redis.io/docs/latest/develop/reference/eviction/ ("Approximated 
 
 from __future__ import annotations
 
-from bisect import bisect_left
+from bisect import insort
 from collections.abc import Sequence
+from math import inf
+from operator import itemgetter
 from random import Random
 from sys import intern
 
 from starling.cluster.spec.options import Options
 from starling.cluster.store.frequency import MOST, frequency
-from starling.cluster.store.keyspace import Keyspace
+from starling.cluster.store.keyspace import END_OF_TIME_MS, Keyspace
 from starling.cluster.store.table import Entry
 
-ROUND_KEYS = 40
+ROUND_KEYS = 120
 """So many keys are looked at in one go, for several victims of the same millisecond: to find a random place
 among the keys takes longer than to look at some."""
 POOL_MAX = 128
-"""Candidates that are kept from round to round: Redis's 16 for each victim of a usual one."""
+"""Candidates that are kept from round to round."""
 
-_NO_SCORE = -(1 << 63)
+_SCORE = itemgetter(0)
 
 Victim = tuple[Keyspace, bytes]
 
@@ -41,7 +43,7 @@ class Evictor:
         self._random = random
         self._policy = self._order = ""
         self._spares_lasting = False
-        self._pool: list[tuple[int, int, bytes]] = []
+        self._pool: list[tuple[float, int, bytes]] = []
         self._next_database = 0
         self._now_ms = self._choices_left = 0
 
@@ -58,10 +60,11 @@ class Evictor:
 
     def choose(self) -> Victim | None:
         """The key to evict next; None when the policy leaves none."""
-        if self._policy == "noeviction":
-            return None
-        if self._order == "random":
-            return self._any()
+        if not self._pool:
+            if self._policy == "noeviction":
+                return None
+            if self._order == "random":
+                return self._any()
         while (self._pool and self._choices_left > 0) or self._add_candidates():
             score, index, key = self._pool.pop()
             self._choices_left -= 1
@@ -71,7 +74,7 @@ class Evictor:
                 continue
             if self._score(entry) >= score:
                 return database, key
-            self._keep((self._score(entry), index, key))
+            insort(self._pool, (self._score(entry), index, key), key=_SCORE)
         return None
 
     def _any(self) -> Victim | None:
@@ -80,7 +83,7 @@ class Evictor:
             self._next_database = (self._next_database + 1) % len(self._databases)
             database = self._databases[self._next_database]
             if database.may_have_keys():
-                for key, _ in self._sample(database, 1):
+                for key, _ in self._sample(database, 1, END_OF_TIME_MS):
                     return database, key
         return None
 
@@ -89,31 +92,29 @@ class Evictor:
         pool, samples = self._pool, self._options.maxmemory_samples
         self._choices_left = max(1, ROUND_KEYS // samples)
         # Below a pool that is half full a key would be pushed out long before its turn.
-        lowest = pool[0][0] if len(pool) > POOL_MAX // 2 else _NO_SCORE
+        lowest = pool[0][0] if len(pool) > POOL_MAX // 2 else -inf
+        before_ms = int(-lowest) if self._order == "lru" and lowest > -inf else END_OF_TIME_MS
         for database in self._databases:
             if database.may_have_keys():
-                for key, entry in self._sample(database, samples * self._choices_left):
+                for key, entry in self._sample(database, samples * self._choices_left, before_ms):
                     score = self._score(entry)
                     if score > lowest:
-                        self._keep((score, database.index, key))
+                        pool.append((score, database.index, key))
+        pool.sort(key=_SCORE)
         del pool[:-POOL_MAX]
         return bool(pool)
 
-    def _keep(self, candidate: tuple[int, int, bytes]) -> None:
-        place = bisect_left(self._pool, candidate)
-        if place == len(self._pool) or self._pool[place] != candidate:
-            self._pool.insert(place, candidate)
-
-    def _score(self, entry: Entry) -> int:
-        """The higher, the sooner a key goes; only one that is used, or given more time, gets a lower one."""
+    def _score(self, entry: Entry) -> float:
+        """The higher, the sooner a key goes; only one that is used, or given more time, gets a lower one.
+        Floats are sorted much sooner than integers of this size."""
         if self._order == "lru":
-            return -entry.access_ms
+            return -float(entry.access_ms)
         if self._order == "lfu":
-            return MOST - frequency(entry, self._now_ms, self._options.lfu_decay_time)
-        return -entry.expire_ms
+            return float(MOST - frequency(entry, self._now_ms, self._options.lfu_decay_time))
+        return -float(entry.expire_ms)
 
-    def _sample(self, database: Keyspace, count: int) -> list[tuple[bytes, Entry]]:
+    def _sample(self, database: Keyspace, count: int, before_ms: int) -> list[tuple[bytes, Entry]]:
         if not self._spares_lasting:
-            return database.sample(self._random, count)
+            return database.sample(self._random, count, before_ms)
         keys = database.expiry.sample(self._random, count)
         return [(key, entry) for key in keys if (entry := database.stored(key)) is not None]

@@ -48,8 +48,8 @@ cdef class Keyspace:
     @cython.locals(slot=Slot, entry=Entry, count=Py_ssize_t)
     cpdef Entry evict(self, bytes key)
     cpdef bint may_have_keys(self) except -1
-    cpdef list sample(self, object random, Py_ssize_t count)
-    cdef _let_go(self, Entry entry)
+    cpdef list sample(self, object random, Py_ssize_t count, long long before_ms=*)
+    cdef _let_go(self, object value)
     cpdef swap(self, Keyspace other)
     cpdef missed(self, bytes key)
     cdef bint _is_over(self, bytes key) except -1

@@ -14,7 +14,7 @@ from starling.cluster.spec.errors import WRONG_TYPE, CommandError
 from starling.cluster.store.clock import Clock
 from starling.cluster.store.expiry import ExpiryIndex
 from starling.cluster.store.field_expiry import FieldExpiry
-from starling.cluster.store.leftovers import Leftovers
+from starling.cluster.store.leftovers import Leftovers, Members
 from starling.cluster.store.random_keys import RANDOM_POOL, RandomKeys
 from starling.cluster.store.scan import CURSOR_BITS, scan_members
 from starling.cluster.store.table import Entry, Slot, collection_in, put_in, value_in
@@ -58,6 +58,7 @@ SLOT_BIG = 4096
 """A slot with more keys is not sorted for SCAN: they are listed once, and the list is kept up to date."""
 LISTED = 1 << CURSOR_BITS
 """Marks a place in such a list."""
+END_OF_TIME_MS = (1 << 63) - 1
 
 
 def type_name(value: Value) -> bytes:
@@ -266,8 +267,8 @@ class Keyspace:
             if self.on_new is not None:
                 self.on_new(key)
         else:
-            self._let_go(entry)
-            put_in(entry, value)
+            if (old := put_in(entry, value)) is not None:
+                self._let_go(old)
             entry.expire_ms = expire_ms
             entry.access_ms = self.clock.now_ms
         if expire_ms:
@@ -293,9 +294,8 @@ class Keyspace:
         entry = self.target(key)
         if entry is None:
             self.put(key, value)
-        else:
-            self._let_go(entry)
-            put_in(entry, value)
+        elif (old := put_in(entry, value)) is not None:
+            self._let_go(old)
 
     def delete(self, key: bytes) -> bool:
         """Removes a key; whether it was there, alive."""
@@ -315,32 +315,33 @@ class Keyspace:
 
     def evict(self, key: bytes) -> Entry:
         """Removes a key that is stored, expired or not."""
-        slot = self.slots[key_slot(key)]
+        number = key_slot(key)
+        slot = self.slots[number]
         entry = slot.pop(key)
         self._count -= 1
         count = len(slot)
         if not count & (count - 1):  # none, or a power of two: seldom enough to look, and to copy
-            self._tighten(key_slot(key))
+            self._tighten(number)
         if entry.expire_ms:
             self.expiry.forget(key)
         if self._lists:
             self._unlist(key)
-        self._let_go(entry)
+        if (old := collection_in(entry)) is not None:
+            self._let_go(old)
         return entry
 
-    def _let_go(self, entry: Entry) -> None:
-        """The key has its value no longer."""
+    def _let_go(self, value: Members) -> None:
+        """A key has this value no longer."""
         if self.leftovers is not None:
-            value = collection_in(entry)
-            if value is not None:
-                self.leftovers.add(value)
+            self.leftovers.add(value)
 
     def _begin_slot(self, key: bytes) -> Slot:
         if self.slots is _EMPTY:
             self.slots = _EMPTY.copy()
             self._filled = bytearray(SLOTS)
-        self._filled[key_slot(key)] = 1
-        made = self.slots[key_slot(key)] = Slot()
+        number = key_slot(key)
+        self._filled[number] = 1
+        made = self.slots[number] = Slot()
         return made
 
     def _tighten(self, slot: int) -> None:
@@ -417,9 +418,11 @@ class Keyspace:
                 return key
         return None
 
-    def sample(self, random: Random, count: int) -> list[tuple[bytes, Entry]]:
+    def sample(
+        self, random: Random, count: int, before_ms: int = END_OF_TIME_MS
+    ) -> list[tuple[bytes, Entry]]:
         """Up to `count` keys, expired ones among them: see RandomKeys."""
-        return self._random.sample(self.slots, self._filled, self._count, random, count)
+        return self._random.sample(self.slots, self._filled, self._count, random, count, before_ms)
 
     def scan(self, cursor: int, count: int, end: int = SLOTS) -> tuple[int, list[bytes]]:
         """The next piece of a scan over all keys, or those of the slots below `end`: the cursor to go on with

@@ -1,6 +1,6 @@
 cimport cython
 
-from starling.cluster.store.table cimport Entry, Slot
+from starling.cluster.store.table cimport Entry, Slot, gather
 from starling.protocol.keyslot cimport key_slot
 
 
@@ -12,7 +12,7 @@ cdef class RandomKeys:
     cdef bint _has_crowds
 
     cpdef object one(self, list slots, bytearray filled, Py_ssize_t size, object random)
-    @cython.locals(slot=Py_ssize_t, keys=Slot)
-    cpdef list sample(self, list slots, bytearray filled, Py_ssize_t size, object random, Py_ssize_t count)
+    cpdef list sample(self, list slots, bytearray filled, Py_ssize_t size, object random, Py_ssize_t count,
+                      long long before_ms)
     @cython.locals(ends=cython.longlong[::1], total=Py_ssize_t, most=Py_ssize_t, size=Py_ssize_t, slot=Py_ssize_t)
     cdef object _slot_ends(self, list slots, Py_ssize_t count)

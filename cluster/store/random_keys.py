@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from itertools import chain
 from random import Random
 
-from starling.cluster.store.table import Entry, Slot
+from starling.cluster.store.table import DRAWN_SLOT_MAX, Entry, Slot, gather
 from starling.protocol.keyslot import key_slot
 
 RANDOM_POOL = 256
@@ -16,9 +16,8 @@ RANDOM_POOL = 256
 SIZES_KEYS = 64 * RANDOM_POOL
 """While so many keys are drawn the sizes of the slots are taken to be as they were: to ask all takes
 milliseconds."""
-DRAWN_SLOT_MAX = 4096
-"""Of a slot with more keys none are drawn for one sample alone: where the table is a dict, that takes a look
-at all."""
+NEIGHBOURS = 4
+"""So many keys of a sample from neighbouring slots count as one drawn: the sizes only say where it begins."""
 CROWDED_KEYS, CROWDED_TIMES = 64, 8
 """A slot with so many keys more than so many times the average has them by a hash tag. Such keys tend to be
 used alike, so they are no sample of all."""
@@ -52,26 +51,18 @@ class RandomKeys:
         return None
 
     def sample(
-        self, slots: list[Slot], filled: bytearray, size: int, random: Random, count: int
+        self, slots: list[Slot], filled: bytearray, size: int, random: Random, count: int, before_ms: int
     ) -> list[tuple[bytes, Entry]]:
         """Up to `count` keys with their entries, none only where there are none, each about as likely as any
         other. Unless some slots are crowded they come from neighbouring ones: to go elsewhere in memory for
-        each takes longer than all else here."""
+        each takes longer than all else here. Of those used since `before_ms` any may be left out."""
         found: list[tuple[bytes, Entry]] = []
-        slot = -1
         if size > RANDOM_POOL:
-            ends = self._slot_ends(slots, count)
+            ends = self._slot_ends(slots, count // NEIGHBOURS + 1)
             if not self._has_crowds:
-                slot = filled.find(1, bisect_right(ends, int(random.random() * ends[-1])))
-        while slot >= 0 and len(found) < count:
-            keys = slots[slot]
-            if len(keys) > DRAWN_SLOT_MAX:
-                break
-            keys.sample(random, count - len(found), found)
-            slot += 1
-            # A search takes longer than to pass one empty slot.
-            if slot == len(slots) or not (len(keys) or filled[slot]):
-                slot = filled.find(1, slot)
+                start = int(random.random() * ends[-1])
+                near = slots[bisect_right(ends, start) : bisect_right(ends, start + count + count // 4) + 1]
+                found = gather(near, random, count, before_ms)
         if not found and size:
             drawn = [self.one(slots, filled, size, random) for _ in range(count)]
             found = [(key, slots[key_slot(key)][key]) for key in drawn if key is not None]

@@ -69,7 +69,6 @@ cdef class Slot:
     cpdef Entry get(self, bytes key)
     cpdef Entry add(self, bytes key, object value, long long expire_ms, long long access_ms)
     cpdef Entry pop(self, bytes key)
-    cpdef sample(self, random, Py_ssize_t count, list found)
     cpdef tighten(self)
     cdef void fetch_place(self, unsigned int hash) noexcept
     cdef void* likely_entry(self, unsigned int hash) noexcept
@@ -79,3 +78,6 @@ cdef class Slot:
     cdef int _place(self, Entry entry, unsigned int hash) except -1
     cdef Place* _find(self, bytes key) noexcept
     cdef int _resize(self, Py_ssize_t room) except -1
+
+
+cpdef list gather(list slots, random, Py_ssize_t count, long long before_ms)

@@ -26,7 +26,17 @@ START = 5
 IS_PACKED = False
 """Whether key and times lie in the entry, and are no objects of their own."""
 
+DRAWN_SLOT_MAX = 4096
+"""Of a slot with more keys none are drawn for one sample alone: where the table is a dict, that takes a look
+at all."""
+
 KIND_MASK: Final = 0x7F
+
+_SHARED_BYTES_MAX: Final = 3
+_SHARED_MAX: Final = 1024
+_shared: Final[dict[bytes, bytes]] = {}
+"""Very short strings that were stored lately. Flags and small counters are the same in many keys, and as an
+object each would take 48 bytes. Redis shares the numbers below 10,000 for the same reason."""
 
 _KINDS: Final[list[type[View]]] = []
 _new: Final = object.__new__
@@ -84,7 +94,7 @@ class Entry:
     __slots__ = ("access_ms", "expire_ms", "frequency", "held")
 
     def __init__(self, value: Value | None, expire_ms: int, access_ms: int) -> None:
-        self.held: Any = None
+        self.held: Any = b""
         put_in(self, value)
         self.expire_ms = expire_ms
         self.access_ms = access_ms
@@ -114,12 +124,23 @@ def value_in(entry: Entry) -> Value:
     return view
 
 
-def put_in(entry: Entry, value: Value | None) -> None:
-    """Sets `entry.value`."""
-    if type(value) is not bytes and isinstance(value, View) and _KINDS[value.kind_number] is type(value):
+def put_in(entry: Entry, value: Value | None) -> Members | None:
+    """Sets `entry.value`; what collection_in() has given before."""
+    old = None if type(entry.held) is bytes else collection_in(entry)
+    if type(value) is bytes:
+        entry.held = value if len(value) > _SHARED_BYTES_MAX else _shared.get(value) or _share(value)
+    elif isinstance(value, View) and _KINDS[value.kind_number] is type(value):
         value.move_to(entry)
     else:
         entry.held = value
+    return old
+
+
+def _share(value: bytes) -> bytes:
+    if len(_shared) >= _SHARED_MAX:
+        _shared.clear()
+    _shared[value] = value
+    return value
 
 
 def collection_in(entry: Entry) -> Members | None:
@@ -141,12 +162,6 @@ class Slot(dict[bytes, Entry]):
         """So many times one of the keys, each as likely as any other; there are some."""
         return random.choices(list(self), k=count)
 
-    def sample(self, random: Random, count: int, found: list[tuple[bytes, Entry]]) -> None:
-        """Appends keys with their entries: all, or where there are more than `count`, so many drawn ones."""
-        found += (
-            self.items() if len(self) <= count else [(key, self[key]) for key in self.draw(random, count)]
-        )
-
     def shed(self, count: int) -> list[Entry]:
         """Takes out up to so many entries; the slot is not asked for any of the others then."""
         return [self.popitem()[1] for _ in range(min(count, len(self)))]
@@ -155,3 +170,18 @@ class Slot(dict[bytes, Entry]):
         """Gives up the room that keys have left, where that is much: a dict does not shrink by itself, and
         eviction would find no end while the memory of keys that have gone stays."""
         tighten(self, 0)
+
+
+def gather(slots: list[Slot], random: Random, count: int, before_ms: int) -> list[tuple[bytes, Entry]]:
+    """Looks at up to `count` keys: all of one slot after the other, and drawn ones of the slot that has too
+    many for that. Returns, with their entries, the first of them and those last used before that unix time.
+    """
+    found: list[tuple[bytes, Entry]] = []
+    for slot in filter(None, slots):
+        if len(slot) > count:
+            if len(slot) <= DRAWN_SLOT_MAX:
+                found += [(key, slot[key]) for key in slot.draw(random, count)]
+            break
+        count -= len(slot)
+        found += slot.items()
+    return found[:1] + [pair for pair in found[1:] if pair[1].access_ms < before_ms]

@@ -24,6 +24,7 @@ cdef extern from "Python.h":
 
 START = 5
 IS_PACKED = True
+DRAWN_SLOT_MAX = 4096
 
 cdef enum:
     STEP_BYTES = 4
@@ -147,10 +148,11 @@ cpdef object value_in(Entry entry):
 cpdef put_in(Entry entry, object value):
     cdef short code = entry._text_bytes
     cdef void* held = held_in(entry)
-    if isinstance(value, View) and (<View>value)._home is entry:
-        return
-    keep(entry, value)
-    release(code, held)
+    old = collection_in(entry)
+    if not isinstance(value, View) or (<View>value)._home is not entry:
+        keep(entry, value)
+        release(code, held)
+    return old
 
 
 cpdef object collection_in(Entry entry):
@@ -354,23 +356,6 @@ cdef class Slot:
     def draw(self, random, Py_ssize_t count):
         return [self._drawn(random) for _ in range(count)]
 
-    cpdef sample(self, random, Py_ssize_t count, list found):
-        cdef unsigned int at
-        cdef Entry entry
-        if self._count > count:
-            for _ in range(count):
-                key = self._drawn(random)
-                found.append((key, self.get(key)))
-        elif self._parts != NULL:
-            found += self.items()
-        else:
-            for at in range(self._used):
-                fetch(self._places[at].entry)
-            for at in range(self._used):
-                if self._places[at].entry != NULL:
-                    entry = <Entry>self._places[at].entry
-                    found.append((PyBytes_FromStringAndSize(key_of(entry), entry._key_bytes), entry))
-
     cdef bytes _drawn(self, random):
         cdef Place* place
         cdef Slot part
@@ -471,3 +456,36 @@ cdef class Slot:
                 if self._changes != changes:
                     raise RuntimeError("a slot changed while its keys were gone through")
             at += 1
+
+
+cpdef list gather(list slots, random, Py_ssize_t count, long long before_ms):
+    """Slots, their places and their entries are each asked for together, and so waited for once."""
+    cdef list whole = [], drawn = [], found = []
+    cdef Slot slot
+    cdef Entry entry
+    cdef unsigned int at
+    for slot in slots:
+        if slot._count > count or slot._parts != NULL:
+            if slot._count and slot._count <= DRAWN_SLOT_MAX:
+                drawn = [slot.get(key) for key in slot.draw(random, min(count, slot._count))]
+            break
+        if slot._count:
+            count -= slot._count
+            fetch(slot._places)
+            whole.append(slot)
+    for slot in whole:
+        for at in range(slot._used):
+            fetch(slot._places[at].entry)
+            fetch(<char*>slot._places[at].entry + CACHE_LINE_BYTES - 1)
+    for slot in whole:
+        for at in range(slot._used):
+            if slot._places[at].entry != NULL:
+                add_if_idle(found, <Entry>slot._places[at].entry, before_ms)
+    for entry in drawn:
+        add_if_idle(found, entry, before_ms)
+    return found
+
+
+cdef inline add_if_idle(list found, Entry entry, long long before_ms):
+    if entry.access_ms < before_ms or not found:
+        found.append((PyBytes_FromStringAndSize(key_of(entry), entry._key_bytes), entry))

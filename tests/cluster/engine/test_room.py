@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
-from starling.cluster.engine.room import KEYS_MIN, evictions_max
+from starling.cluster.engine.room import AHEAD_BYTES, KEYS_MIN, evictions_max
 from starling.cluster.server.gauge import Allocated
 from starling.cluster.store.footprint import estimated_bytes
 from starling.cluster.store.table import Slot
@@ -170,3 +172,37 @@ def test_a_large_write_is_made_up_for_by_the_next_request() -> None:
     assert len(database) == 800
     local.call("SET", "next", VALUE)
     assert len(database) == pytest.approx(501, abs=2)
+
+
+def counted_by_the_second(local: Local) -> list[int]:
+    """A count of memory holds for a second, as in a process with many keys; the stopwatch, to be set."""
+    now_ns, measure = [0], local.host.measure
+    local.server.clock.__init__(local.now_ms, lambda: now_ns[0])  # type: ignore[misc]
+    local.host.measure = lambda: replace(measure(), kept_until_ns=now_ns[0] + 10**9)
+    return now_ns
+
+
+def test_a_large_cache_evicts_for_several_writes_at_once() -> None:
+    local = limited("allkeys-lru", 5000)
+    sizes = []
+    for number in range(5100):
+        local.call("SET", f"k{number}", VALUE)
+        sizes.append(len(local.server.databases[0]))
+    assert max(sizes) == 5001
+    assert 2 <= 5001 - min(sizes[5000:]) <= AHEAD_BYTES // KEY_BYTES + 1
+
+
+@pytest.mark.parametrize("change", ["writes", "limit", "count"])
+def test_room_that_was_seen_is_not_relied_on_when_it_is_gone(change: str) -> None:
+    local = limited("noeviction", 10)
+    now_ns = counted_by_the_second(local)
+    assert local.call("SET", "a", VALUE) == local.call("SET", "b", VALUE) == OK
+    if change == "writes":
+        local.call("SET", "large", VALUE * 12)
+    elif change == "limit":
+        local.call("CONFIG", "SET", "maxmemory", 1)
+    else:
+        for number in range(20):
+            local.call("COPY", "a", number)
+        now_ns[0] += 10**9
+    assert local.call("SET", "c", VALUE) == OOM

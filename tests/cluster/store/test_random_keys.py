@@ -7,7 +7,8 @@ import pytest
 
 from starling.cluster.store.clock import Clock
 from starling.cluster.store.keyspace import Keyspace
-from starling.cluster.store.random_keys import DRAWN_SLOT_MAX, RANDOM_POOL
+from starling.cluster.store.random_keys import RANDOM_POOL
+from starling.cluster.store.table import DRAWN_SLOT_MAX
 
 
 @pytest.mark.parametrize("tag", [b"", b"{same}"])

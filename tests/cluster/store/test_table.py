@@ -9,7 +9,7 @@ from sys import getrefcount, getsizeof
 
 import pytest
 
-from starling.cluster.store.table import IS_PACKED, START, Slot
+from starling.cluster.store.table import IS_PACKED, START, Slot, gather
 from starling.cluster.store.values.hash import Hash
 from starling.cluster.store.values.list import List
 from starling.cluster.store.values.set import Set
@@ -192,3 +192,21 @@ def test_a_large_slot_is_what_a_small_one_is() -> None:
     assert len(slot) == 7
     assert len(slot.shed(10)) == 7
     assert not slot
+
+
+def test_of_the_keys_gathered_the_first_and_the_idle_ones_are_given() -> None:
+    slots = [Slot() for _ in range(5)]
+    for number in range(40):
+        slots[1 + number // 10].add(b"%d" % number, b"v", 0, NOW_MS - number % 2)
+    numbers = [int(key) for key, _ in gather(slots, Random(1), 29, NOW_MS)]
+    assert numbers[:11] == [0, *range(1, 20, 2)]
+    assert numbers[11:] and set(numbers[11:]) <= set(range(21, 30, 2))
+    assert len(gather(slots, Random(1), 29, NOW_MS + 1)) == 29
+
+
+@pytest.mark.skipif(IS_PACKED, reason="short strings lie in their entries")
+def test_very_short_strings_are_shared() -> None:
+    slot = Slot()
+    entries = [slot.add(b"%d" % number, b"%d" % (number % 10 + 100), 0, 0) for number in range(1000)]
+    assert [entry.value for entry in entries] == [b"%d" % number for number in range(100, 110)] * 100
+    assert len({id(entry.value) for entry in entries}) <= 20
