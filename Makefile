@@ -18,12 +18,12 @@ unexport PYTHONDONTWRITEBYTECODE
 up: $(RUNNABLE)
 	$(BIN)/starling up --detach
 	@ls starling/compiled/*.json >/dev/null 2>&1 || \
-	echo "These nodes are interpreted. With a C compiler, make compiled lets new ones serve two to three times as much."
+	echo "These nodes are interpreted. With a C compiler, make compiled lets new ones serve pipelines several times as fast."
 
 down: $(RUNNABLE)
 	$(BIN)/starling down
 
-# The hot path as C: nodes started from then on serve two to three times as many requests. Needs a C compiler and a
+# The hot path as C: nodes started from then on serve pipelines several times as fast. Needs a C compiler and a
 # few minutes.
 compiled: $(STAMP)
 	$(BIN)/python setup.py --quiet build_ext --inplace
