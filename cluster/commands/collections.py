@@ -10,10 +10,8 @@ from starling.cluster.commands.arguments import integer, integer_between, scan_c
 from starling.cluster.server.context import Context
 from starling.cluster.spec.errors import SYNTAX, CommandError
 from starling.cluster.store.values.hash import Hash
-from starling.cluster.store.values.list import List
 from starling.cluster.store.values.set import Set
 from starling.cluster.store.values.sorted_set import SortedSet
-from starling.cluster.store.values.stream import Stream
 from starling.cluster.store.values.string import INT64_MAX
 from starling.protocol.glob import matcher
 from starling.protocol.resp.types import Reply
@@ -23,7 +21,6 @@ REPEATS_MAX: Final = 1 << 22
 
 NO_KEYS: Final = "ERR numkeys should be greater than 0"
 
-_V = TypeVar("_V", Hash, List, Set, SortedSet, Stream)
 _S = TypeVar("_S", Hash, Set, SortedSet)
 
 

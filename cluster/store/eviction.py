@@ -114,6 +114,7 @@ class Evictor:
         return -float(entry.expire_ms)
 
     def _sample(self, database: Keyspace, count: int, before_ms: int) -> list[tuple[bytes, Entry]]:
+        count = min(count, 2 * len(database))  # or a few keys would fill the pool, each many times
         if not self._spares_lasting:
             return database.sample(self._random, count, before_ms)
         keys = database.expiry.sample(self._random, count)
