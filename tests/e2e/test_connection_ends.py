@@ -51,15 +51,16 @@ def test_a_client_that_does_not_read_can_be_killed(start: Start) -> None:
 
 def test_the_timeout_ends_a_client_that_does_not_read_but_not_a_slow_one(start: Start) -> None:
     _, client = ready(start, "--save", "", "--timeout", "2")
-    size = client.setrange("large", 60_000_000, "x")
+    size = client.setrange("large", 20_000_000, "x")
     port = client.get_connection_kwargs()["port"]
     with connecting.dial(port) as deaf, connecting.dial(port) as slow, slow.makefile("rb") as reply:
         deaf.sendall(b"GET large\r\n")
         slow.sendall(b"GET large\r\n")
         assert reply.readline() == b"$%d\r\n" % size
         for _ in range(60):
-            assert len(reply.read(1_000_000)) == 1_000_000
+            assert len(reply.read(25_000)) == 25_000
             assert client.ping()
             time.sleep(0.1)
+        assert reply.read(size - 60 * 25_000).endswith(b"x")
         slow.shutdown(socket.SHUT_RDWR)
         wait_until("their end", lambda: "" if len(client.client_list()) == 1 else "one is still there", 10)

@@ -27,7 +27,7 @@ cdef class SocketLink:
     cdef int _descriptor, _reads_max, _watched
     cdef list _queue
     cdef Py_ssize_t _queued_bytes, _taken_bytes
-    cdef bint _is_full, _is_ending
+    cdef bint _is_full, _is_ending, _will_retry
 
     @cython.locals(reads=cython.int)
     cdef serve(self, int events)

@@ -26,6 +26,9 @@ _SENT_BYTES_MAX = 4 << 20
 """After so much, a peer that takes all it is sent has to let others in between."""
 _SOON_MS = 1
 _GRACE_S = 1.0
+_RETRY_S = 0.5
+"""So often a full socket is written to all the same. epoll tells of room only when a third of the system's
+buffer is free, a megabyte or more: until then a slow reader would look like one that reads nothing."""
 
 
 def _nothing() -> None:
@@ -105,7 +108,7 @@ class SocketLink:
         self._queued_bytes = 0
         self._taken_bytes = 0
         """Of the first in the queue."""
-        self._is_full = self._is_ending = False
+        self._is_full = self._is_ending = self._will_retry = False
         turns.links[self._descriptor] = self
         self._watch(_READING)
 
@@ -202,6 +205,9 @@ class SocketLink:
         if queue or self._is_full:
             self._is_full = bool(queue)
             self._watch(self._watched | _WRITING if queue else self._watched & ~_WRITING)
+            if queue and not self._will_retry:
+                self._will_retry = True
+                self._turns.loop.call_later(_RETRY_S, self._retry)
         if self._is_ending and not queue:
             self._finish()
 
@@ -234,6 +240,10 @@ class SocketLink:
         self._turns.loop.call_soon(endpoint.closed, reason)
 
     # the rest
+
+    def _retry(self) -> None:
+        self._will_retry = False
+        self.flush()
 
     def _peer_closed(self) -> None:
         """A peer that has closed its half is gone, as Redis sees it."""
