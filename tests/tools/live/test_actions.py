@@ -7,25 +7,24 @@ import pytest
 from starling.tools.admin.client import AdminError
 from starling.tools.live import actions
 from starling.tools.live.processes import Process, is_paused
-from tests.tools.live.watched import flock_of_four, wait_for, watched
+from tests.tools.live.watched import flock_of_four, member_at, wait_for, watched
 
 
 def test_failover_goes_to_the_replica_of_a_primary() -> None:
     flock = flock_of_four()
     with watched(flock) as nodes:
-        members = {member.address[1]: member for member in nodes.members}
         for port in (1, 4):
-            action = actions.failover(nodes, members[port])
+            action = actions.failover(nodes, member_at(nodes, port))
             assert action.question == "Make 127.0.0.1:4 the primary of its shard?"
         with pytest.raises(AdminError, match="has no replica"):
-            actions.failover(nodes, members[2])
+            actions.failover(nodes, member_at(nodes, 2))
         action.run()
     assert flock.sent("CLUSTER FAILOVER") == [4]
 
 
 def test_signals_go_to_a_process_of_this_machine_only() -> None:
     with watched(flock_of_four()) as nodes, subprocess.Popen(["sleep", "100"]) as process:
-        member = nodes.members[0]
+        member = member_at(nodes, 1)
         for plan in (actions.pause, actions.wake, actions.kill):
             with pytest.raises(AdminError, match="no process of this machine is known"):
                 plan(nodes, member)

@@ -11,7 +11,7 @@ from starling.testing import Cluster
 from starling.tools.admin.client import Address, AdminError, Client, Word
 from starling.tools.live.nodes import Nodes
 from tests.tools.admin.flock import HOST, Flock, FlockClient, Node, three
-from tests.tools.live.watched import flock_of_four, wait_for, watched
+from tests.tools.live.watched import flock_of_four, member_at, wait_for, watched
 
 
 def states(nodes: Nodes) -> dict[int, str]:
@@ -36,7 +36,7 @@ def test_who_has_lost_the_others_is_cut_off() -> None:
     with watched(flock) as nodes:
         flock.nodes[3].state = "fail"
         wait_for(lambda: states(nodes) == {1: "ok", 2: "ok", 3: "cut off"})
-        assert nodes.of(nodes.members[2]).fail_polls > 2
+        assert nodes.of(member_at(nodes, 3)).fail_polls > 2
         flock.nodes[1].state = flock.nodes[2].state = "fail"
         wait_for(lambda: set(states(nodes).values()) == {"ok"})
 

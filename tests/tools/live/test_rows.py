@@ -1,7 +1,7 @@
 from __future__ import annotations
 
 from starling.tools.live.rows import place_of, rows_of
-from tests.tools.live.watched import flock_of_four, watched
+from tests.tools.live.watched import flock_of_four, member_at, watched
 
 
 def test_figures_of_those_who_answer() -> None:
@@ -15,7 +15,7 @@ def test_figures_of_those_who_answer() -> None:
             None,
         )
         assert (rows[4].slots, rows[4].primary, rows[4].lag_bytes) == (None, rows[1].node, 3000)
-        nodes.of(nodes.members[0]).error = "silent"
+        nodes.of(member_at(nodes, 1)).error = "silent"
         row = rows_of(nodes)[0]
         assert (row.state, row.slots, row.keys, row.requests) == ("silent", 5461, None, None)
 

@@ -6,6 +6,7 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
+from starling.tools.admin.topology import Member
 from starling.tools.live.nodes import Nodes
 from tests.tools.admin.flock import HOST, Flock, Node, three
 
@@ -28,6 +29,11 @@ def watched(flock: Flock) -> Iterator[Nodes]:
         yield nodes
     finally:
         nodes.end()
+
+
+def member_at(nodes: Nodes, port: int) -> Member:
+    """The order of the members is that of whichever node has told of them last."""
+    return next(member for member in nodes.members if member.address[1] == port)
 
 
 def wait_for(is_so: Callable[[], bool]) -> None:
