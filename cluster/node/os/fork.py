@@ -20,6 +20,7 @@ import signal
 import sys
 import time
 from collections.abc import Callable, Iterable, Iterator
+from itertools import pairwise
 from pathlib import Path
 from struct import Struct
 from typing import NoReturn
@@ -31,7 +32,6 @@ _CHUNK_BYTES = 1 << 18
 _PIPE_BYTES = 1 << 20
 _F_SETPIPE_SZ = 1031
 _PR_SET_PDEATHSIG = 1
-_DESCRIPTORS_MAX = 1 << 20
 _REPORT = Struct("<QQ")
 _REPORT_EVERY_S = 1.0
 
@@ -169,11 +169,7 @@ def _live_as_child(
             signal.signal(number, signal.SIG_DFL)
         _end_with(parent)
         gc.disable()  # a collection would write to every object's header, and copy every page
-        first = 3
-        for kept in sorted((data_end, failure_end, reports_end)):
-            os.closerange(first, kept)
-            first = kept + 1
-        os.closerange(first, _DESCRIPTORS_MAX)
+        _close_all_but(data_end, failure_end, reports_end)
         write(produce() if account is None else _reported(produce(), account, reports_end), data_end)
         code = 0
     except BaseException as error:
@@ -181,6 +177,17 @@ def _live_as_child(
             os.write(failure_end, _reason(error).encode()[:4096])
     finally:
         os._exit(code)
+
+
+def _close_all_but(*kept: int) -> None:
+    """The standard streams stay too. A Python that was built without close_range(2), as conda's are, closes a
+    range one by one, open or not: up to a limit of a million that takes most of a second."""
+    try:
+        end = max(int(path.name) for path in Path("/proc/self/fd").iterdir()) + 1
+    except OSError:
+        end = os.sysconf("SC_OPEN_MAX")
+    for below, above in pairwise((2, *sorted(kept), end)):
+        os.closerange(below + 1, above)
 
 
 class _ParentGone(BaseException):

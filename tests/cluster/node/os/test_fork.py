@@ -1,9 +1,12 @@
 from __future__ import annotations
 
+import fcntl
 import os
 import signal
 from collections.abc import Iterable, Iterator
 from pathlib import Path
+
+import pytest
 
 from starling.cluster.node.os.world import OsWorld
 from tests.cluster.node.loops import run_until
@@ -116,3 +119,25 @@ class Told:
     def told(self, keys_done: int, cow_bytes: int) -> None:
         self.keys_done = keys_done
         self.cow_bytes.append(cow_bytes)
+
+
+def test_a_child_closes_what_is_open_and_tries_no_further(
+    world: OsWorld, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    close_range, ends = os.closerange, []
+
+    def noted(first: int, end: int) -> None:
+        ends.append(end)
+        close_range(first, end)
+
+    def produce() -> Iterable[bytes]:
+        yield b"%d %d" % (max(ends), len(list(Path("/proc/self/fd").iterdir())))
+
+    monkeypatch.setattr(os, "closerange", noted)
+    highest = fcntl.fcntl(1, fcntl.F_DUPFD, 1000)
+    chunks: list[bytes] = []
+    done: list[str] = []
+    world.fork_stream(produce, chunks.append, done.append)
+    os.close(highest)
+    run_until(world, lambda: bool(done))
+    assert chunks == [b"%d 7" % (highest + 1)]  # three standard streams, three pipes, and the listing
