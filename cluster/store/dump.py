@@ -194,7 +194,7 @@ def _database(database: Keyspace, uses: Uses | None, count: Callable[[int], None
 def _keys(database: Keyspace, uses: Uses | None, count: Callable[[int], None]) -> Iterator[KeyRecord]:
     """All keys, expired ones that are still there among them: their DEL has not been propagated yet."""
     for slot in database.slots:
-        for key, entry in slot.items():
+        for key, entry in slot.read_items():
             made = KeyRecord(database.index, key, _record(entry.value), entry.expire_ms)
             if uses is not None:
                 made.idle_s, made.frequency = uses(entry)

@@ -41,7 +41,7 @@ def _commands(databases: Iterable[Keyspace], count: Callable[[int], None]) -> It
         if len(database):
             yield [b"SELECT", b"%d" % database.index]
         for slot in database.slots:
-            for key, entry in slot.items():
+            for key, entry in slot.read_items():
                 yield from _of(key, entry.value)
                 if entry.expire_ms:
                     yield [b"PEXPIREAT", key, b"%d" % entry.expire_ms]

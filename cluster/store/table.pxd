@@ -21,6 +21,11 @@ cdef class Entry:
     cdef public unsigned char frequency
 
 
+cdef struct Words:  # of a small collection; they follow, up to `end` bytes from here
+    unsigned int end, count
+    unsigned char is_marked
+
+
 @cython.freelist(16)
 @cython.no_gc
 cdef class View:

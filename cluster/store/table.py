@@ -6,6 +6,7 @@ key, and a short string as well, in one piece of memory.
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from random import Random
 from typing import TYPE_CHECKING, Any, Final
 
@@ -157,6 +158,11 @@ class Slot(dict[bytes, Entry]):
         """Adds a key that is not there."""
         entry = self[key] = Entry(value, expire_ms, access_ms)
         return entry
+
+    def read_items(self) -> Iterable[tuple[bytes, Entry]]:
+        """As items(), for a forked child that changes nothing. The compiled form gives copies: to count a
+        reference to an entry is to write to its page, which the child then no longer shares."""
+        return self.items()
 
     def draw(self, random: Random, count: int) -> list[bytes]:
         """So many times one of the keys, each as likely as any other; there are some."""

@@ -9,9 +9,9 @@ large slot is made of parts that are slots themselves: to grow as one it would n
 """
 
 cimport cython
-from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
+from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_CheckExact, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
 from cpython.list cimport PyList_GET_ITEM, PyList_GET_SIZE
-from cpython.mem cimport PyMem_Calloc, PyMem_Free
+from cpython.mem cimport PyMem_Calloc, PyMem_Free, PyMem_Malloc
 from cpython.object cimport PyObject, PyObject_Hash, PyTypeObject
 from cpython.ref cimport Py_DECREF, Py_INCREF
 from libc.string cimport memcmp, memcpy
@@ -29,6 +29,7 @@ DRAWN_SLOT_MAX = 4096
 cdef enum:
     STEP_BYTES = 4
     TEXT_BYTES_MAX = 255 * STEP_BYTES  # a longer string stays an object
+    COPIED_BYTES_MAX = 1 << 16  # of a longer string, the page with its count of references is a small part
     ROOM_MIN = 4
     LISTED_MAX = 24  # a slot with room for more keys has an index
     GONE = 1
@@ -178,6 +179,29 @@ cdef Entry new_entry(bytes key, value, long long expire_ms, long long access_ms)
     memcpy(key_of(entry), PyBytes_AS_STRING(key), key_bytes)
     keep(entry, value)
     return entry
+
+
+cdef Entry copy_of(Entry entry):
+    """One without a key, made without a write to this one. A large value is the same object in both."""
+    cdef Entry made = new_entry(b"", b"", entry.expire_ms, entry.access_ms)
+    cdef void* held = held_in(entry)
+    cdef void* words = NULL
+    made.frequency = entry.frequency
+    if entry._text_bytes >= 0:
+        keep(made, value_in(entry))
+    elif entry._text_bytes <= WORDS:
+        if held != NULL:
+            words = PyMem_Malloc((<Words*>held).end)
+            if words == NULL:
+                raise MemoryError
+            memcpy(words, held, (<Words*>held).end)
+        made._text_bytes = entry._text_bytes
+        memcpy(value_of(made), &words, POINTER_BYTES)
+    elif PyBytes_CheckExact(<object>held) and PyBytes_GET_SIZE(<object>held) <= COPIED_BYTES_MAX:
+        keep(made, PyBytes_FromStringAndSize(PyBytes_AS_STRING(<object>held), PyBytes_GET_SIZE(<object>held)))
+    else:
+        keep(made, <object>held)
+    return made
 
 
 cdef inline bint is_of(Place* place, unsigned int hash, bytes key) noexcept:
@@ -441,18 +465,25 @@ cdef class Slot:
             yield key
 
     def items(self):
+        return self._items(False)
+
+    def read_items(self):
+        return self._items(True)
+
+    def _items(self, bint copies):
         cdef unsigned int at = 0, changes = self._changes
-        cdef Entry entry
+        cdef void* entry
         if self._parts != NULL:
             for part in [<Slot>self._parts[at] for at in range(PARTS)]:
-                yield from part.items()
+                yield from part._items(copies)
         while at < self._used:
             if at + AHEAD < self._used:
                 fetch(self._places[at + AHEAD].entry)
                 fetch(<char*>self._places[at + AHEAD].entry + CACHE_LINE_BYTES)
-            if self._places[at].entry != NULL:
-                entry = <Entry>self._places[at].entry
-                yield PyBytes_FromStringAndSize(key_of(entry), entry._key_bytes), entry
+            entry = self._places[at].entry
+            if entry != NULL:
+                key = PyBytes_FromStringAndSize(key_of(<Entry>entry), (<Entry>entry)._key_bytes)
+                yield key, copy_of(<Entry>entry) if copies else <Entry>entry
                 if self._changes != changes:
                     raise RuntimeError("a slot changed while its keys were gone through")
             at += 1

@@ -1,12 +1,7 @@
 cimport cython
 
-from starling.cluster.store.table cimport View
+from starling.cluster.store.table cimport View, Words
 from starling.cluster.store.values.large cimport Large
-
-
-cdef struct Words:  # they follow
-    unsigned int end, count
-    unsigned char is_marked
 
 
 @cython.no_gc
