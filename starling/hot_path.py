@@ -72,3 +72,4 @@ def is_outdated() -> bool:
 
 
 IS_COMPILED = use_compiled()
+FORM = "compiled" if IS_COMPILED else "interpreted"

@@ -13,7 +13,7 @@ from pathlib import Path
 from types import FrameType
 from typing import NoReturn
 
-from starling.hot_path import IS_COMPILED
+from starling.hot_path import FORM
 from starling.tools.bench.figures import Plan, Row
 from starling.tools.bench.sections import Section
 from starling.tools.bench.servers import REFERENCE, redis_server
@@ -62,10 +62,9 @@ def machine() -> str:
     """What figures depend on, in one line."""
     text = subprocess.run([*redis_server().command, "--version"], capture_output=True, text=True).stdout
     version = re.search(r"v=(\S+)", text)
-    form = "compiled" if IS_COMPILED else "interpreted"
     return (
         f"{os.cpu_count()} cores ({_processor()}), {platform.system()}, Python {platform.python_version()}, "
-        f"Starling with its hot path {form}, {REFERENCE} {version[1] if version else 'of unknown version'}"
+        f"Starling with its hot path {FORM}, {REFERENCE} {version[1] if version else 'of unknown version'}"
     )
 
 

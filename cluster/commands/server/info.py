@@ -13,7 +13,7 @@ from starling.cluster.server.overhead import overhead
 from starling.cluster.session.session import Kind
 from starling.cluster.spec.command import command
 from starling.cluster.spec.version import REDIS_VERSION, STARLING_VERSION
-from starling.hot_path import IS_COMPILED
+from starling.hot_path import FORM
 from starling.protocol.resp.types import Reply, Verbatim
 
 Fields = dict[str, object]
@@ -32,7 +32,7 @@ def _server(ctx: Context) -> Fields:
         "redis_build_id": "0",
         "redis_mode": "standalone" if server.core is None else "cluster",
         "starling_version": STARLING_VERSION,
-        "starling_hot_path": "compiled" if IS_COMPILED else "interpreted",
+        "starling_hot_path": FORM,
         "os": host.os_name,
         "arch_bits": 64,
         "monotonic_clock": "POSIX clock_gettime",
