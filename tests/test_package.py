@@ -15,6 +15,8 @@ import pytest
 import starling
 from starling.tools.up.ports import free_port
 
+pytestmark = pytest.mark.xdist_group("package")  # or each worker would build and install it
+
 ROOT = Path(__file__).parents[1]
 SOURCES = [
     "pyproject.toml",

@@ -1,5 +1,7 @@
 from __future__ import annotations
 
+from pathlib import Path
+
 import pytest
 
 from starling.cluster.core.antientropy import AntiEntropy
@@ -15,6 +17,7 @@ from starling.tools.sim.faults import Plan, broken_by, try_seed
 from starling.tools.sim.flock import Flock
 from starling.tools.sim.invariants import InvariantBroken, Invariants
 from starling.tools.sim.runs import each
+from starling.tools.sim.scenario import play
 from starling.tools.sim.script import Script
 
 SEEDS = 100
@@ -39,7 +42,9 @@ def test_plans_have_every_kind_of_fault_and_differ() -> None:
     assert Plan(7).script() == Plan(7).script()
 
 
-def test_a_core_that_votes_twice_is_found_with_a_short_script(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_core_that_votes_twice_is_found_with_a_short_script_that_shows_it_again(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(Election, "_has_voted", lambda *_: False)
     monkeypatch.setattr(Election, "_why_not", lambda *_: "")
     broken = next(found for found in map(try_seed, range(100)) if found is not None)
@@ -47,6 +52,10 @@ def test_a_core_that_votes_twice_is_found_with_a_short_script(monkeypatch: pytes
     assert len(broken.script) < len(Plan(broken.seed).script())
     assert broken_by(list(broken.script)) is not None
     assert broken.log
+    path = tmp_path / "found.txt"
+    path.write_text("\n".join(broken.script))
+    (trouble,) = play(path).trouble
+    assert trouble.endswith(f"seed {broken.seed}: {broken.reason}")
 
 
 def test_a_core_that_forgets_its_votes_is_found(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -6,7 +6,6 @@ import pytest
 
 from starling.cluster.core.election import Election
 from starling.tools.sim import scenario
-from starling.tools.sim.faults import try_seed
 from starling.tools.sim.flock import Flock
 from starling.tools.sim.invariants import InvariantBroken
 from starling.tools.sim.scenario import play
@@ -71,17 +70,6 @@ def test_dashes_below_no_command_are_not_as_expected(path: Path) -> None:
 def test_nobody_is_left_and_all_agree(path: Path) -> None:
     path.write_text("settle\n")
     assert play(path).trouble == []
-
-
-def test_what_the_search_for_faults_has_found_comes_up_again(
-    path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(Election, "_has_voted", lambda *_: False)
-    monkeypatch.setattr(Election, "_why_not", lambda *_: "")
-    broken = next(found for found in map(try_seed, range(100)) if found is not None)
-    path.write_text("\n".join(broken.script))
-    (trouble,) = play(path).trouble
-    assert trouble.endswith(f"seed {broken.seed}: {broken.reason}")
 
 
 def test_a_wrong_line_is_told_with_its_place(path: Path) -> None:
