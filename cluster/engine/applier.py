@@ -61,6 +61,7 @@ class Applier:
             reply = self._run(self.session, argv)
         finally:
             database.hides_expired = True
+            context.argv = []  # or the last value that was written would outlive its key
         if type(reply) is ErrorReply:
             self._server.host.log(
                 "warning",

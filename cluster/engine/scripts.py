@@ -163,6 +163,7 @@ class ScriptCalls:
         finally:
             self._scripting.running = None
             self._propagation.targets = ALL
+            self._session.context.argv = []  # or the last value that it has written would outlive its key
         # What it has written is on its way already; the script itself stays here.
         ctx.propagate_instead([])
         return reply

@@ -1,7 +1,10 @@
 from __future__ import annotations
 
+from sys import getrefcount
+
 from starling.cluster.spec.options import Options
 from starling.protocol.keyslot import key_slot
+from tests.support.local import Local
 from tests.support.served import Served
 
 
@@ -79,3 +82,11 @@ def test_libraries_of_functions_come_with_the_stream_and_go_into_our_file() -> N
     assert bytes(journal.pending).count(b"\r\nFUNCTION\r\n") == 2
     apply(served, "FUNCTION DELETE mine")
     assert served.server.scripting.libraries.codes() == [library("other")]
+
+
+def test_nothing_is_kept_of_a_command_that_has_been_applied() -> None:
+    local, value = Local(), bytes(10_000)
+    references = getrefcount(value)
+    local.engine.replay([b"SET", b"key", value])
+    assert local.call("DEL", "key") == 1
+    assert getrefcount(value) == references
