@@ -5,7 +5,6 @@ cimport cython
 cdef class Part:
     cdef readonly dict owners
     cdef readonly list heap
-    cdef Py_ssize_t _slack
 
     cpdef note(self, bytes key, object owner)
     cpdef forget(self, bytes key)

@@ -11,8 +11,8 @@ from zlib import crc32
 
 from starling.cluster.store.tightening import tighten
 
-SLACK = 1024
-"""Outdated notes that are tolerated beyond as many as there are keys with a time to live."""
+SLACK = 4
+"""Outdated notes that a part tolerates beyond as many as it has keys."""
 
 PARTS = 256
 PART_KEYS_MAX = 1024
@@ -34,24 +34,23 @@ class Part:
     recognised when their time comes; it is built anew when most of it is outdated, so it stays O(keys).
     """
 
-    __slots__ = ("_slack", "heap", "owners")
+    __slots__ = ("heap", "owners")
 
-    def __init__(self, slack: int) -> None:
+    def __init__(self) -> None:
         self.owners: dict[bytes, HasExpiry] = {}
         self.heap: list[tuple[int, bytes]] = []
-        self._slack = slack
 
     def note(self, key: bytes, owner: HasExpiry) -> None:
         self.owners[key] = owner
         heappush(self.heap, (owner.expire_ms, key))
-        if len(self.heap) > 2 * len(self.owners) + self._slack:
+        if len(self.heap) > 2 * len(self.owners) + SLACK:
             self._tidy()
 
     def forget(self, key: bytes) -> None:
         self.owners.pop(key, None)
         if not len(self.owners) & (len(self.owners) - 1):
             tighten(self.owners)
-        if len(self.heap) > 2 * len(self.owners) + self._slack:
+        if len(self.heap) > 2 * len(self.owners) + SLACK:
             self._tidy()
 
     def _tidy(self) -> None:
@@ -82,7 +81,7 @@ class ExpiryIndex:
 
     def __init__(self) -> None:
         self.own: ExpiryIndex | None = None
-        self.parts = [Part(SLACK)]
+        self.parts = [Part()]
         self._next = 0
 
     def __len__(self) -> int:
@@ -100,7 +99,7 @@ class ExpiryIndex:
         part = self._part(key)
         part.note(key, owner)
         if len(part.owners) > PART_KEYS_MAX and len(self.parts) == 1:
-            self.parts = [Part(SLACK // PARTS) for _ in range(PARTS)]
+            self.parts = [Part() for _ in range(PARTS)]
             for each, its_owner in part.owners.items():
                 self._part(each).note(each, its_owner)
 
@@ -120,7 +119,7 @@ class ExpiryIndex:
 
     def clear(self) -> None:
         self.own = None
-        self.parts = [Part(SLACK)]
+        self.parts = [Part()]
 
     def dismantled(self) -> Iterator[bool]:
         """Lets go of all, a part at a time."""

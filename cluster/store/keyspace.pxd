@@ -44,7 +44,7 @@ cdef class Keyspace:
     cpdef bint delete(self, bytes key) except -1
     cdef Slot _begin_slot(self, bytes key)
     @cython.locals(keys=Slot)
-    cdef _tighten(self, int slot)
+    cpdef tighten(self, int slot)
     @cython.locals(slot=Slot, entry=Entry, count=Py_ssize_t)
     cpdef Entry evict(self, bytes key)
     cpdef bint may_have_keys(self) except -1

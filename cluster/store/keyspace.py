@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from itertools import compress, islice
 from random import Random
+from sys import getsizeof
 from typing import TypeAlias, TypeVar
 
 from starling.cluster.spec.errors import WRONG_TYPE, CommandError
@@ -248,7 +249,7 @@ class Keyspace:
     # Writing
 
     def put(self, key: bytes, value: Value, expire_ms: int = 0) -> None:
-        """Sets or replaces, with that expiry (unix milliseconds, 0 for none)."""
+        """Sets or replaces, with that expiry (unix milliseconds, 0 for none). To replace is a use."""
         slot = self.slots[key_slot(key)]
         entry = slot.get(key)
         if entry is not None and entry.expire_ms:
@@ -267,6 +268,8 @@ class Keyspace:
             if self.on_new is not None:
                 self.on_new(key)
         else:
+            if self.on_use is not None:
+                self.on_use(entry)
             if (old := put_in(entry, value)) is not None:
                 self._let_go(old)
             entry.expire_ms = expire_ms
@@ -290,8 +293,8 @@ class Keyspace:
         return True
 
     def replace_value(self, key: bytes, value: Value) -> None:
-        """Sets or replaces; an expiry stays."""
-        entry = self.target(key)
+        """Sets or replaces; an expiry stays. For a caller that has used the key already."""
+        entry = self.peek(key)
         if entry is None:
             self.put(key, value)
         elif (old := put_in(entry, value)) is not None:
@@ -321,7 +324,7 @@ class Keyspace:
         self._count -= 1
         count = len(slot)
         if not count & (count - 1):  # none, or a power of two: seldom enough to look, and to copy
-            self._tighten(number)
+            self.tighten(number)
         if entry.expire_ms:
             self.expiry.forget(key)
         if self._lists:
@@ -344,8 +347,8 @@ class Keyspace:
         made = self.slots[number] = Slot()
         return made
 
-    def _tighten(self, slot: int) -> None:
-        """Gives up the room that keys have left."""
+    def tighten(self, slot: int) -> None:
+        """Gives up the room that keys have left in a slot."""
         keys = self.slots[slot]
         if not keys:
             self.slots[slot] = _NOTHING
@@ -384,6 +387,11 @@ class Keyspace:
     def may_have_keys(self) -> bool:
         """False where there have been none since it was last emptied."""
         return self.slots is not _EMPTY
+
+    def fixed_bytes(self) -> int:
+        """The memory that it takes however few keys it has: its tables over all slots."""
+        tables = getsizeof(self.slots) + getsizeof(self._filled) if self.may_have_keys() else 0
+        return tables + self._random.fixed_bytes()
 
     def keys(self) -> Iterator[bytes]:
         """The live keys, slot by slot. Removes nothing; the database must not change meanwhile."""

@@ -16,6 +16,8 @@ if TYPE_CHECKING:
 
 PIECE = 500
 """So many keys or members go in one step; a collection with no more than that goes as a whole."""
+LEFT_SHARE = 32
+"""No more than this share of the keys that are left goes in a step."""
 
 
 class Members(Protocol):
@@ -82,15 +84,25 @@ class Leftovers:
 
 def freed(database: Keyspace) -> Iterator[bool]:
     """Lets go of a database that no client sees."""
-    for slot in filter(None, database.slots):
-        while slot:
-            for entry in slot.shed(PIECE):
+    yield from database.expiry.dismantled()  # first, or it would keep the entries
+    left = len(database)
+    for number in database.filled_slots():
+        while database.slot_count(number):
+            entries = database.slots[number].shed(_piece(left))
+            left -= len(entries)
+            for entry in entries:
                 value = collection_in(entry)
                 if value is not None and len(value) > PIECE:
                     yield from _shed(value)
             yield True
-    yield from database.expiry.dismantled()
+        database.tighten(number)
     database.clear()
+
+
+def _piece(left: int) -> int:
+    """How many keys go in the next step, of those left. Memory goes back to the system by the megabyte,
+    when the last object in one has gone; so nearly all of it goes with the last few, at 0.2 ms each."""
+    return min(PIECE, left // LEFT_SHARE + 1)
 
 
 def _references(value: object) -> Iterator[int]:

@@ -7,6 +7,7 @@ from bisect import bisect_right
 from collections.abc import Sequence
 from itertools import chain
 from random import Random
+from sys import getsizeof
 
 from starling.cluster.store.table import DRAWN_SLOT_MAX, Entry, Slot, gather
 from starling.protocol.keyslot import key_slot
@@ -38,8 +39,12 @@ class RandomKeys:
 
     def forget(self) -> None:
         """The database has other keys now."""
-        self._pool = []
+        self._pool, self._ends = [], ()
         self._keys_left = 0
+
+    def fixed_bytes(self) -> int:
+        """The memory that the sizes of all slots take."""
+        return getsizeof(self._ends) if self._ends else 0
 
     def one(self, slots: list[Slot], filled: bytearray, size: int, random: Random) -> bytes | None:
         """A key, which may have expired, each as likely as any other that was here when the pool was last

@@ -50,3 +50,26 @@ def test_what_is_known_of_a_keys_use_under_each_policy(oracle: Oracle, policy: s
 def oracle_payload(oracle: Oracle) -> bytes:
     oracle.raw("SET", "payload", "hello")
     return oracle.call("DUMP", "payload").text
+
+
+USES = {
+    "SET k 10001": """SET k v, SET k v XX, SET k v NX, SET k v GET, SET k v KEEPTTL, SET k v EX 99,
+        SETNX k v, GETSET k v, MSET k v, MSETNX k v, INCR k, INCRBYFLOAT k 1, APPEND k v, SETRANGE k 1 v,
+        SETBIT k 1 1, BITOP NOT k text, GETEX k PERSIST, EXPIRE k 99, SUNIONSTORE k set, ZUNIONSTORE k 1 set,
+        SORT set STORE k, COPY text k REPLACE, RENAME text k, RENAME k j; RENAME j k, MOVE k 1; SELECT 1,
+        SETEX k 99 v, EXISTS k""",
+    "HSET k a 1": "HSET k b 1, HINCRBY k a 1, HINCRBYFLOAT k a 1, HSETNX k a 1",
+    "RPUSH k 1 2": "LPUSH k 1, LPOP k, LMOVE k k LEFT RIGHT",
+    "SADD k 1 2": "SADD k 3, SMOVE k set 1",
+    "ZADD k 1 a 2 b": "ZADD k 1 c, ZINCRBY k 1 a, ZPOPMIN k",
+}
+"""How a key is made, and what may be done with it then. Redis has one counter for all keys that hold the same
+number below 10,000."""
+
+
+@pytest.mark.parametrize("making", USES)
+def test_writes_count_as_uses_and_a_key_takes_its_count_along(oracle: Oracle, making: str) -> None:
+    lines = "CONFIG SET maxmemory-policy allkeys-lfu lfu-log-factor 0 lfu-decay-time 0;"
+    for use in USES[making].split(","):
+        lines += f"FLUSHALL; SET text v; SADD set 1; {making}; TOUCH k k k; {use}; OBJECT FREQ k; SELECT 0;"
+    play(oracle, script(lines))

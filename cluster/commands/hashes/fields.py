@@ -161,7 +161,9 @@ def hincrby(ctx: Context, key: bytes, field: bytes, increment: bytes) -> Reply:
         total += integer(old, "ERR hash value is not an integer")
     if not INT64_MIN <= total <= INT64_MAX:
         raise CommandError("ERR increment or decrement would overflow")
-    ctx.db.typed_or_new(key, Hash).alter(field, b"%d" % total, ctx.server.options)
+    if value is None:
+        value = ctx.db.typed_or_new(key, Hash)
+    value.alter(field, b"%d" % total, ctx.server.options)
     ctx.changed(key, b"hincrby")
     return total
 
@@ -180,11 +182,12 @@ def hincrbyfloat(ctx: Context, key: bytes, field: bytes, increment: bytes) -> Re
     if total is None:
         raise CommandError(_NOT_FINITE_SUM)
     text = format_long_double(total)
-    changed = ctx.db.typed_or_new(key, Hash)
-    changed.alter(field, text, ctx.server.options)
+    if value is None:
+        value = ctx.db.typed_or_new(key, Hash)
+    value.alter(field, text, ctx.server.options)
     # A replica on another processor might round otherwise, so it is told the sum; and the end, which HSET
     # takes away.
-    ctx.propagate_instead([[b"HSET", key, field, text], *end_of(key, changed, field)])
+    ctx.propagate_instead([[b"HSET", key, field, text], *end_of(key, value, field)])
     ctx.changed(key, b"hincrbyfloat")
     return text
 

@@ -161,11 +161,17 @@ def _source(ctx: Context, key: bytes) -> Entry:
     return entry
 
 
+def _put_moved(target: Keyspace, key: bytes, entry: Entry) -> None:
+    """Gives a new key all that a deleted one had."""
+    target.put(key, entry.value, entry.expire_ms)
+    target.set_frequency(key, entry.frequency)
+    target.note_fields(key, entry.value, is_new=True)
+
+
 def _rename(ctx: Context, key: bytes, entry: Entry, new: bytes) -> None:
     ctx.db.delete(key)
     ctx.db.delete(new)
-    ctx.db.put(new, entry.value, entry.expire_ms)
-    ctx.db.note_fields(new, entry.value, is_new=True)
+    _put_moved(ctx.db, new, entry)
     ctx.changed(key, b"rename_from")
     ctx.changed(new, b"rename_to", 0)
 
@@ -234,8 +240,7 @@ def move(ctx: Context, key: bytes, index: bytes) -> Reply:
     if entry is None or target.target(key) is not None:
         return 0
     ctx.db.delete(key)
-    target.put(key, entry.value, entry.expire_ms)
-    target.note_fields(key, entry.value, is_new=True)
+    _put_moved(target, key, entry)
     ctx.changed(key, b"move_from")
     ctx.changed(key, b"move_to", 0, target)
     return 1

@@ -129,8 +129,9 @@ def set_(ctx: Context, key: bytes, value: bytes, *words: bytes) -> Reply:
     options = set_options(words)
     expire_ms = options.expire_ms(ctx, "set")
     old = get(ctx, key) if options.get else None
-    entry = ctx.db.target(key)
+    entry = ctx.db.peek(key)
     if not _may_set(options, entry):
+        ctx.db.target(key)  # it counts as used all the same
         return old
     _store(ctx, key, value, entry.expire_ms if entry and options.keep else expire_ms)
     if expire_ms:
@@ -416,8 +417,8 @@ def _buffer(entry: Entry) -> bytearray:
 
 
 def _entry(ctx: Context, key: bytes) -> Entry:
-    """The entry of a key that is there."""
-    entry = ctx.db.target(key)
+    """The entry of a key that is there, and has been counted as used."""
+    entry = ctx.db.peek(key)
     assert entry is not None
     return entry
 

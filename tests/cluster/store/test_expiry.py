@@ -79,7 +79,7 @@ def test_many_keys_are_in_parts_that_are_made_anew_one_at_a_time() -> None:
     half = PART_KEYS_MAX
     for number in range(half):
         index.forget(b"%d" % number)
-    assert notes(index) <= 2 * half + SLACK
+    assert notes(index) <= 2 * half + PARTS * SLACK
     found = []
     while index.is_due(2 * half - 1):
         found += index.due(2 * half - 1, 100)

@@ -16,6 +16,7 @@ from starling.cluster.store.values.list import List
 from starling.cluster.store.values.set import Set
 from starling.cluster.store.values.sorted_set import SortedSet
 from starling.cluster.store.values.stream import Stream
+from starling.protocol.keyslot import key_slot
 from tests.support.local import Local
 
 STEPS = 4
@@ -152,6 +153,8 @@ def test_a_database_goes_a_piece_at_a_time() -> None:
     store.db.leftovers.add_databases([old])
     assert len(store.db) == 0
     assert len(old) == len(MEMBERS) + 1
-    seen = [len(MEMBERS) + 1, *(len(old) for _ in store.jobs[0])]
-    assert max(before - after for before, after in pairwise(seen)) <= PIECE
+    seen = [len(MEMBERS), *(old.slot_count(key_slot(b"tag")) for _ in store.jobs[0])]
+    pieces = [before - after for before, after in pairwise(seen) if after < before]
+    assert sum(pieces) == len(MEMBERS)
+    assert 1 == pieces[-1] == pieces[-10] < max(pieces) <= PIECE
     assert (len(old), len(old.expiry)) == (0, 0)
