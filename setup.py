@@ -129,6 +129,7 @@ CYTHON = [
     "starling.cluster.engine.invoke",
     "starling.cluster.scripting.bridge",
     "starling.cluster.node.os.datagrams",
+    "starling.cluster.node.os.tally",
     "starling.cluster.node.os.transmit",
 ]
 """Written in Cython: mechanism, no command. A .py file of that name does the same in the interpreted form."""

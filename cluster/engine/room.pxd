@@ -15,7 +15,7 @@ cdef class Room:
     cdef Propagation _propagation
     cdef Evictor _evictor
     cdef Py_ssize_t _spare_bytes
-    cdef long long _spare_until_ns
+    cdef long long _spare_until_ns, _full_at_dirty
     cdef object _spare_below_bytes
     cdef public bint has_more
 

@@ -48,6 +48,8 @@ class Room:
         self._evictor = Evictor(server.databases, server.options, server.random)
         self._spare_bytes = self._spare_until_ns = self._spare_below_bytes = 0
         """What was free at the latest look, until when the count of it holds, and below which maxmemory."""
+        self._full_at_dirty = -1
+        """The count of changes when memory was last found full: any since may have made room."""
         self.has_more = False
         """Whether memory was over at the end of make(), and can be brought down further."""
 
@@ -70,6 +72,10 @@ class Room:
         is_paused = server.paused(writes=True)
         if over > 0 and not is_paused:
             over = self._free(over, written_bytes)
+            if over > 0 and not self.has_more and server.dirty != self._full_at_dirty:
+                self._full_at_dirty = server.dirty
+                gauge.recount()
+                over = gauge.limited_bytes() - limit_bytes
         if (over > 0) != bool(server.statistics.memory_exceeded_since_ms):
             server.statistics.exceeds_memory(over > 0, server.clock.now_ms)
         self._spare_bytes = min(-over, ESTIMATED_BYTES_MIN)

@@ -8,14 +8,15 @@ cdef Py_ssize_t ESTIMATED_SHARE
 @cython.final
 cdef class Gauge:
     cdef object _host, _databases, _waiting_bytes, _lua_bytes, _random, _start, _counted
-    cdef Py_ssize_t _waited_bytes, _held_by_lua_bytes, _estimated_bytes, _estimated_bytes_max, _counted_bytes
+    cdef Py_ssize_t _waited_bytes, _estimated_bytes, _estimated_bytes_max, _counted_bytes
     cdef Py_ssize_t _sampled_at_blocks
     cdef double _sampled_blocks, _sampled_bytes, _sampled_keys
     cdef Clock _clock
     cdef long _counts
+    cdef long long _recounts_paid_ns
     cdef public Py_ssize_t peak_bytes, written_bytes
 
-    @cython.locals(large=Py_ssize_t, used=Py_ssize_t)
+    @cython.locals(used=Py_ssize_t)
     cpdef Py_ssize_t used_bytes(self) except -1
     cpdef Py_ssize_t limited_bytes(self) except? -1
     cdef Py_ssize_t _small_bytes(self, Py_ssize_t blocks) except? -1

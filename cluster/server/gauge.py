@@ -6,7 +6,8 @@ library keep freed memory for later use. So used_memory is what the two allocato
 got back, less what they had handed out when the node was made: the interpreter and our code do not count,
 as redis-server's own text does not, and used_memory_rss shows them.
 
-Lua's heap does not count either, as in Redis: no eviction makes it smaller.
+Lua's heap does not count either, as in Redis: no eviction makes it smaller. Nor do a database's tables over
+all slots, a quarter of a megabyte whatever it holds: under a small maxmemory all keys would go for them.
 
 The C library counts its bytes. Python counts its small objects (512 bytes at the most) but not their sizes:
 those come from a sample of the keys, which tells how many objects a key has and how large they are. The other
@@ -16,9 +17,10 @@ What waits for replicas, or for the append only file, is in memory too but does 
 slow replica would have keys evicted, and each eviction is one more write that waits for it. Nor do TLS
 handshakes, which anybody can begin who reaches a port.
 
-To count is not for nothing (10 ms at a million keys), so the process remembers its last count while a new one
-would cost too great a share of its time. What has been written and evicted since is added as estimated, and
-forgotten when the next count comes.
+To count takes milliseconds at a million keys, so the process remembers its last count while a new one would
+cost too great a share of its time. What has been written and evicted since is added as estimated, and
+forgotten when the next count comes. What has been deleted is not known until then, so memory is counted out
+of turn before a write is refused, and after a flush.
 """
 
 from __future__ import annotations
@@ -59,6 +61,12 @@ ESTIMATED_SHARE = 16
 what is used may be estimated, and a little, before memory is counted anew: else keys would be evicted for
 nothing."""
 
+UNCOUNTED_TABLES_BYTES_MAX = 5 << 20
+"""Enough for the usual 16 databases. Those of thousands have to count, or maxmemory would not hold."""
+
+RECOUNTS_AHEAD_NS = 1_000_000_000
+"""Counts out of turn get the same share of the time as the others, and may use up that of so long at once."""
+
 WRITE_BYTES = 160
 """What a write adds beyond the bytes of its words, at the most: entry, table, object headers."""
 
@@ -74,6 +82,8 @@ class Allocated:
     """So much of it may belong to TLS handshakes."""
     kept_until_ns: int = 0
     """By the clock's stopwatch: until then nothing is counted unless it is asked for `anew`."""
+    has_libraries: bool = True
+    """Whether the bytes include what Lua and OpenSSL have."""
 
 
 class CountsMemory(Protocol):
@@ -97,7 +107,7 @@ class Gauge:
         self._databases = databases
         self._waiting_bytes = waiting_bytes
         self._lua_bytes = lua_bytes
-        self._waited_bytes = self._held_by_lua_bytes = 0
+        self._waited_bytes = self._recounts_paid_ns = 0
         self._random = Random(0)  # own and always the same: to count must not change what else happens
         self._start = self._counted = host.allocated()
         self._estimated_bytes, self._estimated_bytes_max = 0, ESTIMATED_BYTES_MIN
@@ -114,29 +124,38 @@ class Gauge:
 
     def used_bytes(self) -> int:
         """Counted anew, as far as that may be; with what is estimated since."""
-        counted, is_vague = self._counted, self._estimated_bytes > self._estimated_bytes_max
-        if is_vague or self._clock.stopwatch_ns() >= counted.kept_until_ns:
-            counted = self._host.allocated(anew=is_vague)
-        if counted is not self._counted:
-            self._counted = counted
-            self._estimated_bytes = 0
-            self._waited_bytes = self._waiting_bytes() + counted.strangers_bytes_max
-            self._held_by_lua_bytes = self._lua_bytes()
-            self._counts += 1
-            moved = abs(counted.small_blocks - self._sampled_at_blocks)
-            if (
-                moved > SAMPLE_AFTER_BLOCKS + counted.small_blocks // 64
-                or self._counts >= SAMPLE_AFTER_COUNTS
-            ):
-                self._counts = 0
-                self._sample(KEPT * min(1.0, self._sampled_at_blocks / max(1, counted.small_blocks)))
-                self._sampled_at_blocks = counted.small_blocks
-            large = counted.large_bytes - self._start.large_bytes - self._held_by_lua_bytes
-            self._counted_bytes = self._small_bytes(counted.small_blocks - self._start.small_blocks) + large
+        is_vague = self._estimated_bytes > self._estimated_bytes_max
+        if is_vague or self._clock.stopwatch_ns() >= self._counted.kept_until_ns:
+            self._take(self._host.allocated(anew=is_vague))
         used = max(0, self._counted_bytes + self._estimated_bytes)
         self.peak_bytes = max(self.peak_bytes, used)
         self._estimated_bytes_max = ESTIMATED_BYTES_MIN + used // ESTIMATED_SHARE
         return used
+
+    def recount(self) -> None:
+        """Counts out of turn, unless that has taken too much time lately."""
+        now_ns = self._clock.stopwatch_ns()
+        if self._recounts_paid_ns < now_ns + RECOUNTS_AHEAD_NS:
+            self._take(self._host.allocated(anew=True))
+            self._recounts_paid_ns = max(0, self._recounts_paid_ns - now_ns) + self._counted.kept_until_ns
+
+    def _take(self, counted: Allocated) -> None:
+        """Goes by this count from now on."""
+        if counted is self._counted:
+            return
+        self._counted = counted
+        self._estimated_bytes = 0
+        self._waited_bytes = self._waiting_bytes() + counted.strangers_bytes_max
+        tables = min(sum([each.fixed_bytes() for each in self._databases]), UNCOUNTED_TABLES_BYTES_MAX)
+        self._counts += 1
+        moved = abs(counted.small_blocks - self._sampled_at_blocks)
+        if moved > SAMPLE_AFTER_BLOCKS + counted.small_blocks // 64 or self._counts >= SAMPLE_AFTER_COUNTS:
+            self._counts = 0
+            self._sample(KEPT * min(1.0, self._sampled_at_blocks / max(1, counted.small_blocks)))
+            self._sampled_at_blocks = counted.small_blocks
+        lua = self._lua_bytes() if counted.has_libraries else 0
+        large = counted.large_bytes - self._start.large_bytes - lua - tables
+        self._counted_bytes = self._small_bytes(counted.small_blocks - self._start.small_blocks) + large
 
     @property
     def kept_until_ns(self) -> int:

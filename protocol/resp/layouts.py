@@ -13,7 +13,7 @@ from typing import Final
 BYTES_MAX: Final = 4096
 LAYOUTS_MAX: Final = 16
 LEARNT_EVERY: Final = 256
-"""To make a layout takes as long as to parse five times, and is in vain where sizes always differ."""
+"""To make a layout takes longer than to parse, and is in vain where sizes always differ."""
 
 
 class Layout:

@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from starling.hot_path import IS_COMPILED
 from starling.tools.admin.form import view
 from starling.tools.admin.waiting import wait_until
 from starling.tools.bench.servers import info
@@ -36,13 +37,14 @@ def test_no_key_is_evicted_for_handshakes(cluster: RunningCluster, offset: int) 
         return int(info(client, "memory")["used_memory"])
 
     client.call_all([("SET", f"{{b}}{number}", "v") for number in range(100)])
-    limit = used_bytes() + (3 << 20)
+    room = 400 << 10 if IS_COMPILED else 3 << 20  # compiled, what OpenSSL has is not counted
+    limit = used_bytes() + room
     client.call("CONFIG", "SET", "maxmemory", limit, "maxmemory-policy", "allkeys-lru")
     with ExitStack() as stack:
-        for _ in range(200):
+        for _ in range(500):
             stranger = stack.enter_context(socket.create_connection((HOST, cluster.port + offset)))
             stranger.sendall(b"\x16\x03")  # how a handshake begins
-        wait_until("the handshakes", lambda: "" if used_bytes() > limit + (1 << 20) else "not yet", 30)
+        wait_until("the handshakes", lambda: "" if used_bytes() > limit + room // 3 else "not yet", 30)
         client.call("SET", "{b}0", "w")
         assert client.call("DBSIZE") == 100
 

@@ -6,6 +6,7 @@ import contextlib
 
 import pytest
 
+from starling.hot_path import IS_COMPILED
 from starling.protocol.resp.pieces import encode_command
 from tests.support.either import PATIENCE_S, Either
 from tests.support.oracle import Connection
@@ -105,3 +106,33 @@ def test_collections_that_have_shrunk_keep_little(server: Either) -> None:
             assert server.do(drain, key, *names[1:]) == b":%d\r\n" % (len(names) - 1)
     # A table of redis-server's may stay half-way between its two sizes until somebody asks for the key again.
     server.until("the memory of what has gone", lambda: used(server) < before + 12 * MEGABYTE)
+
+
+def test_nothing_stays_of_what_a_script_has_written(server: Either) -> None:
+    server.do("EVAL", "return 1", 0)
+    before = used(server)
+    server.ok("EVAL", "return redis.call('SET', 'key', ARGV[1])", 0, 8 * LARGE)
+    server.do("DEL", "key")
+    server.until("the value to go", lambda: used(server) < before + 3 * MEGABYTE)
+
+
+def test_a_small_cache_has_room_for_keys_in_all_databases(server: Either) -> None:
+    server.ok("CONFIG", "SET", "maxmemory-policy", "allkeys-lru", "maxmemory", used(server) + 2 * MEGABYTE)
+    for batch in range(160):
+        server.ok("SELECT", batch % 16)
+        writes = [(b"SET", b"%d:%d" % (batch, number), b"v" * 200, b"EX", b"999") for number in range(50)]
+        assert set(server.client.many(asks(*writes), len(writes))) == {b"+OK\r\n"}
+    assert 0 < int(server.info("stats", "evicted_keys")) < 6500
+
+
+@pytest.mark.skipif(not IS_COMPILED, reason="an interpreted child counts references to all that it reads")
+@pytest.mark.parametrize(
+    ("write", "count"),
+    [([b"SET", b"v" * 400], 60_000), ([b"SET", b"v" * 2000], 15_000), ([b"HSET", b"f", b"v"], 60_000)],
+    ids=["short strings", "long strings", "small hashes"],
+)
+def test_a_snapshot_shares_the_memory_of_the_keys(server: Either, write: list[bytes], count: int) -> None:
+    server.client.many(asks(*((write[0], b"%0400d" % number, *write[1:]) for number in range(count))), count)
+    server.do("BGSAVE")
+    server.until("the snapshot", lambda: not int(server.info("persistence", "rdb_bgsave_in_progress")))
+    assert 0 < int(server.info("persistence", "rdb_last_cow_size")) < used(server) * 2 // 3

@@ -145,6 +145,8 @@ def _flush(ctx: Context, databases: Sequence[Keyspace], words: tuple[bytes, ...]
 
 def _flushed(ctx: Context) -> None:
     ctx.server.tracking.flushed()
+    if not ctx.server.leftovers:
+        ctx.server.gauge.recount()  # or the next keys would be evicted for those that have gone
     ctx.propagate_instead([ctx.argv])  # also where there was nothing, which counts as no change
 
 

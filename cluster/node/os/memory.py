@@ -1,9 +1,9 @@
 """What this process's two allocators have handed out: Python's count of small objects, and the C library's
 bytes.
 
-Counting walks all pools and all free chunks, so it takes longer the more there are: 10 ms at a million
-keys, several times that where memory is fragmented. A count is kept until it is so old that the next one
-costs no more than 5% of the time.
+Python goes through all its pools for that: 2 ms at a million keys. The compiled form keeps a running total of
+the bytes; the interpreted one asks the C library, which goes through all its free chunks: 25 ms for 100,000.
+A count is kept until it is so old that the next one costs no more than 5% of the time.
 """
 
 from __future__ import annotations
@@ -13,14 +13,19 @@ import os
 import sys
 import time
 from collections.abc import Callable
-from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
+from starling.cluster.node.os.heap import Heap
+from starling.cluster.node.os.tally import begin_tally, tallied_bytes
 from starling.cluster.server.gauge import Allocated
 
 REST_PER_COST = 20
 """A count is kept for so many times what it took."""
+HANDSHAKE_BYTES_MAX = 400 << 10
+"""A TLS handshake takes 60 kB, and so much with the longest greeting that OpenSSL reads."""
+HANDSHAKE_OWN_BYTES_MAX = 8 << 10
+"""Of that, what is Python's."""
 
 
 class _MallInfo(ctypes.Structure):
@@ -43,23 +48,12 @@ class _MallInfo(ctypes.Structure):
     )
 
 
-_M_TRIM_THRESHOLD, _M_MMAP_THRESHOLD = -1, -3
-"""From malloc.h."""
-_KEPT_BYTES, _SEPARATE_BYTES = 16 << 20, 1 << 20
-"""The C library keeps so much for later before it gives any back to the system, and gets what is larger
-than the second apart from the rest. By itself it keeps a few hundred kilobytes, so that the replies of each
-turn are made in new pages: a GET of 10,000 bytes among sixteen took 14 us, and takes 5."""
-
-
 class OsMemory:
-    """Counts, when it may."""
+    """Counts, when it may. `handshakes` tells how many TLS handshakes are under way."""
 
-    def __init__(self, strangers_bytes_max: Callable[[], int] = lambda: 0) -> None:
-        self._strangers_bytes_max = strangers_bytes_max
-        with suppress(AttributeError, OSError):
-            library = ctypes.CDLL(None)
-            library.mallopt(_M_TRIM_THRESHOLD, _KEPT_BYTES)
-            library.mallopt(_M_MMAP_THRESHOLD, _SEPARATE_BYTES)
+    def __init__(self, handshakes: Callable[[], int] = lambda: 0) -> None:
+        self._handshakes = handshakes
+        self.heap = Heap()
         self._count = _counter()
         self._kept: Allocated | None = None
 
@@ -69,9 +63,10 @@ class OsMemory:
         if anew or self._kept is None or start_ns >= self._kept.kept_until_ns:
             counted = self._count()
             end_ns = time.perf_counter_ns()
+            each_bytes = HANDSHAKE_BYTES_MAX if counted.has_libraries else HANDSHAKE_OWN_BYTES_MAX
             self._kept = replace(
                 counted,
-                strangers_bytes_max=self._strangers_bytes_max(),
+                strangers_bytes_max=self._handshakes() * each_bytes,
                 kept_until_ns=end_ns + REST_PER_COST * (end_ns - start_ns),
             )
         return self._kept
@@ -79,13 +74,14 @@ class OsMemory:
     def release(self) -> None:
         """Has the C library give back what it keeps for later. Python's pools are given back by themselves
         when all that is in one has gone."""
-        with suppress(AttributeError, OSError):
-            ctypes.CDLL(None).malloc_trim(0)
+        self.heap.release_all()
         self._kept = None
 
 
 def _counter() -> Callable[[], Allocated]:
     """How to count here."""
+    if begin_tally():
+        return lambda: Allocated(sys.getallocatedblocks(), tallied_bytes(), has_libraries=False)
     try:
         ask = ctypes.CDLL(None).mallinfo2
     except (AttributeError, OSError):

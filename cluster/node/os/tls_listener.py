@@ -18,8 +18,6 @@ from starling.cluster.node.world import Endpoint
 
 HANDSHAKE_S = 10.0
 HANDSHAKES_MAX = 512
-HANDSHAKE_BYTES_MAX = 400 << 10
-"""A handshake takes 60 kB, and so much with the longest greeting that OpenSSL reads."""
 
 
 class TlsListener:

@@ -36,7 +36,7 @@ from starling.cluster.node.os.sockets import (
 )
 from starling.cluster.node.os.tls import TlsContexts, load_contexts, reason_of
 from starling.cluster.node.os.tls_link import TlsLink
-from starling.cluster.node.os.tls_listener import HANDSHAKE_BYTES_MAX, TlsListener
+from starling.cluster.node.os.tls_listener import TlsListener
 from starling.cluster.node.os.turns import SocketLink, Turns
 from starling.cluster.node.world import ChildAccount, Endpoint, Guests, Link
 from starling.cluster.server.context import Usage
@@ -45,6 +45,7 @@ from starling.cluster.spec.options import Options
 
 _UNIX_BACKLOG = 511
 _ACCEPTED_AT_ONCE = 100
+_RELEASE_EVERY_S = 0.1
 _READS_OF_OWN = 4
 """A connection that we have made is read so often in a turn: a primary's stream has the writes of all its
 clients."""
@@ -94,7 +95,7 @@ class OsWorld:
         self.exit_code = 0
         self.stopwatch_ns = time.perf_counter_ns
         self._log: TextIO = sys.stdout
-        self._memory = OsMemory(self._handshakes_bytes_max)
+        self._memory = OsMemory(self._count_handshakes)
         self._oom_score = OomScore()
         self._forks = self._last_fork_us = 0
         self._epoch_ms = self.unix_ms() - time.monotonic_ns() // 1_000_000
@@ -105,11 +106,16 @@ class OsWorld:
 
     def run(self) -> int:
         """Runs until stop(); the exit code."""
+        self._release_some_memory()
         try:
             self.loop.run_forever()
         finally:
             self.close()
         return self.exit_code
+
+    def _release_some_memory(self) -> None:
+        self._memory.heap.release_some()
+        self.loop.call_later(_RELEASE_EVERY_S, self._release_some_memory)
 
     def close(self) -> None:
         """Lets go of the loop; nothing works any more."""
@@ -205,9 +211,9 @@ class OsWorld:
         self._listeners.append(listener)
         return listener
 
-    def _handshakes_bytes_max(self) -> int:
+    def _count_handshakes(self) -> int:
         listeners = [each for each in self._listeners if isinstance(each, TlsListener)]
-        return sum(len(each.handshakes) for each in listeners) * HANDSHAKE_BYTES_MAX
+        return sum(len(each.handshakes) for each in listeners)
 
     def connect(
         self,

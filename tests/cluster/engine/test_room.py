@@ -22,7 +22,9 @@ KEY_BYTES = estimated_bytes(b"k", Slot().add(b"k", VALUE.encode(), 0, 0), 0)
 def limited(policy: str, keys: int = 0) -> Local:
     """A node on which each key takes KEY_BYTES, with room for so many keys."""
     local = Local()
-    local.host.measure = lambda: Allocated(0, KEY_BYTES * sum(map(len, local.server.databases)))
+    local.host.measure = lambda: Allocated(
+        0, sum(KEY_BYTES * len(each) + each.fixed_bytes() for each in local.server.databases)
+    )
     local.call("CONFIG", "SET", "maxmemory-policy", policy, "maxmemory", keys * KEY_BYTES or 1)
     return local
 
@@ -174,11 +176,11 @@ def test_a_large_write_is_made_up_for_by_the_next_request() -> None:
     assert len(database) == pytest.approx(501, abs=2)
 
 
-def counted_by_the_second(local: Local) -> list[int]:
-    """A count of memory holds for a second, as in a process with many keys; the stopwatch, to be set."""
+def counted_seldom(local: Local) -> list[int]:
+    """A count of memory holds for a while, as in a process with many keys; the stopwatch, to be set."""
     now_ns, measure = [0], local.host.measure
     local.server.clock.__init__(local.now_ms, lambda: now_ns[0])  # type: ignore[misc]
-    local.host.measure = lambda: replace(measure(), kept_until_ns=now_ns[0] + 10**9)
+    local.host.measure = lambda: replace(measure(), kept_until_ns=now_ns[0] + 10**8)
     return now_ns
 
 
@@ -195,10 +197,10 @@ def test_a_large_cache_evicts_for_several_writes_at_once() -> None:
 @pytest.mark.parametrize("change", ["writes", "limit", "count"])
 def test_room_that_was_seen_is_not_relied_on_when_it_is_gone(change: str) -> None:
     local = limited("noeviction", 10)
-    now_ns = counted_by_the_second(local)
+    now_ns = counted_seldom(local)
     assert local.call("SET", "a", VALUE) == local.call("SET", "b", VALUE) == OK
     if change == "writes":
-        local.call("SET", "large", VALUE * 12)
+        local.call("MSET", *(word for number in range(12) for word in (number, VALUE)))
     elif change == "limit":
         local.call("CONFIG", "SET", "maxmemory", 1)
     else:
@@ -206,3 +208,15 @@ def test_room_that_was_seen_is_not_relied_on_when_it_is_gone(change: str) -> Non
             local.call("COPY", "a", number)
         now_ns[0] += 10**9
     assert local.call("SET", "c", VALUE) == OOM
+
+
+@pytest.mark.parametrize(("policy", "removal"), [("noeviction", "DEL 0 1 2"), ("allkeys-lru", "FLUSHALL")])
+def test_room_that_has_just_been_made_is_seen(policy: str, removal: str) -> None:
+    local = limited(policy, 3)
+    for number in range(4):
+        local.call("SET", number, VALUE)
+    counted_seldom(local)
+    local.server.gauge.used_bytes()
+    local.call(*removal.split())
+    assert local.call("SET", "a", VALUE) == local.call("SET", "b", VALUE) == OK
+    assert local.call("EXISTS", "a", "b") == 2

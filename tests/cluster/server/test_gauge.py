@@ -2,7 +2,14 @@
 
 from __future__ import annotations
 
-from starling.cluster.server.gauge import SMALL_OBJECT_BYTES, WRITE_BYTES, Allocated, Gauge
+from starling.cluster.server.gauge import (
+    RECOUNTS_AHEAD_NS,
+    SMALL_OBJECT_BYTES,
+    UNCOUNTED_TABLES_BYTES_MAX,
+    WRITE_BYTES,
+    Allocated,
+    Gauge,
+)
 from starling.cluster.store.clock import Clock
 from starling.cluster.store.keyspace import Keyspace
 from starling.cluster.store.table import IS_PACKED
@@ -75,6 +82,8 @@ def test_luas_heap_is_not_ours_to_make_smaller() -> None:
     measured = Gauge(process, Clock(), (), lua_bytes=lambda: 4000)
     process.told = Allocated(1000, 60_000)
     assert (measured.used_bytes(), measured.limited_bytes()) == (6000, 6000)
+    process.told = Allocated(1000, 60_000, has_libraries=False)
+    assert measured.used_bytes() == 10_000
 
 
 def test_the_average_small_object_comes_from_the_keys() -> None:
@@ -97,7 +106,7 @@ def test_objects_that_belong_to_no_key_are_taken_to_be_ordinary_ones() -> None:
     measured, process = gauge(database)
     used = []
     for others in (0, 10_000):
-        process.told = Allocated(START.small_blocks + 4000 + others, 50_000)
+        process.told = Allocated(START.small_blocks + 4000 + others, 50_000 + database.fixed_bytes())
         used.append(measured.used_bytes())
     assert 400_000 < used[0] < 700_000
     assert 550_000 < used[1] - used[0] < 800_000
@@ -142,3 +151,22 @@ def test_the_process_is_not_asked_while_it_keeps_its_count_unless_much_is_writte
     process.told = Allocated(1000, 53_000)
     measured.wrote([bytes(1 << 20)])
     assert measured.used_bytes() == 3000
+
+
+def test_counts_out_of_turn_take_a_bounded_share_of_the_time() -> None:
+    process, now_ns = Process(), 0
+    measured = Gauge(process, Clock(0, lambda: now_ns), ())
+    for now_ns, counts in ((0, 4), (RECOUNTS_AHEAD_NS // 2, 6), (100 * RECOUNTS_AHEAD_NS, 10)):
+        for _ in range(20):
+            process.told = Allocated(0, 0, kept_until_ns=now_ns + RECOUNTS_AHEAD_NS // 4)
+            measured.recount()
+        assert process.asked_anew == counts
+
+
+def test_the_tables_of_very_many_databases_count() -> None:
+    databases = [Keyspace(Clock(1), index) for index in range(100)]
+    measured, process = gauge(*databases)
+    for each in databases:
+        each.put(b"key", b"value")
+    process.told = Allocated(START.small_blocks, START.large_bytes + 15_000_000)
+    assert measured.used_bytes() == 15_000_000 - UNCOUNTED_TABLES_BYTES_MAX

@@ -50,7 +50,7 @@ def test_stats() -> None:
     served.host.rss_bytes += 1 << 20
     stats = served.call("MEMORY", "STATS")
     assert isinstance(stats, dict)
-    assert stats[b"total.allocated"] == 1 << 20
+    assert stats[b"total.allocated"] == (1 << 20) - served.server.databases[0].fixed_bytes()
     assert stats[b"keys.count"] == 1
     assert b"overhead.hashtable.main" in stats[b"db.0"]  # type: ignore[operator]
 

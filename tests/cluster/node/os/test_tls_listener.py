@@ -5,6 +5,7 @@ import socket
 import pytest
 
 from starling.cluster.node.os import tls_listener
+from starling.cluster.node.os.memory import HANDSHAKE_BYTES_MAX, HANDSHAKE_OWN_BYTES_MAX
 from starling.cluster.node.os.world import OsWorld
 from starling.tools.up.certificates import Identity
 from tests.cluster.node.loops import Recorder, run_until
@@ -141,7 +142,7 @@ def test_what_handshakes_hold_is_told_apart_until_they_end(secured: OsWorld) -> 
     silent = [socket.create_connection(("127.0.0.1", listener.port)) for _ in range(40)]
     secured.connect("127.0.0.1", listener.port, client, by_tls=True)
     run_until(secured, lambda: client.link is not None)
-    held_bytes = len(silent) * tls_listener.HANDSHAKE_BYTES_MAX
+    held_bytes = len(silent) * (HANDSHAKE_BYTES_MAX if before.has_libraries else HANDSHAKE_OWN_BYTES_MAX)
     run_until(secured, lambda: secured.allocated(anew=True).strangers_bytes_max == held_bytes)
     assert secured.allocated().large_bytes - before.large_bytes < len(silent) * (100 << 10)
     for each in silent:

@@ -1,0 +1,79 @@
+"""The twin of tally.py: stands between Python and the C library's allocator, as Redis's zmalloc does.
+
+Source: https://docs.python.org/3/c-api/memory.html#customize-memory-allocators
+"""
+
+from cpython.mem cimport PyMem_Free, PyMem_Malloc
+
+cdef extern from "<malloc.h>" nogil:
+    Py_ssize_t malloc_usable_size(void* memory)
+
+cdef extern from "Python.h" nogil:
+    ctypedef struct PyMemAllocatorEx:
+        void* ctx
+        void* (*malloc)(void*, size_t) noexcept nogil
+        void* (*calloc)(void*, size_t, size_t) noexcept nogil
+        void* (*realloc)(void*, void*, size_t) noexcept nogil
+        void (*free)(void*, void*) noexcept nogil
+
+    enum: PYMEM_DOMAIN_RAW
+    void PyMem_GetAllocator(int domain, PyMemAllocatorEx* allocator)
+    void PyMem_SetAllocator(int domain, PyMemAllocatorEx* allocator)
+    void add "__sync_fetch_and_add" (Py_ssize_t* total, Py_ssize_t more)  # threads allocate without the GIL
+
+cdef enum:
+    HEADER_BYTES = 8
+    PROBE_BYTES = 1 << 16
+
+cdef PyMemAllocatorEx inner
+cdef Py_ssize_t total = 0
+cdef bint is_begun = False
+
+
+cdef inline Py_ssize_t size_of(void* memory) noexcept nogil:
+    return 0 if memory == NULL else malloc_usable_size(memory) + HEADER_BYTES
+
+
+cdef inline void* counted(void* memory, Py_ssize_t replaced_bytes) noexcept nogil:
+    if memory != NULL:
+        add(&total, size_of(memory) - replaced_bytes)
+    return memory
+
+
+cdef void* allocate(void* context, size_t size) noexcept nogil:
+    return counted(inner.malloc(context, size), 0)
+
+
+cdef void* allocate_zeros(void* context, size_t count, size_t size) noexcept nogil:
+    return counted(inner.calloc(context, count, size), 0)
+
+
+cdef void* resize(void* context, void* memory, size_t size) noexcept nogil:
+    cdef Py_ssize_t before = size_of(memory)
+    return counted(inner.realloc(context, memory, size), before)
+
+
+cdef void release(void* context, void* memory) noexcept nogil:
+    add(&total, -size_of(memory))
+    inner.free(context, memory)
+
+
+def begin_tally():
+    global is_begun
+    cdef PyMemAllocatorEx outer = PyMemAllocatorEx(NULL, allocate, allocate_zeros, resize, release)
+    if not is_begun:
+        PyMem_GetAllocator(PYMEM_DOMAIN_RAW, &inner)
+        if inner.ctx != NULL:  # a debugging aid, whose pointers need not be the C library's
+            return False
+        PyMem_SetAllocator(PYMEM_DOMAIN_RAW, &outer)
+        is_begun = True
+    # With PYTHONMALLOC, objects may take another way.
+    before = total
+    cdef void* probe = PyMem_Malloc(PROBE_BYTES)
+    is_seen = total - before > PROBE_BYTES // 2
+    PyMem_Free(probe)
+    return is_seen
+
+
+def tallied_bytes():
+    return total

@@ -1,0 +1,30 @@
+"""The twin of cluster/node/os/tally.py, in the form that runs."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+
+import pytest
+
+from starling.hot_path import IS_COMPILED
+
+PROGRAM = """
+from starling.cluster.node.os.tally import begin_tally, tallied_bytes
+if begin_tally() and begin_tally():
+    kept = [bytes(100_000), bytearray(b"x" * 200_000)]
+    sizes = [tallied_bytes()]
+    kept[1] *= 2
+    sizes.append(tallied_bytes())
+    del kept
+    print(*[round(size / 100_000) for size in (*sizes, tallied_bytes())])
+"""
+
+
+@pytest.mark.parametrize("allocator", ["default", "debug", "malloc"])
+def test_it_follows_what_is_allocated_or_says_that_it_cannot(allocator: str) -> None:
+    told = subprocess.check_output(
+        [sys.executable, "-c", PROGRAM], env=os.environ | {"PYTHONMALLOC": allocator}
+    )
+    assert told == (b"3 5 0\n" if IS_COMPILED and allocator == "default" else b"")
