@@ -1,5 +1,6 @@
 cdef class Turns:
     cdef object _stopwatch_ns, _soon, _worker, _done
+    cdef list _results
     cdef long long _ends_ns
 
     cpdef object run(self, object job, object done)

@@ -11,6 +11,7 @@ their part of the stack copied at each switch.
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 from typing import Any, Final
 
 from greenlet import getcurrent, greenlet
@@ -28,29 +29,29 @@ class Turns:
         self._stopwatch_ns = stopwatch_ns
         self._soon = soon
         self._worker: greenlet | None = None
+        self._results: list[Any] = []
         self._ends_ns = 0
         self._done: Callable[[Any], None]
 
     def run(self, job: Callable[[], Any], done: Callable[[Any], None]) -> Any:
         """The job's result; or GAVE_WAY, and `done` is called with the result later."""
         if self._worker is None:
-            self._worker = greenlet(_work)
+            self._worker = greenlet(partial(_work, self._results))
             _call_deep(_FRAMES_BETWEEN, self._worker.switch)
         self._ends_ns = self._stopwatch_ns() + SLICE_NS
-        result = self._worker.switch(job)
-        if result is GAVE_WAY:
+        if self._worker.switch(job) is GAVE_WAY:
             self._done = done
             self._soon(self._resume)
-        return result
+            return GAVE_WAY
+        return self._results.pop()
 
     def _resume(self) -> None:
         assert self._worker is not None
         self._ends_ns = self._stopwatch_ns() + SLICE_NS
-        result = self._worker.switch(None)
-        if result is GAVE_WAY:
+        if self._worker.switch(None) is GAVE_WAY:
             self._soon(self._resume)
         else:
-            self._done(result)
+            self._done(self._results.pop())
 
     def is_over(self) -> bool:
         """Whether the running job has used up its slice."""
@@ -63,14 +64,14 @@ class Turns:
         parent.switch(GAVE_WAY)
 
 
-def _work() -> None:
-    """The greenlet's life: each switch to it brings a job, and takes the result of the one before. It keeps
-    no job between them: what a greenlet refers to, Python's collector does not see."""
-    result = None
+def _work(results: list[Any]) -> None:
+    """The greenlet's life: each switch to it brings a job, whose result it puts into `results`: as an
+    argument of the switch back it would stay until the next job. Nor does it keep a job: what a greenlet
+    refers to, Python's collector does not see."""
     while True:
         parent = getcurrent().parent
         assert parent is not None
-        result = parent.switch(result)()
+        results.append(parent.switch(None)())
 
 
 def _call_deep(frames: int, call: Callable[[], object]) -> int:

@@ -108,10 +108,10 @@ def test_collections_that_have_shrunk_keep_little(server: Either) -> None:
     server.until("the memory of what has gone", lambda: used(server) < before + 12 * MEGABYTE)
 
 
-def test_nothing_stays_of_what_a_script_has_written(server: Either) -> None:
+def test_nothing_stays_of_what_a_script_has_written_or_returned(server: Either) -> None:
     server.do("EVAL", "return 1", 0)
     before = used(server)
-    server.ok("EVAL", "return redis.call('SET', 'key', ARGV[1])", 0, 8 * LARGE)
+    assert LARGE in server.do("EVAL", "redis.call('SET', 'key', ARGV[1]) return ARGV[1]", 0, 8 * LARGE)
     server.do("DEL", "key")
     server.until("the value to go", lambda: used(server) < before + 3 * MEGABYTE)
 
