@@ -59,7 +59,7 @@ USES = {
         SORT set STORE k, COPY text k REPLACE, RENAME text k, RENAME k j; RENAME j k, MOVE k 1; SELECT 1,
         SETEX k 99 v, EXISTS k""",
     "HSET k a 1": "HSET k b 1, HINCRBY k a 1, HINCRBYFLOAT k a 1, HSETNX k a 1",
-    "RPUSH k 1 2": "LPUSH k 1, LPOP k, LMOVE k k LEFT RIGHT",
+    "RPUSH k 1 2": "LPUSH k 1, LPUSHX k 1, RPUSHX k 1, LPOP k, LMOVE k k LEFT RIGHT",
     "SADD k 1 2": "SADD k 3, SMOVE k set 1",
     "ZADD k 1 a 2 b": "ZADD k 1 c, ZINCRBY k 1 a, ZPOPMIN k",
 }

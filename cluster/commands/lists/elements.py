@@ -43,7 +43,7 @@ def _push(ctx: Context, key: bytes, elements: tuple[bytes, ...], event: bytes) -
          complexity=_EACH_PUSHED, history=(("4.0.0", "Takes more than one element."),))  # fmt: skip
 def lpushx(ctx: Context, key: bytes, *elements: bytes) -> Reply:
     """Puts elements before the first of a list that is there already."""
-    if ctx.db.typed_target(key, List) is None:
+    if ctx.db.peek(key) is None:
         return 0
     return lpush(ctx, key, *elements)
 
@@ -52,7 +52,7 @@ def lpushx(ctx: Context, key: bytes, *elements: bytes) -> Reply:
          complexity=_EACH_PUSHED, history=(("4.0.0", "Takes more than one element."),))  # fmt: skip
 def rpushx(ctx: Context, key: bytes, *elements: bytes) -> Reply:
     """Puts elements behind the last of a list that is there already."""
-    if ctx.db.typed_target(key, List) is None:
+    if ctx.db.peek(key) is None:
         return 0
     return rpush(ctx, key, *elements)
 
