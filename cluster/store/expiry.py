@@ -19,6 +19,9 @@ PART_KEYS_MAX = 1024
 """With more keys than that, the index has `PARTS` parts: one of a million takes a second to make anew,
 and 4096 keys took 10 ms to deal out."""
 
+DISMANTLED_KEYS = 200
+"""So many go in a step of dismantled(): a request may have to wait for several."""
+
 SAMPLE_TRIES = 4
 """Draws for each key that is wanted: about half of the notes may be outdated."""
 
@@ -122,11 +125,14 @@ class ExpiryIndex:
         self.parts = [Part()]
 
     def dismantled(self) -> Iterator[bool]:
-        """Lets go of all, a part at a time."""
+        """Lets go of all, a few at a time."""
         for part in self.parts:
+            while part.heap or part.owners:
+                del part.heap[-DISMANTLED_KEYS:]
+                for _ in range(min(DISMANTLED_KEYS, len(part.owners))):
+                    part.owners.popitem()
+                yield True
             part.owners.clear()
-            part.heap.clear()
-            yield True
 
     def is_due(self, now_ms: int) -> bool:
         """Whether due() would look at any."""

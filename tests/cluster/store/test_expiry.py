@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from random import Random
 
-from starling.cluster.store.expiry import PART_KEYS_MAX, PARTS, SLACK, ExpiryIndex
+from starling.cluster.store.expiry import DISMANTLED_KEYS, PART_KEYS_MAX, PARTS, SLACK, ExpiryIndex
 
 
 @dataclass
@@ -102,3 +102,11 @@ def test_an_index_that_is_not_wanted_any_more_goes_bit_by_bit() -> None:
     assert 0 < len(index) < 2 * PART_KEYS_MAX
     assert len(list(steps)) == PARTS - 1
     assert (len(index), notes(index)) == (0, 0)
+
+
+def test_it_is_dismantled_a_few_keys_at_a_time() -> None:
+    index = ExpiryIndex()
+    for number in range(3 * DISMANTLED_KEYS):
+        index.note(b"%d" % number, Owner(number))
+    left = [(len(index), notes(index)) for _ in index.dismantled()]
+    assert left == [(steps * DISMANTLED_KEYS,) * 2 for steps in (2, 1, 0)]
