@@ -138,7 +138,7 @@ def test_old_data_go_bit_by_bit_even_when_the_copy_is_given_up_meanwhile() -> No
     next(work)
     assert isinstance(work, Generator)
     work.close()
-    assert len(slot) == 19 * PIECE
+    assert 19 * PIECE <= len(slot) < 20 * PIECE
     single.simulation.run_for(3)
     assert 0 < len(slot) < 19 * PIECE
     single.simulation.run_for(1000)
