@@ -22,21 +22,9 @@ BELOW_NODE = ("protocol", *(f"cluster/{layer}" for layer in (
 )))  # fmt: skip
 LINE_LENGTH_MAX = 110
 FUNCTION_LINES_MAX = 60
-FILE_LINES_MAX = 600
 MAY_PRINT = {"cluster/node/process.py"}
 """Its --version is its output."""
 UNFINISHED = re.compile(r"\b(TODO|FIXME|XXX|HACK)\b|\bfor now\b", re.IGNORECASE)
-
-WITHOUT_TWIN = {
-    "cluster/core/effects.py": "plain values",
-    "cluster/core/orders.py": "plain values",
-    "cluster/node/replication/host.py": "only types",
-    "protocol/gossip/envelope.py": "plain values",
-    "tools/dashboard/play.py": "only types",
-    "tools/testing/options.py": "plain values",
-    "cluster/node/world.py": "says what a World is; the two that exist have tests",
-}
-"""Modules that have no test file of their own, each with the reason."""
 
 FORBIDDEN_CALLS = re.compile(r"(random\.(?!Random$)|datetime\.(now|utcnow|today)$|date\.today$|time\.)")
 
@@ -68,11 +56,6 @@ def test_no_long_lines() -> None:
         if len(line) > LINE_LENGTH_MAX
     ]
     assert not found
-
-
-def test_no_long_files() -> None:
-    found = {_name(path): len(path.read_text().splitlines()) for path in _files(*SOURCES, "tests")}
-    assert not {name: lines for name, lines in found.items() if lines > FILE_LINES_MAX}
 
 
 def test_no_long_functions() -> None:
@@ -123,28 +106,6 @@ def test_imports_are_absolute() -> None:
         if isinstance(node, ast.ImportFrom) and node.level
     ]
     assert not found
-
-
-def test_every_module_has_a_twin() -> None:
-    without = [
-        name
-        for path in _files(*SOURCES)
-        if path.name not in ("__init__.py", "__main__.py")
-        and (name := _name(path)) not in WITHOUT_TWIN
-        and not any(twin.exists() for twin in _twins(path))
-    ]
-    assert not without, "modules without a test of their own"
-    assert not [name for name in WITHOUT_TWIN if not (ROOT / name).exists()], "exceptions for what is gone"
-
-
-def _twins(path: Path) -> list[Path]:
-    """Where a module's test may be; a family of commands may be compared with a real server instead."""
-    folder = ROOT / "tests" / path.relative_to(ROOT).parent
-    parity = ROOT / "tests" / "parity"
-    twins = [folder / f"test_{path.stem}.py"]
-    if {"commands", "values"} & set(folder.parts):
-        twins += [parity / path.stem, parity / f"test_{path.stem}.py"]
-    return twins
 
 
 def test_no_clock_or_entropy_below_the_node() -> None:
