@@ -21,6 +21,7 @@ from starling.cluster.node.bus.bus import Bus
 from starling.cluster.node.changes import Changes
 from starling.cluster.node.clients.connections import Clients
 from starling.cluster.node.clients.ports import ClientPorts, StartError, Way
+from starling.cluster.node.cron import Cron
 from starling.cluster.node.driver import CoreDriver, update_settings
 from starling.cluster.node.log import Log
 from starling.cluster.node.nodes_conf import load_core
@@ -50,9 +51,6 @@ from starling.protocol.resp.types import Reply
 
 if TYPE_CHECKING:
     from starling.cluster.node.monitoring.http import Monitor
-
-_TICK_MS = 100
-_TICKS_A_SECOND = 10
 
 
 class Node:
@@ -119,8 +117,8 @@ class Node:
         self._shutdown = Shutdown(self)
         self.ports = ClientPorts(world, options, self.log, self._acceptor)
         self._changes = Changes(self)
-        self._ticks = self.lag_ms = self.lag_max_ms = 0
-        self._is_starting = self._has_begun = self._stopped = False
+        self.cron = Cron(self)
+        self._is_starting = self.is_loaded = self._stopped = False
 
     # start
 
@@ -167,7 +165,7 @@ class Node:
             raise
         self._is_starting = False
         if not self._stopped:
-            self._schedule_tick()
+            self.cron.schedule()
 
     def _open_bus(self) -> None:
         if self.core is None:
@@ -194,7 +192,7 @@ class Node:
         if error is not None:
             self.fatal(str(error))
             return
-        self._has_begun = True
+        self.is_loaded = True
         self._data_set.resume_history()
         if self.core is not None and self.driver is not None:
             self.core.order(self.world.now_ms(), KeysLoaded(self.server.databases[0].filled_slots()))
@@ -214,42 +212,6 @@ class Node:
 
     # time
 
-    def _schedule_tick(self) -> None:
-        due_ms = self.world.now_ms() + _TICK_MS
-        self.world.call_at(due_ms, lambda: self._tick(due_ms))
-
-    def _tick(self, due_ms: int) -> None:
-        if self._stopped:
-            return
-        self.lag_ms = self.world.now_ms() - due_ms
-        self.lag_max_ms = max(self.lag_max_ms, self.lag_ms)
-        self.clock.look()
-        if self.server.faults.pauses_cron:
-            self._schedule_tick()
-            return
-        if self._has_begun:
-            self._tick_data()
-        if self.options.watchdog_period:
-            self.world.watch_loop(self.options.watchdog_period)
-        self._ticks += 1
-        if self._ticks % _TICKS_A_SECOND == 0:
-            self.clients.tick()
-            if self.bus is not None:
-                self.bus.tick()
-        self.after_requests()
-        self._schedule_tick()
-
-    def _tick_data(self) -> None:
-        self.engine.tick()
-        self.replicas.tick()
-        self.write_acks.tick(self.world.now_ms())
-        self.failover.tick()
-        if not self.server.loading and not self.server.scripting.is_halted:
-            # Where both have been asked for, the rewrite comes first, as in Redis.
-            self.aof_rewriter.tick()
-            self.disk.tick()
-        self.aof.tick()
-
     def before_requests(self) -> None:
         """A process that was stopped (SIGSTOP) must not serve on what it knew: its slots may be lost.
 
@@ -257,7 +219,7 @@ class Node:
         """
         core, driver = self.core, self.driver
         if (
-            self._has_begun
+            self.is_loaded
             and core is not None
             and driver is not None
             and self.world.now_ms() > core.lease_ends_ms
@@ -301,7 +263,7 @@ class Node:
         if dropped >= 0 and is_dropped(message, dropped):
             return
         # Before the data is here nobody is to count on us.
-        if self.driver is not None and self._has_begun:
+        if self.driver is not None and self.is_loaded:
             self.clock.look()
             self.driver.receive(source, message)
 
@@ -499,8 +461,8 @@ class Node:
             return {"shutdown_in_milliseconds": self._shutdown.left_ms} if self.is_shutting_down else {}
         if section == "cluster":
             lags: dict[str, str | int] = {
-                "cluster_loop_lag_ms": self.lag_ms,
-                "cluster_loop_lag_max_ms": self.lag_max_ms,
+                "cluster_loop_lag_ms": self.cron.lag_ms,
+                "cluster_loop_lag_max_ms": self.cron.lag_max_ms,
             }
             return (self.bus.stats.info_fields() if self.bus is not None else {}) | lags
         clients = self.clients

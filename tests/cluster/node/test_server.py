@@ -43,9 +43,9 @@ def test_the_loops_lag_is_measured() -> None:
     single.world.pause()
     single.simulation.run_for(3000)
     single.world.resume()
-    assert 2000 < single.node.lag_ms <= 3000
+    assert 2000 < single.node.cron.lag_ms <= 3000
     single.simulation.run_for(1000)
-    assert single.node.lag_ms == 0
+    assert single.node.cron.lag_ms == 0
     fields = single.node.info_fields("cluster")
     assert fields["cluster_loop_lag_ms"] == 0
     assert 2000 < int(fields["cluster_loop_lag_max_ms"]) <= 3000
