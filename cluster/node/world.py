@@ -197,11 +197,20 @@ class ChildAccount(Protocol):
 
 class World(Protocol):
     """`keepalive_s`: new connections are probed when they have been silent for so long; 0 for never.
-    `source_host`: our own connections leave from this address where they can; "" from any."""
+    `source_host`: our own connections leave from this address where they can; "" from any.
+
+    An exception that leaves a callback goes to report_error(), and the World carries on. If the callback was
+    an Endpoint's, its connection is aborted; if it took a child's chunk, the child fails.
+    """
 
     random: random.Random
     keepalive_s: int
     source_host: str
+    on_error: Callable[[str, Exception], None]
+
+    def report_error(self, where: str, error: Exception) -> None:
+        """Passes a caught exception to `on_error`. The simulator re-raises any that it did not inject, so
+        that surviving errors hides no bugs."""
 
     @property
     def files(self) -> Files: ...

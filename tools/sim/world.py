@@ -4,24 +4,26 @@ disk (tools.sim.disk).
 
 from __future__ import annotations
 
-import contextlib
 import errno
 import random
 from collections import deque
 from collections.abc import Callable, Iterable
 from typing import NoReturn
 
+from starling.cluster.node.errors import RESOURCE_ERRORS, error_text
 from starling.cluster.node.world import STOPPED, ChildAccount, Endpoint, Guests, Link
 from starling.cluster.server.context import Usage
 from starling.cluster.server.gauge import Allocated
 from starling.cluster.spec.options import Options
 from starling.tools.sim.clock import Event, Simulation
 from starling.tools.sim.disk import SimAppendFile, SimDisk, SimFiles
+from starling.tools.sim.injection import is_injected
 from starling.tools.sim.network import Network, SimLink
 
 _WILDCARDS = ("*", "0.0.0.0")
 _CHUNK_BYTES = 1 << 16
 _FORK_CHUNK_US = 1000
+_FAILED_CONNECT_US = 100
 
 __all__ = ["NOTHING", "ProcessEnded", "SimAppendFile", "SimChild", "SimDisk", "SimWorld"]
 
@@ -43,13 +45,65 @@ class SimListener:
 class SimDatagrams(SimListener):
     """A bound datagram port."""
 
-    def __init__(self, network: Network, host: str, port: int, forget: Callable[[], None]) -> None:
+    def __init__(self, world: SimWorld, host: str, port: int, forget: Callable[[], None]) -> None:
         super().__init__(forget, port)
-        self._network = network
+        self._world = world
         self._host = host
 
     def send(self, data: bytes, host: str, port: int) -> None:
-        self._network.send_datagram(data, (self._host, self.port), (host, port))
+        if not self._world.errors.reason("datagram.send"):
+            self._world.network.send_datagram(data, (self._host, self.port), (host, port))
+
+
+class _GuardedEndpoint:
+    """Aborts the connection if its endpoint raises or a read fails, as the real World does."""
+
+    def __init__(self, world: SimWorld, endpoint: Endpoint) -> None:
+        self._world = world
+        self._endpoint = endpoint
+        self._link: Link
+        self._has_failed = False
+
+    def connected(self, link: Link) -> None:
+        self._link = link
+        try:
+            self._endpoint.connected(link)
+        except Exception as error:
+            self._fail(error)
+
+    def received(self, data: bytes) -> None:
+        if self._has_failed or self._world.errors.reason("link.read"):
+            self._abort()
+            return
+        try:
+            self._endpoint.received(data)
+        except Exception as error:
+            self._fail(error)
+
+    def closed(self, reason: str) -> None:
+        self._endpoint.closed(reason)
+
+    def _fail(self, error: Exception) -> None:
+        self._world.report_error("a connection", error)
+        self._abort()
+
+    def _abort(self) -> None:
+        if not self._has_failed:
+            self._has_failed = True
+            self._link.abort()
+
+
+class _Unaccepted:
+    """A connection for which accept() failed: it is closed, and the node never sees it."""
+
+    def connected(self, link: Link) -> None:
+        link.abort()
+
+    def received(self, _data: bytes) -> None:
+        """Discarded."""
+
+    def closed(self, _reason: str) -> None:
+        """Nobody to notify."""
 
 
 class SimChild:
@@ -63,8 +117,12 @@ class SimChild:
         chunks: list[bytes],
         chunk: Callable[[bytes], None],
         done: Callable[[str], None],
+        *,
+        writes_file: bool = False,
     ) -> None:
+        """With `writes_file`, `chunk` stands for the child's own write, whose failure only `done` hears."""
         self._world = world
+        self._writes_file = writes_file
         self._chunks = deque(chunks)
         self._chunk = chunk
         self._done = done
@@ -90,11 +148,20 @@ class SimChild:
     def _turn(self) -> None:
         if self._paused:
             return
-        if self._chunks:
-            self._chunk(self._chunks.popleft())
-            self._plan()
-        else:
+        if not self._chunks:
             self._done(self._failure)
+            return
+        try:
+            self._failure = self._world.errors.reason("child")
+            if not self._failure:
+                self._chunk(self._chunks.popleft())
+        except Exception as error:
+            self._failure = error_text(error)
+            if not (self._writes_file and isinstance(error, RESOURCE_ERRORS)):
+                self._world.report_error("a child's output", error)
+        if self._failure:
+            self._chunks.clear()
+        self._plan()
 
 
 class ProcessEnded(BaseException):
@@ -116,6 +183,8 @@ class SimWorld:
         self.links: list[SimLink] = []
         self.random = random.Random(f"{simulation.seed} {host} {run}")
         self.files = SimFiles(simulation, host, disk)
+        self.errors = disk.errors
+        self.on_error: Callable[[str, Exception], None] = lambda _where, _error: None
         self.exit_code: int | None = None
         self.lines: list[str] = []
         self._disk = disk
@@ -155,8 +224,12 @@ class SimWorld:
         if self._paused:
             self._held.append(action)
             return
-        with contextlib.suppress(ProcessEnded):
+        try:
             action()
+        except ProcessEnded:
+            pass
+        except Exception as error:
+            self.report_error("a callback", error)
 
     def later(self, delay_us: int, what: str, action: Callable[[], None]) -> Event:
         """Runs code of this process in a while."""
@@ -174,6 +247,11 @@ class SimWorld:
             link.owner_died()
 
     # the World
+
+    def report_error(self, where: str, error: Exception) -> None:
+        if not is_injected(error):
+            raise error
+        self.on_error(where, error)
 
     def allow_descriptors(self, count: int) -> int:
         return count
@@ -209,7 +287,12 @@ class SimWorld:
         tls: Guests | None = None,
     ) -> SimListener:
         del backlog, tls
-        return SimListener(self.network.bind_stream(self, self._own(host), port, accept), port)
+        self.errors.check("listen")
+
+        def guarded() -> Endpoint:
+            return _Unaccepted() if self.errors.reason("accept") else _GuardedEndpoint(self, accept())
+
+        return SimListener(self.network.bind_stream(self, self._own(host), port, guarded), port)
 
     def around_reads(self, before: Callable[[], None], after: Callable[[], None]) -> None:
         """Connections are read from one at a time."""
@@ -229,23 +312,27 @@ class SimWorld:
         by_tls: bool = False,
     ) -> None:
         del by_tls
-        self.network.connect(self, (host, port), endpoint, timeout_ms, stall_ms)
+        if failure := self.errors.reason("connect"):
+            self.later(_FAILED_CONNECT_US, "connect failed", lambda: endpoint.closed(failure))
+        else:
+            self.network.connect(self, (host, port), _GuardedEndpoint(self, endpoint), timeout_ms, stall_ms)
 
     def read_soon(self, _link: Link, /) -> bytes:
         """Nothing comes while a node is at work: its work takes no time here."""
         return b""
 
     def address_towards(self, _host: str, /) -> str:
-        return self.host
+        return "" if self.errors.reason("address_towards") else self.host
 
     def resolve(self, name: str, done: Callable[[tuple[str, ...]], None]) -> None:
-        host = self.network.names.get(name)
+        host = None if self.errors.reason("resolve") else self.network.names.get(name)
         self.call_at(self.now_ms(), lambda: done((host,) if host is not None else ()))
 
     def datagram(self, host: str, port: int, received: Callable[[bytes, str, int], None]) -> SimDatagrams:
+        self.errors.check("datagram")
         own = self._own(host)
         forget = self.network.bind_datagrams(self, own, port, received)
-        return SimDatagrams(self.network, own, port, forget)
+        return SimDatagrams(self, own, port, forget)
 
     def _own(self, host: str) -> str:
         if host in _WILDCARDS:
@@ -261,6 +348,7 @@ class SimWorld:
         done: Callable[[str], None],
         account: ChildAccount | None = None,
     ) -> SimChild:
+        self.errors.check("fork_stream")
         data = _produced(produce, account)
         chunks = [data[at : at + _CHUNK_BYTES] for at in range(0, len(data), _CHUNK_BYTES)]
         return SimChild(self, chunks, chunk, done)
@@ -272,8 +360,11 @@ class SimWorld:
         done: Callable[[str], None],
         account: ChildAccount | None = None,
     ) -> SimChild:
+        self.errors.check("fork_save")
         data = _produced(produce, account)
-        return SimChild(self, [data], lambda chunk: self.files.write_atomically(name, chunk), done)
+        return SimChild(
+            self, [data], lambda chunk: self.files.write_atomically(name, chunk), done, writes_file=True
+        )
 
     def open_append(self, name: str) -> SimAppendFile:
         return SimAppendFile(self.later, self._disk, name)
@@ -290,10 +381,13 @@ class SimWorld:
         self.simulation.at(self.simulation.now_us + duration_us, self.host, "awake", self.resume)
 
     def usage(self) -> Usage:
+        self.errors.check("usage")
         return Usage(0, 0, 0, 0.0, 0.0, 0.0, 0.0, 0, 0)
 
     def set_oom_score(self, own: int, childs: int, *, is_relative: bool) -> None:
-        """Memory does not run out here."""
+        """There is no OOM killer here."""
+        del own, childs, is_relative
+        self.errors.check("set_oom_score")
 
     def restore_oom_score(self) -> None:
         """As it was."""
@@ -303,6 +397,7 @@ class SimWorld:
 
     def allocated(self, *, anew: bool = False) -> Allocated:
         del anew
+        self.errors.check("allocated")
         return NOTHING
 
     def release_memory(self) -> None:

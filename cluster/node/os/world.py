@@ -13,6 +13,7 @@ import signal
 import socket
 import sys
 import time
+import traceback
 from collections.abc import Callable, Coroutine, Iterable
 from pathlib import Path
 from typing import Any, NoReturn, TextIO
@@ -103,6 +104,23 @@ class OsWorld:
         self._tasks: set[asyncio.Task[None]] = set()
         self._tls: TlsContexts | None = None
         self._turns = Turns(self.loop)
+        self.on_error: Callable[[str, Exception], None] = self._log_error
+        self.loop.set_exception_handler(self._loop_failed)
+
+    def report_error(self, where: str, error: Exception) -> None:
+        # Formatting a traceback needs memory, which may be the very thing that ran out.
+        with contextlib.suppress(MemoryError):
+            self.on_error(where, error)
+
+    def _log_error(self, where: str, error: Exception) -> None:
+        self.log(f"Unhandled error in {where}: {''.join(traceback.format_exception(error))}")
+
+    def _loop_failed(self, loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
+        error = context.get("exception")
+        if isinstance(error, Exception):
+            self.report_error(context.get("where", "a callback"), error)
+        else:
+            loop.default_exception_handler(context)
 
     def run(self) -> int:
         """Runs until stop(); the exit code."""
