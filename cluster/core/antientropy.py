@@ -34,6 +34,7 @@ from starling.protocol.gossip.messages import (
     FactKey,
     FailFact,
     MemberFact,
+    UnknownFact,
     View,
     ViewRequest,
     fact_key,
@@ -128,8 +129,9 @@ class AntiEntropy:
         its turn: else it came alone, and would repeat all to the very cluster that has told it.
         """
         is_answer = is_count(message.count) and _are_parts(message.parts, message.count)
-        better = self._known_better(message) if is_answer else []
-        news = [fact for fact in message.facts if self.merge(fact, source)]
+        facts = [fact for fact in message.facts if not isinstance(fact, UnknownFact)]
+        better = self._known_better(message, facts) if is_answer else []
+        news = [fact for fact in facts if self.merge(fact, source)]
         if message.spread and (better or not is_answer):
             for fact in news:
                 self.spread(fact, (source.node_id,))
@@ -138,8 +140,8 @@ class AntiEntropy:
         if is_answer and message.more and (news or better):
             self._ask(source, spread=message.spread)
 
-    def _known_better(self, message: View) -> list[Fact]:
-        theirs: dict[FactKey, int] = {fact_key(fact): fact.version for fact in message.facts}
+    def _known_better(self, message: View, facts: list[Fact]) -> list[Fact]:
+        theirs: dict[FactKey, int] = {fact_key(fact): fact.version for fact in facts}
         return [
             fact
             for part in message.parts

@@ -59,6 +59,7 @@ from starling.protocol.gossip.messages import (
     Receipts,
     Rumor,
     Rumors,
+    UnknownFact,
     fact_key,
 )
 
@@ -223,6 +224,9 @@ class Gossip:
 
     def _receive(self, source: Peer, rumor: Rumor) -> Receipt:
         fact = rumor.fact
+        if isinstance(fact, UnknownFact):
+            # Acknowledged with nobody told, so the sender informs the members behind this node itself.
+            return Receipt(True, 0)
         news = self.merge(fact, source)
         if fact.node_id not in self._state.peers:
             # About a node that has not been introduced yet: unacknowledged, it comes again.
@@ -256,7 +260,7 @@ class Gossip:
             told = {node_id for place, node_id in enumerate(roster) if rumor.told >> place & 1}
             current.has |= told
             rest = tuple(node_id for node_id in roster if node_id not in told)
-            self._take_on(current, self._names(rumor.fact, rest))
+            self._take_on(current, self._names(current.fact, rest))
         me = self._bitmap({self._state.me.node_id})
         before, until = 2 * me - 1, self._bitmap({source.node_id}) - 1
         behind = until & ~before if before <= until else until | ~before

@@ -51,6 +51,7 @@ class Membership:
         self._banned: dict[str, int] = {}
         self._next_meet_ms: int | None = None
         self.forgotten: Callable[[str], None] = lambda _: None
+        self.member_changed: Callable[[Peer], None] = lambda _: None
         self.exchange_views: Callable[[Peer], None] = lambda _: None
 
     # handshakes
@@ -187,6 +188,7 @@ class Membership:
         elif fact.incarnation <= peer.incarnation:
             return False
         self._update(peer, fact, host)
+        self.member_changed(peer)
         return True
 
     def _update(self, peer: Peer, fact: MemberFact, host: str) -> None:

@@ -6,6 +6,7 @@ from dataclasses import dataclass, field, fields
 from operator import attrgetter
 
 from starling.cluster.core.viewhash import digest
+from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import ClaimFact, FailFact, MemberFact
 
 
@@ -25,6 +26,7 @@ class Peer:
     primary may move to it. Times are in milliseconds of the World's clock; 0 is never. `port` and `tls_port`
     are those for clients, 0 where there is none. `shard_id` is the shard's where that is not named after
     this primary. `line` is how it was last written (snapshot.py), and `line_made_of` what that was made of.
+    `capabilities` is None until the member has answered a query (capabilities.py).
     """
 
     node_id: str
@@ -61,6 +63,8 @@ class Peer:
     assented_ms: int = 0
     led_ms: int = 0
     wants_replicas: bool = False
+    capabilities: Capability | None = None
+    capabilities_valid_until: int = 0
     record_hash: int = 0
     line: str = field(default="", repr=False)
     line_made_of: tuple[object, ...] = field(default=(), repr=False)
@@ -68,6 +72,14 @@ class Peer:
     def __copy__(self) -> Peer:
         """Many times as quick as copying by way of a pickle: a simulation makes millions."""
         return Peer(*_values(self))
+
+    def supports(self, capability: Capability) -> bool:
+        """Whether the member is known to have this capability. False while that is not known yet."""
+        return self.capabilities is not None and capability in self.capabilities
+
+    def lacks(self, capability: Capability) -> bool:
+        """Whether the member is known not to have this capability. False while that is not known yet."""
+        return self.capabilities is not None and capability not in self.capabilities
 
     def member_fact(self) -> MemberFact:
         """The member's presence, as it is to be told to others."""

@@ -35,7 +35,7 @@ from starling.cluster.core.effects import Address
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.round_trip import RoundTrip
 from starling.cluster.core.state import State
-from starling.protocol.gossip.messages import Ack, Probe, ProbeRequest, Vouch
+from starling.protocol.gossip.messages import FIRST_PROBE_NUMBER, Ack, Probe, ProbeRequest, Vouch
 
 SMALL_CLUSTER = 64
 PERIOD_MAX_MS = 1000
@@ -91,7 +91,7 @@ class Prober:
         self._sample: list[str] = []
         self._sample_due_ms = 0
         self._errands: dict[str, dict[str, int]] = {}
-        self.next_number = 1
+        self.next_number = FIRST_PROBE_NUMBER
         self.answered: Callable[[Peer, Ack], None] = lambda _peer, _ack: None
         self.alive: Callable[[Peer], None] = lambda _: None
         self.assented: Callable[[Peer, int, tuple[str, ...]], None] = lambda _peer, _sent_ms, _doubted: None
@@ -217,7 +217,8 @@ class Prober:
 
     def _message(self, peer: Peer) -> Probe:
         state = self._state
-        number, self.next_number = self.next_number, self.next_number % 0xFFFFFFFF + 1
+        number = self.next_number
+        self.next_number = number + 1 if number < 0xFFFFFFFF else FIRST_PROBE_NUMBER
         return Probe(
             state.me.node_id, state.current_epoch, number, state.view_hash, state.offset, accusation(peer)
         )

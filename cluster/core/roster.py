@@ -15,6 +15,8 @@ from typing import TypeVar, overload
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.viewhash import ViewHash
 from starling.protocol.gossip import slotset
+from starling.protocol.gossip.capabilities import ALL_CAPABILITIES
+from starling.protocol.gossip.messages import COUNTER_MAX
 
 _T = TypeVar("_T")
 
@@ -30,6 +32,8 @@ class Base:
         self.current_epoch = current_epoch
         for peer in self.peers.values():
             peer.record_hash = peer.digest()
+            if peer.capabilities is None:
+                peer.capabilities, peer.capabilities_valid_until = ALL_CAPABILITIES, COUNTER_MAX
         for primary_id in self.follower_ids:
             self.peers[primary_id].wants_replicas = True
 

@@ -115,7 +115,7 @@ def _bounds_text(start: int, firsts: int, lasts: int) -> str:
 
 def saved_text(state: State) -> str:
     """What nodes.conf has to hold."""
-    members = (peer for peer in state.peers.values() if not peer.handshake)
+    members = [peer for peer in state.peers.values() if not peer.handshake]
     lines = [node_line(state, peer, peer.port, _saved_words(peer)) for peer in members]
     lines.append(
         f"vars currentEpoch {state.current_epoch} lastVoteEpoch {state.last_vote_epoch} "

@@ -6,12 +6,16 @@ A frame, big-endian:
     0       2      magic, "SG"
     2       1      version of this layout
     3       1      kind of message (numbered by hand below, append only)
-    4       2      0
-    6       16     a CRC-32 of the rest of the frame, then zeros
+    4       2      flags, none so far
+    6       16     a CRC-32 of the rest of the frame (seeded with the three fields above), then zeros
     22      4      length of the body in bytes
     26      20     the sender's node id
     46      8      the sender's currentEpoch
     54             the body, fields as the kind's layout has them
+
+Every later version keeps this header. A frame with a later version, a flag or an unknown kind decodes as
+UnknownMessage, and bytes after the last known field are ignored. Release 41037ec rejects all of these:
+see "Compatibility between releases" in docs/gossip.md before changing a layout.
 
 What stands around frames on their way, and seals them where there is a secret, is in envelope.py.
 """
@@ -34,13 +38,11 @@ from starling.protocol.gossip.fields import (
     U32,
     U64,
     VERSION,
-    Field,
+    Layout,
     MalformedFrame,
-    Reader,
-    layout_size,
+    facts,
     many,
     record,
-    tagged,
 )
 from starling.protocol.gossip.messages import (
     FACT_KINDS,
@@ -76,6 +78,7 @@ from starling.protocol.gossip.messages import (
     Sought,
     SyncRecord,
     TakeOverRequest,
+    UnknownMessage,
     Update,
     View,
     ViewRequest,
@@ -98,6 +101,7 @@ __all__ = [
 
 MAGIC: Final = b"SG"
 LAYOUT_VERSION: Final = 5
+_FIRST_COMPATIBLE_VERSION: Final = 5
 DATAGRAM_BYTES_MAX: Final = 1400
 FRAME_BYTES_MAX: Final = 8 << 20
 RUMORS_MAX: Final = 256
@@ -115,49 +119,42 @@ assert struct.calcsize(">2sBBH") == 6
 _ITEMS_MAX = 1 << 16
 _PARTS_MAX = 1 << 12
 
-_MEMBER = record(
-    MemberFact,
-    {
-        "node_id": NODE_ID,
-        "incarnation": VERSION,
-        "host": HOST,
-        "port": PORT,
-        "bus_port": PORT,
-        "hostname": HOST,
-        "no_failover": FLAG,
-        "tls_port": PORT,
-    },
+_MEMBER_FIELDS = {
+    "node_id": NODE_ID,
+    "incarnation": VERSION,
+    "host": HOST,
+    "port": PORT,
+    "bus_port": PORT,
+    "hostname": HOST,
+    "no_failover": FLAG,
+    "tls_port": PORT,
+}
+_CLAIM_FIELDS = {
+    "node_id": NODE_ID,
+    "version": VERSION,
+    "config_epoch": VERSION,
+    "primary_id": OPTIONAL_ID,
+    "slots": SLOTS,
+    "shard_id": OPTIONAL_ID,
+}
+_FAIL_FIELDS = {
+    "node_id": NODE_ID,
+    "incarnation": VERSION,
+    "roster_size": U32,
+    "roster": U64,
+    "voters": BITMAP,
+}
+_FACT_LAYOUTS = (
+    Layout(MemberFact, _MEMBER_FIELDS),
+    Layout(ClaimFact, _CLAIM_FIELDS),
+    Layout(FailFact, _FAIL_FIELDS),
+    Layout(DoubtFact, {"node_id": NODE_ID, "incarnation": VERSION}),
 )
-_CLAIM = record(
-    ClaimFact,
-    {
-        "node_id": NODE_ID,
-        "version": VERSION,
-        "config_epoch": VERSION,
-        "primary_id": OPTIONAL_ID,
-        "slots": SLOTS,
-        "shard_id": OPTIONAL_ID,
-    },
-)
-_DOUBT = record(DoubtFact, {"node_id": NODE_ID, "incarnation": VERSION})
-_FAIL = record(
-    FailFact,
-    {
-        "node_id": NODE_ID,
-        "incarnation": VERSION,
-        "roster_size": U32,
-        "roster": U64,
-        "voters": BITMAP,
-    },
-)
-_FACT = tagged(
-    {
-        FACT_KINDS[MemberFact]: (MemberFact, _MEMBER),
-        FACT_KINDS[ClaimFact]: (ClaimFact, _CLAIM),
-        FACT_KINDS[FailFact]: (FailFact, _FAIL),
-        FACT_KINDS[DoubtFact]: (DoubtFact, _DOUBT),
-    }
-)
+_FACT = facts({FACT_KINDS[each.kind]: each for each in _FACT_LAYOUTS}, short_kinds=frozenset((1, 2, 4, 5)))
+
+# Records have no length, so they cannot grow: add a field to the message that holds them instead.
+_MEMBER = record(MemberFact, _MEMBER_FIELDS)
+_CLAIM = record(ClaimFact, _CLAIM_FIELDS)
 _RUMOR = record(Rumor, {"fact": _FACT, "roster": U32, "told": U64, "until": OPTIONAL_ID})
 _RECEIPT = record(Receipt, {"has": FLAG, "told": U64})
 _PUBLISHED = {"channel": BYTES, "message": BYTES}
@@ -179,31 +176,37 @@ _PROBE = {"number": U32, "view": U64, "offset": U64, "accused": VERSION}
 
 # Numbered by hand; append only: a number once given keeps its meaning as long as LAYOUT_VERSION stays. 1 and
 # 2 were Meet and Welcome without a handshake, 16 a message published to all, sent by its publisher to each.
-_LAYOUTS: dict[int, tuple[type[Message], dict[str, Field]]] = {
-    29: (Meet, {"member": _MEMBER, "claim": _CLAIM, "target_host": HOST, "handshake": NODE_ID}),
-    30: (Welcome, {"member": _MEMBER, "claim": _CLAIM, "seen_host": HOST, "handshake": NODE_ID}),
-    31: (Sought, {"target_id": NODE_ID, "host": HOST}),
-    3: (Probe, _PROBE),
-    4: (Ack, {**_PROBE, "stale": FLAG, "doubted": _NODE_IDS}),
-    5: (ProbeRequest, {"target_id": NODE_ID}),
-    6: (Vouch, {"target_id": NODE_ID}),
-    7: (Rumors, {"number": U32, "rumors": many(_RUMOR, RUMORS_MAX)}),
-    8: (Receipts, {"number": U32, "roster": U32, "receipts": many(_RECEIPT, RUMORS_MAX)}),
-    9: (VoteRequest, {"election_epoch": VERSION, "config_epoch": VERSION, "slots": SLOTS, "force": FLAG}),
-    10: (
+_LAYOUTS: dict[int, Layout] = {
+    29: Layout(Meet, {"member": _MEMBER, "claim": _CLAIM, "target_host": HOST, "handshake": NODE_ID}),
+    30: Layout(Welcome, {"member": _MEMBER, "claim": _CLAIM, "seen_host": HOST, "handshake": NODE_ID}),
+    31: Layout(Sought, {"target_id": NODE_ID, "host": HOST}),
+    3: Layout(Probe, _PROBE),
+    4: Layout(Ack, {**_PROBE, "stale": FLAG, "doubted": _NODE_IDS}),
+    5: Layout(ProbeRequest, {"target_id": NODE_ID}),
+    6: Layout(Vouch, {"target_id": NODE_ID}),
+    7: Layout(Rumors, {"number": U32, "rumors": many(_RUMOR, RUMORS_MAX)}),
+    8: Layout(
+        Receipts,
+        {"number": U32, "roster": U32, "receipts": many(_RECEIPT, RUMORS_MAX)},
+        added={"capabilities": U64, "valid_until": VERSION},
+    ),
+    9: Layout(
+        VoteRequest, {"election_epoch": VERSION, "config_epoch": VERSION, "slots": SLOTS, "force": FLAG}
+    ),
+    10: Layout(
         Vote,
         {"election_epoch": VERSION, "records": many(_SYNC_RECORD, _ITEMS_MAX), "doubted": _NODE_IDS},
     ),
-    11: (Update, {"claim": _CLAIM}),
-    14: (PauseRequest, {}),
-    15: (PausedOffset, {"offset": U64}),
-    32: (TakeOverRequest, {}),
-    33: (Ceded, {"slots": SLOTS}),
-    23: (VoteRefused, {"election_epoch": VERSION}),
-    17: (ShardPublished, _PUBLISHED),
-    18: (Ballots, {"roster": U64, "place": U32, "cuts": many(_CUT, _ITEMS_MAX)}),
-    24: (InSync, {"record": _SYNC_RECORD}),
-    25: (
+    11: Layout(Update, {"claim": _CLAIM}),
+    14: Layout(PauseRequest, {}),
+    15: Layout(PausedOffset, {"offset": U64}),
+    32: Layout(TakeOverRequest, {}),
+    33: Layout(Ceded, {"slots": SLOTS}),
+    23: Layout(VoteRefused, {"election_epoch": VERSION}),
+    17: Layout(ShardPublished, _PUBLISHED),
+    18: Layout(Ballots, {"roster": U64, "place": U32, "cuts": many(_CUT, _ITEMS_MAX)}),
+    24: Layout(InSync, {"record": _SYNC_RECORD}),
+    25: Layout(
         InSyncReceipt,
         {
             "term": VERSION,
@@ -213,9 +216,9 @@ _LAYOUTS: dict[int, tuple[type[Message], dict[str, Field]]] = {
             "doubted": _NODE_IDS,
         },
     ),
-    26: (Hollow, {}),
-    27: (HollowAnswer, {"has": FLAG}),
-    19: (
+    26: Layout(Hollow, {}),
+    27: Layout(HollowAnswer, {"has": FLAG}),
+    19: Layout(
         Published,
         {
             "origin": NODE_ID,
@@ -226,9 +229,9 @@ _LAYOUTS: dict[int, tuple[type[Message], dict[str, Field]]] = {
             "until": NODE_ID,
         },
     ),
-    20: (PublishReceipt, {"first": U64, "last": U64}),
-    21: (ViewRequest, {"hashes": many(U64, _PARTS_MAX), "spread": FLAG}),
-    22: (
+    20: Layout(PublishReceipt, {"first": U64, "last": U64}),
+    21: Layout(ViewRequest, {"hashes": many(U64, _PARTS_MAX), "spread": FLAG}),
+    22: Layout(
         View,
         {
             "facts": many(_FACT, 4 * _ITEMS_MAX),
@@ -239,28 +242,34 @@ _LAYOUTS: dict[int, tuple[type[Message], dict[str, Field]]] = {
         },
     ),
 }
-_NUMBERS = {kind: number for number, (kind, _) in _LAYOUTS.items()}
-_SIZES = {kind: layout_size(layout) for kind, layout in _LAYOUTS.values()}
+_NUMBERS = {layout.kind: number for number, layout in _LAYOUTS.items()}
 
 
 def encode(message: Message) -> bytes:
     """The message as one frame."""
+    if isinstance(message, UnknownMessage):
+        return message.frame
     number = _NUMBERS[type(message)]
     body = bytearray()
-    for name, field in _LAYOUTS[number][1].items():
-        field.write(body, getattr(message, name))
+    _LAYOUTS[number].write(body, message)
     sender = bytes.fromhex(message.sender)
     frame = bytearray(
         _HEADER.pack(MAGIC, LAYOUT_VERSION, number, 0, b"", len(body), sender, message.epoch) + body
     )
-    struct.pack_into(">I", frame, 6, zlib.crc32(frame[_CHECKED_FROM:], number))
+    struct.pack_into(">I", frame, 6, _checksum(frame, LAYOUT_VERSION, number, 0))
     return bytes(frame)
+
+
+def _checksum(frame: bytes | bytearray, version: int, number: int, flags: int) -> int:
+    seed = flags << 16 | (version - _FIRST_COMPATIBLE_VERSION) << 8 | number
+    return zlib.crc32(memoryview(frame)[_CHECKED_FROM:], seed)
 
 
 def encoded_bytes(message: Message) -> int:
     """How long the message's frame is, without making it."""
-    size = _SIZES[type(message)]
-    return _HEADER.size + (size if isinstance(size, int) else size(message))
+    if isinstance(message, UnknownMessage):
+        return len(message.frame)
+    return _HEADER.size + _LAYOUTS[_NUMBERS[type(message)]].size_of(message)
 
 
 def decode(data: bytes) -> Message:
@@ -269,18 +278,20 @@ def decode(data: bytes) -> Message:
         raise MalformedFrame("shorter than a header")
     if len(data) > FRAME_BYTES_MAX:
         raise MalformedFrame("longer than a frame may be")
-    magic, version, number, zero, tag, length, sender, epoch = _HEADER.unpack_from(data)
-    if magic != MAGIC or version != LAYOUT_VERSION or zero != 0 or number not in _LAYOUTS:
-        raise MalformedFrame("not a frame of this version")
+    magic, version, number, flags, tag, length, sender, epoch = _HEADER.unpack_from(data)
+    if magic != MAGIC:
+        raise MalformedFrame("not a frame")
+    if version < _FIRST_COMPATIBLE_VERSION:
+        raise MalformedFrame(f"bus version {version} is too old for a mixed cluster (see docs/upgrading.md)")
     if length != len(data) - _HEADER.size or epoch >= VERSION_MAX:
         raise MalformedFrame("wrong length or epoch")
-    if tag != struct.pack(">I12x", zlib.crc32(data[_CHECKED_FROM:], number)):
+    if tag != struct.pack(">I12x", _checksum(data, version, number, flags)):
         raise MalformedFrame("wrong checksum")
-    kind, layout = _LAYOUTS[number]
-    reader = Reader(data[_HEADER.size :])
-    values = {name: field.read(reader) for name, field in layout.items()}
-    reader.finish()
-    return kind(sender=sender.hex(), epoch=epoch, **values)
+    layout = _LAYOUTS.get(number)
+    if layout is None or version > LAYOUT_VERSION or flags:
+        return UnknownMessage(sender.hex(), epoch, data)
+    message: Message = layout.kind(sender=sender.hex(), epoch=epoch, **layout.read(data[_HEADER.size :]))
+    return message
 
 
 def fact_bytes(fact: Fact) -> int:

@@ -8,15 +8,17 @@ from __future__ import annotations
 import string
 import struct
 from collections.abc import Callable
+from dataclasses import fields
 from typing import Any
 
 from starling.protocol.gossip import slotset
-from starling.protocol.gossip.messages import VERSION_MAX
+from starling.protocol.gossip.messages import VERSION_MAX, UnknownFact
 from starling.protocol.values import value
 
 NODE_ID_BYTES = 20
 TEXT_BYTES_MAX = 255
 _RANGES_MAX = 500
+_WITH_LENGTH = 0x80
 _BITMAP_BYTES = slotset.SLOTS // 8
 _PLACES_BYTES_MAX = 4 * _BITMAP_BYTES
 """A set of places in a list of members: three replicas for each primary that there can be."""
@@ -45,10 +47,9 @@ class Reader:
         self._at = end
         return taken
 
-    def finish(self) -> None:
-        """Raises MalformedFrame unless all has been read."""
-        if self._at != len(self._data):
-            raise MalformedFrame("bytes left over")
+    @property
+    def is_at_end(self) -> bool:
+        return self._at == len(self._data)
 
 
 @value
@@ -267,20 +268,92 @@ def layout_size(layout: dict[str, Field]) -> int | Callable[[Any], int]:
     return size
 
 
-def tagged(alternatives: dict[int, tuple[type[Any], Field]]) -> Field:
-    """One of several dataclasses, told apart by a byte."""
-    numbers = {kind: tag for tag, (kind, _) in alternatives.items()}
+class Layout:
+    """The fields of a message or a fact: the `required` ones, then those that later releases have `added`.
 
-    def write(out: bytearray, value: Any) -> None:
-        tag = numbers[type(value)]
-        out.append(tag)
-        alternatives[tag][1].write(out, value)
+    Added fields need a default in the dataclass. They are written only if one of them differs from its
+    default, and a reader uses the default for those that are absent. Bytes after the last known field are
+    skipped.
+    """
+
+    def __init__(
+        self, kind: type[Any], required: dict[str, Field], added: dict[str, Field] | None = None
+    ) -> None:
+        self.kind = kind
+        self._required = required
+        self._added = added or {}
+        self._defaults = [(each.name, each.default) for each in fields(kind) if each.name in self._added]
+        self._required_size = layout_size(required)
+
+    def uses_added(self, value: Any) -> bool:
+        """Whether the value has something to say in an added field."""
+        return bool(self._added) and any(getattr(value, name) != default for name, default in self._defaults)
+
+    def write(self, out: bytearray, value: Any) -> None:
+        layout = self._required | self._added if self.uses_added(value) else self._required
+        for name, field in layout.items():
+            field.write(out, getattr(value, name))
+
+    def read_required(self, reader: Reader) -> dict[str, Any]:
+        return {name: field.read(reader) for name, field in self._required.items()}
+
+    def read(self, data: bytes) -> dict[str, Any]:
+        """The values by name, from bytes that hold nothing but this message or fact."""
+        reader = Reader(data)
+        values = self.read_required(reader)
+        for name, field in self._added.items():
+            if not reader.is_at_end:
+                values[name] = field.read(reader)
+        return values
+
+    def size_of(self, value: Any) -> int:
+        size = self._required_size if isinstance(self._required_size, int) else self._required_size(value)
+        if self.uses_added(value):
+            size += sum(field.size_of(getattr(value, name)) for name, field in self._added.items())
+        return size
+
+
+def facts(layouts: dict[int, Layout], *, short_kinds: frozenset[int]) -> Field:
+    """One of several facts, identified by its first byte (a kind from 1 to 127).
+
+    The short form is the kind and the required fields. Only `short_kinds` have it, and it is all that 41037ec
+    reads. The long form, for other kinds and for added fields, sets the top bit of the kind and puts a length
+    before the fields, so that a reader can skip what it does not know.
+    """
+    numbers = {layout.kind: number for number, layout in layouts.items()}
+
+    def is_short(number: int, fact: Any) -> bool:
+        return number in short_kinds and not layouts[number].uses_added(fact)
+
+    def write(out: bytearray, fact: Any) -> None:
+        if isinstance(fact, UnknownFact):
+            out.append(fact.number | _WITH_LENGTH)
+            _write_bytes(out, fact.body)
+            return
+        number = numbers[type(fact)]
+        body = bytearray()
+        layouts[number].write(body, fact)
+        if is_short(number, fact):
+            out.append(number)
+        else:
+            out.append(number | _WITH_LENGTH)
+            U32.write(out, len(body))
+        out += body
 
     def read(reader: Reader) -> Any:
         tag = reader.take(1)[0]
-        if tag not in alternatives:
-            raise MalformedFrame("unknown kind")
-        return alternatives[tag][1].read(reader)
+        if tag in short_kinds:
+            return layouts[tag].kind(**layouts[tag].read_required(reader))
+        if not tag & _WITH_LENGTH:
+            raise MalformedFrame("unknown kind of fact without a length")
+        number, body = tag & ~_WITH_LENGTH, _read_bytes(reader)
+        layout = layouts.get(number)
+        return UnknownFact(number, body) if layout is None else layout.kind(**layout.read(body))
 
-    sizes = {kind: field.size_of for kind, field in alternatives.values()}
-    return Field(write, read, lambda value: 1 + sizes[type(value)](value))
+    def size(fact: Any) -> int:
+        if isinstance(fact, UnknownFact):
+            return 5 + len(fact.body)
+        number = numbers[type(fact)]
+        return (1 if is_short(number, fact) else 5) + layouts[number].size_of(fact)
+
+    return Field(write, read, size)

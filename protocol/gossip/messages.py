@@ -25,6 +25,9 @@ VERSION_MAX = 1 << 62
 """Versions, epochs and incarnations stay below this: no counter that a peer names can run ours over 64
 bits."""
 
+FIRST_PROBE_NUMBER = 1 << 31
+"""Release 41037ec numbers its probes from 1 and later releases from here, so a probe reveals a downgrade."""
+
 
 @value
 class MemberFact:
@@ -98,6 +101,15 @@ class FailFact:
         return self.incarnation
 
 
+@value
+class UnknownFact:
+    """A fact of a kind that a later release has added. It is acknowledged, but neither stored nor relayed."""
+
+    node_id: ClassVar[str] = ""
+    number: int
+    body: bytes
+
+
 Fact: TypeAlias = MemberFact | ClaimFact | DoubtFact | FailFact
 FactKey: TypeAlias = tuple[int, str]
 """What a fact is about: its kind's number, and the subject."""
@@ -130,7 +142,7 @@ class Rumor:
     one. With neither: everyone.
     """
 
-    fact: Fact
+    fact: Fact | UnknownFact
     roster: int = 0
     told: int = 0
     until: str = ""
@@ -196,6 +208,14 @@ class Message:
     kind: ClassVar[str] = ""
     sender: str
     epoch: int
+
+
+@value
+class UnknownMessage(Message):
+    """An intact frame whose kind, version or header flags a later release has added. It is skipped."""
+
+    kind: ClassVar[str] = "unknown"
+    frame: bytes = field(repr=False)
 
 
 @value
@@ -275,7 +295,7 @@ class Vouch(Message):
 
 @value
 class Rumors(Message):
-    """`number` is the sender's own, for the answer."""
+    """`number` is the sender's own, for the answer. Without rumors this is a capability query."""
 
     kind: ClassVar[str] = "rumor"
     number: int
@@ -285,12 +305,18 @@ class Rumors(Message):
 @value
 class Receipts(Message):
     """The answer to the Rumors of this number, in their order. `roster` is the hash of the list of members
-    that `told` in it is about."""
+    that `told` in it is about.
+
+    The answer to a capability query has the sender's `capabilities`, which hold as long as its incarnation
+    does not exceed `valid_until`.
+    """
 
     kind: ClassVar[str] = "receipt"
     number: int
     roster: int
     receipts: tuple[Receipt, ...]
+    capabilities: int = 0
+    valid_until: int = 0
 
 
 @value
@@ -398,7 +424,7 @@ class View(Message):
     """
 
     kind: ClassVar[str] = "view"
-    facts: tuple[Fact, ...]
+    facts: tuple[Fact | UnknownFact, ...]
     count: int
     parts: tuple[int, ...]
     more: bool

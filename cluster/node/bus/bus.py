@@ -33,7 +33,7 @@ from starling.protocol.gossip.codec import (
     encoded_bytes,
 )
 from starling.protocol.gossip.envelope import FORGOTTEN, KEY_ID_END, SEALED_DATAGRAM, STANDS_IN, Forged
-from starling.protocol.gossip.messages import Message
+from starling.protocol.gossip.messages import Message, UnknownMessage
 
 if TYPE_CHECKING:
     from starling.cluster.node.bus.keyring import KeyRing
@@ -319,7 +319,10 @@ class Bus:
 
     def received(self, source: Address, message: Message) -> None:
         self.stats.kind_bytes_received[message.kind] += encoded_bytes(message)
-        self._receive(source, message)
+        if isinstance(message, UnknownMessage):
+            self.stats.frames_skipped += 1
+        else:
+            self._receive(source, message)
 
     def broken(self, source: Address, error: MalformedFrame) -> None:
         if isinstance(error, Forged):

@@ -46,6 +46,7 @@ class BusStats:
     bytes_sent: int = 0
     bytes_received: int = 0
     frames_dropped: int = 0
+    frames_skipped: int = 0
     corrupt: int = 0
     forged: int = 0
     kind_bytes_sent: Counter[str] = field(default_factory=Counter)
@@ -64,6 +65,7 @@ class BusStats:
             "cluster_stats_link_frames_sent": self.link_frames_sent,
             "cluster_stats_link_frames_received": self.link_frames_received,
             "cluster_stats_frames_dropped": self.frames_dropped,
+            "cluster_stats_frames_skipped": self.frames_skipped,
             "cluster_stats_frames_malformed": self.corrupt,
             "cluster_stats_frames_unauthenticated": self.forged,
         }

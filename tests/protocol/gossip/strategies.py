@@ -44,6 +44,7 @@ messages: st.SearchStrategy[bus.Message] = st.one_of(
     st.builds(bus.Vouch, ids, versions, ids),
     st.builds(bus.Rumors, ids, versions, u32, st.lists(rumors, max_size=4).map(tuple)),
     st.builds(bus.Receipts, ids, versions, u32, u32, st.lists(receipts, max_size=4).map(tuple)),
+    st.builds(bus.Receipts, ids, versions, u32, u32, st.just(()), u64, versions),
     st.builds(bus.VoteRequest, ids, versions, versions, versions, slots, st.booleans()),
     st.builds(bus.Vote, ids, versions, versions, st.lists(sync_records, max_size=3).map(tuple), many_ids),
     st.builds(bus.InSync, ids, versions, sync_records),

@@ -75,7 +75,7 @@ def test_the_header_is_where_the_layout_says() -> None:
     assert int.from_bytes(frame[46:54], "big") == PROBE.epoch
 
 
-@pytest.mark.parametrize(("place", "value"), [(0, 0x54), (2, 4), (2, 6), (3, 99), (5, 1)])
+@pytest.mark.parametrize(("place", "value"), [(0, 0x54), (2, 4), (2, 6), (5, 1)])
 def test_what_is_not_of_this_version_is_refused(place: int, value: int) -> None:
     frame = bytearray(encode(PROBE))
     frame[place] = value
@@ -99,8 +99,9 @@ def test_many_ranges_travel_as_a_bitmap() -> None:
 
 
 def test_every_kind_has_a_layout_with_the_fields_of_its_class() -> None:
-    for kind, layout in codec._LAYOUTS.values():
-        assert list(layout) == [field.name for field in dataclasses.fields(kind)][2:]
+    for layout in codec._LAYOUTS.values():
+        names = [field.name for field in dataclasses.fields(layout.kind)]
+        assert [*layout._required, *layout._added] == names[2:]
 
 
 @given(rumors)

@@ -9,7 +9,7 @@ from starling.protocol.gossip.fields import Field, MalformedFrame, Reader
 def read(field: Field, data: bytes) -> object:
     reader = Reader(data)
     value = field.read(reader)
-    reader.finish()
+    assert reader.is_at_end
     return value
 
 
@@ -27,8 +27,8 @@ def read(field: Field, data: bytes) -> object:
         (fields.SLOTS, b"\x00\x02\x00\x05\x00\x06\x00\x06\x00\x07"),
         (fields.SLOTS, b"\x01\xf5"),
         (fields.many(fields.U8, 2), b"\x00\x00\x00\x03abc"),
-        (fields.tagged({}), b"\x01"),
-        (fields.U8, b"ab"),
+        (fields.facts({}, short_kinds=frozenset()), b"\x01"),
+        (fields.facts({}, short_kinds=frozenset()), b"\x81\x00\x00\x00\x02a"),
     ],
 )
 def test_what_is_out_of_bounds_is_malformed(field: Field, data: bytes) -> None:

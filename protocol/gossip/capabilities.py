@@ -1,0 +1,24 @@
+"""The optional bus features that a node can advertise. docs/gossip.md has the compatibility rules."""
+
+from __future__ import annotations
+
+from enum import IntFlag
+from typing import Final
+
+
+class Capability(IntFlag):
+    """One bit per feature, up to 64. Append only: a bit keeps its meaning in all later releases.
+
+    Release 41037ec has none. Bits that a later release defines are kept and ignored.
+    """
+
+    EXTENSIBLE = 1 << 0
+    """Skips unknown message kinds, fact kinds and trailing fields instead of rejecting the frame."""
+
+    SLOT_FAILOVER = 1 << 1
+    """Slots that are being migrated stay open across a failover of the source or the target."""
+
+
+NO_CAPABILITIES: Final = Capability(0)
+ALL_CAPABILITIES: Final = ~NO_CAPABILITIES
+"""What this release advertises."""

@@ -1,0 +1,86 @@
+"""The decoder skips what a later release may add to the bus protocol."""
+
+from __future__ import annotations
+
+import struct
+import zlib
+from dataclasses import dataclass
+
+import pytest
+from hypothesis import given
+
+from starling.protocol.gossip import fields
+from starling.protocol.gossip import messages as bus
+from starling.protocol.gossip.codec import MalformedFrame, StreamDecoder, decode, encode, encoded_bytes
+from tests.protocol.gossip.strategies import messages
+
+SENDER = "ab" * 20
+PROBE = bus.Probe(SENDER, 5, 1, 2, 3, 4)
+HEADER_BYTES = 54
+
+
+def frame_of(body: bytes, *, kind: int, version: int = 5, flags: int = 0) -> bytes:
+    checked = struct.pack(">I20sQ", len(body), bytes.fromhex(SENDER), 5) + body
+    checksum = zlib.crc32(checked, flags << 16 | (version - 5) << 8 | kind)
+    return struct.pack(">2sBBHI12x", b"SG", version, kind, flags, checksum) + checked
+
+
+@pytest.mark.parametrize("header", [{"kind": 200}, {"kind": 3, "version": 6}, {"kind": 3, "flags": 1}])
+def test_a_stream_continues_after_an_unknown_frame(header):
+    frame = frame_of(b"from a later release", **header)
+    unknown, probe = StreamDecoder().feed(frame + encode(PROBE))
+    assert (unknown, probe) == (bus.UnknownMessage(SENDER, 5, frame), PROBE)
+    assert encoded_bytes(unknown) == len(frame)
+
+
+def test_a_frame_of_a_release_before_41037ec_points_to_the_upgrade_guide():
+    frame = bytearray(encode(PROBE))
+    frame[2] = 4
+    with pytest.raises(MalformedFrame, match=r"docs/upgrading\.md"):
+        decode(bytes(frame))
+
+
+@given(messages.filter(lambda message: not isinstance(message, bus.Receipts) or message.capabilities))
+def test_fields_after_the_known_ones_are_ignored(message):
+    frame = encode(message)
+    longer = decode(frame_of(frame[HEADER_BYTES:] + b"new field", kind=frame[3]))
+    assert encode(longer)[HEADER_BYTES:] == frame[HEADER_BYTES:]
+
+
+def test_added_fields_are_not_written_while_they_have_their_defaults():
+    assert len(encode(bus.Receipts(SENDER, 5, 1, 0, ()))) == HEADER_BYTES + 12
+    assert len(encode(bus.Receipts(SENDER, 5, 1, 0, (), 3, 0))) == HEADER_BYTES + 28
+
+
+def test_known_facts_are_read_around_an_unknown_one():
+    doubt = bus.DoubtFact("cd" * 20, 7)
+    view = bus.View(SENDER, 5, (doubt, bus.UnknownFact(99, b"later"), doubt), 0, (), True, False)
+    assert decode(encode(view)) == view
+    assert encoded_bytes(view) == len(encode(view))
+
+
+@dataclass
+class Before:
+    size: int
+
+
+@dataclass
+class After:
+    size: int
+    zone: int = 0
+
+
+@pytest.mark.parametrize(("zone", "length"), [(0, 2), (9, 7)])
+def test_a_fact_can_gain_a_field(zone, length):
+    short = frozenset((1,))
+    before = fields.facts({1: fields.Layout(Before, {"size": fields.U8})}, short_kinds=short)
+    after = fields.facts(
+        {1: fields.Layout(After, {"size": fields.U8}, {"zone": fields.U8})}, short_kinds=short
+    )
+    data = bytearray()
+    after.write(data, After(4, zone))
+    assert len(data) == after.size_of(After(4, zone)) == length
+    for field, expected in ((before, Before(4)), (after, After(4, zone))):
+        reader = fields.Reader(bytes(data))
+        assert field.read(reader) == expected
+        assert reader.is_at_end
