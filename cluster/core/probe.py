@@ -334,11 +334,14 @@ class Prober:
                 self.assented(source, sent_ms, message.doubted)
         # A probe that was sent to another member's address is answered by whoever is there now. That one
         # lives, but whether it is where it says is not known yet.
-        if wait is None or message.number in wait.sent_ms:
+        is_at_its_address = wait is None or message.number in wait.sent_ms
+        if is_at_its_address:
             self._is_alive(source)
         if self._datagrams.answered(source, message.number):
             self.probe(source, helped=True)
         self.answered(source, message)
+        if not is_at_its_address:
+            return
         for asker_id in self._errands.pop(source.node_id, ()):
             asker = self._state.member(asker_id)
             if asker is not None:

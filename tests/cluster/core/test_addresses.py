@@ -6,6 +6,7 @@ from starling.cluster.core.core import Core
 from starling.cluster.core.effects import Address, Effect, Resolve, Send
 from starling.cluster.core.orders import Located
 from starling.protocol.gossip import messages as bus
+from starling.tools.sim.script import Script
 from tests.cluster.core.alone import ME, introduce, make_core, node_id, pass_time, sent
 
 
@@ -135,3 +136,14 @@ def test_who_does_not_answer_is_looked_for_by_name() -> None:
     assert Resolve(node_id(1), "one.example") in pass_time(core, 700)
     core.order(core.now_ms, Located(node_id(1), (ME.host, "10.0.0.77")))
     assert [send.to.host for send in sent(core.take_effects(), bus.Sought)] == ["10.0.0.77"]
+
+
+@pytest.mark.parametrize("seed", [2, 6, 7, 8])
+def test_two_nodes_that_swap_addresses_do_not_answer_indirect_probes_for_each_other(seed):
+    script = Script()
+    script.run(
+        [f"cluster seed={seed}", "form 3 1", "kill n1", "kill n5", "move n1 10.0.0.5", "move n5 10.0.0.1"]
+    )
+    cores = [node.core for node in script.flock.running()]
+    moved = script.flock.id("n1")
+    assert script.flock.run_until(lambda: all(core.peers[moved].host == "10.0.0.5" for core in cores), 1000)
