@@ -158,6 +158,8 @@ class Membership:
         fact = message.member
         self._state.sees_epoch(message.epoch)
         if self.merge(fact, source.host):
+            # Before the handshake completes: restarted without any member, a node would stay alone.
+            self._state.save(now=True)
             member = self._state.peers[fact.node_id]
             self._gossip.spread(member.member_fact(), (fact.node_id,))
         if self._slots.merge(message.claim):
