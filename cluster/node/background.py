@@ -53,7 +53,9 @@ class Background:
                 if self._world.stopwatch_ns() > end_ns:
                     self._jobs.append(job)
                     break
+        except Exception as error:
+            self._world.report_error("a background job", error)
         finally:
-            self._settle()
             if self._jobs:
                 self._go_on_at(self._world.now_ms() + REST_MS)
+            self._settle()

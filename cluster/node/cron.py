@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING
+
+from starling.cluster.node.errors import run_guarded
 
 if TYPE_CHECKING:
     from starling.cluster.node.server import Node
@@ -12,7 +15,10 @@ _TICKS_A_SECOND = 10
 
 
 class Cron:
-    """Runs ten times a second until the node stops. `lag_ms` is how late the last tick was."""
+    """Runs ten times a second until the node stops. `lag_ms` is how late the last tick was.
+
+    A step that raises is reported, and neither skips the other steps nor the next tick.
+    """
 
     def __init__(self, node: Node) -> None:
         self._node = node
@@ -31,30 +37,37 @@ class Cron:
             return
         self.lag_ms = node.world.now_ms() - due_ms
         self.lag_max_ms = max(self.lag_max_ms, self.lag_ms)
+        # First, so that nothing that happens below can end the chain of ticks.
+        self.schedule()
         node.clock.look()
         if node.server.faults.pauses_cron:
-            self.schedule()
             return
+        for name, step in self._steps():
+            if not node.is_stopped:
+                run_guarded(node.world, f"cron ({name})", step)
+
+    def _steps(self) -> Iterator[tuple[str, Callable[[], object]]]:
+        """The steps of one tick. Each condition is evaluated after the steps before it have run."""
+        node = self._node
         if node.is_loaded:
-            self._tick_data()
+            yield from self._data_steps()
         if node.options.watchdog_period:
-            node.world.watch_loop(node.options.watchdog_period)
+            yield "watchdog", lambda: node.world.watch_loop(node.options.watchdog_period)
         self._ticks += 1
         if self._ticks % _TICKS_A_SECOND == 0:
-            node.clients.tick()
+            yield "clients", node.clients.tick
             if node.bus is not None:
-                node.bus.tick()
-        node.after_requests()
-        self.schedule()
+                yield "cluster bus", node.bus.tick
+        yield "pending writes", node.after_requests
 
-    def _tick_data(self) -> None:
+    def _data_steps(self) -> Iterator[tuple[str, Callable[[], object]]]:
         node = self._node
-        node.engine.tick()
-        node.replicas.tick()
-        node.write_acks.tick(node.world.now_ms())
-        node.failover.tick()
+        yield "keyspace", node.engine.tick
+        yield "replication", node.replicas.tick
+        yield "write acks", lambda: node.write_acks.tick(node.world.now_ms())
+        yield "failover", node.failover.tick
         if not node.server.loading and not node.server.scripting.is_halted:
             # If both are scheduled, the AOF rewrite goes first, as in Redis.
-            node.aof_rewriter.tick()
-            node.disk.tick()
-        node.aof.tick()
+            yield "AOF rewrite", node.aof_rewriter.tick
+            yield "RDB save", node.disk.tick
+        yield "AOF fsync", node.aof.tick

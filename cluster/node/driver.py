@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Callable
+from dataclasses import replace
 from functools import partial
 from typing import Protocol
 
@@ -22,9 +24,10 @@ from starling.cluster.core.effects import (
     SlotsChanged,
     Trace,
 )
-from starling.cluster.core.orders import Located, ReplicationStatus
+from starling.cluster.core.orders import Located, ReplicationStatus, SaveConfig
 from starling.cluster.core.settings import Settings
 from starling.cluster.node.bus.bus import Bus
+from starling.cluster.node.errors import RESOURCE_ERRORS, error_text, is_shortage, run_guarded
 from starling.cluster.node.world import Timer, World
 from starling.cluster.spec.options import Options
 from starling.protocol.gossip.messages import Message
@@ -32,6 +35,12 @@ from starling.protocol.gossip.messages import Message
 SYNC_DELAY_MS = 1000
 """How long what is written of nodes.conf may wait for its fsync: slots move by the hundred, and an fsync is
 slow."""
+
+RETRY_MS = 100
+"""The delay before a failed tick or a failed write of nodes.conf is tried again."""
+
+HELD_MESSAGES_MAX = 4096
+"""Messages that may wait for nodes.conf. Beyond that the oldest are lost, as on a congested network."""
 
 
 class CoreHost(Protocol):
@@ -70,9 +79,15 @@ class CoreDriver:
         self._config_file = config_file
         self._timer: Timer | None = None
         self._due_ms: int | None = None
+        self._resumes_ms = 0
+        self._role: RoleChanged | None = None
         self._settling = False
         self._stopped = False
         self._will_sync = False
+        self._unsaved: Persist | None = None
+        """A write of nodes.conf that failed and is being retried. Messages wait in `_held` meanwhile."""
+        self._held: deque[Send] = deque(maxlen=HELD_MESSAGES_MAX)
+        self._will_retry_save = False
         self._carry_out: dict[type[Effect], Callable[..., None]] = {
             Send: self._send,
             Persist: self._persist,
@@ -87,19 +102,39 @@ class CoreDriver:
             Deliver: self._deliver,
         }
 
+    @property
+    def is_config_saved(self) -> bool:
+        """False while nodes.conf is out of date because it could not be written."""
+        return self._unsaved is None
+
     def receive(self, source: Address, message: Message) -> None:
         """A message from the bus."""
         if not self._stopped:
-            self._core.receive(self._world.now_ms(), source, message)
+            try:
+                self._core.receive(self._world.now_ms(), source, message)
+            except Exception as error:
+                self._input_failed("a cluster bus message", error)
             self.settle()
 
     def tick(self) -> None:
         """Time has passed."""
         now_ms = self._world.now_ms()
-        # The core ranks elections by these, so that it must not decide on old ones.
-        self._core.order(now_ms, self._host.replication_status())
-        self._core.tick(now_ms)
+        try:
+            # The core ranks elections by these, so that it must not decide on old ones.
+            self._core.order(now_ms, self._host.replication_status())
+            self._core.tick(now_ms)
+        except Exception as error:
+            # The work that failed is still due, so following the core's deadline would spin.
+            self._resumes_ms = now_ms + RETRY_MS
+            self._input_failed("the cluster timer", error)
         self.settle()
+
+    def _input_failed(self, where: str, error: Exception) -> None:
+        """The core asks for nodes.conf to be saved at the end of an input. One that was cut short may have
+        queued a vote without that, so a save is put in front of its effects."""
+        self._world.report_error(where, error)
+        if not run_guarded(self._world, where, lambda: self._core.order(self._world.now_ms(), SaveConfig())):
+            self._host.fatal("Fatal: can't update cluster config file.")
 
     def settle(self) -> None:
         """Carries out all that the core has asked for, and sees to the next tick.
@@ -127,10 +162,17 @@ class CoreDriver:
     def _carry_out_unless_stopped(self, effect: Effect) -> None:
         # A failed Persist stops the node: the Send behind it must not leave.
         if not self._stopped:
-            self._carry_out[type(effect)](effect)
+            try:
+                self._carry_out[type(effect)](effect)
+            except Exception as error:
+                # The core hands out each effect once, so the rest of the batch must still happen.
+                self._world.report_error(f"a cluster effect ({type(effect).__name__})", error)
 
     def _set_timer(self) -> None:
         due_ms = None if self._stopped else self._core.deadline_ms()
+        self._wake_at(None if due_ms is None else max(due_ms, self._resumes_ms))
+
+    def _wake_at(self, due_ms: int | None) -> None:
         if due_ms == self._due_ms:
             return
         if self._timer is not None:
@@ -141,38 +183,80 @@ class CoreDriver:
     def _timed(self) -> None:
         self._due_ms = None
         self._timer = None
-        self.tick()
+        if not run_guarded(self._world, "the cluster timer", self.tick) and not self._stopped:
+            self._wake_at(self._world.now_ms() + RETRY_MS)
 
     def _send(self, effect: Send) -> None:
-        self._bus.send(effect.to, effect.message, reliable=effect.reliable)
+        if self._unsaved is None:
+            self._bus.send(effect.to, effect.message, reliable=effect.reliable)
+        else:
+            self._held.append(effect)
 
     def _persist(self, effect: Persist) -> None:
         """In place before this returns, so before any later Send.
 
         A vote that was sent but not kept could be given a second time in its epoch after a crash, and two
-        replicas would win it. A node that cannot write must not go on voting: it ends, and is failed over as
-        any dead node.
+        replicas would win it. A node that cannot write must not go on voting. After a disk error it exits,
+        and is failed over as any dead node. A shortage of descriptors or memory passes, so then it only sends
+        nothing until a retry succeeds.
         """
+        if self._unsaved is not None and self._unsaved.durable:
+            effect = replace(effect, durable=True)
         try:
             self._world.files.replace(self._config_file, effect.text.encode(), durable=effect.durable)
-        except OSError as error:
-            self._host.log("warning", f"Could not write {self._config_file}: {error}")
-            self._host.fatal("Fatal: can't update cluster config file.")
+        except Exception as error:
+            self._persist_failed(effect, error)
             return
-        if not effect.durable and not self._will_sync:
+        if not effect.durable:
+            self._sync_later()
+        if self._unsaved is not None:
+            self._unsaved = None
+            self._host.log("warning", f"{self._config_file} is saved again; resuming cluster bus traffic.")
+            while self._held:
+                self._carry_out_unless_stopped(self._held.popleft())
+
+    def _persist_failed(self, effect: Persist, error: Exception) -> None:
+        is_first, self._unsaved = self._unsaved is None, effect
+        text = f"Could not write {self._config_file}: {error_text(error)}"
+        if not is_shortage(error):
+            self._host.log("warning", text)
+            self._host.fatal("Fatal: can't update cluster config file.")
+            if not isinstance(error, RESOURCE_ERRORS):
+                raise error
+            return
+        if is_first:
+            self._host.log("warning", f"{text}. Holding back cluster bus traffic until it can be written.")
+        if not self._will_retry_save:
+            self._will_retry_save = True
+            self._world.call_at(self._world.now_ms() + RETRY_MS, self._retry_save)
+
+    def _retry_save(self) -> None:
+        self._will_retry_save = False
+        if self._unsaved is not None:
+            self._carry_out_unless_stopped(self._unsaved)
+
+    def _sync_later(self) -> None:
+        if not self._will_sync:
             self._will_sync = True
             self._world.call_at(self._world.now_ms() + SYNC_DELAY_MS, self._sync)
 
     def _sync(self) -> None:
         self._will_sync = False
-        if not self._stopped:
-            self._world.files.sync_soon(self._config_file)
+        sync = partial(self._world.files.sync_soon, self._config_file)
+        if not self._stopped and not run_guarded(self._world, "the fsync of the cluster config file", sync):
+            self._sync_later()
 
     def _role_changed(self, effect: RoleChanged) -> None:
-        if effect.host is None or effect.port is None:
-            self._host.role_changed(None)
-        else:
-            self._host.role_changed((effect.host, effect.port))
+        self._role = effect
+        self._apply_role(effect)
+
+    def _apply_role(self, effect: RoleChanged) -> None:
+        """Retries until it succeeds or is superseded: the core announces a role only once."""
+        if effect is not self._role or self._stopped:
+            return
+        primary = None if effect.host is None or effect.port is None else (effect.host, effect.port)
+        if not run_guarded(self._world, "a role change", partial(self._host.role_changed, primary)):
+            self._world.call_at(self._world.now_ms() + RETRY_MS, partial(self._apply_role, effect))
 
     def _slots_changed(self, effect: SlotsChanged) -> None:
         if effect.dropped:

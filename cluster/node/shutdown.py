@@ -9,6 +9,7 @@ from typing import Protocol
 from starling.cluster.core.manual_failover import TIMEOUT_MS
 from starling.cluster.engine.engine import Engine
 from starling.cluster.engine.write_acks import WriteAcks
+from starling.cluster.node.errors import error_text
 from starling.cluster.node.persistence.aof import AppendOnly
 from starling.cluster.node.persistence.aof_rewrite import Rewriter
 from starling.cluster.node.persistence.rdb import Disk
@@ -135,9 +136,14 @@ class Shutdown:
 
     def _finish(self) -> str | None:
         node = self._node
-        self._tell_lag()
-        node.disk.stop()
-        failure = node.aof_rewriter.stop(force=self._force) or self._save_data()
+        try:
+            self._tell_lag()
+            node.disk.stop()
+            failure = node.aof_rewriter.stop(force=self._force) or self._save_data()
+        except Exception as error:
+            # Writes are paused by now: the node must either exit or resume.
+            node.world.report_error("shutdown", error)
+            failure = None if self._force else error_text(error)
         if failure is not None:
             node.log("warning", "Errors trying to shut down the server. Check the logs for more information.")
             self._call_off()
