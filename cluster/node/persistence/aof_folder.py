@@ -7,6 +7,9 @@ whose files are all there.
 
 from __future__ import annotations
 
+import contextlib
+
+from starling.cluster.node.errors import RESOURCE_ERRORS, error_text
 from starling.cluster.node.log import Log
 from starling.cluster.node.world import Files
 from starling.cluster.spec.options import Options
@@ -27,6 +30,8 @@ class AofFolder:
         self.manifest = Manifest()
         self._log = log
         self._options = options
+        self._rejected: Manifest | None = None
+        """What a failed persist() may have left on disk."""
 
     @property
     def prefix(self) -> str:
@@ -89,8 +94,33 @@ class AofFolder:
 
     def persist(self, manifest: Manifest) -> None:
         """Makes this the manifest. Raises OSError: the old one then holds."""
-        self.files.write_atomically(self.path(f"{self.prefix}.manifest"), manifest.encode())
+        try:
+            self._write(manifest)
+        except RESOURCE_ERRORS:
+            self._rejected = manifest
+            self.repair()
+            raise
         self.manifest = manifest
+
+    def repair(self) -> None:
+        """Restores the manifest on disk after a failed persist(); call it until it has succeeded.
+
+        If only the final fsync of the folder failed, the rejected manifest is in place. It may not name the
+        file that is still being appended to, and a restart would then lose those writes.
+        """
+        if self._rejected is None:
+            return
+        with contextlib.suppress(*RESOURCE_ERRORS):  # the failure of persist() has been logged
+            path = self.path(f"{self.prefix}.manifest")
+            if self.manifest.files:
+                self._write(self.manifest)
+            elif self.files.read(path) == self._rejected.encode():
+                self.files.remove(path)
+            self._rejected = None
+
+    def _write(self, manifest: Manifest) -> None:
+        self.files.write_atomically(self.path(f"{self.prefix}.manifest"), manifest.encode())
+        self._rejected = None
 
     def size_bytes(self, file: AofFile) -> int:
         """Raises OSError, FileNotFoundError where the file is missing."""
@@ -110,5 +140,5 @@ class AofFolder:
                 self._log("notice", f"Removing the history file {each.name} in the background")
                 self.files.remove(self.path(each.name))
             self.persist(kept)
-        except OSError as error:
-            self._log("warning", f"Error removing a history file of the AOF: {error.strerror}")
+        except RESOURCE_ERRORS as error:
+            self._log("warning", f"Error removing a history file of the AOF: {error_text(error)}")

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from itertools import chain
 
+from starling.cluster.node.errors import RESOURCE_ERRORS, error_text
 from starling.cluster.node.log import Log
 from starling.cluster.node.persistence.accounts import AOF
 from starling.cluster.node.persistence.aof import OFF, ON, WAITING, AppendOnly
@@ -97,6 +98,7 @@ class Rewriter:
                 "scheduled to start when possible.",
             )
         elif self.start() is not None:
+            self.is_scheduled = False
             self._aof.stop()
             raise OSError("Unable to turn on AOF. Check server logs.")
 
@@ -161,12 +163,14 @@ class Rewriter:
             child = self._world.fork_save(
                 self._folder.path(base.name), lambda: self._base(account.count), ended, account
             )
-        except OSError as error:
+        except RESOURCE_ERRORS as error:
             self._disk.accounts.close(account, AOF)
             self._aof.let_go()
-            self._log("warning", f"Can't rewrite append only file in background: {error.strerror}")
+            self._log("warning", f"Can't rewrite append only file in background: {error_text(error)}")
             self._failed()
-            return error.strerror or str(error)
+            # Without its first base the AOF holds nothing, so that rewrite has to be retried.
+            self.is_scheduled = self._aof.state == WAITING
+            return error_text(error)
         self._child = child
         self._began_ms = self._world.now_ms()
         self._aof.is_rewriting = True
@@ -183,8 +187,8 @@ class Rewriter:
             self._log("notice", "Background AOF rewrite terminated with success")
             try:
                 self._install()
-            except OSError as error:
-                failure = error.strerror or str(error)
+            except RESOURCE_ERRORS as error:
+                failure = error_text(error)
         if failure:
             self._aof.let_go()
             words = failure if failure.startswith(BY_SIGNAL) else f"terminated with error: {failure}"
@@ -237,6 +241,7 @@ class Rewriter:
 
     def tick(self) -> None:
         """Ten times a second: what was scheduled, and growth."""
+        self._folder.repair()
         if self._child is not None or self._disk.is_saving:
             return
         if self._world.now_ms() < self._limited_until_ms:

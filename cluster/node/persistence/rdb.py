@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 
+from starling.cluster.node.errors import RESOURCE_ERRORS, error_text
 from starling.cluster.node.log import Log
 from starling.cluster.node.persistence.accounts import RDB, Account, Accounts
 from starling.cluster.node.persistence.delays import slowed
@@ -112,10 +113,9 @@ class Disk:
             if not may_be_missing:
                 raise LoadError(f"{name}: {error.strerror}") from error
             return
-        except (OSError, CorruptFile) as error:
+        except (*RESOURCE_ERRORS, CorruptFile) as error:
             self._server.leftovers.add_databases([each.take_out() for each in self._server.databases])
-            reason = error.strerror if isinstance(error, OSError) else str(error)
-            raise LoadError(f"{name}: {reason}") from error
+            raise LoadError(f"{name}: {error_text(error)}") from error
         self.aux = loader.aux
         self._server.keep_libraries(loader.libraries)
         self.keys_loaded = loader.keys_loaded
@@ -147,7 +147,10 @@ class Disk:
                 "notice",
                 "Removing the RDB file used to feed replicas in a persistence-less instance",
             )
-            self._world.files.remove(options.dbfilename)
+            try:
+                self._world.files.remove(options.dbfilename)
+            except RESOURCE_ERRORS as error:
+                self._log("warning", f"Error removing {options.dbfilename}: {error_text(error)}")
         self._server.dirty = 0
 
     # saving
@@ -190,8 +193,8 @@ class Disk:
         wanted it: writes are refused only when a save fails that nobody waits for."""
         try:
             self._world.files.write_atomically(self._options.dbfilename, self.snapshot())
-        except OSError as error:
-            self._log("warning", f"Write error saving DB on disk: {error.strerror or error}")
+        except RESOURCE_ERRORS as error:
+            self._log("warning", f"Write error saving DB on disk: {error_text(error)}")
             return _FAILED
         self._saved(self._server.dirty)
         self._log("notice", "DB saved on disk")
@@ -242,12 +245,12 @@ class Disk:
             child = self._world.fork_save(
                 self._options.dbfilename, lambda: self.snapshot(count=account.count), ended, account
             )
-        except OSError as error:
+        except RESOURCE_ERRORS as error:
             self.accounts.close(account, RDB)
             self._noted(ok=False)
             self._failed_ms = self._world.now_ms()
-            self._log("warning", f"Can't save in background: fork: {error.strerror}")
-            return str(error)
+            self._log("warning", f"Can't save in background: fork: {error_text(error)}")
+            return error_text(error)
         self._child, self._child_since_ms, self._child_dirty = child, self._world.now_ms(), self._server.dirty
         self._log("notice", f"Background saving started by pid {child.pid}")
         return None
