@@ -78,6 +78,9 @@ def start(tmp_path: Path) -> Iterator[Start]:
         each.end()
         if each.process.stdout is not None:
             each.process.stdout.close()
+    # A node survives exceptions in its timers and callbacks, so only its log shows them.
+    for each in started:
+        assert not any("Unhandled error in" in line for line in each.lines), "\n".join(each.lines)
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:

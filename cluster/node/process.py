@@ -187,8 +187,9 @@ def _start_again(folder: str, delay_ms: int) -> None:
 
 
 def _allow_clients(world: OsWorld, options: Options, log: Log) -> None:
-    """maxclients is what the system allows at most."""
+    """Lowers maxclients to what the system allows, and sets spare descriptors aside."""
     possible = world.allow_descriptors(options.maxclients + DESCRIPTORS_RESERVED)
+    world.reserve_descriptors(has_bus=options.cluster_enabled)
     if possible < options.maxclients + DESCRIPTORS_RESERVED:
         options.set("maxclients", [str(max(1, possible - DESCRIPTORS_RESERVED))])
         log(

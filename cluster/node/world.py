@@ -23,6 +23,9 @@ Guests = Literal["clients", "members"]
 """Who comes by TLS. `tls-auth-clients` says whether clients show a certificate; members of the cluster always
 do."""
 
+PortKind = Literal["clients", "bus", "metrics"]
+"""What a listening port is for. When descriptors run short, clients are rejected first."""
+
 
 TLS_FAILED: Final = "SSL: "
 """Begins the reason why a connection was not made where the two ends did not agree on TLS: on versions, or on
@@ -129,7 +132,8 @@ class AppendFile(Protocol):
         """Makes all that was written outlast a power cut. Raises OSError."""
 
     def sync_soon(self, done: Callable[[str], None]) -> None:
-        """The same while the node goes on; done("") in the end, or done(why it failed)."""
+        """The same while the node goes on; done("") in the end, or done(why it failed). Never raises, and
+        needs no descriptor."""
 
     def close(self) -> None:
         """Without a sync; one that is under way goes on."""
@@ -145,7 +149,8 @@ class Files(Protocol):
         """The whole file; None when there is none. Raises OSError."""
 
     def write_atomically(self, name: str, chunks: bytes | Iterable[bytes]) -> None:
-        """Temporary file, fsync, rename, fsync of the folder. Raises OSError: the old file stays."""
+        """Temporary file, fsync, rename, fsync of the folder. Raises OSError: the old file stays, unless
+        only the last step failed."""
 
     def replace(self, name: str, data: bytes, *, durable: bool) -> None:
         """As write_atomically(), and quick where it need not be `durable`: then a killed process leaves a
@@ -153,8 +158,8 @@ class Files(Protocol):
         case, at `name` + SYNCED. Raises OSError: the old file stays."""
 
     def sync_soon(self, name: str) -> None:
-        """Makes a file, as it is now, outlast a power cut while the node goes on. Where the disk fails, so
-        will the next write."""
+        """Makes a file, as it is now, outlast a power cut while the node goes on. A failure goes to
+        World.report_error()."""
 
     def append(self, name: str, data: bytes) -> None:
         """Appends and fsyncs. Raises OSError."""
@@ -207,6 +212,8 @@ class World(Protocol):
     keepalive_s: int
     source_host: str
     on_error: Callable[[str, Exception], None]
+    on_rejected: Callable[[PortKind], bytes]
+    """Called for a connection that is closed at once for lack of descriptors; returns what to send it."""
 
     def report_error(self, where: str, error: Exception) -> None:
         """Passes a caught exception to `on_error`. The simulator re-raises any that it did not inject, so
@@ -235,7 +242,8 @@ class World(Protocol):
         """Random bytes that nobody can guess."""
 
     def call_at(self, when_ms: int, callback: Callable[[], None]) -> Timer:
-        """Calls back at now_ms() >= when_ms."""
+        """Calls back at now_ms() >= when_ms. Never raises: a process that has no memory left for a timer
+        exits, because whatever relied on that timer would hang."""
 
     def use_tls(self, options: Options) -> None:
         """Has new connections by TLS go by the tls-* directives as they are now; those that stand stay.
@@ -249,6 +257,7 @@ class World(Protocol):
         *,
         backlog: int = 511,
         tls: Guests | None = None,
+        kind: PortKind = "bus",
     ) -> Listener:
         """`host` "*" is every IPv4 address, "::*" every IPv6 one. Raises OSError (port in use)."""
 

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable
 from typing import NoReturn
 
 from starling.cluster.node.errors import RESOURCE_ERRORS, error_text
-from starling.cluster.node.world import STOPPED, ChildAccount, Endpoint, Guests, Link
+from starling.cluster.node.world import STOPPED, ChildAccount, Endpoint, Guests, Link, PortKind
 from starling.cluster.server.context import Usage
 from starling.cluster.server.gauge import Allocated
 from starling.cluster.spec.options import Options
@@ -185,6 +185,7 @@ class SimWorld:
         self.files = SimFiles(simulation, host, disk)
         self.errors = disk.errors
         self.on_error: Callable[[str, Exception], None] = lambda _where, _error: None
+        self.on_rejected: Callable[[PortKind], bytes] = lambda _kind: b""
         self.exit_code: int | None = None
         self.lines: list[str] = []
         self._disk = disk
@@ -285,8 +286,9 @@ class SimWorld:
         *,
         backlog: int = 511,
         tls: Guests | None = None,
+        kind: PortKind = "bus",
     ) -> SimListener:
-        del backlog, tls
+        del backlog, tls, kind
         self.errors.check("listen")
 
         def guarded() -> Endpoint:

@@ -17,7 +17,7 @@ from starling.cluster.node.clients.addresses import PROTECTED, is_local, shown_a
 from starling.cluster.node.clients.memory import ClientMemory
 from starling.cluster.node.clients.traffic import Traffic
 from starling.cluster.node.log import Log, Throttle
-from starling.cluster.node.world import Link, World
+from starling.cluster.node.world import Link, PortKind, World
 from starling.cluster.server.client_line import describe
 from starling.cluster.server.context import Context, Server
 from starling.cluster.session.session import Kind, Session
@@ -87,6 +87,7 @@ class Clients:
         self.is_reading_several = False
         """Whether what they all have written is seen to when all have been served, and not after each."""
         host.world.around_reads(self._begin_reads, self._end_reads)
+        host.world.on_rejected = self._rejected
         self.accepted = 0
         self.traffic = Traffic()
         self.reset_statistics()
@@ -95,6 +96,17 @@ class Clients:
         """CONFIG RESETSTAT."""
         self.refused = self.closed_for_output = 0
         self.traffic.reset()
+
+    def too_many_error(self) -> bytes:
+        """The reply to a client for which there is no room."""
+        if self.host.options.cluster_enabled:
+            return b"-ERR max number of clients + cluster connections reached\r\n"
+        return b"-ERR max number of clients reached\r\n"
+
+    def _rejected(self, kind: PortKind) -> bytes:
+        self.refused += 1
+        self.complain("warning", f"Rejected a connection ({kind}): too many open files. Raise 'ulimit -n'.")
+        return self.too_many_error() if kind == "clients" else b""
 
     def _begin_reads(self) -> None:
         self.is_reading_several = True
@@ -241,9 +253,7 @@ class ClientConnection:
     def _refusal(self, link: Link) -> bytes:
         host = self._clients.host
         if len(self._clients.connections) >= host.options.maxclients:
-            if host.options.cluster_enabled:
-                return b"-ERR max number of clients + cluster connections reached\r\n"
-            return b"-ERR max number of clients reached\r\n"
+            return self._clients.too_many_error()
         if host.is_protected() and not is_local(link.peer_address):
             return PROTECTED
         return b""
@@ -454,7 +464,16 @@ class ClientConnection:
     def _go_on(self) -> None:
         if self._link is not None:
             self._link.resume_reading()
+            self._process_from_timer()
+
+    def _process_from_timer(self) -> None:
+        """An exception leaves requests half served and replies unsent, so the client is disconnected. The
+        World does the same when received() raises."""
+        try:
             self._process()
+        except Exception as error:
+            self.abort()
+            self._clients.host.world.report_error("a connection", error)
 
     def _serve_all(self, out: bytearray) -> None:
         """Until there is no whole request any more, one has to wait, the replies are too many, or it is the
@@ -534,7 +553,7 @@ class ClientConnection:
         if self.session.close_after_reply:
             self.close()
         elif was_full:
-            self._clients.host.world.call_at(now_ms, self._process)
+            self._clients.host.world.call_at(now_ms, self._process_from_timer)
 
     def _refuse_protocol(self, error: ProtocolError, out: bytearray) -> None:
         """What follows cannot be told apart any more: say so, and close."""
@@ -575,7 +594,7 @@ class ClientConnection:
             context.argv = []
         else:
             # Not from here: whoever finishes requests is in the middle of a list of them.
-            self._clients.host.world.call_at(self._clients.host.world.now_ms(), self._process)
+            self._clients.host.world.call_at(self._clients.host.world.now_ms(), self._process_from_timer)
 
 
 def _limit_class(session: Session) -> str:

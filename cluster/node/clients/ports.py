@@ -125,6 +125,7 @@ class ClientPorts:
                 self._acceptor(way),
                 backlog=self._options.tcp_backlog,
                 tls="clients" if way == "TLS" else None,
+                kind="metrics" if way == "HTTP" else "clients",
             )
         except OSError as error:
             if host != address and error.errno in _NO_SUCH_ADDRESS:

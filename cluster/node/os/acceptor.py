@@ -3,17 +3,25 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import socket
 from collections.abc import Callable
 from typing import Any
 
+from starling.cluster.node.os.descriptors import RESERVE
+from starling.cluster.node.world import PortKind
+
 _PAUSE_S = 0.1
 """Where the process has no descriptor left, the next connection waits for so long."""
+_DISCARDED_BYTES = 1 << 16
 
 
 class Acceptor:
     """Hands over each connection, with its peer's address. `at_once` is how many one turn of the loop may
-    bring: whoever is connected has his requests served in between."""
+    bring: whoever is connected has his requests served in between.
+
+    A connection that would use up reserved descriptors is sent what `rejected` returns, and closed.
+    """
 
     def __init__(
         self,
@@ -22,11 +30,15 @@ class Acceptor:
         accepted: Callable[[socket.socket, Any], None],
         *,
         at_once: int = 1,
+        kind: PortKind = "bus",
+        rejected: Callable[[], bytes] = bytes,
     ) -> None:
         self._loop = loop
         self._sock = sock
         self._accepted = accepted
         self._at_once = at_once
+        self._kind = kind
+        self._rejected = rejected
         self.port = 0 if sock.family == socket.AF_UNIX else int(sock.getsockname()[1])
         loop.add_reader(sock.fileno(), self._readable)
 
@@ -41,15 +53,30 @@ class Acceptor:
             if self._sock.fileno() < 0:
                 return
             try:
-                accepted, address = self._sock.accept()
+                accepted, address = RESERVE.open(self._sock.accept)
             except (BlockingIOError, ConnectionAbortedError):
                 return
             except OSError:
                 self._loop.remove_reader(self._sock.fileno())
                 self._loop.call_later(_PAUSE_S, self._go_on)
                 return
-            accepted.setblocking(False)
-            self._accepted(accepted, address)
+            try:
+                accepted.setblocking(False)
+                if RESERVE.admits(self._kind):
+                    self._accepted(accepted, address)
+                else:
+                    self._reject(accepted)
+            except Exception:
+                accepted.close()
+                raise
+
+    def _reject(self, sock: socket.socket) -> None:
+        reply = self._rejected()
+        with sock, contextlib.suppress(OSError):
+            sock.send(reply)
+            # Closing with unread input resets the connection, and the peer may then miss the reply.
+            sock.recv(_DISCARDED_BYTES)
+        RESERVE.refill()
 
     def _go_on(self) -> None:
         if self._sock.fileno() >= 0:

@@ -9,7 +9,9 @@ import threading
 from collections.abc import Callable
 from pathlib import Path
 
-from starling.cluster.node.os.files import sync_folder
+from starling.cluster.node.errors import error_text
+from starling.cluster.node.os.descriptors import open_file
+from starling.cluster.node.os.files import run_in_thread, sync_folder
 
 
 class OsAppendFile:
@@ -20,11 +22,18 @@ class OsAppendFile:
         path = Path(name)
         is_new = not path.exists()
         self._loop = loop
-        self._descriptor = os.open(path, os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC, 0o644)
-        self.size_bytes = os.fstat(self._descriptor).st_size
+        self._descriptor = open_file(path, os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o644)
         self._is_torn = False
-        if is_new:
-            sync_folder(path.parent)
+        self._users = 1
+        """The owner and each fsync thread. The last of them closes the descriptor."""
+        self._users_lock = threading.Lock()
+        try:
+            self.size_bytes = os.fstat(self._descriptor).st_size
+            if is_new:
+                sync_folder(path.parent)
+        except BaseException:
+            self.close()
+            raise
 
     def write(self, data: bytes) -> None:
         """A write that the disk takes only half of is cut away again: what comes later must not follow half
@@ -36,7 +45,7 @@ class OsAppendFile:
         try:
             while written < len(data):
                 written += os.write(self._descriptor, view[written:])
-        except OSError:
+        except (OSError, MemoryError):
             if written:
                 self._is_torn = True
                 self._cut()
@@ -51,22 +60,28 @@ class OsAppendFile:
         os.fdatasync(self._descriptor)
 
     def sync_soon(self, done: Callable[[str], None]) -> None:
-        """On a thread with a descriptor of its own, so that the file may be closed meanwhile."""
-        descriptor = os.dup(self._descriptor)
+        """The thread shares the descriptor, as there may be none left to dup() it into."""
+        with self._users_lock:
+            self._users += 1
 
         def work() -> None:
             reason = ""
             try:
-                os.fdatasync(descriptor)
-            except OSError as error:
-                reason = os.strerror(error.errno or 0)
-            finally:
-                os.close(descriptor)
+                self.sync()
+            except (OSError, MemoryError) as error:
+                reason = os.strerror(error.errno or 0) if isinstance(error, OSError) else error_text(error)
+            self.close()
             # The loop may have been closed meanwhile: then nobody waits for the word.
             with contextlib.suppress(RuntimeError):
                 self._loop.call_soon_threadsafe(done, reason)
 
-        threading.Thread(target=work, name="fsync", daemon=True).start()
+        run_in_thread(work)
 
     def close(self) -> None:
-        os.close(self._descriptor)
+        with self._users_lock:
+            self._users -= 1
+            if self._users:
+                return
+        # The descriptor is released even if close() fails, and only an fsync promises anything.
+        with contextlib.suppress(OSError):
+            os.close(self._descriptor)

@@ -11,9 +11,10 @@ import fcntl
 import os
 import stat
 import threading
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 
+from starling.cluster.node.os.descriptors import open_file, read_file
 from starling.cluster.node.world import SYNCED
 
 _WRITE_ANYWAY = os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC
@@ -27,10 +28,12 @@ class OsFiles:
 
     def __init__(self) -> None:
         self._locks: list[int] = []
+        self.on_sync_error: Callable[[Exception], None] = lambda _error: None
+        """Called, on any thread, when sync_soon() fails."""
 
     def read(self, name: str) -> bytes | None:
         try:
-            return Path(name).read_bytes()
+            return read_file(name)
         except FileNotFoundError:
             return None
 
@@ -49,13 +52,13 @@ class OsFiles:
                 _link_anew(name, f"{name}.kept")
                 Path(f"{name}.kept").rename(name + SYNCED)
             return
-        descriptor = os.open(spare, _WRITE_ANYWAY, 0o644)
+        descriptor = open_file(spare, _WRITE_ANYWAY, 0o644)
         status = os.fstat(descriptor)
         if status.st_nlink > 1:
             # It is a backup as well: ours of what the disk has, or someone's.
             os.close(descriptor)
             Path(spare).unlink()
-            descriptor = os.open(spare, _WRITE_ANYWAY, 0o644)
+            descriptor = open_file(spare, _WRITE_ANYWAY, 0o644)
         try:
             left = data
             while left:
@@ -70,7 +73,7 @@ class OsFiles:
         path = _file(name)
         temporary = temporary_path(path, os.getpid())
         try:
-            with temporary.open("wb") as file:
+            with open(temporary, "wb", opener=open_file) as file:
                 with contextlib.suppress(FileNotFoundError):
                     # Who was kept from reading the old one is to be kept from the new one as well.
                     os.fchmod(file.fileno(), stat.S_IMODE(path.stat().st_mode))
@@ -87,12 +90,18 @@ class OsFiles:
         sync_folder(path.parent)
 
     def sync_soon(self, name: str) -> None:
-        threading.Thread(target=_sync, args=(name,), name="fsync", daemon=True).start()
+        def work() -> None:
+            try:
+                _sync(name)
+            except (OSError, MemoryError) as error:
+                self.on_sync_error(error)
+
+        run_in_thread(work)
 
     def append(self, name: str, data: bytes) -> None:
         path = Path(name)
         is_new = not path.exists()
-        with path.open("ab") as file:
+        with open(path, "ab", opener=open_file) as file:
             file.write(data)
             file.flush()
             os.fsync(file.fileno())
@@ -100,7 +109,7 @@ class OsFiles:
             sync_folder(path.parent)
 
     def read_parts(self, name: str, part_bytes: int) -> Iterator[bytes]:
-        with _file(name).open("rb") as file:
+        with open(_file(name), "rb", opener=open_file) as file:
             while part := file.read(part_bytes):
                 yield part
 
@@ -111,7 +120,7 @@ class OsFiles:
             return None
 
     def truncate(self, name: str, size_bytes: int) -> None:
-        with Path(name).open("r+b") as file:
+        with open(name, "r+b", opener=open_file) as file:
             file.truncate(size_bytes)
             os.fsync(file.fileno())
 
@@ -134,7 +143,7 @@ class OsFiles:
         return str(Path.cwd())
 
     def lock(self, name: str) -> bool:
-        handle = os.open(name, os.O_CREAT | os.O_RDWR | os.O_CLOEXEC, 0o644)
+        handle = open_file(name, os.O_CREAT | os.O_RDWR, 0o644)
         try:
             fcntl.flock(handle, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
@@ -166,18 +175,26 @@ def _exchange(new: str, old: str) -> None:
         Path(new).rename(old)
 
 
+def run_in_thread(fsync: Callable[[], None]) -> None:
+    """Runs an fsync on a thread, or right here if no thread can be started: a pause beats a skipped fsync."""
+    try:
+        threading.Thread(target=fsync, name="fsync", daemon=True).start()
+    except (RuntimeError, MemoryError):
+        fsync()
+
+
 _SYNCING = threading.Lock()
 
 
 def _sync(name: str) -> None:
     """Meanwhile the file has a second name, so that replace() does not write into it."""
     linked = f"{name}.syncing"
-    with _SYNCING, contextlib.suppress(OSError):
+    with _SYNCING:
         try:
             _link_anew(name, linked)
         except OSError:  # files cannot have two names here
             linked = name
-        with Path(linked).open("rb") as file:
+        with open(linked, "rb", opener=open_file) as file:
             os.fsync(file.fileno())
         sync_folder(Path(name).parent)
         if linked != name:
@@ -191,7 +208,7 @@ def _link_anew(name: str, linked: str) -> None:
 
 def sync_folder(folder: Path) -> None:
     """Makes a rename in `folder` last through a power cut. Raises OSError."""
-    handle = os.open(folder, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+    handle = open_file(folder, os.O_RDONLY | os.O_DIRECTORY)
     try:
         os.fsync(handle)
     finally:

@@ -25,6 +25,8 @@ from pathlib import Path
 from struct import Struct
 from typing import NoReturn
 
+from starling.cluster.node.errors import error_text
+from starling.cluster.node.os.descriptors import RESERVE
 from starling.cluster.node.os.files import OsFiles, temporary_path
 from starling.cluster.node.world import BY_SIGNAL, ChildAccount
 
@@ -62,19 +64,21 @@ class ForkedChild:
         self._account = account
         self._clean = clean
         self._status: int | None = None
-        self._data, data_end = os.pipe()
-        self._failure, failure_end = os.pipe()
-        self._reports, reports_end = os.pipe()
-        with contextlib.suppress(OSError):
-            fcntl.fcntl(self._data, _F_SETPIPE_SZ, _PIPE_BYTES)
+        self._lost_chunk = ""
+        """Why a chunk was not delivered. Whatever follows it is useless."""
         parent = os.getpid()
-        begin_ns = time.perf_counter_ns()
+        pipes: list[int] = []
         try:
+            for _ in range(3):
+                pipes += RESERVE.open(os.pipe)
+            self._data, data_end, self._failure, failure_end, self._reports, reports_end = pipes
+            with contextlib.suppress(OSError):
+                fcntl.fcntl(self._data, _F_SETPIPE_SZ, _PIPE_BYTES)
+            begin_ns = time.perf_counter_ns()
             self.pid = os.fork()
-        except OSError:
-            for pair in ((self._data, data_end), (self._failure, failure_end), (self._reports, reports_end)):
-                for descriptor in pair:
-                    os.close(descriptor)
+        except BaseException:
+            for descriptor in pipes:
+                os.close(descriptor)
             raise
         if self.pid == 0:
             _live_as_child(parent, produce, write, account, data_end, failure_end, reports_end)
@@ -111,7 +115,8 @@ class ForkedChild:
             _, status = os.waitpid(self.pid, 0)
             self._status = os.waitstatus_to_exitcode(status)
             if self._status < 0:
-                self._clean(self.pid)
+                with contextlib.suppress(OSError):  # a leftover file must not keep `done` from being called
+                    self._clean(self.pid)
         return self._status
 
     def _readable(self) -> None:
@@ -119,10 +124,15 @@ class ForkedChild:
             data = os.read(self._data, _CHUNK_BYTES)
         except BlockingIOError:
             return
-        if data:
-            self._chunk(data)
-        else:
+        if not data:
             self._ended()
+        elif not self._lost_chunk:
+            try:
+                self._chunk(data)
+            except Exception as error:
+                self._lost_chunk = error_text(error)
+                self.kill()
+                raise
 
     def _take_reports(self) -> None:
         """The newest is all that counts; each is written, and so read, as a whole."""
@@ -149,7 +159,7 @@ class ForkedChild:
             reason = f"{BY_SIGNAL}{-code}"
         elif code and not reason:
             reason = f"exited with code {code}"
-        self._done(reason)
+        self._done(self._lost_chunk or reason)
 
 
 def _live_as_child(
@@ -169,12 +179,13 @@ def _live_as_child(
             signal.signal(number, signal.SIG_DFL)
         _end_with(parent)
         gc.disable()  # a collection would write to every object's header, and copy every page
+        RESERVE.forget()
         _close_all_but(data_end, failure_end, reports_end)
         write(produce() if account is None else _reported(produce(), account, reports_end), data_end)
         code = 0
     except BaseException as error:
         with contextlib.suppress(OSError):
-            os.write(failure_end, _reason(error).encode()[:4096])
+            os.write(failure_end, error_text(error).encode()[:4096])
     finally:
         os._exit(code)
 
@@ -206,12 +217,6 @@ def _end_with(parent: int) -> None:
         _LIBC.prctl(_PR_SET_PDEATHSIG, signal.SIGUSR2, 0, 0, 0)
     if os.getppid() != parent:  # it has ended before we asked to be told
         raise _ParentGone
-
-
-def _reason(error: BaseException) -> str:
-    """Of a system's error its words: the file's name would be a temporary one."""
-    words = error.strerror if isinstance(error, OSError) else ""
-    return words or str(error) or type(error).__name__
 
 
 def _reported(chunks: Iterable[bytes], account: ChildAccount, descriptor: int) -> Iterator[bytes]:

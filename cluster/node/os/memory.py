@@ -10,12 +10,13 @@ from __future__ import annotations
 
 import ctypes
 import os
+import resource
 import sys
 import time
 from collections.abc import Callable
 from dataclasses import replace
-from pathlib import Path
 
+from starling.cluster.node.os.descriptors import read_file
 from starling.cluster.node.os.heap import Heap
 from starling.cluster.node.os.tally import begin_tally, tallied_bytes
 from starling.cluster.server.gauge import Allocated
@@ -98,5 +99,12 @@ def _counter() -> Callable[[], Allocated]:
 def resident() -> Allocated:
     """For a C library that keeps its figures to itself: all that is resident. It grows as what is allocated
     does but does not shrink with it, so eviction may take more than it must."""
-    pages = int(Path("/proc/self/statm").read_text().split()[1])
-    return Allocated(0, pages * os.sysconf("SC_PAGE_SIZE"))
+    return Allocated(0, resident_bytes())
+
+
+def resident_bytes() -> int:
+    """The resident set size; its peak if /proc cannot be read, because INFO must answer regardless."""
+    try:
+        return int(read_file("/proc/self/statm").split()[1]) * os.sysconf("SC_PAGE_SIZE")
+    except OSError:
+        return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * 1024

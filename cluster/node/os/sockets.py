@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import errno
+import os
 import socket
 import stat
 from collections.abc import Callable
@@ -12,6 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from starling.cluster.node.os.datagrams import receive
+from starling.cluster.node.os.descriptors import RESERVE
 
 _DATAGRAMS_A_TURN = 256
 _CALM_DATAGRAMS = 300
@@ -57,7 +59,12 @@ class OsDatagramPort:
             found = receive(self._sock, _DATAGRAMS_A_TURN)
             self._taken += len(found)
             for data, host, port in found:
-                self._received(data, host, port)
+                try:
+                    self._received(data, host, port)
+                except Exception as error:
+                    self._loop.call_exception_handler(
+                        {"message": "a datagram failed", "where": "a datagram", "exception": error}
+                    )
 
     def _choose_pace(self) -> None:
         """The next look is when something has come, or after a while."""
@@ -103,8 +110,10 @@ async def connected_socket(source: str, host: str, port: int) -> tuple[socket.so
 
 
 async def _connected(family: int, source: str, address: tuple[Any, ...]) -> socket.socket:
-    sock = socket.socket(family, socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
+    sock = _new_socket(family, socket.SOCK_STREAM)
     try:
+        if not RESERVE.admits("outgoing"):
+            raise OSError(errno.EMFILE, os.strerror(errno.EMFILE))
         if source:
             sock.bind((source, 0))
         await asyncio.get_running_loop().sock_connect(sock, address)
@@ -129,13 +138,17 @@ def set_stream_options(sock: socket.socket, keepalive_s: int, stall_ms: int = 0)
 
 def address_towards(host: str) -> str:
     """The address from which the system sends to that one; "" where it has no way there."""
-    with socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET, socket.SOCK_DGRAM) as sock:
-        try:
+    try:
+        with _new_socket(socket.AF_INET6 if ":" in host else socket.AF_INET, socket.SOCK_DGRAM) as sock:
             # Of a datagram socket this sends nothing. Any port will do but 0.
             sock.connect((host, 1))
-        except OSError:
-            return ""
-        return str(sock.getsockname()[0])
+            return str(sock.getsockname()[0])
+    except OSError:
+        return ""
+
+
+def _new_socket(family: int, kind: int) -> socket.socket:
+    return RESERVE.open(lambda: socket.socket(family, kind | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC))
 
 
 def _family_and_host(host: str) -> tuple[socket.AddressFamily, str]:
@@ -148,7 +161,7 @@ def _family_and_host(host: str) -> tuple[socket.AddressFamily, str]:
 
 def _bound(host: str, port: int, kind: socket.SocketKind) -> socket.socket:
     family, address = _family_and_host(host)
-    sock = socket.socket(family, kind | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC)
+    sock = _new_socket(family, kind)
     try:
         if family == socket.AF_INET6:
             sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)
@@ -187,7 +200,7 @@ def unix_socket(path: str, mode: int, backlog: int) -> socket.socket:
         if not stat.S_ISSOCK(Path(path).lstat().st_mode):
             raise OSError(errno.EADDRINUSE, "Address already in use")
         Path(path).unlink()
-    sock = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC)
+    sock = _new_socket(socket.AF_UNIX, socket.SOCK_STREAM)
     try:
         sock.bind(path)
         if mode:

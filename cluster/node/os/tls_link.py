@@ -41,12 +41,13 @@ class TlsLink(SocketLink):
         handshake_s: float,
         reads_max: int = 1,
     ) -> None:
-        SocketLink.__init__(self, turns, sock, peer_name, endpoint, reads_max)
         self.on_settled: Callable[[TlsLink], None] | None = None
         self._incoming, self._outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
         self._tls = context.wrap_bio(
             self._incoming, self._outgoing, context.protocol == ssl.PROTOCOL_TLS_SERVER
         )
+        # After what may fail: from here on the poller knows this link.
+        SocketLink.__init__(self, turns, sock, peer_name, endpoint, reads_max)
         self._is_connected = self._has_peer_closed = False
         self._failure = ""
         self._encrypted = b""
@@ -57,7 +58,10 @@ class TlsLink(SocketLink):
 
     def begin(self) -> None:
         """Begins the handshake: a client speaks first."""
-        self._decrypt()
+        try:
+            self._decrypt()
+        except Exception as error:
+            self.fail(error)
 
     def resume_reading(self) -> None:
         SocketLink.resume_reading(self)

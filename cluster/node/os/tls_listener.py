@@ -14,7 +14,7 @@ from collections.abc import Callable
 from starling.cluster.node.os.acceptor import Acceptor
 from starling.cluster.node.os.tls_link import TlsLink
 from starling.cluster.node.os.turns import Turns
-from starling.cluster.node.world import Endpoint
+from starling.cluster.node.world import Endpoint, PortKind
 
 HANDSHAKE_S = 10.0
 HANDSHAKES_MAX = 512
@@ -29,18 +29,28 @@ class TlsListener:
         sock: socket.socket,
         accept: Callable[[socket.socket], Endpoint],
         context: Callable[[], ssl.SSLContext],
+        kind: PortKind,
+        rejected: Callable[[], object],
     ) -> None:
         self._turns = turns
         self._accept = accept
         self._context = context
         self.handshakes: dict[TlsLink, None] = {}
         """Those under way, the oldest first."""
-        self._acceptor = Acceptor(turns.loop, sock, self._accepted)
+        self._rejected = rejected
+        self._acceptor = Acceptor(turns.loop, sock, self._accepted, kind=kind, rejected=self._reject)
         self.port = self._acceptor.port
 
     def close(self) -> None:
         """Connections that stand stay."""
         self._acceptor.close()
+
+    def _reject(self) -> bytes:
+        """No reply is possible before a handshake. The oldest one makes room for the peer's next attempt."""
+        self._rejected()
+        if self.handshakes:
+            next(iter(self.handshakes)).abort()
+        return b""
 
     def _accepted(self, sock: socket.socket, peer_name: object) -> None:
         if len(self.handshakes) >= HANDSHAKES_MAX:

@@ -70,21 +70,33 @@ class Turns:
             if not ready:
                 return
             self.is_turning = True
-            self.before()
             try:
+                self.before()
                 for descriptor, events in ready:
                     link = self.links.get(descriptor)
                     if link is not None:
                         link.serve(events)
                 self.after()
+            except Exception:
+                # `after` writes the AOF and nodes.conf. Without it, these replies would promise too much.
+                self._abort_served(ready)
+                raise
             finally:
                 self.is_turning = False
                 self._flush()
 
+    def _abort_served(self, ready: list[tuple[int, int]]) -> None:
+        served = [self.links[descriptor] for descriptor, _ in ready if descriptor in self.links]
+        for link in served + self._writing:
+            link.abort()
+
     def _flush(self) -> None:
         writing, self._writing = self._writing, []
         for link in writing:
-            link.flush()
+            try:
+                link.flush()
+            except Exception as error:
+                link.fail(error)
 
 
 class SocketLink:
@@ -109,13 +121,23 @@ class SocketLink:
         self._taken_bytes = 0
         """Of the first in the queue."""
         self._is_full = self._is_ending = self._will_retry = False
-        turns.links[self._descriptor] = self
         self._watch(_READING)
+        turns.links[self._descriptor] = self
 
     def begin(self) -> None:
         """Tells the endpoint that it is connected."""
-        if self._endpoint is not None:
-            self._endpoint.connected(self)
+        try:
+            if self._endpoint is not None:
+                self._endpoint.connected(self)
+        except Exception as error:
+            self.fail(error)
+
+    def fail(self, error: Exception) -> None:
+        """Reports an exception that concerns only this connection, and aborts the connection."""
+        self.abort()
+        self._turns.loop.call_exception_handler(
+            {"message": "a connection failed", "where": "a connection", "exception": error}
+        )
 
     # the endpoint's side
 
@@ -172,13 +194,13 @@ class SocketLink:
             except OSError as error:
                 self._end(reason_of(error))
                 return
+            except MemoryError as error:
+                self.fail(error)
+                return
             try:
                 self._received(data)
             except Exception as error:
-                self._turns.loop.call_exception_handler(
-                    {"message": "a connection failed", "exception": error}
-                )
-                self.abort()
+                self.fail(error)
             reads = reads - 1 if reads > 1 and len(data) == READ_BYTES else 0
 
     def flush(self) -> None:
@@ -243,7 +265,7 @@ class SocketLink:
 
     def _retry(self) -> None:
         self._will_retry = False
-        self.flush()
+        self._turns.will_write(self)
 
     def _peer_closed(self) -> None:
         """A peer that has closed its half is gone, as Redis sees it."""
@@ -285,7 +307,7 @@ class SocketLink:
 
     def _watch(self, events: int) -> None:
         """A descriptor that is watched for nothing would still tell of its peer's end, again and again."""
-        before, self._watched = self._watched, events
+        before = self._watched
         if events == before:
             return
         if not events:
@@ -294,3 +316,4 @@ class SocketLink:
             self._turns.epoll.modify(self._descriptor, events)
         else:
             self._turns.epoll.register(self._descriptor, events)
+        self._watched = events

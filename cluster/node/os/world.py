@@ -15,16 +15,19 @@ import sys
 import time
 import traceback
 from collections.abc import Callable, Coroutine, Iterable
+from functools import partial
 from pathlib import Path
 from typing import Any, NoReturn, TextIO
 
 import uvloop
 
+from starling.cluster.node.errors import error_text
 from starling.cluster.node.os.acceptor import Acceptor
 from starling.cluster.node.os.append import OsAppendFile
+from starling.cluster.node.os.descriptors import RESERVE
 from starling.cluster.node.os.files import OsFiles
 from starling.cluster.node.os.fork import ForkedChild, into_file, into_pipe, without_file
-from starling.cluster.node.os.memory import OsMemory
+from starling.cluster.node.os.memory import OsMemory, resident_bytes
 from starling.cluster.node.os.oom_score import OomScore
 from starling.cluster.node.os.sockets import (
     OsDatagramPort,
@@ -39,14 +42,16 @@ from starling.cluster.node.os.tls import TlsContexts, load_contexts, reason_of
 from starling.cluster.node.os.tls_link import TlsLink
 from starling.cluster.node.os.tls_listener import TlsListener
 from starling.cluster.node.os.turns import SocketLink, Turns
-from starling.cluster.node.world import ChildAccount, Endpoint, Guests, Link
+from starling.cluster.node.world import ChildAccount, Endpoint, Guests, Link, PortKind
 from starling.cluster.server.context import Usage
 from starling.cluster.server.gauge import Allocated
 from starling.cluster.spec.options import Options
 
 _UNIX_BACKLOG = 511
 _ACCEPTED_AT_ONCE = 100
-_RELEASE_EVERY_S = 0.1
+_MAINTAIN_EVERY_MS = 100
+_EXTRA_DESCRIPTORS = 4096
+"""Requested beyond maxclients + 32 where the hard limit allows, for bus links and TLS handshakes."""
 _READS_OF_OWN = 4
 """A connection that we have made is read so often in a turn: a primary's stream has the writes of all its
 clients."""
@@ -72,7 +77,11 @@ class OsTimer:
 
     def _arm(self) -> None:
         delay_ms = max(0, self._when_ms - self._world.now_ms())
-        self._handle = self._world.loop.call_later(delay_ms / 1000, self._fire)
+        try:
+            self._handle = self._world.loop.call_later(delay_ms / 1000, self._fire)
+        except MemoryError:
+            self._world.log("Out of memory allocating a timer. Exiting.")
+            self._world.abort(1)
 
     def _fire(self) -> None:
         self._handle = None  # it leads back here: all this would stay until the cyclic collector came
@@ -105,12 +114,18 @@ class OsWorld:
         self._tls: TlsContexts | None = None
         self._turns = Turns(self.loop)
         self.on_error: Callable[[str, Exception], None] = self._log_error
+        self.on_rejected: Callable[[PortKind], bytes] = lambda _kind: b""
         self.loop.set_exception_handler(self._loop_failed)
+        self.files.on_sync_error = self._sync_failed
 
     def report_error(self, where: str, error: Exception) -> None:
         # Formatting a traceback needs memory, which may be the very thing that ran out.
         with contextlib.suppress(MemoryError):
             self.on_error(where, error)
+
+    def _sync_failed(self, error: Exception) -> None:
+        with contextlib.suppress(RuntimeError):  # the loop has been closed
+            self.loop.call_soon_threadsafe(self.report_error, "a background fsync", error)
 
     def _log_error(self, where: str, error: Exception) -> None:
         self.log(f"Unhandled error in {where}: {''.join(traceback.format_exception(error))}")
@@ -124,16 +139,17 @@ class OsWorld:
 
     def run(self) -> int:
         """Runs until stop(); the exit code."""
-        self._release_some_memory()
+        self._maintain()
         try:
             self.loop.run_forever()
         finally:
             self.close()
         return self.exit_code
 
-    def _release_some_memory(self) -> None:
+    def _maintain(self) -> None:
+        self.call_at(self.now_ms() + _MAINTAIN_EVERY_MS, self._maintain)
+        RESERVE.refill()
         self._memory.heap.release_some()
-        self.loop.call_later(_RELEASE_EVERY_S, self._release_some_memory)
 
     def close(self) -> None:
         """Lets go of the loop; nothing works any more."""
@@ -151,12 +167,19 @@ class OsWorld:
 
     def allow_descriptors(self, count: int) -> int:
         soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-        if resource.RLIM_INFINITY != soft < count:
-            possible = count if hard == resource.RLIM_INFINITY else min(count, hard)
+        for wanted in (count + _EXTRA_DESCRIPTORS, count):
+            if soft == resource.RLIM_INFINITY or soft >= wanted:
+                break
+            possible = wanted if hard == resource.RLIM_INFINITY else min(wanted, hard)
             with contextlib.suppress(ValueError, OSError):
                 resource.setrlimit(resource.RLIMIT_NOFILE, (possible, hard))
                 soft = possible
         return count if soft == resource.RLIM_INFINITY else min(count, soft)
+
+    def reserve_descriptors(self, *, has_bus: bool) -> None:
+        """Sets spare descriptors aside for the rest of the process's life: see os/descriptors.py."""
+        limit, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
+        RESERVE.resize(sys.maxsize if limit == resource.RLIM_INFINITY else limit, has_bus=has_bus)
 
     def on_signal(self, number: signal.Signals, callback: Callable[[], None]) -> None:
         """Calls back in the loop when the signal arrives, also when that is before the loop runs: uvloop
@@ -202,6 +225,7 @@ class OsWorld:
         *,
         backlog: int = 511,
         tls: Guests | None = None,
+        kind: PortKind = "bus",
     ) -> Acceptor | TlsListener:
         sock = stream_socket(host, port, backlog)
 
@@ -210,8 +234,9 @@ class OsWorld:
             return accept()
 
         if tls is None:
-            return self._serve(sock, prepare)
-        listener = TlsListener(self._turns, sock, prepare, lambda: self._contexts().of(tls))
+            return self._serve(sock, prepare, kind)
+        rejected = partial(self._rejected, kind)
+        listener = TlsListener(self._turns, sock, prepare, lambda: self._contexts().of(tls), kind, rejected)
         self._listeners.append(listener)
         return listener
 
@@ -219,13 +244,19 @@ class OsWorld:
         self._turns.before, self._turns.after = before, after
 
     def listen_unix(self, path: str, mode: int, accept: Callable[[], Endpoint]) -> Acceptor:
-        return self._serve(unix_socket(path, mode, _UNIX_BACKLOG), lambda _accepted: accept())
+        return self._serve(unix_socket(path, mode, _UNIX_BACKLOG), lambda _accepted: accept(), "clients")
 
-    def _serve(self, sock: socket.socket, accept: Callable[[socket.socket], Endpoint]) -> Acceptor:
+    def _rejected(self, kind: PortKind) -> bytes:
+        return self.on_rejected(kind)
+
+    def _serve(
+        self, sock: socket.socket, accept: Callable[[socket.socket], Endpoint], kind: PortKind
+    ) -> Acceptor:
         def adopt(accepted: socket.socket, peer_name: object) -> None:
             SocketLink(self._turns, accepted, peer_name, accept(accepted)).begin()
 
-        listener = Acceptor(self.loop, sock, adopt, at_once=_ACCEPTED_AT_ONCE)
+        rejected = partial(self._rejected, kind)
+        listener = Acceptor(self.loop, sock, adopt, at_once=_ACCEPTED_AT_ONCE, kind=kind, rejected=rejected)
         self._listeners.append(listener)
         return listener
 
@@ -255,26 +286,38 @@ class OsWorld:
         """The loop itself keeps no task alive."""
         task = self.loop.create_task(work)
         self._tasks.add(task)
-        task.add_done_callback(self._tasks.discard)
+        task.add_done_callback(self._task_ended)
+
+    def _task_ended(self, task: asyncio.Task[None]) -> None:
+        self._tasks.discard(task)
+        if not task.cancelled():
+            task.result()  # raises into the loop's exception handler
 
     async def _connect(
         self, host: str, port: int, endpoint: Endpoint, timeout_ms: int, stall_ms: int, *, by_tls: bool
     ) -> None:
         ends_s = self.loop.time() + timeout_ms / 1000
+        link: SocketLink
         try:
             async with asyncio.timeout_at(ends_s):
                 sock, peer = await connected_socket(self.source_host, host, port)
+            with contextlib.ExitStack() as on_failure:
+                on_failure.callback(sock.close)
+                set_stream_options(sock, self.keepalive_s, stall_ms)
+                if by_tls:
+                    context, left_s = self._contexts().outgoing, ends_s - self.loop.time()
+                    link = TlsLink(self._turns, sock, peer, endpoint, context, left_s, _READS_OF_OWN)
+                else:
+                    link = SocketLink(self._turns, sock, peer, endpoint, _READS_OF_OWN)
+                on_failure.pop_all()
         except (OSError, OverflowError, UnicodeError) as error:
             endpoint.closed("Connection timed out" if isinstance(error, TimeoutError) else reason_of(error))
-            return
-        set_stream_options(sock, self.keepalive_s, stall_ms)
-        if by_tls:
-            left_s = ends_s - self.loop.time()
-            TlsLink(
-                self._turns, sock, peer, endpoint, self._contexts().outgoing, left_s, _READS_OF_OWN
-            ).begin()
+        except Exception as error:
+            # The endpoint waits for exactly one outcome, and retries only after it.
+            self.report_error("an outgoing connection", error)
+            endpoint.closed(error_text(error))
         else:
-            SocketLink(self._turns, sock, peer, endpoint, _READS_OF_OWN).begin()
+            link.begin()
 
     def resolve(self, name: str, done: Callable[[tuple[str, ...]], None]) -> None:
         self._run(self._resolve(name, done))
@@ -282,7 +325,7 @@ class OsWorld:
     async def _resolve(self, name: str, done: Callable[[tuple[str, ...]], None]) -> None:
         try:
             found = await self.loop.getaddrinfo(name, None, type=socket.SOCK_STREAM)
-        except (OSError, UnicodeError):
+        except (OSError, UnicodeError, MemoryError):
             found = []
         done(tuple(str(address[0]) for *_, address in found))
 
@@ -329,8 +372,11 @@ class OsWorld:
 
     def log(self, line: str) -> None:
         # On a full disk, or with nobody to read it, a node goes on, and can be ended, without its log.
-        with contextlib.suppress(OSError):
-            self._log.write(line + "\n")
+        with contextlib.suppress(OSError, MemoryError):
+            try:
+                self._log.write(line + "\n")
+            except UnicodeEncodeError:
+                self._log.write(line.encode("ascii", "backslashreplace").decode() + "\n")
             self._log.flush()
 
     def watch_loop(self, period_ms: int) -> None:
@@ -347,7 +393,7 @@ class OsWorld:
         children = resource.getrusage(resource.RUSAGE_CHILDREN)
         page_bytes = os.sysconf("SC_PAGE_SIZE")
         return Usage(
-            rss_bytes=int(Path("/proc/self/statm").read_text().split()[1]) * page_bytes,
+            rss_bytes=resident_bytes(),
             rss_peak_bytes=own.ru_maxrss * 1024,
             system_memory_bytes=os.sysconf("SC_PHYS_PAGES") * page_bytes,
             cpu_system_s=own.ru_stime,

@@ -38,6 +38,8 @@ def test_an_end_that_fails_costs_its_own_connection_only(world: OsWorld) -> None
         def received(self, data: bytes) -> None:
             raise RuntimeError(data)
 
+    reported = []
+    world.on_error = lambda where, error: reported.append((where, type(error)))
     ends = [Failing(), Recorder(echo=True)]
     with ExitStack() as stack:
         clients = connected(world, stack, ends)
@@ -45,6 +47,7 @@ def test_an_end_that_fails_costs_its_own_connection_only(world: OsWorld) -> None
             client.sendall(b"x")
         run_until(world, lambda: bool(ends[0].ends and ends[1].data))
         assert [client.recv(1) for client in clients] == [b"", b"x"]
+    assert reported == [("a connection", RuntimeError)]
 
 
 def test_a_paused_link_with_unsent_bytes_ends_with_its_peer(world: OsWorld) -> None:

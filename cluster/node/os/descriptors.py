@@ -1,0 +1,99 @@
+"""Spare file descriptors, so that connections can never use up the ones that a node needs itself.
+
+Lowering maxclients to `ulimit -n` minus 32, as Redis does, is not enough: TLS handshakes, bus links, metrics
+scrapes and clients that are about to be rejected all hold descriptors too, and the limit can be lowered from
+outside. So the node keeps some descriptors open on /dev/null, and closes one whenever a call fails with
+EMFILE. Files may use all of them; a connection is kept only if it leaves enough for more important uses.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import os
+from collections.abc import Callable
+from typing import Final, Literal, TypeVar
+
+from starling.cluster.node.world import PortKind
+
+_T = TypeVar("_T")
+
+SPARES: Final = 12
+BUS_SPARES_MAX: Final = 64
+_UNUSED = 2
+"""Descriptors left free for code that opens files by itself: imports, the resolver, OpenSSL, tracebacks."""
+_FLOOR = 4
+"""Spares that only files may use: enough to replace nodes.conf while the AOF switches to a new file."""
+_LEFT_BY: Final = {"bus": SPARES, "outgoing": 8, "metrics": 6}
+"""Spares that a new connection must leave. A client must leave all. A fork needs 6 for its pipes."""
+
+
+class DescriptorReserve:
+    """Holds nothing until resize() is called."""
+
+    def __init__(self) -> None:
+        self._size = 0
+        self._spares: list[int] = []
+
+    def resize(self, limit: int, *, has_bus: bool) -> None:
+        """Sets the reserve aside, for a process that may have `limit` descriptors."""
+        size = SPARES + (min(BUS_SPARES_MAX, limit // 8) if has_bus else 0)
+        self._size = min(size, limit // 4)
+        while len(self._spares) > self._size:
+            self._release()
+        self.refill()
+
+    def forget(self) -> None:
+        """For a forked child, which closes all inherited descriptors itself."""
+        self._size, self._spares = 0, []
+
+    def open(self, create: Callable[[], _T]) -> _T:
+        """Calls `create`, and again with one more spare released as long as it lacks descriptors.
+
+        May be called from any thread. Raises what `create` raises.
+        """
+        while True:
+            try:
+                return create()
+            except OSError as error:
+                if error.errno not in (errno.EMFILE, errno.ENFILE) or not self._release():
+                    raise
+
+    def admits(self, kind: PortKind | Literal["outgoing"]) -> bool:
+        """Whether a socket that was just opened may stay open."""
+        self.refill()
+        return len(self._spares) >= min(self._size, _LEFT_BY.get(kind, self._size))
+
+    def refill(self) -> None:
+        """Takes back released spares as far as possible, and leaves _UNUSED descriptors free."""
+        if not self._size:
+            return
+        with contextlib.suppress(OSError):
+            while len(self._spares) < self._size + _UNUSED:
+                # Not dup(): a file of its own also holds an entry of the system-wide table (ENFILE).
+                self._spares.append(os.open(os.devnull, os.O_RDONLY | os.O_CLOEXEC))
+        for _ in range(_UNUSED):
+            if len(self._spares) > min(_FLOOR, self._size):
+                self._release()
+
+    def _release(self) -> bool:
+        try:
+            os.close(self._spares.pop())
+        except IndexError:
+            return False
+        return True
+
+
+RESERVE: Final = DescriptorReserve()
+"""There is one descriptor table per process, so there is one reserve."""
+
+
+def open_file(path: str | os.PathLike[str], flags: int, mode: int = 0o666) -> int:
+    """os.open() that falls back on the reserve; also an `opener` for open(). Raises OSError."""
+    return RESERVE.open(lambda: os.open(path, flags | os.O_CLOEXEC, mode))
+
+
+def read_file(path: str | os.PathLike[str]) -> bytes:
+    """A whole file, opened with open_file(). Raises OSError."""
+    with open(path, "rb", opener=open_file) as file:
+        return file.read()
