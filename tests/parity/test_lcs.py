@@ -1,13 +1,12 @@
-"""LCS where it would take too long; by what the real server replies otherwise it goes with the strings."""
+"""LCS of long and of random strings, compared with redis-server."""
 
 from __future__ import annotations
 
+from random import Random
+
 import pytest
 
-from starling.cluster.commands.strings import lcs
-from starling.protocol.resp.types import ErrorReply
 from tests.parity.compare import play
-from tests.support.local import Local
 from tests.support.oracle import Oracle
 
 
@@ -16,10 +15,23 @@ def test_a_table_beyond_proto_max_bulk_len(oracle: Oracle) -> None:
     play(oracle, [(b"SET", b"a", b"x" * 20_000), (b"LCS", b"a", b"a", b"LEN")])
 
 
-def test_strings_that_would_take_too_long_are_refused() -> None:
-    local = Local()
-    local.call("SET", "a", b"x" * lcs.CELLS_MAX)
-    local.call("SET", "b", b"x")
-    reply = local.call("LCS", "a", "b")
-    assert isinstance(reply, ErrorReply)
-    assert reply.startswith(b"ERR Insufficient memory")
+@pytest.mark.parity
+def test_long_strings(oracle: Oracle) -> None:
+    random = Random(1)
+    for sizes in ((5000, 5000), (5001, 4000), (3, 200_000), (200_000, 3)):
+        play(oracle, comparisons(*(bytes(random.choices(b"acgt", k=size)) for size in sizes)))
+
+
+@pytest.mark.parity
+def test_the_same_subsequence_is_chosen_among_equally_long_ones(oracle: Oracle) -> None:
+    random = Random(2)
+    requests = []
+    for _ in range(300):
+        alphabet = random.choice((b"ab", b"01\x00\xff", b"abcdefghij"))
+        requests += comparisons(*(bytes(random.choices(alphabet, k=random.randrange(40))) for _ in "ab"))
+    play(oracle, requests)
+
+
+def comparisons(first, second):
+    options = ([], [b"LEN"], [b"IDX", b"WITHMATCHLEN"], [b"IDX", b"MINMATCHLEN", b"2"])
+    return [(b"MSET", b"a", first, b"b", second), *((b"LCS", b"a", b"b", *each) for each in options)]

@@ -1,8 +1,13 @@
-"""LCS: what two strings have in common, in order."""
+"""LCS: the longest common subsequence of two strings.
+
+The usual table of prefix lengths has a cell for each pair of bytes, which is too slow in Python. Here a whole
+row is one integer with a bit for each byte of the longer string, and a few integer operations give the next
+row (the bit-parallel algorithm of Allison and Dix, in Hyyrö's form).
+"""
 
 from __future__ import annotations
 
-from array import array
+from collections import deque
 from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Final
@@ -15,9 +20,7 @@ from starling.cluster.store.keyspace import Value
 from starling.protocol.resp.types import Reply
 
 CELL_BYTES: Final = 4
-CELLS_MAX: Final = 1 << 24
-"""The table has a cell for each pair of bytes; Redis refuses by what malloc grants, which is more, and is
-quicker."""
+"""The size of a cell in Redis's table. Only used to refuse the same inputs as Redis."""
 
 
 @dataclass(slots=True)
@@ -53,13 +56,9 @@ def lcs(ctx: Context, key1: bytes, key2: bytes, *words: bytes) -> Reply:
     cells = (len(first) + 1) * (len(second) + 1)
     if cells * CELL_BYTES > ctx.server.options.proto_max_bulk_len:
         raise CommandError("ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len")
-    if cells > CELLS_MAX:
-        raise CommandError("ERR Insufficient memory, failed allocating transient memory for LCS")
-    table = _lengths(first, second)
-    total = table[-1][-1]
     if options.length:
-        return total
-    runs = list(_runs(table, first, second))
+        return _length(first, second)
+    runs = list(_runs(_matches(first, second)))
     if not options.ranges:
         return b"".join(first[run.first : run.first + run.length] for run in reversed(runs))
     matches: list[Reply] = [
@@ -67,7 +66,7 @@ def lcs(ctx: Context, key1: bytes, key2: bytes, *words: bytes) -> Reply:
         for run in runs
         if run.length >= options.range_bytes_min
     ]
-    return {b"matches": matches, b"len": total}
+    return {b"matches": matches, b"len": sum(run.length for run in runs)}
 
 
 def _text(value: Value | None) -> bytes:
@@ -98,38 +97,60 @@ def _options(words: tuple[bytes, ...]) -> _Options:
     return options
 
 
-def _lengths(first: bytes, second: bytes) -> list[array[int]]:
-    """For each pair of prefixes, how long their longest common subsequence is."""
-    row = array("L", bytes(8 * (len(second) + 1)))
-    table = [row]
-    for byte in first:
-        above, row = row, array("L", [0])
-        left = 0
-        for at, other in enumerate(second):
-            left = above[at] + 1 if byte == other else max(left, above[at + 1])
-            row.append(left)
-        table.append(row)
-    return table
+def _rows(short: bytes, long: bytes) -> Iterator[tuple[int, int, int]]:
+    """One row of the table for each byte of `short`, as three bit vectors. Bit k stands for long[k]:
+
+    - equal: the two bytes are the same.
+    - flat: the LCS of the two prefixes is just as long without long[k].
+    - carries: it is shorter without the byte of `short`.
+    """
+    backwards = long[::-1]
+    masks = {byte: int(backwards.translate(b"0" * byte + b"1" + b"0" * (255 - byte)), 2) for byte in {*short}}
+    flat = ones = (1 << len(long)) - 1
+    for byte in short:
+        equal = masks[byte]
+        matched = flat & equal
+        total, unmatched = flat + matched, flat ^ matched
+        flat = (total | unmatched) & ones
+        yield equal, flat, (total ^ unmatched) >> 1
 
 
-def _runs(table: list[array[int]], first: bytes, second: bytes) -> Iterator[_Range]:
-    """The runs of one longest subsequence, from the last to the first; of equals, the way back that Redis
-    takes."""
-    one, other = len(first), len(second)
+def _length(first: bytes, second: bytes) -> int:
+    short, long = sorted((first, second), key=len)
+    last = deque(_rows(short, long), maxlen=1)
+    return len(long) - last[0][1].bit_count() if last else 0
+
+
+def _matches(first: bytes, second: bytes) -> Iterator[tuple[int, int]]:
+    """The index in each string of every byte of the LCS, last byte first.
+
+    Several subsequences may be equally long, so this walks back as Redis does: it takes equal bytes, else
+    drops a byte of `second` if that loses nothing, else a byte of `first`. The walk within one row is a
+    search for the highest bit of `stops`.
+    """
+    is_swapped = len(first) > len(second)
+    short, long = (second, first) if is_swapped else (first, second)
+    stops = [equal | ~(carries if is_swapped else flat) for equal, flat, carries in _rows(short, long)]
+    left = len(long)
+    for row in reversed(range(len(short))):
+        left = (stops[row] & ((1 << left) - 1)).bit_length()
+        if not left:
+            return
+        if short[row] == long[left - 1]:
+            left -= 1
+            yield (left, row) if is_swapped else (row, left)
+
+
+def _runs(matches: Iterator[tuple[int, int]]) -> Iterator[_Range]:
+    """Joins matches that are adjacent in both strings."""
     run: _Range | None = None
-    while one and other:
-        if first[one - 1] == second[other - 1]:
-            one, other = one - 1, other - 1
-            if run is not None and (run.first, run.second) == (one + 1, other + 1):
-                run.first, run.second, run.length = one, other, run.length + 1
-                continue
-            if run is not None:
-                yield run
-            run = _Range(one, other, 1)
-        elif table[one - 1][other] > table[one][other - 1]:
-            one -= 1
-        else:
-            other -= 1
+    for one, other in matches:
+        if run is not None and (run.first, run.second) == (one + 1, other + 1):
+            run.first, run.second, run.length = one, other, run.length + 1
+            continue
+        if run is not None:
+            yield run
+        run = _Range(one, other, 1)
     if run is not None:
         yield run
 
