@@ -6,6 +6,10 @@ from starling.cluster.scripting.python_functions import CallError, Redis, functi
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import CommandError
+from starling.cluster.store.values.hash import Hash
+from starling.cluster.store.values.list import List
+from starling.cluster.store.values.set import Set
+from starling.cluster.store.values.sorted_set import SortedSet
 from starling.protocol.resp.types import OK, Reply
 
 __all__ = [
@@ -13,8 +17,12 @@ __all__ = [
     "CallError",
     "CommandError",
     "Context",
+    "Hash",
+    "List",
     "Redis",
     "Reply",
+    "Set",
+    "SortedSet",
     "command",
     "function",
     "integer",

@@ -17,6 +17,7 @@ from starling.cluster.engine.entries import NO_KEYS, Entry, Table
 from starling.cluster.engine.expired import tell_of_ends
 from starling.cluster.engine.gates import GATES, UNQUEUED, Request, may_run_together
 from starling.cluster.engine.invoke import invoke
+from starling.cluster.engine.library_commands import record_effects
 from starling.cluster.engine.propagate import ALL, Propagation
 from starling.cluster.engine.room import Room
 from starling.cluster.engine.scripts import ScriptCalls
@@ -50,9 +51,11 @@ class Engine:
         self._replication = server.replication
         self._core = server.core
         self._serving_slots = server.core.serving if server.core is not None else None
-        self._table = Table(server.statistics, server.options.rename_command)
-        self._hot = self._table.hot
         self._propagation = Propagation(server.replication, server.journal)
+        self._table = Table(
+            server.statistics, server.options.rename_command, partial(record_effects, self._propagation)
+        )
+        self._hot = self._table.hot
         self._applier = Applier(server, self._applied)
         self._replayer = Applier(server, self._replayed)
         self._room = Room(server, self._propagation)

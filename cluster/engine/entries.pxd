@@ -23,7 +23,7 @@ cdef class Entry:
 cdef class Table:
     cdef public dict specs, hot
     cdef dict _entries
-    cdef object _statistics
+    cdef object _statistics, _adapt_library_command
 
     cpdef Entry find(self, object argv)
     cpdef Entry hot_subcommand(self, object argv)

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
-import starling.cluster.commands  # noqa: F401 - declares them all
+from starling.cluster.commands import BUILT_IN
 from starling.cluster.engine.propagate import ALL, REPLICAS
 from starling.cluster.server.statistics import Statistics
 from starling.cluster.spec.command import COMMANDS, CommandSpec, CommandStats, Handler
@@ -121,10 +121,17 @@ class Table:
     """All commands of one node, under their names in this node's configuration.
 
     A command's declaration is evaluated when it is first asked for, not for all of them at each start.
+    `adapt_library_command` is then called with the entry of a command that is not built in.
     """
 
-    def __init__(self, statistics: Statistics, renamed: tuple[tuple[str, ...], ...] = ()) -> None:
+    def __init__(
+        self,
+        statistics: Statistics,
+        renamed: tuple[tuple[str, ...], ...] = (),
+        adapt_library_command: Callable[[Entry], None] | None = None,
+    ) -> None:
         self._statistics = statistics
+        self._adapt_library_command = adapt_library_command
         self.specs = named(renamed)
         """Every command under its name here."""
         self._entries: dict[bytes, Entry] = {}
@@ -151,6 +158,8 @@ class Table:
 
     def _entry(self, spec: CommandSpec) -> Entry:
         entry = Entry(spec, self._statistics.of(spec.name))
+        if spec not in BUILT_IN and not entry.is_container and self._adapt_library_command is not None:
+            self._adapt_library_command(entry)
         entry.subcommands = {child: self._entry(each) for child, each in spec.subcommands.items()}
         return entry
 

@@ -143,6 +143,8 @@ class ScriptCalls:
     ) -> Reply:
         """Runs a script or function for a client: see cluster.server.context.Runner."""
         server = self._server
+        if self._scripting.running is not None and not self._scripting.is_halted:
+            return self._run_nested(start)
         self._check(flags, ctx.session, reads_only=reads_only)
         declared = flags or frozenset()
         may_cross_slots = server.core is None or flags is None or "allow-cross-slot-keys" in declared
@@ -167,6 +169,15 @@ class ScriptCalls:
         # What it has written is on its way already; the script itself stays here.
         ctx.propagate_instead([])
         return reply
+
+    def _run_nested(self, start: Callable[[], Reply]) -> Reply:
+        """A script has called a library command that uses run(). Its calls are part of that script, with the
+        same ACL user and restrictions."""
+        protocol = self.protocol
+        try:
+            return start()
+        finally:
+            self.protocol = protocol
 
     def _check(self, flags: frozenset[str] | None, session: Session, *, reads_only: bool) -> None:
         """What the gates cannot know. Raises CommandError."""

@@ -23,15 +23,15 @@ class CallError(CommandError):
 
 
 class Redis:
-    """What a function does its work with."""
+    """What a function does its work with. `call` runs one command, by default with `calls.call`."""
 
-    def __init__(self, calls: Calls) -> None:
-        self._calls = calls
+    def __init__(self, calls: Calls, call: Callable[[list[bytes]], Reply] | None = None) -> None:
+        self._call = call or calls.call
         calls.protocol = 2
 
     def call(self, *words: Word) -> Reply:
         """The reply to a command: bytes, a number, a list or None. Raises CallError."""
-        reply = self._calls.call([word if isinstance(word, bytes) else str(word).encode() for word in words])
+        reply = self._call([word if isinstance(word, bytes) else str(word).encode() for word in words])
         if type(reply) is ErrorReply:
             raise CallError(reply)
         return reply

@@ -51,3 +51,28 @@ def test_commands_and_functions_in_python(start: Start) -> None:
     assert not [line for line in process.lines if "ratelimit" in line.lower() or "fcall" in line.lower()]
     client.close()
     replica.close()
+
+
+def test_writes_through_ctx_db_reach_a_replica_and_the_aof(start: Start, tmp_path) -> None:
+    primary, client = ready(start, "--save", "", "--appendonly", "yes", *LIBRARIES)
+    (tmp_path / "replica").mkdir()
+    _, replica = ready(start, "--save", "", folder=tmp_path / "replica")
+    client.config_set("repl-diskless-sync-delay", 0)
+    replica.replicaof("127.0.0.1", client.get_connection_kwargs()["port"])
+    client.set("synced", 1)
+    assert client.wait(1, 20_000) == 1
+
+    token = client.execute_command("LEASE", "job", "ann", 600_000)
+    assert client.execute_command("LEASE", "job", "bob", 600_000) is None
+    assert client.execute_command("LEASE", "job", "ann", 900_000) == token
+    expire_ms = client.pexpiretime("job")
+    assert client.wait(1, 20_000) == 1
+    primary.process.kill()
+    primary.end()
+
+    _, restarted = ready(start, "--save", "", "--appendonly", "yes")
+    for each in (replica, restarted):
+        assert each.hgetall("job") == {"owner": "ann", "token": token}
+        assert each.pexpiretime("job") == expire_ms
+    for each in (client, replica, restarted):
+        each.close()

@@ -6,9 +6,11 @@ from __future__ import annotations
 
 import traceback
 from collections.abc import Callable
+from functools import partial
 
 from starling.cluster.scripting.python_functions import CallError, Redis, as_reply
 from starling.cluster.server.context import Context
+from starling.cluster.server.library_context import LibraryContext
 from starling.cluster.spec.errors import CommandError
 from starling.protocol.resp.types import ErrorReply, Reply
 
@@ -33,9 +35,11 @@ def run_body(
     """Runs it as a script of this name. A mistake in it is its caller's error, with the traceback in the
     log; what it has written by then stays written."""
 
+    call = partial(_call_from_command, ctx) if isinstance(ctx, LibraryContext) else None
+
     def start() -> Reply:
         try:
-            return as_reply(body(Redis(ctx.server.scripting.calls)))
+            return as_reply(body(Redis(ctx.server.scripting.calls, call)))
         except CallError as error:
             ctx.server.statistics.counted_error = error.reply
             return error.reply
@@ -50,3 +54,13 @@ def run_body(
     return ctx.server.runner.run_script(
         ctx, name, flags, start, is_function=is_function, reads_only=reads_only
     )
+
+
+def _call_from_command(ctx: LibraryContext, argv: list[bytes]) -> Reply:
+    """A redis.call() of a handler, which may use ctx.db as well."""
+    spec = ctx.server.runner.lookup(argv)
+    if spec is not None and spec.writes and spec.takes(len(argv)):
+        for key in spec.keys(argv) or [b""]:
+            if (error := ctx.refusal(key)) is not None:
+                return error.reply
+    return ctx.around_command(partial(ctx.server.scripting.calls.call, argv))

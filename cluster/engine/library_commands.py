@@ -1,0 +1,80 @@
+"""Runs the handlers of commands from library files (load-library), each in a LibraryContext."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+
+from starling.cluster.engine import gates
+from starling.cluster.engine.entries import Entry
+from starling.cluster.engine.propagate import Propagation
+from starling.cluster.server.context import Context
+from starling.cluster.server.library_context import LibraryContext
+from starling.cluster.session.session import Kind
+from starling.cluster.session.waiters import Waiter
+from starling.cluster.spec.command import Handler
+from starling.cluster.spec.errors import CommandError
+from starling.protocol.resp.types import LATER, ErrorReply, Reply
+
+WRITES_PAUSED = "TRYAGAIN Writes are paused, and this command is not declared with the WRITE flag"
+KEY_MIGRATING = "TRYAGAIN The command writes to a key that is being migrated"
+
+
+def record_effects(propagation: Propagation, entry: Entry) -> None:
+    """Makes a command propagate its effects, and never the request itself."""
+    entry.handler = partial(_call, propagation, entry, entry.handler)
+    entry.targets = 0
+
+
+def _call(propagation: Propagation, entry: Entry, handler: Handler, outer: Context, *args: bytes) -> Reply:
+    ctx = LibraryContext(outer, partial(_propagate, propagation, outer), partial(_refusal, entry, outer))
+    try:
+        reply: Reply = handler(ctx, *args)
+    finally:
+        ctx.finish()
+    waiter = outer.session.waiting
+    if reply is LATER and isinstance(waiter, Waiter):
+        waiter.attempt = partial(_attempt, outer, ctx, waiter.attempt)
+    return reply
+
+
+def _attempt(outer: Context, ctx: LibraryContext, attempt: Callable[[bytes], Reply], key: bytes) -> Reply:
+    """A blocked command goes on. Errors become replies here, or the engine would propagate the request."""
+    outer.propagate_instead([])
+    try:
+        try:
+            return attempt(key)
+        finally:
+            ctx.finish()
+    except CommandError as error:
+        return error.reply
+    except Exception:
+        return ctx.server.mistake(ctx.argv[0])
+
+
+def _propagate(propagation: Propagation, ctx: Context, database: int, argv: list[bytes]) -> None:
+    server = ctx.server
+    if server.scripting.running is not None:
+        server.scripting.running.has_written = True  # SCRIPT KILL must refuse from now on
+    if not server.loading:
+        propagation.add(database, argv)
+
+
+def _refusal(entry: Entry, ctx: Context, key: bytes) -> CommandError | None:
+    """The checks that a write skipped because the command did not declare the key, or the WRITE flag."""
+    server = ctx.server
+    if ctx.session.kind is Kind.PRIMARY:
+        return None
+    if key in server.in_transfer:
+        return CommandError(KEY_MIGRATING)
+    if entry.writes:
+        return None
+    if server.scripting.running is not None and server.scripting.running.may_not_write:
+        return CommandError("ERR Write commands are not allowed from read-only scripts.")
+    request = gates.Request(server, ctx.session, ctx.argv, entry, [])
+    request.flags |= {"write"}
+    for gate in (gates.savable, gates.enough_replicas, gates.writable, gates.unpaused):
+        refusal = gate(server, request)
+        if refusal is not gates.OPEN:
+            return CommandError(refusal if type(refusal) is ErrorReply else WRITES_PAUSED)
+    return None

@@ -1,0 +1,250 @@
+"""Works out what a library command did to one key, as ordinary commands that a replica can apply.
+
+Values are changed in place, so there is no single call to intercept. A small value is compared with a
+snapshot taken at its lookup and, if it differs, propagated whole. That would make every lookup of a large
+collection O(N), so the handler gets a proxy for it, which logs each change as a command. The proxy falls back
+to the snapshot when the handler uses an attribute that it does not know.
+"""
+
+# ruff: noqa: ARG005 - the lambdas in _WRITES must take the same keywords as the methods
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from functools import partial
+from typing import Any, Final
+
+from starling.cluster.store.dump import dump
+from starling.cluster.store.keyspace import Keyspace, Value, type_name
+from starling.cluster.store.table import Entry
+from starling.cluster.store.values.expiring_hash import ExpiringHash
+from starling.cluster.store.values.hash import Hash
+from starling.cluster.store.values.stream import Stream
+from starling.protocol.stream_id import format_id
+
+SNAPSHOT_ELEMENTS_MAX: Final = 128
+
+_READS: Final = frozenset(
+    ("at", "copy", "draw", "encoding", "entry", "flat", "get", "items", "last_living_id", "lex_bounds",
+     "lowest_id", "names", "range", "rank", "scan", "score", "score_bounds", "shown", "slice")
+)  # fmt: skip
+"""Methods of collections that change nothing and return nothing through which they could be changed."""
+
+_WRITES: Final[dict[tuple[bytes, str], Callable[..., list[bytes]]]] = {
+    (b"hash", "set"): lambda field, value, limits=None: [b"HSET", field, value],
+    (b"hash", "delete"): lambda field: [b"HDEL", field],
+    (b"set", "add"): lambda member, limits=None: [b"SADD", member],
+    (b"set", "remove"): lambda member: [b"SREM", member],
+    (b"zset", "set"): lambda member, score, limits=None: [b"ZADD", b"%.17g" % score, member],
+    (b"zset", "remove"): lambda member: [b"ZREM", member],
+    (b"list", "push"): lambda elements, left: [b"LPUSH" if left else b"RPUSH", *elements],
+    (b"list", "pop"): lambda left: [b"LPOP" if left else b"RPOP"],
+    (b"list", "replace"): lambda place, element: [b"LSET", b"%d" % place, element],
+    (b"stream", "append"): lambda id_, items, limits: [b"XADD", format_id(id_), *items],
+}
+"""For a type and a method, the equivalent command without its key."""
+
+
+class KeyEffects:
+    """One key that a command has looked up or written. `refusal()` is the error for a write to it, if this
+    node must not take one now."""
+
+    def __init__(self, database: Keyspace, key: bytes, refusal: Callable[[], Exception | None]) -> None:
+        self.database = database
+        self.key = key
+        self._refusal = refusal
+        self._is_exposed = False
+        self.reset()
+
+    def reset(self) -> None:
+        """Takes the key's present state as the one that replicas have."""
+        entry = self.database.stored(self.key)
+        self._expire_ms = 0 if entry is None else entry.expire_ms
+        self._log: list[list[bytes]] = []
+        self._is_replaced = False
+        self._snapshot: object = None
+        self._backup: Value | None = None
+        if self._is_exposed:
+            self._take_snapshot()
+
+    def _take_snapshot(self) -> None:
+        value = self._value()
+        self._snapshot = _content(value)
+        if value is not None and self._refusal() is not None:
+            self._backup = value if isinstance(value, bytes) else value.copy()
+
+    def _value(self) -> Value | None:
+        entry = self.database.stored(self.key)
+        return None if entry is None else entry.value
+
+    def _holds(self, value: Value) -> bool:
+        stored = self._value()
+        return type(stored) is type(value) and stored == value  # collections compare by identity
+
+    def check_writable(self) -> None:
+        """Raises the refusal, if there is one."""
+        if (error := self._refusal()) is not None:
+            raise error
+
+    def replaced(self) -> None:
+        """The key was set or deleted as a whole."""
+        self._is_replaced = self._is_exposed = True
+
+    def expose(self) -> None:
+        """The handler is about to get the value itself, and may change it unseen."""
+        if not self._is_exposed:
+            self._is_exposed = True
+            self._take_snapshot()
+
+    def hand_out(self, found: Value | Entry) -> Any:
+        """What the handler gets for the result of a lookup."""
+        value = found.value if isinstance(found, Entry) else found
+        is_large = not isinstance(value, (bytes, bytearray)) and len(value) > SNAPSHOT_ELEMENTS_MAX
+        if self._is_exposed or not is_large:
+            self.expose()
+            return found
+        return EntryProxy(found, self) if isinstance(found, Entry) else CollectionProxy(found, self)
+
+    def write(self, value: Any, method: str, *args: Any, **kwargs: Any) -> Any:
+        """Calls a method from _WRITES and logs its command."""
+        name, *arguments = _WRITES[type_name(value), method](*args, **kwargs)
+        if not all(isinstance(each, bytes) for each in arguments):
+            raise TypeError("the elements of a collection must be bytes")
+        self.check_writable()
+        length = len(value)
+        result = getattr(value, method)(*args, **kwargs)
+        is_no_op = len(value) == length and name not in (b"HSET", b"ZADD", b"LSET")
+        if not is_no_op and self._holds(value):
+            self._log.append([name, self.key, *arguments])
+            if not len(value):
+                self.replaced()  # a replica would drop the key here, and its TTL with it
+        return result
+
+    def effects(self) -> list[tuple[bytes, list[bytes]]]:
+        """The commands that make the changes since reset(), each with its keyspace event. Where writes are
+        refused, it undoes the changes and raises the refusal."""
+        entry = self.database.stored(self.key)
+        value, expire_ms = (None, 0) if entry is None else (entry.value, entry.expire_ms)
+        is_whole = self._is_replaced or (
+            self._is_exposed and (bool(self._log) or _content(value) != self._snapshot)
+        )
+        if not is_whole and not self._log and expire_ms == self._expire_ms:
+            return []
+        if not self._is_replaced and not self._log and (error := self._refusal()) is not None:
+            self._undo()
+            raise error
+        if value is None or _is_empty(value):
+            return [(b"del", [b"DEL", self.key])]
+        # The handler may have assigned to the entry, or given hash fields a TTL: active expiry must know.
+        self.database.set_expire(self.key, expire_ms)
+        self.database.note_fields(self.key, value, is_new=is_whole)
+        if is_whole:
+            return [_whole(self.key, value, expire_ms)]
+        effects = [(command[0].lower(), command) for command in self._log]
+        if expire_ms == self._expire_ms:
+            return effects
+        if expire_ms:
+            return [*effects, (b"expire", [b"PEXPIREAT", self.key, b"%d" % expire_ms])]
+        return [*effects, (b"persist", [b"PERSIST", self.key])]
+
+    def _undo(self) -> None:
+        entry = self.database.stored(self.key)
+        if entry is not None:
+            if self._backup is not None:
+                entry.value = self._backup
+                self.database.note_fields(self.key, self._backup, is_new=True)
+            self.database.set_expire(self.key, self._expire_ms)
+
+    def finish(self, seen: dict[int, Value]) -> None:
+        """Restores two invariants when the command is over: no collection is empty, and no two keys share a
+        mutable value. `seen` has the values of the command's other keys, by id."""
+        entry = self.database.stored(self.key)
+        if entry is None or isinstance(value := entry.value, bytes):
+            return
+        if _is_empty(value):
+            self.database.discard(self.key)
+        elif id(value) in seen:
+            entry.value = value.copy()
+            self.database.note_fields(self.key, entry.value, is_new=True)
+        seen[id(value)] = value
+
+
+class CollectionProxy:
+    """Stands in for a large collection; isinstance() takes it for one."""
+
+    def __init__(self, value: Any, effects: KeyEffects) -> None:
+        vars(self).update(_value=value, _effects=effects)
+
+    def unwrap(self) -> Any:
+        self._effects.expose()
+        return self._value
+
+    @property  # type: ignore[misc]
+    def __class__(self) -> type:
+        return type(self._value)
+
+    def __getattr__(self, name: str) -> Any:
+        if (type_name(self._value), name) in _WRITES:
+            return partial(self._effects.write, self._value, name)
+        found = getattr(self._value, name)
+        if name not in _READS and not isinstance(found, int):
+            self._effects.expose()
+        return found
+
+    def __setattr__(self, name: str, value: object) -> None:
+        setattr(self.unwrap(), name, value)
+
+    def __len__(self) -> int:
+        return len(self._value)
+
+    def __contains__(self, member: bytes) -> bool:
+        return member in self._value
+
+    def __iter__(self) -> Iterator[Any]:
+        elements: Iterator[Any] = iter(self._value)
+        return elements
+
+
+class EntryProxy:
+    """Stands in for the entry of a large collection."""
+
+    def __init__(self, entry: Entry, effects: KeyEffects) -> None:
+        vars(self).update(_entry=entry, _effects=effects)
+
+    def __getattr__(self, name: str) -> Any:
+        return self._effects.hand_out(self._entry.value) if name == "value" else getattr(self._entry, name)
+
+    def __setattr__(self, name: str, value: object) -> None:
+        if name == "value":
+            self._effects.expose()
+        setattr(self._entry, name, unwrapped(value))
+
+
+def unwrapped(value: Any) -> Any:
+    """The collection itself in place of a proxy."""
+    return value.unwrap() if type(value) is CollectionProxy else value
+
+
+def _is_empty(value: Value) -> bool:
+    """Whether Redis would not keep such a key."""
+    return not isinstance(value, (bytes, bytearray, Stream)) and not len(value)
+
+
+def _content(value: Value | None) -> object:
+    """Something that compares equal for equal values, and that later changes do not reach."""
+    if value is None or _is_empty(value):
+        return None
+    if isinstance(value, (bytes, bytearray)):
+        return bytes(value)
+    if isinstance(value, Stream):
+        return Stream, dump(value, compress=False)
+    if isinstance(value, Hash):
+        return value.flat(), dict(value.ends) if isinstance(value, ExpiringHash) else {}
+    return type(value), [*value]
+
+
+def _whole(key: bytes, value: Value, expire_ms: int) -> tuple[bytes, list[bytes]]:
+    if isinstance(value, (bytes, bytearray)):
+        return b"set", [b"SET", key, bytes(value), *((b"PXAT", b"%d" % expire_ms) if expire_ms else ())]
+    payload = dump(value, compress=False)
+    return b"restore", [b"RESTORE", key, b"%d" % expire_ms, payload, b"REPLACE", b"ABSTTL"]

@@ -1,0 +1,138 @@
+"""The `ctx.db` of a library command: forwards to the real database and notes which keys were used.
+
+Built-in commands get the real database, so they pay nothing for this.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from functools import partial
+from typing import Any, Final
+
+from starling.cluster.store.key_effects import KeyEffects, unwrapped
+from starling.cluster.store.keyspace import Collection, Keyspace
+from starling.cluster.store.table import Entry
+from starling.cluster.store.values.stream import Stream
+
+
+class RecordingKeyspace(Keyspace):
+    """A subclass only because compiled code requires `ctx.db` to be a Keyspace. Its own tables stay empty."""
+
+    def __init__(self, recorder: Recorder) -> None:
+        super().__init__(recorder.database.clock, recorder.database.index)
+        self._recorder = recorder
+
+    def __getattribute__(self, name: str) -> Any:
+        recorder = object.__getattribute__(self, "_recorder")
+        found = getattr(recorder.database, name)
+        if name in _INTERCEPTED:
+            return partial(_INTERCEPTED[name], recorder, found)
+        # Compiled callers would take the bare method for their own, and run it on the empty tables.
+        return partial(found) if callable(found) else found
+
+    def __len__(self) -> int:
+        return len(object.__getattribute__(self, "_recorder").database)
+
+
+class Recorder:
+    """The keys that one command has used in one database. `refusal(key)` is the error for a write, if any."""
+
+    def __init__(self, database: Keyspace, refusal: Callable[[bytes], Exception | None]) -> None:
+        self.database = database
+        self.keys: dict[bytes, KeyEffects] = {}
+        self._refusal = refusal
+
+    def track(self, key: bytes) -> KeyEffects:
+        if key not in self.keys:
+            self.keys[key] = KeyEffects(self.database, key, partial(self._refusal, key))
+        return self.keys[key]
+
+    def _check_writable(self, key: bytes) -> None:
+        if not isinstance(key, bytes):
+            raise TypeError(f"a key must be bytes, not {type(key).__name__}")
+        if (error := self._refusal(key)) is not None:
+            raise error
+
+    def _look_up(self, method: Callable[..., Any], key: bytes, *args: Any, **kwargs: Any) -> Any:
+        # Tracked after the lookup: what that finds expired is not the handler's change.
+        found = method(key, *args, **kwargs)
+        return None if found is None else self.track(key).hand_out(found)
+
+    def _look_up_or_create(self, method: Callable[..., Any], key: bytes, kind: type[Any]) -> Any:
+        found = self._look_up(self.database.typed_target, key, kind)
+        if found is None:
+            self._check_writable(key)
+            found = self._look_up(method, key, kind)
+            if kind is Stream:  # the only collection that exists while it is empty
+                self.track(key).replaced()
+        return found
+
+    def _sample(self, method: Callable[..., list[tuple[bytes, Entry]]], *args: Any, **kwargs: Any) -> Any:
+        return [(key, self.track(key).hand_out(entry)) for key, entry in method(*args, **kwargs)]
+
+    def _put(self, method: Callable[..., Any], key: bytes, value: Any, *args: Any, **kwargs: Any) -> Any:
+        value = unwrapped(value)
+        if not isinstance(value, bytes | bytearray | Collection):
+            raise TypeError(f"a value must be bytes or a collection, not {type(value).__name__}")
+        for expire_ms in (*args, *kwargs.values()):
+            _check_expiry(expire_ms)
+        self._check_writable(key)
+        result = method(key, value, *args, **kwargs)
+        self.track(key).replaced()
+        return result
+
+    def _delete(self, method: Callable[..., Any], key: bytes) -> Any:
+        self._check_writable(key)
+        result = method(key)
+        if result:
+            self.track(key).replaced()
+        return result
+
+    def _set_expire(self, method: Callable[..., None], key: bytes, at_ms: int) -> None:
+        _check_expiry(at_ms)
+        self._check_writable(key)
+        self.track(key)
+        method(key, at_ms)
+
+    def _note_fields(self, method: Callable[..., None], key: bytes, value: object, **kwargs: Any) -> None:
+        method(key, unwrapped(value), **kwargs)
+
+    def _clear(self, method: Callable[..., Any]) -> Any:
+        self._replace_all(self.database.slots)
+        return method()
+
+    def _clear_slot(self, method: Callable[..., Any], slot: int) -> Any:
+        self._replace_all([self.database.slots[slot]])
+        return method(slot)
+
+    def _swap(self, method: Callable[..., None], other: Keyspace) -> None:
+        self._replace_all([*self.database.slots, *other.slots])
+        method(other)
+
+    def _replace_all(self, slots: Iterable[Iterable[bytes]]) -> None:
+        keys = [key for slot in slots for key in slot]
+        for key in keys:
+            self._check_writable(key)
+        for key in keys:
+            self.track(key).replaced()
+
+
+def _check_expiry(at_ms: object) -> None:
+    if not isinstance(at_ms, int) or not 0 <= at_ms < 1 << 63:
+        raise ValueError(f"an expiry must be unix milliseconds as an int, or 0 for none, not {at_ms!r}")
+
+
+_INTERCEPTED: Final[dict[str, Callable[..., Any]]] = {
+    **dict.fromkeys(
+        ("get", "entry", "target", "peek", "stored", "string", "typed", "typed_target"), Recorder._look_up
+    ),
+    **dict.fromkeys(("put", "load", "replace_value"), Recorder._put),
+    **dict.fromkeys(("delete", "discard", "evict"), Recorder._delete),
+    **dict.fromkeys(("clear", "take_out"), Recorder._clear),
+    "typed_or_new": Recorder._look_up_or_create,
+    "sample": Recorder._sample,
+    "set_expire": Recorder._set_expire,
+    "note_fields": Recorder._note_fields,
+    "clear_slot": Recorder._clear_slot,
+    "swap": Recorder._swap,
+}

@@ -1,0 +1,285 @@
+"""Commands from library files that write through ctx.db, on a primary whose replica has no library."""
+
+from __future__ import annotations
+
+import pytest
+
+from starling.cluster.commands.blocking import wait_for
+from starling.cluster.spec.command import COMMANDS
+from starling.cluster.store.values.stream import Stream
+from starling.extending import OK, CommandError, Hash, List, Set, SortedSet, command, run
+from starling.protocol.resp.reader import Limits, RequestReader
+from starling.protocol.resp.types import NULL_ARRAY, ErrorReply, Push
+from tests.support.served import NOW_MS, Client, Served
+
+LATER_MS = NOW_MS + 60_000
+
+
+class Pair:
+    """The primary's CUSTOM command runs `body(ctx)`. Keys: s, h, l, set, z and x, one of each type."""
+
+    def __init__(self, body, flags="WRITE", size=3):
+        def handler(ctx, _key):
+            body(ctx)
+            return OK
+
+        self.replica = Served()
+        command("CUSTOM", "key", group="generic", since="1.0.0", flags=flags, keys="RW UPDATE")(handler)
+        try:
+            self.primary = Served()
+        finally:
+            del COMMANDS[b"custom"]
+        self.call = self.primary.call
+        self.primary.feeds()
+        self.call("SET", "s", "old")
+        self.call("APPEND", "s", "er")
+        for number in range(size):
+            self.call("HSET", "h", number, number)
+            self.call("RPUSH", "l", number)
+            self.call("SADD", "set", number)
+            self.call("ZADD", "z", number, number)
+            self.call("XADD", "x", f"{number + 1}-0", "f", number)
+        self.call("PEXPIREAT", "l", LATER_MS)
+        self.replicate()
+
+    def replicate(self):
+        """Applies the stream to the replica, compares the two and returns the stream."""
+        reader = RequestReader(Limits())
+        reader.authenticated = True
+        reader.feed(self.primary.feeds())
+        commands = list(iter(reader.next, None))
+        for argv in commands:
+            self.replica.engine.apply(argv)
+        assert self.replica.host.logged == []
+        assert content(self.replica) == content(self.primary)
+        return commands
+
+
+def content(served):
+    return {
+        (database.index, key): (database.peek(key).expire_ms, elements(database.peek(key).value))
+        for database in served.server.databases
+        for key in database.keys()  # noqa: SIM118
+    }
+
+
+def elements(value):
+    if isinstance(value, Stream):
+        return value.shown(0, 1 << 127), value.last_id
+    return sorted(value.items()) if isinstance(value, Hash) else list(value)
+
+
+def empty_and_refill(ctx):
+    items = ctx.db.typed(b"l", List)
+    while len(items):
+        items.pop(True)
+    items.push([b"new"], False)
+
+
+def rename_then_change(ctx):
+    fields = ctx.db.get(b"h")
+    ctx.db.put(b"renamed", fields)
+    ctx.db.delete(b"h")
+    fields.set(b"after", b"1")
+
+
+def mix_with_run(ctx):
+    items = ctx.db.typed(b"l", List)
+    ctx.db.put(b"n", b"10")
+
+    def body(redis):
+        redis.call("INCR", "n")
+        items.push([b"direct"], False)
+        redis.call("RPUSH", "l", "called")
+
+    run(ctx, body)
+    items.push([ctx.db.get(b"n")], False)
+
+
+def write_then_raise(error):
+    def body(ctx):
+        ctx.db.typed(b"h", Hash).set(b"f", b"v")
+        ctx.changed(b"h", b"hset")
+        ctx.db.put(b"new", b"v")
+        raise error
+
+    return body
+
+
+WRITES = {
+    "put": lambda ctx: ctx.db.put(b"new", b"v", LATER_MS),
+    "put random": lambda ctx: ctx.db.put(b"s", ctx.server.random.randbytes(8)),
+    "put collection": lambda ctx: ctx.db.put(b"s", Set.from_items([b"a"])),
+    "replace_value": lambda ctx: ctx.db.replace_value(b"l", b"v"),
+    "delete": lambda ctx: ctx.db.delete(b"h"),
+    "remove": lambda ctx: (ctx.db.put(b"new", b"v"), ctx.remove(b"h")),
+    "clear": lambda ctx: ctx.db.clear(),
+    "expire": lambda ctx: ctx.db.set_expire(b"h", LATER_MS),
+    "persist": lambda ctx: ctx.db.set_expire(b"l", 0),
+    "entry expiry": lambda ctx: setattr(ctx.db.entry(b"z"), "expire_ms", LATER_MS),
+    "entry value": lambda ctx: setattr(ctx.db.peek(b"z"), "value", b"v"),
+    "through entry": lambda ctx: ctx.db.target(b"h").value.set(b"f", b"v"),
+    "bytearray": lambda ctx: ctx.db.string(b"s").extend(b"!"),
+    "hash set": lambda ctx: ctx.db.typed(b"h", Hash).set(b"1", b"v"),
+    "hash delete": lambda ctx: ctx.db.get(b"h").delete(b"1"),
+    "new hash": lambda ctx: ctx.db.typed_or_new(b"new", Hash).set(b"f", b"v"),
+    "set add": lambda ctx: ctx.db.get(b"set").add(b"1000"),
+    "set remove": lambda ctx: ctx.db.get(b"set").remove(b"1"),
+    "set pop": lambda ctx: ctx.db.get(b"set").take_one(ctx.server.random),
+    "zset set": lambda ctx: ctx.db.typed_target(b"z", SortedSet).set(b"1", 0.1 + 0.2),
+    "zset remove": lambda ctx: ctx.db.get(b"z").remove(b"1"),
+    "list push": lambda ctx: ctx.db.get(b"l").push([b"a", b"b"], left=True),
+    "list replace": lambda ctx: ctx.db.get(b"l").replace(-2, b"v"),
+    "list emptied": lambda ctx: ctx.db.get(b"l").keep(0, 0),
+    "list refilled": empty_and_refill,
+    "stream append": lambda ctx: ctx.db.get(b"x").append(1000 << 64, [b"f", b"v"], ctx.server.options),
+    "stream delete": lambda ctx: ctx.db.get(b"x").delete([1 << 64]),
+    "rename": rename_then_change,
+    "select": lambda ctx: (ctx.select(1), ctx.db.put(b"new", b"v"), ctx.select(0)),
+    "changed": lambda ctx: (ctx.db.get(b"l").push([b"once"], False), ctx.changed(b"l", b"rpush")),
+    "run": mix_with_run,
+    "error reply": write_then_raise(CommandError("ERR too late")),
+    "exception": write_then_raise(ZeroDivisionError()),
+}
+
+
+@pytest.mark.parametrize("size", [3, 140])
+@pytest.mark.parametrize("flags", ["WRITE", ""])
+@pytest.mark.parametrize("name", WRITES)
+def test_writes_reach_a_replica_without_the_library(name, flags, size):
+    pair = Pair(WRITES[name], flags, size)
+    before = content(pair.primary)
+    reply = pair.call("CUSTOM", "k")
+    assert reply == OK or name in ("error reply", "exception")
+    assert content(pair.primary) != before
+    assert pair.primary.client.session.write_offset == pair.primary.replication.offset
+    pair.replicate()
+    pair.call("SET", "next", 1)
+    assert pair.replicate()[-1] == [b"SET", b"next", b"1"]
+
+
+@pytest.mark.parametrize("name", WRITES)
+def test_a_refused_write_without_the_write_flag_changes_nothing(name):
+    for size in (3, 140):
+        pair = Pair(WRITES[name], "READONLY", size)
+        before = content(pair.primary)
+        pair.call("CLIENT", "PAUSE", 1000, "WRITE")
+        assert pair.call("CUSTOM", "k").startswith(b"TRYAGAIN")
+        assert content(pair.primary) == before
+        assert pair.replicate() == []
+
+
+def test_replicas_and_read_only_scripts_refuse_undeclared_writes():
+    pair = Pair(WRITES["hash set"], "READONLY")
+    assert b"read-only scripts" in pair.call("EVAL_RO", "return redis.call('custom', 'k')", 0)
+    pair.primary.replication.primary = ("primary", 6379)
+    assert pair.call("CUSTOM", "k").startswith(b"READONLY")
+    assert pair.call("HGET", "h", 1) == b"1"
+
+
+def test_run_without_the_write_flag_respects_a_write_pause():
+    pair = Pair(lambda ctx: run(ctx, lambda redis: redis.call("SET", "k", 1)), "")
+    pair.call("CLIENT", "PAUSE", 1000, "WRITE")
+    pair.call("CUSTOM", "k")
+    assert pair.replicate() == []
+
+
+@pytest.mark.parametrize("name", ["put", "run", "exception"])
+def test_inside_multi_and_scripts_the_effects_are_in_order_in_one_transaction(name):
+    pair = Pair(WRITES[name])
+    for request in (["MULTI"], ["SET", "new", 1], ["CUSTOM", "k"], ["APPEND", "new", 2], ["EXEC"]):
+        pair.call(*request)
+    assert [argv[0] for argv in pair.replicate()].count(b"MULTI") == 1
+    script = "redis.call('del', 'new') redis.pcall('custom', 'k') return redis.call('rpush', 'last', 1)"
+    assert pair.call("EVAL", script, 0) == 1
+    assert [argv[0] for argv in pair.replicate()].count(b"MULTI") == 1
+
+
+def test_run_inside_a_script_keeps_the_acl_user():
+    pair = Pair(lambda ctx: run(ctx, lambda redis: redis.call("DEL", "h")))
+    pair.call("ACL", "SETUSER", "default", "-del")
+    assert pair.call("EVAL", "redis.call('custom', 'k') return redis.call('exists', 'h')", 0) == 1
+
+
+@pytest.mark.parametrize("size", [3, 140])
+def test_reads_propagate_nothing(size):
+    def body(ctx):
+        assert isinstance(ctx.db.get(b"h"), Hash)
+        assert b"1" in ctx.db.get(b"set")
+        assert len(ctx.db.get(b"z").scores) == ctx.db.get(b"x").length == size
+        assert not ctx.db.get(b"h").delete(b"missing")
+        assert not ctx.db.delete(b"missing")
+        ctx.db.typed_or_new(b"unused", List)
+
+    pair = Pair(body, size=size)
+    pair.call("WATCH", "h", "set", "z", "x", "missing", "unused")
+    assert pair.call("CUSTOM", "k") == OK
+    assert pair.replicate() == []
+    pair.call("MULTI")
+    assert pair.call("EXEC") == []
+
+
+def test_an_expired_key_is_deleted_once():
+    pair = Pair(lambda ctx: ctx.db.get(b"l"), "READONLY")
+    pair.primary.clock.now_ms = LATER_MS + 1
+    pair.call("CUSTOM", "k")
+    assert pair.replicate() == [[b"DEL", b"l"]]
+
+
+def test_a_change_to_a_large_collection_is_propagated_alone():
+    pair = Pair(WRITES["hash set"], size=140)
+    pair.call("CUSTOM", "k")
+    assert pair.replicate() == [[b"HSET", b"h", b"1", b"v"]]
+
+
+def test_two_keys_never_share_a_value():
+    pair = Pair(lambda ctx: ctx.db.put(b"copy", ctx.db.get(b"s")))
+    pair.call("CUSTOM", "k")
+    pair.call("APPEND", "copy", "!")
+    pair.replicate()
+
+
+@pytest.mark.parametrize("arguments", [(b"k", "text"), ("k", b"v"), (b"k", 1), (b"k", b"v", 1.5)])
+def test_what_cannot_be_stored_is_refused(arguments):
+    pair = Pair(lambda ctx: ctx.db.put(*arguments))
+    assert type(pair.call("CUSTOM", "k")) is ErrorReply
+    assert pair.replicate() == []
+
+
+def test_watchers_caches_and_blocked_clients_see_the_write():
+    pair = Pair(lambda ctx: ctx.db.typed_or_new(b"k", List).push([b"job"], False))
+    watcher, blocked = Client(pair.primary), Client(pair.primary)
+    for request in (["HELLO", 3], ["CLIENT", "TRACKING", "ON"], ["LLEN", "k"], ["WATCH", "k"], ["MULTI"]):
+        watcher.call(*request)
+    blocked.call("BLPOP", "k", 0)
+    pair.call("CUSTOM", "k")
+    assert blocked.got == [[b"k", b"job"]]
+    assert watcher.got == [Push([b"invalidate", [b"k"]])]
+    assert watcher.call("EXEC") is NULL_ARRAY
+    pair.replicate()
+
+
+@pytest.mark.parametrize(("name", "event"), [("changed", b"rpush"), ("persist", b"persist")])
+def test_there_is_one_keyspace_event(name, event):
+    pair = Pair(WRITES[name])
+    pair.call("CONFIG", "SET", "notify-keyspace-events", "KA")
+    listener = Client(pair.primary)
+    listener.raw("SUBSCRIBE", "__keyspace@0__:l")
+    pair.call("CUSTOM", "k")
+    assert listener.raw("PING").count(b"__keyspace@0__:l\r\n$%d\r\n%b" % (len(event), event)) == 1
+
+
+def test_a_blocked_command_propagates_its_effects_when_it_is_served():
+    @command("BTAKE", "key", group="list", since="1.0.0", flags="WRITE BLOCKING", keys="RW UPDATE")
+    def take(ctx, key):
+        return wait_for(ctx, [key], lambda key: ctx.db.get(key).pop(True), kind=List, deadline_ms=0)
+
+    try:
+        pair = Pair(lambda ctx: None)
+    finally:
+        del COMMANDS[b"btake"]
+    blocked = Client(pair.primary)
+    blocked.call("BTAKE", "q")
+    pair.call("RPUSH", "q", "first", "second")
+    assert blocked.got == [b"first"]
+    assert b"BTAKE" not in [argv[0] for argv in pair.replicate()]
