@@ -25,10 +25,12 @@ class NoReplyError(Exception):
 
 
 class SimHost:
-    """A host: its disk, and the node that runs on it, if one does."""
+    """A host: its disk, and the node that runs on it, if one does. `settings` override the cluster's from the
+    next start on."""
 
     def __init__(self, cluster: SimCluster, host: str) -> None:
         self.host = host
+        self.settings: dict[str, str] = {}
         self.disk = SimDisk()
         self.world: SimWorld
         self.node: Node
@@ -41,7 +43,7 @@ class SimHost:
         cluster = self._cluster
         self._runs += 1
         self.world = SimWorld(cluster.simulation, cluster.network, self.host, self.disk, self._runs)
-        self.node = Node(self.world, cluster.options())
+        self.node = Node(self.world, cluster.options(**self.settings))
         self.node.start()
 
     def crash(self) -> None:
@@ -126,12 +128,17 @@ class SimCluster:
         self._client_world = SimWorld(self.simulation, self.network, _CLIENT_HOST, SimDisk(), 0)
         self.hosts = [SimHost(self, f"10.0.0.{number}") for number in range(1, count + 1)]
 
-    def options(self) -> Options:
+    def add_host(self) -> SimHost:
+        """Starts one more node, which knows no other."""
+        self.hosts.append(SimHost(self, f"10.0.0.{len(self.hosts) + 1}"))
+        return self.hosts[-1]
+
+    def options(self, **overrides: str) -> Options:
         """A node's options."""
         options = Options()
         given = {"port": str(PORT), "cluster-enabled": "yes", "protected-mode": "no", "save": ""}
         for name, value in (
-            given | {key.replace("_", "-"): word for key, word in self._settings.items()}
+            given | {key.replace("_", "-"): word for key, word in (self._settings | overrides).items()}
         ).items():
             options.set(name, [value])
         return options

@@ -1,34 +1,44 @@
-"""What clients saw, and whether a store that does one thing at a time could have shown it to them.
+"""Checks what clients saw for linearizability: registers, counters, locks and append-only lists.
 
-Registers: a Wing and Gong search with Lowe's memory, key by key. An operation takes effect at one moment
-between its call and its return; the search looks for an order of such moments in which every read gives what
-was written last. A write whose outcome nobody knows (no reply, or one that says so) may take effect at any
-time after its call, or never. Written values are unique, so one that nobody has read may be left out.
+This is the search of Wing and Gong with Lowe's memoization, key by key. An operation takes effect at one
+moment between its call and its return; the search looks for an order of such moments that explains every
+reply. An operation whose outcome is unknown (no reply, or an error that says so) may take effect at any time
+after its call, or never.
 
-Sets of unique appends: what was acknowledged has to be there in the end, and once.
-
-Source: Wing and Gong, Testing and verifying concurrent objects (1993); Lowe, Testing for linearizability.
+Sources: Wing and Gong, Testing and verifying concurrent objects (1993); Lowe, Testing for linearizability.
 """
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, replace
 from typing import Final
 
 WRITE: Final = "write"
 READ: Final = "read"
+DELETE: Final = "delete"
+INCREMENT: Final = "increment"
+ACQUIRE: Final = "acquire"
+"""SET NX."""
+RELEASE: Final = "release"
+"""Compare-and-delete."""
 APPEND: Final = "append"
+READ_LIST: Final = "read-list"
+READS: Final = (READ, READ_LIST)
 NEVER_US: Final = 1 << 62
+
+_IMPOSSIBLE: Final = "\0impossible"
+_UNOBSERVED: Final = "\0unobserved"
 
 
 @dataclass(slots=True)
 class Operation:
-    """One operation of one client. `value` is what it wrote, appended or read; None: nothing was there.
+    """One operation of one client. Operations that are known to have changed nothing are left out.
 
-    `returned_us` is NEVER_US while nobody knows what came of it. An operation that is known to have changed
-    nothing is no part of a history.
+    `value` is what it wrote, compared or read (None: no such key; a list's elements are joined by spaces).
+    Written values are unique. `result` is the integer reply; for ACQUIRE, 1 if it got the lock.
+    `returned_us` is NEVER_US if the outcome is unknown. `node` is the host that it was last sent to.
     """
 
     client: int
@@ -37,10 +47,19 @@ class Operation:
     value: str | None
     called_us: int
     returned_us: int = NEVER_US
+    result: int | None = None
+    node: str = ""
+
+    @property
+    def summary(self) -> str:
+        """The operation without its times."""
+        value = "" if self.value is None and self.kind not in READS else f" {self.value}"
+        result = "" if self.result is None else f" -> {self.result}"
+        return f"{self.kind} {self.key}{value}{result}" + (f" at {self.node}" if self.node else "")
 
     def __str__(self) -> str:
         ends = "?" if self.returned_us == NEVER_US else str(self.returned_us)
-        return f"{self.called_us}..{ends} client {self.client}: {self.kind} {self.key} {self.value}"
+        return f"{self.called_us}..{ends} client {self.client}: {self.summary}"
 
 
 def by_key(operations: Iterable[Operation]) -> dict[str, list[Operation]]:
@@ -52,66 +71,108 @@ def by_key(operations: Iterable[Operation]) -> dict[str, list[Operation]]:
 
 
 def is_linearizable(operations: Sequence[Operation]) -> bool:
-    """Whether these reads and writes of one register, at first empty, have an order that explains them."""
-    read = {each.value for each in operations if each.kind == READ}
-    relevant = [
-        each
-        for each in operations
-        if each.returned_us != NEVER_US or (each.kind == WRITE and each.value in read)
-    ]
-    relevant.sort(key=lambda each: each.called_us)
-    return _search(relevant)
+    """Whether some order explains these operations on one key, which does not exist at first."""
+    return first_violation(operations) is None
 
 
-def _search(operations: list[Operation]) -> bool:
-    """Depth first, without a stack of calls. A state is what has taken effect and what the register holds."""
-    must = sum(1 << place for place, each in enumerate(operations) if each.returned_us != NEVER_US)
-    seen: set[tuple[int, str | None]] = set()
-    states: list[tuple[int, str | None]] = [(0, None)]
-    while states:
-        done, value = states.pop()
-        if done & must == must:
-            return True
-        if (done, value) in seen:
-            continue
-        seen.add((done, value))
-        states += _next_states(operations, done, value)
-    return False
+def first_violation(operations: Sequence[Operation]) -> Operation | None:
+    """The operation that the longest valid order could not get past; None if the history is linearizable."""
+    return _Search(operations).run()
 
 
-def _next_states(operations: list[Operation], done: int, value: str | None) -> list[tuple[int, str | None]]:
-    first = _first_open(done)
-    found: list[tuple[int, str | None]] = []
-    # Whatever is called behind the first return has to come behind it.
-    ends_us = NEVER_US
-    for place in range(first, len(operations)):
-        each = operations[place]
-        if each.called_us > ends_us:
-            break
-        if not done >> place & 1:
-            ends_us = min(ends_us, each.returned_us)
-    for place in range(first, len(operations)):
-        each = operations[place]
-        if each.called_us > ends_us:
-            break
-        if done >> place & 1:
-            continue
-        if each.kind == WRITE:
-            found.append((done | 1 << place, each.value))
-        elif each.value == value:
-            found.append((done | 1 << place, value))
-    return found
+def wrong_keys(operations: Iterable[Operation]) -> dict[str, list[Operation]]:
+    """The keys whose histories are not linearizable."""
+    return {key: each for key, each in by_key(operations).items() if not is_linearizable(each)}
 
 
-def _first_open(done: int) -> int:
-    """The place of the lowest bit that is not set."""
-    return (~done & (done + 1)).bit_length() - 1
+class _Search:
+    """A depth-first search. A state is the key's value and two bit sets: the completed operations and those
+    of unknown outcome that have taken effect. The value of a list is its length: lists only grow, so each
+    state must agree with the longest read."""
+
+    def __init__(self, operations: Sequence[Operation]) -> None:
+        ordered = sorted(operations, key=lambda each: each.called_us)
+        self._known = [each for each in ordered if each.returned_us != NEVER_US]
+        reads = ((each.value or "").split() for each in self._known if each.kind == READ_LIST)
+        self._longest: list[str] = max(reads, key=len, default=[])
+        observed = {each.value for each in ordered if each.kind in (READ, RELEASE)} | {None, *self._longest}
+        # Values that nobody saw are interchangeable, which keeps the search small.
+        self._unknown = [
+            each if each.value in observed else replace(each, value=_UNOBSERVED)
+            for each in ordered
+            if each.returned_us == NEVER_US and each.kind not in READS
+        ]
+
+    def run(self) -> Operation | None:
+        everything = (1 << len(self._known)) - 1
+        seen: dict[tuple[int, str | None], list[int]] = {}
+        # States that have used fewer unknown operations go first: they can do all that the others can.
+        states: list[tuple[int, int, str | None]] = [(0, 0, None)]
+        furthest = 0
+        while states:
+            postponed: list[tuple[int, int, str | None]] = []
+            while states:
+                done, used, value = states.pop()
+                if done == everything:
+                    return None
+                before = seen.setdefault((done, value), [])
+                if any(other & used == other for other in before):
+                    continue
+                before.append(used)
+                furthest = max(furthest, _lowest_clear_bit(done))
+                for state in self._successors(done, used, value):
+                    (states if state[1] == used else postponed).append(state)
+            states = postponed
+        return self._known[furthest]
+
+    def _successors(self, done: int, used: int, value: str | None) -> Iterator[tuple[int, int, str | None]]:
+        # Whatever is called after the earliest outstanding return must take effect after it.
+        horizon_us = NEVER_US
+        for index in range(_lowest_clear_bit(done), len(self._known)):
+            each = self._known[index]
+            if each.called_us > horizon_us:
+                break
+            if not done >> index & 1:
+                horizon_us = min(horizon_us, each.returned_us)
+                if (after := self._apply(each, value)) != _IMPOSSIBLE:
+                    yield done | 1 << index, used, after
+        tried: set[tuple[str, str | None]] = set()
+        for index, each in enumerate(self._unknown):
+            if each.called_us > horizon_us:
+                break
+            if not used >> index & 1 and (each.kind, each.value) not in tried:
+                tried.add((each.kind, each.value))
+                if (after := self._apply(each, value)) not in (_IMPOSSIBLE, value):
+                    yield done, used | 1 << index, after
+
+    def _apply(self, operation: Operation, value: str | None) -> str | None:
+        """The value after the operation; _IMPOSSIBLE if its reply does not fit the value before it."""
+        kind = operation.kind
+        if kind == WRITE:
+            return operation.value
+        if kind == READ:
+            return value if operation.value == value else _IMPOSSIBLE
+        if kind == READ_LIST:
+            elements = (operation.value or "").split()
+            fits = len(elements) == int(value or 0) and elements == self._longest[: len(elements)]
+            return value if fits else _IMPOSSIBLE
+        after: str | None
+        if kind == DELETE:
+            result, after = int(value is not None), None
+        elif kind == ACQUIRE:
+            result, after = (1, operation.value) if value is None else (0, value)
+        elif kind == RELEASE:
+            result, after = (1, None) if value == operation.value else (0, value)
+        else:
+            result = int(value or 0) + 1
+            after = str(result)
+            if kind == APPEND and self._longest[result - 1 : result] not in ([], [operation.value]):
+                return _IMPOSSIBLE
+        return after if operation.result in (None, result) else _IMPOSSIBLE
 
 
-def wrong_registers(operations: Iterable[Operation]) -> dict[str, list[Operation]]:
-    """The keys whose reads and writes nothing explains."""
-    registers = by_key(each for each in operations if each.kind != APPEND)
-    return {key: each for key, each in registers.items() if not is_linearizable(each)}
+def _lowest_clear_bit(bits: int) -> int:
+    return (~bits & (bits + 1)).bit_length() - 1
 
 
 @dataclass(frozen=True, slots=True)

@@ -16,6 +16,7 @@ from rich.table import Table
 
 from starling.tools.drawing import require_matplotlib
 from starling.tools.output import complain, out, say
+from starling.tools.sim import history_kinds
 from starling.tools.sim.faults import Broken, try_seed
 from starling.tools.sim.figures import Answer, answers, rows_at, sizes
 from starling.tools.sim.history_run import Outcome as HistoryOutcome
@@ -172,21 +173,38 @@ def history(
     seed: Seed = 1,
     acks: Annotated[int, typer.Option(help="cluster-write-acks of the nodes.", min=0, max=1000)] = 1,
     workers: Workers = 0,
+    only: Annotated[
+        list[str] | None,
+        typer.Option(help=f"Draw only these, separated by commas: {', '.join(history_kinds.NAMES)}."),
+    ] = None,
+    without: Annotated[list[str] | None, typer.Option(help="Do not draw these; names as for --only.")] = None,
+    timeline: Annotated[
+        bool,
+        typer.Option(
+            "--timeline",
+            help="For each failing seed, or a single one, print faults, tool commands, node logs and the "
+            "operations on the first offending key in the order of time.",
+        ),
+    ] = False,
+    brief: Annotated[bool, typer.Option("--brief", help="Print one line for each failing seed.")] = False,
     as_json: Json = False,
 ) -> None:
-    """Searches for acknowledged writes that are lost, and for reads that cannot be: whole nodes with clients
-    under crashes, power cuts, partitions and pauses, one history a seed."""
-    jobs = range(seed, seed + seeds)
-    results = each(partial(try_history, acks=acks), jobs, workers=workers or None)
-    found = sorted(progress(results, seeds, "history"), key=lambda outcome: outcome.seed)
+    """Searches for lost writes and histories that are not linearizable: whole nodes with clients, while admin
+    operations and faults happen at once. Each seed is one history."""
+    kinds = history_kinds.select(_kinds(only, "--only"), _kinds(without, "--without"))
+    work = partial(try_history, acks=acks, kinds=kinds, with_timeline=timeline)
+    results = each(work, range(seed, seed + seeds), workers=workers or None)
+    results = _one_line_each(results) if brief and not as_json else progress(results, seeds, "history")
+    found = sorted(results, key=lambda outcome: outcome.seed)
     broken = [outcome for outcome in found if outcome.is_broken]
     lost = sum(len(outcome.appends.lost) for outcome in found)
     if as_json:
         plain = [asdict(outcome) for outcome in broken]
         typer.echo(json.dumps({"seeds": seeds, "acks": acks, "lost": lost, "broken": plain}))
     else:
-        for outcome in broken:
-            _show_outcome(outcome)
+        for outcome in found if timeline and seeds == 1 else broken:
+            if not brief:
+                _show_outcome(outcome)
         operations = sum(outcome.operations for outcome in found)
         acknowledged = sum(outcome.appends.acknowledged for outcome in found)
         say(f"{seeds} seeds with cluster-write-acks {acks}: {operations} operations, {acknowledged} of them")
@@ -194,9 +212,26 @@ def history(
     raise typer.Exit(1 if broken else 0)
 
 
+def _one_line_each(outcomes: Iterable[HistoryOutcome]) -> Iterator[HistoryOutcome]:
+    """Passes the outcomes on, and prints the failures as they come."""
+    for outcome in outcomes:
+        if outcome.is_broken:
+            typer.echo(f"seed {outcome.seed}: {outcome.reason}")
+        yield outcome
+
+
+def _kinds(given: list[str] | None, option: str) -> list[str]:
+    names = [name for text in given or () for name in text.split(",")]
+    _refuse_unknown(names, history_kinds.NAMES, option)
+    return names
+
+
 def _show_outcome(outcome: HistoryOutcome) -> None:
     out.rule(f"seed {outcome.seed}")
     say(outcome.reason)
+    if outcome.timeline:
+        typer.echo("\n".join(outcome.timeline))
+        return
     for line in outcome.trouble:
         say(line)
     for key, operations in outcome.wrong.items():

@@ -5,17 +5,25 @@ from __future__ import annotations
 import itertools
 import random
 
+import pytest
+
 from starling.tools.sim.history import (
+    ACQUIRE,
     APPEND,
+    DELETE,
+    INCREMENT,
     NEVER_US,
     READ,
+    READ_LIST,
+    RELEASE,
     WRITE,
     Appends,
     Operation,
     by_key,
     check_appends,
+    first_violation,
     is_linearizable,
-    wrong_registers,
+    wrong_keys,
 )
 
 
@@ -56,28 +64,105 @@ def test_a_write_of_unknown_outcome_happens_late_or_never() -> None:
     assert not is_linearizable([write("a", 5), read("a", 1, 2)])
 
 
-def test_as_said_by_trying_all_orders() -> None:
+def sequence(text):
+    """Operations one after the other, each as `kind value result`. `-` is None; `?` is an unknown outcome."""
+    history = []
+    for index, step in enumerate(text.split(", ")):
+        kind, value, result = (None if word == "-" else word for word in step.split())
+        operation = Operation(1, kind, "k", value and value.replace("+", " "), 10 * index)
+        if result != "?":
+            operation.returned_us, operation.result = 10 * index + 1, result and int(result)
+        history.append(operation)
+    return history
+
+
+BAD = {
+    "a deleted key returns": "write a -, delete - 1, read a -",
+    "DEL misses a key": "write a -, delete - 0",
+    "one unknown DEL deletes twice": "delete - ?, write a -, read - -, write b -, read - -",
+    "a counter restarts": "increment - 1, increment - 2, increment - 1",
+    "an increment counts twice": "increment - 1, increment - ?, increment - 4",
+    "a counter goes back": "increment - ?, read 1 -, read - -",
+    "a lock has two holders": "acquire a 1, acquire b 1",
+    "a lock is lost": "acquire a 1, release a 0",
+    "a released lock returns": "acquire a 1, release a 1, acquire b 0",
+    "a list restarts": "append a 1, append b 2, append c 1",
+    "a list is empty for a while": "append a 1, read-list - -, read-list a -",
+    "a list is reordered": "append a ?, append b ?, read-list a+b -, read-list b+a -",
+    "an element that was read is lost": "append a ?, read-list a -, append b 1",
+}
+GOOD = (
+    "write a ?, delete - 1, read - -",
+    "delete - ?, delete - ?, write a -, read - -, write b -, read - -",
+    "increment - ?, increment - ?, increment - 1, increment - 3, read 4 -",
+    "acquire a ?, release a 0, acquire b 0, read a -",
+    "acquire a 1, release a ?, acquire b 1, release a 0, release b 1",
+    "append a ?, append b ?, append c 2, read-list b+c -",
+)
+
+
+@pytest.mark.parametrize("name", BAD)
+def test_a_bad_history_is_rejected(name):
+    assert not is_linearizable(sequence(BAD[name]))
+
+
+def test_the_first_reply_that_cannot_be_explained_is_named():
+    history = sequence("increment - 1, increment - 2, increment - 1, increment - 2")
+    assert first_violation(history) is history[2]
+
+
+@pytest.mark.parametrize("text", GOOD)
+def test_unknown_outcomes_explain_a_history(text):
+    assert is_linearizable(sequence(text))
+
+
+def test_many_unknown_outcomes_do_not_blow_up_the_search():
+    pairs = ", ".join(f"acquire t{number} ?, release t{number} ?" for number in range(15))
+    assert not is_linearizable(sequence(f"{pairs}, acquire a 1, acquire b 1"))
+    assert not is_linearizable(sequence("increment - ?, " * 40 + "increment - 30, increment - 29"))
+
+
+@pytest.mark.parametrize(
+    "kinds", [(WRITE, READ, DELETE), (INCREMENT, READ), (ACQUIRE, RELEASE, READ), (APPEND, READ_LIST)]
+)
+def test_the_search_agrees_with_trying_all_orders(kinds):
     verdicts = set()
     for seed in range(300):
-        history = made_up(seed)
+        history = made_up(random.Random(seed), kinds)
         verdict = is_linearizable(history)
         assert verdict == by_all_orders(history), (seed, [str(each) for each in history])
         verdicts.add(verdict)
     assert verdicts == {True, False}
 
 
-def made_up(seed: int) -> list[Operation]:
-    rng = random.Random(seed)
-    history = []
+def made_up(rng, kinds):
+    """The replies of a sequential run, at random times."""
+    history, state = [], None
     for number in range(5):
-        called = rng.randrange(12)
-        returned = called + 1 + rng.randrange(8)
-        if rng.random() < 0.5:
-            history.append(write(str(number), called, returned if rng.random() < 0.7 else NEVER_US))
-        else:
-            values = [each.value for each in history if each.kind == WRITE]
-            history.append(read(rng.choice([None, *values]), called, returned))
+        kind, called = rng.choice(kinds), 2 * number + rng.randrange(12)
+        value = {RELEASE: str(rng.randrange(3)), DELETE: None, INCREMENT: None}.get(kind, str(number))
+        operation = Operation(1, kind, "k", state if kind in (READ, READ_LIST) else value, called)
+        state, result = execute(operation, state)
+        if kind in (READ, READ_LIST) or rng.random() < 0.7:
+            operation.returned_us, operation.result = called + 1 + rng.randrange(8), result
+        history.append(operation)
     return history
+
+
+def execute(operation, state):
+    """The new value and the integer reply."""
+    kind, value = operation.kind, operation.value
+    if kind == APPEND:
+        elements = [*(state or "").split(), value]
+        return " ".join(elements), len(elements)
+    if kind == INCREMENT:
+        return str(int(state or 0) + 1), int(state or 0) + 1
+    return {
+        WRITE: (value, None),
+        DELETE: (None, int(state is not None)),
+        ACQUIRE: (state or value, int(state is None)),
+        RELEASE: (None, 1) if state == value else (state, 0),
+    }.get(kind, (state, None))
 
 
 def by_all_orders(history: list[Operation]) -> bool:
@@ -91,13 +176,12 @@ def by_all_orders(history: list[Operation]) -> bool:
 
 
 def explains(order: tuple[Operation, ...]) -> bool:
-    value = None
-    for place, each in enumerate(order):
-        if any(later.returned_us < each.called_us for later in order[place + 1 :]):
+    state = None
+    for index, each in enumerate(order):
+        if any(later.returned_us < each.called_us for later in order[index + 1 :]):
             return False
-        if each.kind == WRITE:
-            value = each.value
-        elif each.value != value:
+        state, result = execute(each, state)
+        if each.result not in (None, result) or (each.kind in (READ, READ_LIST) and each.value != state):
             return False
     return True
 
@@ -106,7 +190,7 @@ def test_keys_are_judged_one_by_one() -> None:
     good = [write("a", 0, 1, "good"), read("a", 2, 3, "good")]
     bad = [write("a", 0, 1, "bad"), read(None, 2, 3, "bad")]
     assert list(by_key([*good, *bad])) == ["good", "bad"]
-    assert wrong_registers([*good, *bad]) == {"bad": bad}
+    assert wrong_keys([*good, *bad]) == {"bad": bad}
 
 
 def test_a_long_history_is_judged_quickly() -> None:

@@ -1,30 +1,94 @@
-"""Whole nodes under faults: with cluster-write-acks nothing acknowledged is lost. Without, the check finds
-that something is.
-"""
+"""Whole nodes under admin operations and faults lose nothing with cluster-write-acks, and the checks notice
+when they do."""
 
 from __future__ import annotations
 
+import os
+import subprocess
+import sys
+
 import pytest
 
+from starling.tools.sim import history_operator
+from starling.tools.sim.history_kinds import DEFAULT, select
 from starling.tools.sim.history_run import Outcome, try_history
 
+PASSING = [
+    select(
+        [
+            "crash",
+            "quick-restart",
+            "power-cut",
+            "partition",
+            "pause",
+            "bad-network",
+            "failover",
+            "config-set",
+            "add-replica",
+        ]
+    ),
+    select(["operations"], without=["failover"]),
+]
 
-@pytest.mark.parametrize("first", range(0, 10, 5))
-def test_no_acknowledged_write_is_lost(first: int) -> None:
-    outcomes = [try_history(seed) for seed in range(first, first + 5)]
+
+@pytest.mark.parametrize("kinds", PASSING, ids=lambda kinds: f"{len(kinds)} kinds")
+def test_no_acknowledged_write_is_lost(kinds):
+    outcomes = [try_history(seed, kinds=kinds) for seed in range(1, 6)]
     assert [(each.seed, each.reason) for each in outcomes if each.is_broken] == []
-    assert sum(each.appends.acknowledged for each in outcomes) > 100
+    assert sum(each.appends.acknowledged for each in outcomes) > 50
 
 
-def test_without_write_acks_some_are() -> None:
-    assert any(try_history(seed, acks=0).appends.lost for seed in range(2, 12))
+def test_without_write_acks_some_are():
+    kinds = select(["partition", "failover"])
+    assert any(try_history(seed, 0, kinds).appends.lost for seed in range(1, 20))
 
 
-def test_one_seed_has_one_history() -> None:
-    assert try_history(3).trace_hash == try_history(3).trace_hash
+def test_a_tool_that_drops_keys_is_found_and_shown(monkeypatch):
+    def move_without_keys(cluster, slot, _source, target, *_options):
+        cluster.client(target).call_all(
+            [("CLUSTER", "SETSLOT", slot, "NODE", target.id), ("CLUSTER", "BUMPEPOCH")]
+        )
+
+    monkeypatch.setattr(history_operator.redis_cli, "move_slot", move_without_keys)
+    outcome = try_history(1, kinds=select(["cli-reshard"]), with_timeline=True)
+    assert outcome.appends.lost
+    assert {"counter", "list"} <= {key.partition("}")[2] for key in outcome.wrong}
+    assert sum("NOT LINEARIZABLE" in line for line in outcome.timeline) == 1
 
 
-def test_what_is_wrong_is_told() -> None:
+def test_a_fix_that_leaves_a_slot_open_is_found(monkeypatch):
+    def only_open(cluster, slot, source, target, *_options):
+        cluster.client(target).call("CLUSTER", "SETSLOT", slot, "IMPORTING", source.id)
+
+    monkeypatch.setattr(history_operator.redis_cli, "move_slot", only_open)
+    monkeypatch.setattr(history_operator, "fix", lambda *_arguments: None)
+    assert try_history(1, kinds=select(["cli-reshard"])).reason.startswith("open after fix")
+
+
+def test_keys_that_only_fix_makes_reachable_are_found(monkeypatch):
+    def unassign(cluster, slot, source, *_options):
+        cluster.client(source).call("CLUSTER", "DELSLOTS", slot)
+
+    monkeypatch.setattr(history_operator.redis_cli, "move_slot", unassign)
+    monkeypatch.setattr("starling.tools.sim.history_recovery.RECOVERY_MS", 1000)
+    assert "unreachable without fix" in try_history(1, kinds=select(["cli-reshard"])).reason
+
+
+def test_a_seed_has_the_same_history_in_another_process_and_with_a_timeline():
+    code = "from starling.tools.sim.history_run import try_history; print(try_history(3).trace_hash)"
+    environment = os.environ | {"PYTHONHASHSEED": "1", "PYTHONPATH": os.pathsep.join(sys.path)}
+    printed = subprocess.check_output([sys.executable, "-c", code], env=environment, text=True)
+    assert try_history(3, with_timeline=True).trace_hash == printed.strip()
+
+
+def test_kinds_are_selected_by_name_and_by_group():
+    assert select() == DEFAULT
+    assert select(["fix", "pause"]) == {"fix", "pause"}
+    assert select(["all", "partition-admin"], ["wipe"]) == DEFAULT - {"wipe"} | {"partition-admin"}
+    assert select(without=["faults"]) == select(["operations"])
+
+
+def test_the_reason_names_each_failure():
     assert not Outcome(1).is_broken
     outcome = Outcome(1, stuck="did not recover", wrong={"k": []})
     assert outcome.is_broken

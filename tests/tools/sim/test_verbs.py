@@ -69,14 +69,20 @@ def test_a_finding_is_shown_with_its_seed_and_script(monkeypatch: pytest.MonkeyP
 
 
 def test_histories_say_what_was_lost(monkeypatch: pytest.MonkeyPatch) -> None:
-    text = run("history", "--seeds", "1", "--seed", "3", "--workers", "1")
+    text = run("history", "--seeds", "1", "--seed", "3", "--workers", "1", "--only", "crash,failover")
     assert "acknowledged appends; 0 lost; 0 seeds not as promised" in text
     lost = Outcome(7, 10, appends=Appends(3, ("list:0 0.1",), (), ()), trouble=["1 kill -9 10.0.0.1"])
-    monkeypatch.setattr("starling.tools.sim.verbs.try_history", lambda _seed, acks: lost)
+    monkeypatch.setattr("starling.tools.sim.verbs.try_history", lambda _seed, **_options: lost)
     result = CliRunner().invoke(app, ["history", "--seeds", "1", "--workers", "1"])
     assert result.exit_code == 1
     for part in ("seed 7", "lost: list:0 0.1", "kill -9 10.0.0.1", "1 lost; 1 seeds not as promised"):
         assert part in result.output
+
+
+def test_the_timeline_of_a_history_has_tool_commands_and_node_logs() -> None:
+    text = run("history", "--seeds", "1", "--only", "cli-reshard", "--timeline")
+    assert re.search(r"cli-reshard +10\.0\.0\.\d <- CLUSTER SETSLOT \d+ IMPORTING <10\.0\.0\.\d>", text)
+    assert re.search(r"10\.0\.0\.1 M +# Cluster state changed: ok", text)
 
 
 def test_power_cuts_say_what_was_lost() -> None:
@@ -123,6 +129,8 @@ WRONG = {
     "figures --measure nosuch": "'nosuch' is none of",
     "figures --nodes 100 --measure shards": "'shards' is none of",
     "history --acks 1001": "--acks",
+    "history --only crash,nosuch": "'nosuch' is none of",
+    "history --without nosuch": "'nosuch' is none of",
     "power-cuts --appendfsync bogus": "'bogus' is none of",
 }
 

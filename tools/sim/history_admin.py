@@ -1,0 +1,146 @@
+"""Schedules the admin operations of a simulated history, and steers faults into slot migrations."""
+
+from __future__ import annotations
+
+import traceback
+from collections.abc import Callable
+from functools import partial
+
+from starling.protocol.resp.reader import ReplyReader
+from starling.tools.admin.client import AdminError
+from starling.tools.sim.history_faults import Faults
+from starling.tools.sim.history_operator import Operator
+from starling.tools.sim.history_state import ADMIN_HOST, RunState
+from starling.tools.sim.process import SimProcess
+
+_SHOWN_CHARACTERS = 200
+_NOT_SHOWN = ("CLUSTER NODES", "CLUSTER INFO", "CLIENT ", "CONFIG GET", "INFO", "FUNCTION")
+
+
+class Admin:
+    """Runs operations until stop(): one at a time of those that move slots, and the others beside them."""
+
+    def __init__(self, state: RunState, faults: Faults) -> None:
+        self.operator = operator = Operator(state)
+        self._state = state
+        self._faults = faults
+        self._random = state.random("admin")
+        self._processes: list[SimProcess] = []
+        self._is_shown: dict[SimProcess, bool] = {}
+        """Whether the timeline shows the reply that a tool waits for."""
+        self._pause_s = self._random.choice((0.02, 0.1, 0.25))
+        self._needs_fix = False
+        self._operations: dict[str, Callable[[], None]] = {
+            "cli-reshard": partial(operator.reshard, "cli-reshard"),
+            "reshard": partial(operator.reshard, "reshard"),
+            "fix": operator.fix,
+            "add-primary": operator.add_primary,
+            "del-node": operator.del_node,
+            "add-replica": operator.add_replica,
+            "failover": self._failover,
+            "config-set": operator.config_set,
+        }
+
+    def start(self) -> None:
+        """Schedules the first operations."""
+        self._state.later(self._random.uniform(0, 300), self._next_exclusive)
+        self._state.later(self._random.uniform(100, 2500), self._next_concurrent)
+
+    def stop(self) -> None:
+        """Kills the tools if that is among the faults; else they run to their end."""
+        if "kill-tool" in self._state.kinds:
+            for process in self._processes:
+                self._kill(process)
+
+    @property
+    def is_idle(self) -> bool:
+        """Whether no tool is running."""
+        return not any(process.alive for process in self._processes)
+
+    def spawn(self, name: str, operation: Callable[[], None]) -> SimProcess:
+        """Starts a tool. It may fail, but only with an AdminError."""
+
+        def body(process: SimProcess) -> None:
+            if self._state.timeline is not None:
+                process.after_receive = partial(self._show_reply, name, process)
+            process.before_send = partial(self._before_send, name, process)
+            try:
+                operation()
+            except AdminError as error:
+                self._state.note("ADMIN", f"{name} failed: {error}")
+                self._needs_fix |= "are open" in str(error)
+            except Exception as error:
+                self._state.failures.append(f"tool crashed: {name}: {error!r}")
+                self._state.note("ADMIN", traceback.format_exc())
+            else:
+                self._state.detail("ADMIN", f"{name} is done")
+
+        self._processes.append(SimProcess(self._state.cluster, ADMIN_HOST, body))
+        return self._processes[-1]
+
+    def _draw(self, *kinds: str) -> str:
+        allowed = [kind for kind in kinds if kind in self._state.kinds]
+        return self._random.choice(allowed) if allowed and not self._state.is_over else ""
+
+    def _next_exclusive(self, previous: SimProcess | None = None) -> None:
+        if previous is None or not previous.alive:
+            kind = self._draw("fix") if self._needs_fix and self._random.random() < 0.7 else ""
+            kind = kind or self._draw(*["cli-reshard", "reshard"] * 3, "add-primary", "del-node", "fix")
+            if not kind:
+                return
+            self._needs_fix = False
+            previous = self.spawn(kind, self._operations[kind])
+        self._state.later(self._random.uniform(200, 1200), partial(self._next_exclusive, previous))
+
+    def _next_concurrent(self) -> None:
+        if kind := self._draw(*["failover", "config-set"] * 3, "add-replica"):
+            self.spawn(kind, self._operations[kind])
+            self._state.later(self._random.uniform(100, 2500), self._next_concurrent)
+
+    def _failover(self) -> None:
+        state = self._state
+        ends = [host for host in state.members() if host.host in self._faults.targets]
+        self.operator.failover([replica for host in ends for replica in state.replicas_of(host)])
+
+    def _before_send(self, name: str, process: SimProcess, host: str, data: bytes) -> None:
+        """Slows migrations down, and lets faults land between and within their steps."""
+        state, rng = self._state, self._random
+        is_migrate = b"\r\nMIGRATE\r\n" in data
+        if not state.is_over and (is_migrate or b"\r\nSETSLOT\r\n" in data):
+            if b"\r\nIMPORTING\r\n" in data:
+                self._faults.targets = (host,)
+            elif is_migrate:
+                self._faults.targets = (host, _commands(data)[0].split()[1])
+            process.sleep(rng.uniform(0, self._pause_s) if is_migrate or rng.random() < 0.3 else 0)
+            dice, delay_ms = rng.random(), rng.uniform(0, 8)
+            if dice < 0.08:
+                state.later(delay_ms, self._faults.strike)
+            elif dice < 0.11 and self._draw("failover"):
+                self.spawn("failover", self._failover)
+            elif dice < 0.13 and self._draw("kill-tool"):
+                state.later(delay_ms, partial(self._kill, process))
+        if state.timeline is not None:
+            commands = "; ".join(_commands(data))
+            self._is_shown[process] = not commands.startswith(_NOT_SHOWN)
+            if self._is_shown[process]:
+                state.detail(name, f"{host} <- {commands[: 2 * _SHOWN_CHARACTERS]}")
+
+    def _kill(self, process: SimProcess) -> None:
+        if process.alive:
+            self._state.note("FAULT", "kill -9 of a tool")
+            process.kill()
+
+    def _show_reply(self, name: str, process: SimProcess, host: str, data: bytes) -> None:
+        if self._is_shown[process]:
+            lines = [line for line in data.decode(errors="replace").split("\r\n") if line[:1] != "$"]
+            self._state.detail(name, f"{host} -> {' '.join(lines)[:_SHOWN_CHARACTERS]}")
+
+
+def _commands(data: bytes) -> list[str]:
+    reader = ReplyReader()
+    reader.feed(data)
+    return [
+        " ".join(word.decode(errors="replace") for word in words if isinstance(word, bytes))
+        for words in reader.replies()
+        if isinstance(words, list)
+    ]

@@ -1,0 +1,176 @@
+"""The clients of a simulated history: they follow redirects and record what they see."""
+
+from __future__ import annotations
+
+import itertools
+import random
+from collections.abc import Sequence
+from functools import cache
+from typing import Any
+
+from starling.protocol.keyslot import key_slot
+from starling.tools.admin.client import Client, ServerError, UnreachableError, Word
+from starling.tools.sim.cluster import PORT
+from starling.tools.sim.history import (
+    ACQUIRE,
+    APPEND,
+    DELETE,
+    INCREMENT,
+    READ,
+    READ_LIST,
+    READS,
+    RELEASE,
+    WRITE,
+    Operation,
+)
+from starling.tools.sim.history_state import RunState
+from starling.tools.sim.process import SimProcess
+
+CLIENT_HOST = "10.9.9.9"
+REPLY_S = 1.3
+"""A little more than cluster-write-acks-timeout-ms."""
+_ATTEMPTS = 5
+_RETRY_S = 0.05
+
+_MIX = {
+    "register": (WRITE, WRITE, READ, READ, DELETE),
+    "list": (APPEND, APPEND, APPEND, READ_LIST),
+    "counter": (INCREMENT, INCREMENT, INCREMENT, READ),
+    "lock": (ACQUIRE, ACQUIRE, ACQUIRE, READ),
+}
+_NAMES = ("register:0", "register:1", "list", "counter", "lock")
+_COMMANDS = {
+    WRITE: "SET", READ: "GET", DELETE: "DEL", INCREMENT: "INCR", ACQUIRE: "SET", RELEASE: "DELIFEQ",
+    APPEND: "RPUSH", READ_LIST: "LRANGE",
+}  # fmt: skip
+_OPTIONS = {ACQUIRE: ("NX",), READ_LIST: ("0", "-1")}
+_REFUSALS = ("MOVED", "ASK", "TRYAGAIN", "CLUSTERDOWN", "LOADING", "MASTERDOWN", "MISCONF", "NOREPLICAS")
+"""Errors after which nothing has changed, unless their text says otherwise."""
+
+
+@cache
+def keys_of(slot: int) -> list[str]:
+    """The keys under test in a slot."""
+    tag = next(number for number in itertools.count() if key_slot(b"%d" % number) == slot)
+    return [f"{{{tag}}}{name}" for name in _NAMES]
+
+
+def type_of(key: str) -> str:
+    """register, list, counter or lock."""
+    return key.partition("}")[2].partition(":")[0]
+
+
+class HistoryClient:
+    """Runs one operation at a time, inside a SimProcess. `error` is why the last one failed."""
+
+    def __init__(self, number: int, state: RunState, operations: list[Operation]) -> None:
+        self.error = ""
+        self._number = number
+        self._state = state
+        self._operations = operations
+        self._random: random.Random = state.random(f"client {number}")
+        self._values = (f"{number}.{count}" for count in itertools.count(1))
+        self._owners: dict[int, str] = {}
+        self._connections: dict[str, Client] = {}
+        self._tokens: dict[str, str] = {}
+        """The locks that this client holds, or may hold."""
+
+    def work(self, process: SimProcess) -> None:
+        """Runs random operations until the faults end."""
+        rng = self._random
+        while not self._state.is_over:
+            keys = keys_of(rng.choice(self._state.slots))
+            if rng.random() < 0.08:
+                # Only commands with several keys get TRYAGAIN.
+                self._run(process, rng.choice((READ, WRITE)), keys[:2])
+            else:
+                key = rng.choice(keys)
+                self._run(process, RELEASE if key in self._tokens else rng.choice(_MIX[type_of(key)]), [key])
+            process.sleep(rng.uniform(0.002, 0.08))
+
+    def read(self, process: SimProcess, key: str) -> bool:
+        """Reads a key; whether that succeeded."""
+        return self._run(process, READ_LIST if type_of(key) == "list" else READ, [key])
+
+    def write(self, process: SimProcess, key: str) -> bool:
+        """Runs a write command on a key; whether that succeeded."""
+        return self._run(process, _MIX[type_of(key)][0], [key])
+
+    def _run(self, process: SimProcess, kind: str, keys: Sequence[str]) -> bool:
+        simulation = self._state.cluster.simulation
+        parts = [
+            Operation(self._number, kind, key, self._value(kind, key), simulation.now_us) for key in keys
+        ]
+        words: list[Word] = [("M" if len(keys) > 1 else "") + _COMMANDS[kind]]
+        for part in parts:
+            words += [part.key] if part.value is None else [part.key, part.value]
+        host, reply = self._request(process, key_slot(keys[0].encode()), [*words, *_OPTIONS.get(kind, ())])
+        for part in parts:
+            part.node = host
+        if isinstance(reply, Exception):
+            self._failed(parts, reply)
+            return False
+        for part, answer in zip(parts, reply if words[0] == "MGET" else [reply] * len(parts), strict=True):
+            part.returned_us = simulation.now_us
+            self._succeeded(part, answer)
+        self._operations += parts
+        return True
+
+    def _value(self, kind: str, key: str) -> str | None:
+        if kind == RELEASE:
+            return self._tokens[key]
+        return next(self._values) if kind in (WRITE, APPEND, ACQUIRE) else None
+
+    def _succeeded(self, operation: Operation, reply: Any) -> None:
+        kind = operation.kind
+        if kind in READS:
+            text = b" ".join(reply) if kind == READ_LIST else reply
+            operation.value = None if text is None else text.decode()
+        elif kind == ACQUIRE:
+            operation.result = int(reply is not None)
+            if operation.result:
+                self._tokens[operation.key] = operation.value or ""
+        elif kind != WRITE:
+            operation.result = reply
+            self._tokens.pop(operation.key, None)
+
+    def _failed(self, parts: list[Operation], error: Exception) -> None:
+        first = parts[0]
+        self.error = str(error)
+        self._state.detail(f"client {self._number}", f"{first.summary} failed: {error}")
+        if isinstance(error, ServerError):
+            is_refused = error.code in _REFUSALS and "may have been applied" not in error.reply
+        else:
+            is_refused = isinstance(error.__cause__, ConnectionRefusedError)
+        if is_refused or first.kind in READS:
+            return
+        self._operations += parts
+        if first.kind == ACQUIRE:
+            self._tokens[first.key] = first.value or ""
+
+    def _request(self, process: SimProcess, slot: int, words: list[Word]) -> tuple[str, Any]:
+        """The host that was asked last, and its reply or the error."""
+        host = self._owners.get(slot) or self._random.choice(self._state.cluster.hosts).host
+        asking: list[list[Word]] = []
+        for attempt in range(1, _ATTEMPTS + 1):
+            if host not in self._connections:
+                self._connections[host] = Client((host, PORT), timeout_s=REPLY_S)
+            try:
+                reply = self._connections[host].pipeline([*asking, words])[-1]
+            except UnreachableError as error:
+                reply = error
+                break
+            if not isinstance(reply, ServerError):
+                return host, reply
+            if reply.code not in ("MOVED", "ASK", "TRYAGAIN") or attempt == _ATTEMPTS:
+                break
+            asking = [["ASKING"]] if reply.code == "ASK" else []
+            if reply.code == "TRYAGAIN":
+                process.sleep(_RETRY_S)
+                host = self._owners.get(slot, host)
+            else:
+                host = reply.reply.split()[2].rpartition(":")[0] or host
+                if reply.code == "MOVED":
+                    self._owners[slot] = host
+        self._owners.pop(slot, None)
+        return host, reply

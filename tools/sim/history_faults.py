@@ -1,0 +1,215 @@
+"""The faults of a simulated history: crashes, damaged restarts, partitions, pauses and a bad network."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from functools import partial
+
+from starling.cluster.node.clients.ports import StartError
+from starling.tools.sim.cluster import SimHost
+from starling.tools.sim.history_redundancy import is_redundant, is_replaceable
+from starling.tools.sim.history_state import ADMIN_HOST, RunState, core_of, id_of
+from starling.tools.sim.network import Conditions
+
+_NODES_CONF = "nodes.conf"
+_DAMAGE = ("changed-settings", "lost-files", "wipe")
+_ERRORS = ("EMFILE", "ENOSPC", "EIO", "ENOMEM")
+_SUPERVISOR_MS = 250
+
+
+class Faults:
+    """Injects faults at random times until stop(). `targets` are hosts that faults prefer."""
+
+    def __init__(self, state: RunState) -> None:
+        self.targets: Sequence[str] = ()
+        self._state = state
+        self._cluster = state.cluster
+        self._random = state.random("faults")
+        self._down: dict[str, Callable[[], None]] = {}
+        """How to restart each host that was crashed."""
+        self._backups: dict[str, dict[str, bytes]] = {}
+        self._has_wiped = False
+        weighted: dict[str, tuple[int, Callable[[SimHost], None]]] = {
+            "crash": (2, partial(self._crash, (1800, 2500, 4000))),
+            "quick-restart": (3, partial(self._crash, (10, 100, 600))),
+            "partition": (2, self._partition),
+            "pause": (1, self._pause),
+            "syscall-errors": (1, self._fail_system_calls),
+        }
+        self._choices = [
+            fault for kind, (weight, fault) in weighted.items() if kind in state.kinds for _ in range(weight)
+        ]
+
+    def start(self) -> None:
+        """Schedules the first faults."""
+        self._state.later(self._random.uniform(100, 2500), self._strike_repeatedly)
+        self._state.later(self._random.uniform(100, 1000), self._save_repeatedly)
+        self._supervise()
+        if "bad-network" in self._state.kinds and self._random.random() < 0.4:
+            self._vary_network()
+
+    def stop(self) -> None:
+        """Ends all faults and restarts the nodes that are down."""
+        self._heal()
+        self._cluster.network.conditions = Conditions()
+        for host in self._cluster.hosts:
+            host.disk.errors.clear()
+            host.world.resume()
+        for restart in list(self._down.values()):
+            restart()
+
+    def strike(self) -> None:
+        """Injects one fault now."""
+        if self._state.is_over or not self._choices:
+            return
+        hosts = self._cluster.alive()
+        aimed = [host for host in hosts if host.host in self.targets]
+        if aimed and self._random.random() < 0.7:
+            hosts = aimed
+            if self._random.random() < 0.25:
+                hosts = [each for host in aimed for each in self._state.replicas_of(host)] or aimed
+        if hosts:
+            self._random.choice(self._choices)(self._random.choice(hosts))
+
+    def _note(self, text: str) -> None:
+        self._state.note("FAULT", text)
+
+    def _strike_repeatedly(self) -> None:
+        if not self._state.is_over:
+            self.strike()
+            self._state.later(self._random.uniform(100, 2200), self._strike_repeatedly)
+
+    # crashes and restarts
+
+    def _crash(self, downtimes_ms: Sequence[int], host: SimHost) -> None:
+        state, rng = self._state, self._random
+        if not (state.any_crash or is_redundant(state, host)):
+            return
+        damages = [] if state.any_crash else [kind for kind in _DAMAGE if kind in state.kinds]
+        damage = rng.choice([*damages, "", ""])
+        # A second wiped primary could leave no majority to elect anyone.
+        if damage == "wipe" and (self._has_wiped or not is_replaceable(state, host)):
+            damage = ""
+        self._has_wiped |= damage == "wipe"
+        self._note(f"kill -9 {host.host} ({'replica' if core_of(host).me.is_replica else 'primary'})")
+        host.crash()
+        if "power-cut" in state.kinds and rng.random() < 0.3:
+            self._note(f"power cut at {host.host}")
+            host.disk.cut_power(rng)
+        world = host.world
+
+        def restart() -> None:
+            if host.world is world and host.host in self._down:
+                del self._down[host.host]
+                self._damage(host, damage)
+                self._start(host)
+
+        self._down[host.host] = restart
+        state.later(rng.choice(downtimes_ms), restart)
+
+    def _damage(self, host: SimHost, kind: str) -> None:
+        rng, disk = self._random, host.disk
+        if kind == "changed-settings":
+            host.settings["appendonly"] = rng.choice(("yes", "no"))
+            host.settings["appendfsync"] = rng.choice(("always", "always", "everysec", "no"))
+            self._note(f"{host.host} is configured with {host.settings}")
+        elif kind == "wipe":
+            self._note(f"{host.host} loses all files, and with them its node id")
+            self._state.former_ids[id_of(host)] = host.host
+            self._replace_files(host, lambda _: True, {})
+        elif kind == "lost-files" and host.host in self._backups and rng.random() < 0.5:
+            self._note(f"{host.host} gets older data files")
+            self._replace_files(host, lambda name: _NODES_CONF not in name, self._backups[host.host])
+        elif kind == "lost-files":
+            prefixes = rng.choice((("appendonly",), ("dump",), ("appendonly", "dump")))
+            if any(name.startswith(prefixes) for name in disk.contents):
+                self._note(f"{host.host} loses {' and '.join(f'{each}*' for each in prefixes)}")
+                self._replace_files(host, lambda name: name.startswith(prefixes), {})
+
+    @staticmethod
+    def _replace_files(host: SimHost, matches: Callable[[str], bool], files: dict[str, bytes]) -> None:
+        disk = host.disk
+        for name in [name for name in (*disk.contents, *disk.unsynced) if matches(name)]:
+            disk.contents.pop(name, None)
+            disk.synced(name)
+        disk.contents.update({name: data for name, data in files.items() if matches(name)})
+
+    def _start(self, host: SimHost) -> None:
+        self._note(f"{host.host} starts")
+        host.disk.errors.clear()
+        try:
+            host.start()
+        except StartError as error:
+            self._state.failures.append(f"node does not start: {host.host}: {error}")
+            self._down[host.host] = lambda: None
+            host.crash()
+
+    def _supervise(self) -> None:
+        """Restarts nodes that have exited by themselves, as an init system would."""
+        for host in self._cluster.hosts:
+            if not host.world.alive and host.host not in self._down:
+                if host.host not in self._state.failing:
+                    self._state.failures.append(f"node exited: {host.host}: {host.world.lines[-1]}")
+                self._start(host)
+        self._state.later(_SUPERVISOR_MS, self._supervise)
+
+    def _save_repeatedly(self) -> None:
+        """Has nodes write RDB files, so that they restart with old data, and keeps backups of files."""
+        if self._state.is_over:
+            return
+        host = self._random.choice(self._cluster.hosts)
+        self._backups.setdefault(host.host, dict(host.disk.contents))
+        if self._random.random() < 0.5:
+            self._cluster.send(host.host, "BGSAVE")
+        self._state.later(self._random.uniform(50, 700), self._save_repeatedly)
+
+    def _fail_system_calls(self, host: SimHost) -> None:
+        """The node may exit because of it, so this needs the same redundancy as a crash."""
+        state, rng = self._state, self._random
+        if host.host in state.failing or not (state.any_crash or is_redundant(state, host)):
+            return
+        error, probability = rng.choice(_ERRORS), rng.choice((0.1, 0.5, 1.0))
+        duration_ms = rng.choice((200, 1000, 3000))
+        self._note(f"{error} at {host.host} for {duration_ms} ms, with probability {probability}")
+        state.failing.add(host.host)
+        host.disk.errors.fail(error, probability=probability, seed=rng.getrandbits(32))
+        state.later(duration_ms, host.disk.errors.clear)
+        state.later(duration_ms + 2 * _SUPERVISOR_MS, partial(state.failing.discard, host.host))
+
+    # the network, and pauses
+
+    def _partition(self, host: SimHost) -> None:
+        rng, hosts = self._random, self._cluster.hosts
+        few = {host.host, *(each.host for each in rng.sample(hosts, rng.choice((0, 0, 1, 2, 3))))}
+        if rng.random() < 0.2:
+            few.update(each.host for each in self._state.replicas_of(host))
+        sides = [sorted(few), [each.host for each in hosts if each.host not in few]]
+        self._note(f"cut off: {sides[0]}")
+        self._cluster.network.cut(*sides)
+        voters = {each.host for each in hosts if core_of(each).me.owned}
+        for side in sides:
+            if "partition-admin" not in self._state.kinds and 2 * len(voters.intersection(side)) <= len(
+                voters
+            ):
+                self._cluster.network.cut(side, [ADMIN_HOST])
+        self._state.later(rng.uniform(200, 3500), self._heal)
+
+    def _heal(self) -> None:
+        self._note("healed")
+        self._cluster.network.heal()
+
+    def _pause(self, host: SimHost) -> None:
+        duration_ms = self._random.choice((200, 1500, 3000))
+        self._note(f"SIGSTOP {host.host} for {duration_ms} ms")
+        host.world.pause()
+        self._state.later(duration_ms, host.world.resume)
+
+    def _vary_network(self) -> None:
+        if self._state.is_over:
+            return
+        rng = self._random
+        latency_us, jitter_us = rng.choice(((500, 500), (500, 500), (500, 20_000), (5_000, 100_000)))
+        conditions = Conditions(latency_us, jitter_us, rng.choice((0.0, 0.0, 0.05, 0.3)))
+        self._note(str(conditions))
+        self._cluster.network.conditions = conditions
+        self._state.later(rng.uniform(100, 2000), self._vary_network)

@@ -1,0 +1,47 @@
+"""The kinds of admin operations and faults that `starling sim history` draws from."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+OPERATIONS = {
+    "cli-reshard": "the commands of redis-cli --cluster reshard",
+    "reshard": "starling reshard",
+    "fix": "starling fix",
+    "add-primary": "add-node of a primary and its replicas, which then gets its first slots",
+    "add-replica": "add-node of a replica, which may be a node that was removed before",
+    "del-node": "del-node of a spare replica, or of a primary after all its slots were moved away",
+    "failover": "CLUSTER FAILOVER, with and without FORCE",
+    "config-set": "CONFIG SET of persistence and replication settings, BGSAVE and BGREWRITEAOF",
+}
+FAULTS = {
+    "crash": "kill -9, and a restart after the node timeout",
+    "quick-restart": "kill -9, and a restart within the node timeout",
+    "power-cut": "a crash also loses what was not fsynced",
+    "changed-settings": "a crashed node restarts with another appendonly or appendfsync",
+    "lost-files": "a crashed node restarts with its RDB or AOF files missing, or with older ones",
+    "wipe": "a crashed node restarts with an empty folder, and so with a new node id",
+    "partition": "some nodes are cut off from the others and from the admin tools",
+    "pause": "SIGSTOP and SIGCONT",
+    "bad-network": "lost datagrams and long delays",
+    "syscall-errors": "a node's system calls fail with EMFILE, ENOSPC, EIO or ENOMEM for a while",
+    "kill-tool": "the tool that moves slots is killed midway",
+    "migrate-timeout": "redis-cli gives MIGRATE a timeout of a few milliseconds",
+}
+NOT_PROMISED = {
+    "partition-admin": "admin tools reach both sides of a partition",
+}
+"""Drawn only when named: cluster-write-acks does not cover SETSLOT NODE on a primary that is cut off."""
+
+GROUPS = {"all": (*OPERATIONS, *FAULTS), "operations": tuple(OPERATIONS), "faults": tuple(FAULTS)}
+NAMES = (*GROUPS, *OPERATIONS, *FAULTS, *NOT_PROMISED)
+DEFAULT = frozenset(GROUPS["all"])
+
+
+def select(only: Iterable[str] = (), without: Iterable[str] = ()) -> frozenset[str]:
+    """The kinds in `only` (default: all) that are not in `without`. Both may name groups."""
+    return (_expand(only) or DEFAULT) - _expand(without)
+
+
+def _expand(names: Iterable[str]) -> frozenset[str]:
+    return frozenset(kind for name in names for kind in GROUPS.get(name, (name,)))

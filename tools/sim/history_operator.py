@@ -1,0 +1,204 @@
+"""The admin operations of a simulated history. Each runs in a SimProcess and may raise AdminError."""
+
+from __future__ import annotations
+
+import random
+from functools import partial
+
+from starling.tools.admin import membership
+from starling.tools.admin.check import check
+from starling.tools.admin.client import AdminError, Client
+from starling.tools.admin.fix import fix
+from starling.tools.admin.move import move_slots
+from starling.tools.admin.plan import Move
+from starling.tools.admin.replicas import missing
+from starling.tools.admin.topology import Cluster, Member
+from starling.tools.admin.waiting import wait_until
+from starling.tools.sim import redis_cli
+from starling.tools.sim.cluster import PORT, SimHost
+from starling.tools.sim.history_redundancy import is_replaceable
+from starling.tools.sim.history_state import RunState, core_of, id_of
+
+HOSTS_MAX = 11
+_TIMEOUT_S = 2.0
+"""How long tools wait for a node: twice the node timeout."""
+_REPLICATION_COMMANDS = (
+    "CONFIG SET repl-backlog-size 16384",
+    "CONFIG SET repl-diskless-sync no",
+    "CONFIG SET repl-diskless-load swapdb",
+    "CONFIG SET repl-diskless-load on-empty-db",
+    "CONFIG SET cluster-write-acks-timeout-ms 300",
+    "CONFIG SET cluster-allow-replica-migration no",
+    "BGREWRITEAOF",
+)
+_PERSISTENCE_COMMANDS = (
+    "CONFIG SET appendonly yes",
+    "CONFIG SET appendonly no",
+    "CONFIG SET appendfsync always",
+    "CONFIG SET appendfsync everysec",
+    "CONFIG SET appendonly yes appendfsync always",
+)
+
+
+class _NoProgress:
+    """A MoveProgress that shows nothing."""
+
+    def __enter__(self) -> _NoProgress:
+        return self
+
+    def __exit__(self, *_error: object) -> None:
+        return None
+
+    def add(self, *, keys: int = 0, slots: int = 0) -> None:
+        del keys, slots
+
+
+class Operator:
+    """Chooses the arguments of operations and runs the tools."""
+
+    def __init__(self, state: RunState) -> None:
+        self._state = state
+        self._random: random.Random = state.random("operator")
+        self._removed: list[SimHost] = []
+
+    def _note(self, text: str) -> None:
+        self._state.note("ADMIN", text)
+
+    def connect(self) -> Cluster:
+        """Loads the topology through a random member."""
+        members = self._state.members()
+        if not members:
+            raise AdminError("no node is running")
+        return Cluster((self._random.choice(members).host, PORT), timeout_s=_TIMEOUT_S)
+
+    def _connect_if_sound(self) -> Cluster:
+        """Both tools refuse to reshard a cluster that fails their check."""
+        cluster = self.connect()
+        health = check(cluster)
+        if not health.is_sound:
+            raise AdminError(" ".join(line for line in health.lines() if not line.startswith("[OK]")))
+        return cluster
+
+    # moving slots
+
+    def reshard(self, tool: str, target_id: str = "") -> None:
+        """Moves some of the slots under test to one primary."""
+        cluster, rng = self._connect_if_sound(), self._random
+        targets = [each for each in cluster.primaries if each.slots or cluster.replicas_of(each)]
+        target = cluster.find(target_id) if target_id else rng.choice(targets)
+        slots = [slot for slot in self._state.slots if slot not in target.slots]
+        if slots and target.is_primary:
+            self._move(cluster, tool, rng.sample(slots, rng.randint(1, len(slots))), target)
+
+    def _move(self, cluster: Cluster, tool: str, slots: list[int], target: Member) -> None:
+        rng = self._random
+        owners = [(slot, owner) for slot in slots if (owner := cluster.owner(slot)) is not None]
+        batch = rng.choice((1, 1, 2, 3))
+        shown = ", ".join(f"{slot} from {owner.address[0]}" for slot, owner in owners)
+        self._note(f"{tool}: {shown} to {target.address[0]}")
+        if tool == "reshard":
+            wait_until("the target's replicas", partial(missing, cluster.client(target)), _TIMEOUT_S)
+            moves = [Move(slot, owner.id, target.id) for slot, owner in owners]
+            move_slots(cluster, sorted(moves, key=lambda move: move.source_id), _NoProgress(), batch)
+            return
+        is_short = "migrate-timeout" in self._state.kinds and rng.random() < 0.3
+        timeout_ms = rng.choice((2, 4, 5, 6, 30, 300)) if is_short else redis_cli.TIMEOUT_MS
+        for slot, owner in owners:
+            redis_cli.move_slot(cluster, slot, owner, target, batch, timeout_ms)
+
+    def _any_tool(self) -> str:
+        return self._random.choice(sorted(self._state.kinds & {"cli-reshard", "reshard"}) or ["reshard"])
+
+    def fix(self) -> None:
+        """starling fix."""
+        fix(self.connect(), _NoProgress(), lambda text: self._note(f"fix: {text}"))
+
+    # adding and removing nodes
+
+    def add_primary(self) -> None:
+        """Adds a shard and gives it its first slots."""
+        replicas = max(1, self._state.cluster.write_acks)
+        if len(self._state.cluster.hosts) + replicas < HOSTS_MAX:
+            primary_id = self._add(self._connect_if_sound(), None)
+            for _ in range(replicas):
+                self.add_replica(primary_id)
+            self.reshard(self._any_tool(), primary_id)
+
+    def add_replica(self, primary_id: str = "") -> None:
+        """Adds a replica to this primary, or to the one with the fewest."""
+        if primary_id or self._removed or len(self._state.cluster.hosts) < HOSTS_MAX:
+            cluster = self.connect()
+            self._add(
+                cluster, cluster.find(primary_id) if primary_id else membership.poorest_primary(cluster)
+            )
+
+    def _add(self, cluster: Cluster, primary: Member | None) -> str:
+        host = self._removed.pop() if self._removed else self._state.cluster.add_host()
+        self._state.leaving.discard(host.host)
+        self._note(f"add-node {host.host} as {f'replica of {primary.address[0]}' if primary else 'primary'}")
+        return membership.add_node(cluster, (host.host, PORT), primary, lambda _: None)
+
+    def del_node(self) -> None:
+        """Drains and removes a primary that has only slots under test, or else removes a spare replica."""
+        state, cluster = self._state, self._connect_if_sound()
+        small = [each for each in cluster.primaries if each.slots.issubset(state.slots)]
+        if small:
+            member = self._random.choice(small)
+            if member.slots:
+                target = self._random.choice([each for each in cluster.primaries if each not in small])
+                self._move(cluster, self._any_tool(), sorted(member.slots), target)
+                cluster = self._connect_if_sound()
+                member = cluster.find(member.id)
+        else:
+            groups = [cluster.replicas_of(each) for each in cluster.primaries]
+            spare = [
+                each for group in groups if len(group) > max(1, state.cluster.write_acks) for each in group
+            ]
+            if not spare:
+                return
+            member = self._random.choice(spare)
+        self._remove(cluster, member)
+
+    def _remove(self, cluster: Cluster, member: Member) -> None:
+        state = self._state
+        host = next(each for each in state.cluster.hosts if each.host == member.address[0])
+        me = core_of(host).me
+        if me.node_id != member.id or me.owned or (me.is_replica and not is_replaceable(state, host)):
+            raise AdminError(f"{host.host} is needed")
+        self._note(f"del-node {host.host}")
+        state.leaving.add(host.host)
+        # A node that is promoted while the others forget it takes its slots with it.
+        cluster.client(member).call("CONFIG", "SET", "cluster-replica-no-failover", "yes")
+        membership.del_node(cluster, member, lambda text: self._note(f"del-node: {text}"))
+        cluster.client(member).call("CONFIG", "SET", "cluster-replica-no-failover", "no")
+        if len(core_of(host).peers) == 1:
+            self._removed.append(host)
+
+    def forget_absent(self) -> None:
+        """Has all members forget nodes that were wiped, or whose del-node was interrupted."""
+        members = self._state.members()
+        ids = {id_of(host) for host in members}
+        for host in members:
+            absent = [
+                each for each, peer in core_of(host).peers.items() if each not in ids and not peer.owned
+            ]
+            Client((host.host, PORT)).pipeline([("CLUSTER", "FORGET", each) for each in sorted(absent)])
+
+    # single commands
+
+    def failover(self, preferred: list[SimHost]) -> None:
+        """A manual failover, usually to one of the preferred replicas."""
+        rng = self._random
+        replicas = [host for host in self._state.members() if core_of(host).me.is_replica]
+        if replicas:
+            host = rng.choice(preferred if preferred and rng.random() < 0.7 else replicas)
+            self._command(host, rng.choice(("CLUSTER FAILOVER", "CLUSTER FAILOVER FORCE")))
+
+    def config_set(self) -> None:
+        """Changes a setting of one node."""
+        commands = _REPLICATION_COMMANDS + (() if self._state.any_crash else _PERSISTENCE_COMMANDS)
+        self._command(self._random.choice(self._state.cluster.hosts), self._random.choice(commands))
+
+    def _command(self, host: SimHost, command: str) -> None:
+        self._note(f"{command} at {host.host}")
+        Client((host.host, PORT), timeout_s=_TIMEOUT_S).call(*command.split())

@@ -1,0 +1,131 @@
+"""What must hold when the faults of a simulated history have ended."""
+
+from __future__ import annotations
+
+import itertools
+from collections.abc import Callable
+from functools import partial
+
+from starling.tools.sim.cluster import SimHost
+from starling.tools.sim.history import Operation
+from starling.tools.sim.history_admin import Admin
+from starling.tools.sim.history_clients import CLIENT_HOST, HistoryClient, keys_of
+from starling.tools.sim.history_operator import HOSTS_MAX
+from starling.tools.sim.history_state import RunState, core_of, id_of
+from starling.tools.sim.process import SimProcess
+
+RECOVERY_MS = 30_000
+_TOOLS_MS = 150_000
+"""Enough for a MIGRATE with the default timeout."""
+_POLL_MS = 100
+_FIX_ATTEMPTS = 3
+
+
+class NotRecovered(Exception):
+    """The text begins with the kind of failure."""
+
+
+class Recovery:
+    """The final checks. Their reads and writes become part of the history. `keys` are those that failed."""
+
+    def __init__(self, state: RunState, admin: Admin, operations: list[Operation]) -> None:
+        self.keys: list[str] = []
+        self._state = state
+        self._admin = admin
+        self._operations = operations
+        self._client_numbers = itertools.count(-1, -1)
+
+    def run(self) -> None:
+        """Raises NotRecovered."""
+        state = self._state
+        self._until("tool hangs", lambda: "" if self._admin.is_idle else "it does not end", _TOOLS_MS)
+        state.later(1500, self._replace_lost_replicas)
+        self.use_every_key("unreachable without fix", writes=True)
+        self._until("did not recover", self._unhealthy, RECOVERY_MS)
+        problem = ""
+        for _ in range(_FIX_ATTEMPTS):
+            state.note("CHECK", "running fix")
+            self._wait_for(self._admin.spawn("fix", self._fix))
+            if not (problem := self._open_slots()):
+                break
+            state.cluster.simulation.run_for(1000)
+        if problem:
+            raise NotRecovered(f"open after fix: {problem}")
+        self.use_every_key("unreachable after fix", writes=False)
+
+    def use_every_key(self, failure: str, *, writes: bool) -> None:
+        """Reads, and writes, each key until that succeeds. Raises NotRecovered with `failure`."""
+        state = self._state
+        client = HistoryClient(next(self._client_numbers), state, self._operations)
+        simulation = state.cluster.simulation
+        end_ms = simulation.now_ms + RECOVERY_MS
+        state.detail("CHECK", f"reading {'and writing ' if writes else ''}every key")
+
+        def body(process: SimProcess) -> None:
+            for key in (key for slot in state.slots for key in keys_of(slot)):
+                for step in (client.read, client.write) if writes else (client.read,):
+                    while not step(process, key):
+                        if simulation.now_ms > end_ms:
+                            self.keys.append(key)
+                            return
+                        process.sleep(_POLL_MS / 1000)
+
+        self._wait_for(SimProcess(state.cluster, CLIENT_HOST, body))
+        if self.keys:
+            raise NotRecovered(f"{failure}: {self.keys[0]}: {client.error}")
+
+    def _fix(self) -> None:
+        self._admin.operator.forget_absent()
+        self._admin.operator.fix()
+
+    def _wait_for(self, process: SimProcess) -> None:
+        if not self._state.cluster.simulation.run_until(lambda: not process.alive, _TOOLS_MS):
+            process.kill()
+            raise NotRecovered("tool hangs: it does not end")
+
+    def _until(self, failure: str, problem: Callable[[], str], timeout_ms: int) -> None:
+        simulation = self._state.cluster.simulation
+        end_ms = simulation.now_ms + timeout_ms
+        while text := problem():
+            if simulation.now_ms > end_ms:
+                raise NotRecovered(f"{failure}: {text}")
+            simulation.run_for(_POLL_MS)
+
+    def _replace_lost_replicas(self) -> None:
+        """A shard whose replica was wiped or removed takes no writes until an operator adds another."""
+        state = self._state
+        if self._admin.is_idle and len(state.cluster.hosts) < 2 * HOSTS_MAX:
+            for host in state.members():
+                if self._serves(host) and len(state.replicas_of(host)) < state.cluster.write_acks:
+                    self._admin.spawn("add-replica", partial(self._add_replica, id_of(host)))
+                    break
+        state.later(1000, self._replace_lost_replicas)
+
+    def _add_replica(self, primary_id: str) -> None:
+        self._admin.operator.forget_absent()
+        self._admin.operator.add_replica(primary_id)
+
+    @staticmethod
+    def _serves(host: SimHost) -> bool:
+        core = core_of(host)
+        return not core.me.is_replica and bool(core.me.owned or core.importing)
+
+    def _unhealthy(self) -> str:
+        members = self._state.members()
+        ids = {id_of(host) for host in members}
+        for host in members:
+            core = core_of(host)
+            if not core.is_ok:
+                return f"cluster_state:fail at {host.host}"
+            if core.me.primary_id in ids and not host.node.replication.link_up:
+                return f"master_link_status:down at {host.host}"
+            if core.me.owned and host.node.server.lacks_in_sync:
+                return f"too few replicas in sync at {host.host}"
+        return "" if self._admin.is_idle else "add-node does not end"
+
+    def _open_slots(self) -> str:
+        for host in self._state.members():
+            me = core_of(host)
+            if not me.me.is_replica and (me.migrating or me.importing):
+                return f"slots {sorted({*me.migrating, *me.importing})} at {host.host}"
+        return ""

@@ -1,0 +1,70 @@
+"""Decides from the nodes' real state whether one of them may lose its data.
+
+cluster-write-acks promises nothing when all holders of a write fail at once, so faults must leave one.
+"""
+
+from __future__ import annotations
+
+from starling.tools.sim.cluster import SimHost
+from starling.tools.sim.history_state import RunState, core_of, id_of
+
+
+def is_redundant(state: RunState, host: SimHost) -> bool:
+    """Whether another running node holds everything that this node's shard has acknowledged."""
+    if len(core_of(host).peers) == 1:
+        return True
+    primary = _primary_of(state, host)
+    if primary is None:
+        return False
+    core = core_of(primary)
+    in_sync = core.agreed_in_sync
+    if core.me.owned and not in_sync:
+        # Either nothing is promised, or the new primary does not know yet who has what.
+        return state.cluster.write_acks == 0
+    if primary is not host and not core.hollow and _is_reliable(state, primary):
+        # A primary without slots may have restarted empty without being marked so.
+        return bool(core.me.owned) or _is_streaming(host, primary)
+    others = [each for each in state.cluster.alive() if each not in (host, primary)]
+    holders = [each for each in others if _is_reliable(state, each) and _has_synced(each)]
+    if core.me.owned:
+        return any(id_of(each) in (in_sync or ()) for each in holders)
+    acknowledged = primary.node.write_acks.acknowledged
+    return any(
+        _is_streaming(each, primary) and each.node.replication.offset >= acknowledged for each in holders
+    )
+
+
+def is_replaceable(state: RunState, host: SimHost) -> bool:
+    """Whether the cluster can do without this node for good: its data is redundant, and its shard is not
+    about to drop the replica that would have to be elected."""
+    primary = _primary_of(state, host)
+    if primary is None or not is_redundant(state, host):
+        return False
+    core = core_of(primary)
+    return core.asked_in_sync == core.agreed_in_sync and not core.hollow
+
+
+def _primary_of(state: RunState, host: SimHost) -> SimHost | None:
+    me = core_of(host).me
+    shard = me.primary_id or me.node_id
+    found = (each for each in state.cluster.alive() if id_of(each) == shard)
+    return next((each for each in found if not core_of(each).me.is_replica), None)
+
+
+def _is_reliable(state: RunState, host: SimHost) -> bool:
+    return host.host not in state.leaving and host.host not in state.failing
+
+
+def _has_synced(replica: SimHost) -> bool:
+    core = core_of(replica)
+    return core.synced and not core.syncing
+
+
+def _is_streaming(replica: SimHost, primary: SimHost) -> bool:
+    ours, theirs = replica.node.replication, primary.node.replication
+    return (
+        core_of(replica).me.primary_id == id_of(primary)
+        and ours.link_up
+        and ours.id == theirs.id
+        and ours.offset <= theirs.offset
+    )

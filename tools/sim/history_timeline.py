@@ -1,0 +1,39 @@
+"""Merges faults, tool commands, node logs and the operations on some keys into one timeline."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterable
+
+from starling.tools.sim.clock import START_US
+from starling.tools.sim.history import NEVER_US, Operation
+from starling.tools.sim.history_state import RunState, id_of
+
+_LOG_LINE = re.compile(r"(\d+) (\S+) \d+:(\w) \d+ \w+ \d+ [\d:.]+ (.*)")
+_NODE_ID = re.compile(r"\b[0-9a-f]{40}\b")
+
+
+def timeline(
+    state: RunState, operations: Iterable[Operation], keys: Collection[str], violations: Collection[Operation]
+) -> list[str]:
+    """Lines that begin with the seconds since the simulation began. Node ids are shown as `<host>`."""
+    entries = [
+        entry
+        for entry in state.timeline or ()
+        if not entry[1].startswith("client") or any(key in entry[2] for key in keys)
+    ]
+    logged = filter(None, map(_LOG_LINE.match, state.cluster.simulation.trace or ()))
+    entries += [(int(match[1]) - START_US, f"{match[2]} {match[3]}", match[4]) for match in logged]
+    for each in operations:
+        if each.key in keys:
+            took_ms = (each.returned_us - each.called_us) / 1000
+            took = "outcome unknown" if each.returned_us == NEVER_US else f"{took_ms:.1f} ms"
+            mark = "  <<<<< NOT LINEARIZABLE" if each in violations else ""
+            entries.append(
+                (each.called_us - START_US, f"client {each.client}", f"{each.summary} ({took}){mark}")
+            )
+    names = {id_of(host): f"<{host.host}>" for host in state.cluster.hosts}
+    names |= {node_id: f"<former {host}>" for node_id, host in state.former_ids.items()}
+    entries.sort(key=lambda entry: entry[0])
+    lines = (f"{at_us / 1e6:8.4f} {source:<12} {text}" for at_us, source, text in entries)
+    return [_NODE_ID.sub(lambda found: names.get(found[0], found[0][:8]), line) for line in lines]

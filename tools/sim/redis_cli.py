@@ -1,0 +1,30 @@
+"""The commands that `redis-cli --cluster reshard` (7.0) sends to move a slot."""
+
+from __future__ import annotations
+
+from starling.tools.admin.client import ServerError
+from starling.tools.admin.topology import Cluster, Member
+
+TIMEOUT_MS = 60_000
+"""The default of --cluster-timeout."""
+
+
+def move_slot(
+    cluster: Cluster, slot: int, source: Member, target: Member, batch: int, timeout_ms: int = TIMEOUT_MS
+) -> None:
+    """Raises AdminError at the first error, and leaves the slot as it is then."""
+    giver, taker = cluster.client(source), cluster.client(target)
+    taker.call("CLUSTER", "SETSLOT", slot, "IMPORTING", source.id)
+    giver.call("CLUSTER", "SETSLOT", slot, "MIGRATING", target.id)
+    while keys := giver.call("CLUSTER", "GETKEYSINSLOT", slot, batch):
+        giver.call("MIGRATE", *target.address, "", 0, timeout_ms, "KEYS", *keys, timeout_s=TIMEOUT_MS / 1000)
+    taker.call("CLUSTER", "SETSLOT", slot, "NODE", target.id)
+    try:
+        giver.call("CLUSTER", "SETSLOT", slot, "NODE", target.id)
+    except ServerError as error:
+        # A source that has lost its last slot may already be a replica of the target.
+        if "SETSLOT only with masters" not in error.reply:
+            raise
+    for member in cluster.primaries:
+        if member.id not in (source.id, target.id):
+            cluster.client(member).call("CLUSTER", "SETSLOT", slot, "NODE", target.id)
