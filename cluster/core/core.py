@@ -17,6 +17,7 @@ from starling.cluster.core import snapshot
 from starling.cluster.core.addresses import Addresses
 from starling.cluster.core.announce import Announcer
 from starling.cluster.core.antientropy import AntiEntropy
+from starling.cluster.core.capabilities import CapabilityExchange
 from starling.cluster.core.effects import Address, Effect, Event, Persist
 from starling.cluster.core.election import Election
 from starling.cluster.core.epochs import Epochs
@@ -65,6 +66,7 @@ from starling.cluster.core.sync_records import SyncRecords
 from starling.cluster.core.views import Views
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip import slotset
+from starling.protocol.gossip.capabilities import ALL_CAPABILITIES
 
 __all__ = ["Core", "Settings"]
 
@@ -128,6 +130,8 @@ class Core(Views):
     def _open(
         self, settings: Settings, rng: random.Random, now_ms: int, me: Peer, base: Base | None = None
     ) -> None:
+        if me.capabilities is None:
+            me.capabilities = ALL_CAPABILITIES
         super().__init__(settings, rng, now_ms, me, base)
         self._build_rooms()
         self._promised_ms: int | None = None
@@ -156,6 +160,7 @@ class Core(Views):
         self._spare = SpareReplicas(self, self._roles)
         self._health = Health(self)
         self._publishing = Publishing(self)
+        self._capabilities = CapabilityExchange(self)
         rooms_with_time = (
             self._gossip,
             self._membership,
@@ -167,13 +172,18 @@ class Core(Views):
             self._in_sync,
             self._spare,
             self._publishing,
+            self._capabilities,
         )
         self._room_ticks = tuple(room.tick for room in rooms_with_time)
         self._room_deadlines = tuple(room.deadline_ms for room in (*rooms_with_time, self._health))
+        self._connect_rooms()
+
+    def _connect_rooms(self) -> None:
         self._gossip.merge = self._merge_rumor
         self._antientropy.merge = self._merge
         self._antientropy.spread = self._gossip.spread
         self._membership.exchange_views = self._antientropy.exchange
+        self._membership.member_changed = self._capabilities.member_changed
         self._membership.forgotten = self._forgotten
         self._prober.answered = self._answered
         self._prober.alive = self._suspicion.is_alive
@@ -220,6 +230,7 @@ class Core(Views):
             self._records.seated()
             self._in_sync.restarted()
         self._antientropy.was_away()
+        self._capabilities.ask_all()
 
     # inputs
 
@@ -251,6 +262,10 @@ class Core(Views):
                 self._prober.receive_request(peer, message)
             case bus.Vouch():
                 self._prober.receive_vouch(peer, message)
+            case bus.Rumors(rumors=()):
+                self._capabilities.receive_query(peer, message)
+            case bus.Receipts(receipts=()):
+                self._capabilities.receive_answer(peer, message)
             case bus.Rumors():
                 self._gossip.receive_rumors(peer, message)
             case bus.Receipts():
@@ -479,6 +494,7 @@ class Core(Views):
             self._suspicion.answer_accuser(peer, message.accused)
         doubted = self._records.doubted() if peer.owned else ()
         self._prober.receive_probe(peer, message, stale=stale, doubted=doubted)
+        self._capabilities.probed_by(peer, message)
         self._compare(peer, message.view)
 
     def _compare(self, peer: Peer, view: int) -> None:
@@ -492,6 +508,7 @@ class Core(Views):
 
     def _answered(self, peer: Peer, message: bus.Ack) -> None:
         self._health.answered(peer.node_id, message.number, message.stale)
+        self._capabilities.heard_from(peer)
         if message.accused:
             self._suspicion.answer_accuser(peer, message.accused)
         self._compare(peer, message.view)
@@ -513,6 +530,7 @@ class Core(Views):
         self._prober.forget(node_id)
         self._suspicion.forget(node_id)
         self._publishing.forget(node_id)
+        self._capabilities.forget(node_id)
 
     def _abandon(self) -> None:
         self._election.abandon()

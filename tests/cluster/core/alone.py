@@ -8,7 +8,8 @@ from typing import Any
 from starling.cluster.core.core import Core, Settings
 from starling.cluster.core.effects import Address, Effect, Send
 from starling.protocol.gossip import slotset
-from starling.protocol.gossip.messages import ClaimFact, MemberFact, Message, Rumor, Rumors
+from starling.protocol.gossip.capabilities import ALL_CAPABILITIES
+from starling.protocol.gossip.messages import COUNTER_MAX, ClaimFact, MemberFact, Message, Rumor, Rumors
 
 ME = Address("10.0.0.1", 17001)
 
@@ -35,6 +36,9 @@ def introduce(core: Core, number: int, *, slots: range | None = None, epoch: int
     core._merge(claim, source)
     core._settle()
     core._gossip.clear()
+    peer = core.peers[node_id(number)]
+    peer.capabilities, peer.capabilities_valid_until = ALL_CAPABILITIES, COUNTER_MAX
+    core._capabilities.forget(peer.node_id)
     core.take_effects()
     return address
 
