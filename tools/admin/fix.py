@@ -1,147 +1,287 @@
-"""Repairs what an interrupted move of slots leaves behind: open slots, and slots without an owner."""
+"""Repairs what an interrupted move of slots leaves behind: open slots, and slots without an owner.
+
+Clients may be writing meanwhile. They find a key only at the slot's owner, or by ASK at the node to which the
+owner is migrating; a key anywhere else looks deleted to them, and they create it anew. So a slot whose keys
+are on two nodes always goes forwards, to the other node, which makes those keys visible in the first step.
+SETSLOT STABLE is sent only once no node but the owner has keys.
+
+Each round reads the cluster's state and takes one step for every slot. The repair ends with a round that
+finds nothing to do.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from itertools import islice
+from itertools import combinations, islice
 
 from starling.tools.admin.check import check
-from starling.tools.admin.client import AdminError, ServerError
+from starling.tools.admin.client import AdminError
+from starling.tools.admin.conflicts import ConflictError, OnConflict
 from starling.tools.admin.exclusion import undisturbed
-from starling.tools.admin.move import BATCH_KEYS, drain, hand_over, migrate
+from starling.tools.admin.form import view
+from starling.tools.admin.keyspace import count_in_slots
 from starling.tools.admin.progress import MoveProgress
 from starling.tools.admin.replicas import shortage
+from starling.tools.admin.retry import UnsettledError, require_serving, retry
 from starling.tools.admin.slots import show_ranges
 from starling.tools.admin.topology import Cluster, Member
+from starling.tools.admin.transfer import SLOTS_AT_ONCE, Transfer, set_slots
 
 Report = Callable[[str], None]
+Holders = dict[int, list[Member]]
+"""For each slot the primaries that have keys of it, the one with most keys first."""
+
+_ROUNDS_MIN = 8
+"""A slot needs a round for each node that has keys of it, and fewer than this many besides."""
 
 
 def fix(
-    cluster: Cluster, progress: MoveProgress, report: Report, *, with_unreachable_primaries: bool = False
+    cluster: Cluster,
+    progress: MoveProgress,
+    report: Report,
+    *,
+    with_unreachable_primaries: bool = False,
+    on_conflict: OnConflict = OnConflict.KEEP_BOTH,
 ) -> None:
-    """Closes every open slot and finds an owner for every uncovered one. Raises AdminError, also where the
-    owner of slots can't be reached, unless it is to lose them, and while another tool moves slots.
-    """
+    """Closes every open slot and finds an owner for every uncovered one, following failovers that happen
+    meanwhile. Raises ConflictError after repairing all other slots. Raises AdminError while another tool
+    moves slots, and if an owner of slots can't be reached, unless it is to lose them."""
     with undisturbed(cluster, "repair"):
-        for step in (_close_open_slots, _cover):
-            cluster.load()
-            if not with_unreachable_primaries:
-                _refuse_if_an_owner_is_down(cluster)
-            step(cluster, progress, report)
+        cluster.reload()
+        if not with_unreachable_primaries and (reason := _owner_down(cluster, [*cluster.absent.values()])):
+            raise AdminError(reason)
+        transfer = Transfer(cluster, progress, on_conflict=on_conflict)
+        repair = _Repair(cluster, transfer, progress, report, with_unreachable_primaries)
+        retry(cluster, repair.run, lambda: transfer.work_done)
+        if transfer.conflicts:
+            raise ConflictError(list(transfer.conflicts.values()), cluster.entry)
 
 
-def _close_open_slots(cluster: Cluster, progress: MoveProgress, report: Report) -> None:
-    health = check(cluster)
-    begun: dict[tuple[str, str], list[int]] = {}
-    for slot in sorted(health.open_slots):
-        way = _begun_move(cluster, slot)
-        if way is None:
-            owner = cluster.owner(slot) or _takers(cluster, [slot])[0][0]
-            report(f"slot {slot}: it stays with {owner.title}")
-            settle(cluster, [slot], owner, progress)
-        else:
-            begun.setdefault(way, []).append(slot)
-    for (source_id, target_id), slots in begun.items():
-        source, target = cluster.find(source_id), cluster.find(target_id)
-        shown = show_ranges(slots)
-        report(f"slots {shown}: going on with the move from {source.title} to {target.title}")
-        drain(cluster, slots, source, target, progress)
-        hand_over(cluster, slots, source, target, progress)
+class _Repair:
+    def __init__(
+        self, cluster: Cluster, transfer: Transfer, progress: MoveProgress, report: Report, forced: bool
+    ) -> None:
+        self._cluster = cluster
+        self._transfer = transfer
+        self._progress = progress
+        self._report = report
+        self._forced = forced
+        self._watched: set[int] = set()
+        """Every slot that was open or uncovered. A node may keep keys of one and lose its IMPORTING state."""
+        self._successors: dict[str, str] = {}
+        self._reported: set[str] = set()
+
+    def run(self) -> None:
+        for _ in range(_ROUNDS_MIN + len(self._cluster.primaries)):
+            if not self._round():
+                return
+            self._cluster.reload()
+        raise UnsettledError("slots keep being opened: is another tool moving slots?")
+
+    def _say(self, text: str) -> None:
+        if text not in self._reported:
+            self._reported.add(text)
+            self._report(text)
+
+    def _round(self) -> bool:
+        """Whether there was anything to do."""
+        cluster = self._cluster
+        self._require_settled()
+        health = check(cluster)
+        self._watched.update(health.open_slots)
+        if health.uncovered:
+            # First, because MIGRATE is refused while the cluster is down.
+            self._cover(sorted(health.uncovered))
+            return True
+        blocked = {conflict.slot for conflict in self._transfer.conflicts.values()}
+        holders = _holders(cluster, sorted(self._watched - blocked))
+        self._find_successors(holders)
+        moves: dict[tuple[str, str], list[int]] = {}
+        idle = []
+        for slot, holding in holders.items():
+            if way := self._way(slot, holding):
+                moves.setdefault(way, []).append(slot)
+            elif slot in health.open_slots:
+                idle.append(slot)
+        self._move(moves)
+        if idle and not moves:
+            self._close(idle)
+        return bool(moves or idle)
+
+    def _require_settled(self) -> None:
+        """A primary that has been replaced and does not know it yet must not be given work: its keys are out
+        of date, and a new epoch would let it take the slots back."""
+        cluster = self._cluster
+        listed = [member for members in cluster.views.values() for member in members]
+        if not self._forced and (reason := _owner_down(cluster, listed)):
+            raise UnsettledError(reason)
+        for one, other in combinations(cluster.primaries, 2):
+            for slot in one.slots & other.slots:
+                if one.migrating.get(slot) != other.id and other.migrating.get(slot) != one.id:
+                    raise UnsettledError(f"{one.title} and {other.title} both claim slot {slot}")
+
+    def _find_successors(self, holders: Holders) -> None:
+        """On Redis, MIGRATING goes on naming a target that has failed over. Its successor has the keys."""
+        cluster = self._cluster
+        for owner in cluster.primaries:
+            for slot, target_id in owner.migrating.items():
+                others = [one for one in holders.get(slot, ()) if one.id != owner.id]
+                gone = cluster.absent.get(target_id)
+                if others and gone and "fail" in gone.flags and not cluster.replicas_of(gone):
+                    self._successors.setdefault(target_id, others[0].id)
+
+    def _way(self, slot: int, holding: Sequence[Member]) -> tuple[str, str] | None:
+        """The ids of the source and the target, if the slot has to move."""
+        claiming = [member for member in self._cluster.primaries if slot in member.slots]
+        owner = max(claiming, key=lambda member: (slot in member.migrating, member.epoch))
+        others = [member.id for member in holding if member.id != owner.id]
+        target = self._target(slot, owner)
+        if target and (slot in target.slots or target.id in others):
+            return owner.id, target.id
+        # Starling refuses to change the target of an open slot, so other holders come after this one.
+        if target and (others or slot in target.importing) and self._accepts_writes(target):
+            return owner.id, target.id
+        return (owner.id, others[0]) if others else None
+
+    def _accepts_writes(self, member: Member) -> bool:
+        return not shortage(self._cluster.client(member), len(self._cluster.replicas_of(member)))
+
+    def _target(self, slot: int, owner: Member) -> Member | None:
+        """The current primary of the shard to which the owner is migrating the slot."""
+        cluster = self._cluster
+        named = owner.migrating.get(slot, "")
+        by_id = {member.id: member for member in cluster.members}
+        node_id = named if named in by_id else self._successors.get(named, named)
+        if node_id in by_id:
+            node_id = by_id[node_id].primary_id or node_id
+        if node_id in cluster.absent and not self._forced:
+            raise UnsettledError(
+                f"slot {slot} is migrating to {cluster.absent[node_id].title}, which can't be reached and "
+                "may have some of its keys: start it. --with-unreachable-primaries goes on without those keys"
+            )
+        target = by_id.get(node_id)
+        if target and not target.is_primary:
+            raise UnsettledError(f"the shard of {target.title} is failing over")
+        return target if target and target.id != owner.id else None
+
+    def _move(self, moves: dict[tuple[str, str], list[int]]) -> None:
+        cluster = self._cluster
+        ways = [
+            (cluster.find(source), cluster.find(target), some) for (source, target), some in moves.items()
+        ]
+        for source, target, slots in ways:
+            self._say(
+                f"slots {show_ranges(slots)}: going on with the move from {source.title} to {target.title}"
+            )
+            # All are opened before any is drained: until then clients do not see the target's keys.
+            self._transfer.open(slots, source, target)
+        for source, target, slots in ways:
+            if target.epoch <= source.epoch and not target.slots.isdisjoint(slots):
+                # The target claims a slot already. If the source's claim won, it would delete the keys.
+                require_serving(cluster, target)
+                cluster.client(target).call("CLUSTER", "BUMPEPOCH")
+            for start in range(0, len(slots), SLOTS_AT_ONCE):
+                self._transfer.run(slots[start : start + SLOTS_AT_ONCE], source, target)
+
+    def _close(self, slots: list[int]) -> None:
+        """Closes slots of which only the owner has keys. Importers are closed a round before the owner: only
+        then is it certain that they stay empty."""
+        cluster = self._cluster
+        # The nodes were read one after the other, so a move or a failover may have begun in between.
+        self._require_unchanged()
+        imported = {slot for one in cluster.primaries for slot in one.importing if slot not in one.slots}
+        for member in cluster.primaries:
+            marked = [slot for slot in slots if slot in member.migrating or slot in member.importing]
+            if marked := [slot for slot in marked if slot not in member.slots or slot not in imported]:
+                # A target that has restarted without its data looks empty until its replica takes over.
+                for target in filter(None, (self._target(slot, member) for slot in marked)):
+                    require_serving(cluster, target)
+                require_serving(cluster, member)
+                set_slots(cluster.client(member), marked, "STABLE")
+        for member in cluster.primaries:
+            for slot in sorted(member.slots.intersection(slots)):
+                self._say(f"slot {slot}: it stays with {member.title}")
+
+    def _require_unchanged(self) -> None:
+        for member in self._cluster.members:
+            if view(self._cluster.client(member))[0] != member:
+                raise UnsettledError(f"the role or the slots of {member.title} are changing")
+
+    def _cover(self, slots: list[int]) -> None:
+        cluster = self._cluster
+        self._require_abandoned(set(slots))
+        holders = _holders(cluster, slots)
+        self._watched.update(slot for slot in slots if len(holders[slot]) > 1)
+        for owner, taken in _takers(cluster, holders):
+            self._say(f"slots {show_ranges(taken)}: nobody owned them, now {owner.title} does")
+            requests: list[tuple[str | int, ...]] = []
+            for slot in taken:
+                requests.append(("CLUSTER", "SETSLOT", slot, "NODE", owner.id))
+                if len(holders[slot]) > 1:
+                    set_slots(cluster.client(holders[slot][0]), [slot], "IMPORTING", owner.id)
+                    requests.append(("CLUSTER", "SETSLOT", slot, "MIGRATING", holders[slot][0].id))
+            # The new epoch makes this claim win over older ones that are still being gossiped.
+            cluster.client(owner).call_all([*requests, ("CLUSTER", "BUMPEPOCH")])
+            for member in cluster.primaries:
+                if member.id != owner.id:
+                    set_slots(cluster.client(member), taken, "NODE", owner.id)
+            self._progress.add(slots=len(taken))
+
+    def _require_abandoned(self, slots: set[int]) -> None:
+        """During a failover, the old primary can be a replica already when the new one was still a replica
+        as we read it. Giving the shard's slots to others then would delete all its keys."""
+        cluster = self._cluster
+        replicas = {member.id for member in cluster.members if not member.is_primary}
+        for members in cluster.views.values():
+            for member in members:
+                if member.id in replicas and member.slots & slots:
+                    raise UnsettledError(f"the shard of {member.title} is failing over")
+        self._require_unchanged()
 
 
-def _cover(cluster: Cluster, progress: MoveProgress, report: Report) -> None:
-    for owner, slots in _takers(cluster, sorted(check(cluster).uncovered)):
-        report(f"slots {show_ranges(slots)}: nobody owned them, now {owner.title} does")
-        settle(cluster, slots, owner, progress)
-
-
-def _refuse_if_an_owner_is_down(cluster: Cluster) -> None:
+def _owner_down(cluster: Cluster, listed: Sequence[Member]) -> str:
     """A primary that is down looks as if nobody owned its slots. To give them to others would lose the data
     that it has, and its replicas', which may be about to take over."""
-    known = next(iter(cluster.views.values()))
-    for member in known:
-        if member.slots and member.id in cluster.lost:
-            raise AdminError(
+    for member in listed:
+        if member.slots and member.id not in cluster.views:
+            return (
                 f"{member.title} owns slots and can't be reached: wait for its replica to take over, or "
                 "start it. --with-unreachable-primaries gives its slots to others, and their keys are lost"
             )
+    return ""
 
 
-def _begun_move(cluster: Cluster, slot: int) -> tuple[str, str] | None:
-    """From whom to whom a slot is on its way, if both ends have begun: then the move goes on, since part of
-    the keys are there already.
-
-    Else the owner stays the owner, and who has keys of the slot without owning it hands them over.
-    """
-    owner = cluster.owner(slot)
-    target_id = owner.migrating.get(slot) if owner is not None else None
-    if owner is None or target_id is None:
-        return None
-    knows = any(member.id == target_id and slot in member.importing for member in cluster.primaries)
-    return (owner.id, target_id) if knows else None
-
-
-def _takers(cluster: Cluster, slots: Sequence[int]) -> list[tuple[Member, list[int]]]:
-    """Who is to have slots that nobody owns: the primary with most of a slot's keys. Empty ones are dealt so
-    that all that take writes come to have as many slots, and neighbours stay together."""
+def _holders(cluster: Cluster, slots: Sequence[int]) -> Holders:
     primaries = cluster.primaries
     if not primaries:
         raise AdminError("no primary can be reached")
-    requests = [("CLUSTER", "COUNTKEYSINSLOT", slot) for slot in slots]
-    counts = zip(*(cluster.client(member).call_all(requests) for member in primaries), strict=True)
-    taken: list[list[int]] = [[] for _ in primaries]
+    counts = [count_in_slots(cluster.client(member), slots) for member in primaries]
+    holders: Holders = {}
+    for slot, of_slot in zip(slots, zip(*counts, strict=True), strict=True):
+        ranked = sorted(zip(of_slot, primaries, strict=True), key=lambda pair: -pair[0])
+        holders[slot] = [member for count, member in ranked if count]
+    return holders
+
+
+def _takers(cluster: Cluster, holders: Holders) -> list[tuple[Member, list[int]]]:
+    """Who gets the slots that nobody owns.
+
+    A slot with keys goes to the node that has them. If several have, it goes to the second largest holder,
+    from which it then migrates to the largest, so that clients see the keys of both. Empty slots are dealt in
+    ranges, to even out the primaries that accept writes.
+    """
+    primaries = cluster.primaries
+    taken: dict[str, list[int]] = {member.id: [] for member in primaries}
     empty: list[int] = []
-    for slot, held in zip(slots, counts, strict=True):
-        (taken[held.index(max(held))] if any(held) else empty).append(slot)
-    sizes = [len(member.slots) + len(some) for member, some in zip(primaries, taken, strict=True)]
+    for slot, holding in holders.items():
+        (taken[holding[:2][-1].id] if holding else empty).append(slot)
+    sizes = [len(member.slots) + len(taken[member.id]) for member in primaries]
     shares = [0] * len(primaries)
     unfit = [bool(shortage(cluster.client(one), len(cluster.replicas_of(one)))) for one in primaries]
     for _ in empty:
         poorest = min(range(len(sizes)), key=lambda number: (unfit[number], sizes[number] + shares[number]))
         shares[poorest] += 1
     left = iter(empty)
-    for some, share in zip(taken, shares, strict=True):
+    for some, share in zip(taken.values(), shares, strict=True):
         some += islice(left, share)
-    return [(member, sorted(some)) for member, some in zip(primaries, taken, strict=True) if some]
-
-
-def settle(cluster: Cluster, slots: Sequence[int], owner: Member, progress: MoveProgress) -> None:
-    """Makes `owner` the one owner, with all keys of the slots that any primary has, and closes the slots
-    everywhere.
-
-    A new config epoch makes the claim win everywhere, whatever claims to the slots are still on their way.
-    """
-    closed = [("CLUSTER", "SETSLOT", slot, "STABLE") for slot in slots]
-    given = [("CLUSTER", "SETSLOT", slot, "NODE", owner.id) for slot in slots]
-    cluster.client(owner).call_all([*closed, *given, ("CLUSTER", "BUMPEPOCH")])
-    for member in cluster.primaries:
-        if member.id != owner.id:
-            client = cluster.client(member)
-            counts = client.call_all([("CLUSTER", "COUNTKEYSINSLOT", slot) for slot in slots])
-            for slot, count in zip(slots, counts, strict=True):
-                if count:
-                    _gather(cluster, slot, member, owner, progress)
-            client.call_all([*given, *closed])
-    progress.add(slots=len(slots))
-
-
-def _gather(cluster: Cluster, slot: int, holder: Member, owner: Member, progress: MoveProgress) -> None:
-    """Moves the keys that a node has of a slot to the slot's owner; where both have a key, the owner's value
-    stays.
-
-    Such a key is a leftover of a MIGRATE whose reply was lost: the owner has gone on serving it since.
-    """
-    client = cluster.client(holder)
-    if slot not in holder.slots and slot not in holder.importing:
-        # A node lets MIGRATE touch a slot that is not its own only while it is importing it.
-        client.call("CLUSTER", "SETSLOT", slot, "IMPORTING", owner.id)
-    while keys := client.call("CLUSTER", "GETKEYSINSLOT", slot, BATCH_KEYS):
-        for key in keys:
-            try:
-                migrate(cluster, holder, owner, [key])
-            except ServerError as error:
-                if "BUSYKEY" not in error.reply:
-                    raise
-                client.pipeline([("ASKING",), ("DEL", key)])
-        progress.add(keys=len(keys))
+    return [(member, sorted(taken[member.id])) for member in primaries if taken[member.id]]

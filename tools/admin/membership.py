@@ -9,6 +9,8 @@ from functools import partial
 
 from starling.tools.admin.client import Address, AdminError, Client, ServerError, UnreachableError, show
 from starling.tools.admin.form import require_empty, resolve, view, wait_until_met
+from starling.tools.admin.keyspace import database_sizes
+from starling.tools.admin.slots import show_ranges
 from starling.tools.admin.topology import Cluster, Member
 from starling.tools.admin.waiting import wait_until
 
@@ -134,7 +136,7 @@ def poorest_primary(cluster: Cluster) -> Member:
 
 def del_node(cluster: Cluster, member: Member, report: Callable[[str], None]) -> None:
     """Takes a node without slots out of the cluster and resets it, if it answers. Raises AdminError when it
-    owns slots.
+    owns slots, imports some or has keys.
 
     Its replicas go to other primaries first: a node cannot forget the primary that it follows. The reset
     comes last: a node that still knew the others would gossip itself back in before their ban on it takes
@@ -149,6 +151,7 @@ def del_node(cluster: Cluster, member: Member, report: Callable[[str], None]) ->
         raise AdminError(
             f"{member.title} owns {len(member.slots)} slots; move them away first (starling reshard)"
         )
+    _require_no_keys(cluster, member)
     others = [other for other in cluster.members if other.id != member.id]
     if not others:
         raise AdminError(f"{member.title} is the only node")
@@ -168,6 +171,20 @@ def del_node(cluster: Cluster, member: Member, report: Callable[[str], None]) ->
         cluster.client(member).call("CLUSTER", "RESET", "SOFT")
     except UnreachableError as error:
         report(f"{member.title} was forgotten but not reset: {error}")
+
+
+def _require_no_keys(cluster: Cluster, member: Member) -> None:
+    """A primary without slots can still hold the only copy of keys: those of a slot that it is importing."""
+    coming = {slot for one in cluster.primaries for slot, to in one.migrating.items() if to == member.id}
+    if member.is_primary and (slots := coming | member.importing.keys()):
+        raise AdminError(f"{member.title} is importing slots {show_ranges(slots)}; run starling fix first")
+    if member.id in cluster.absent:
+        # The node that we asked first may not have heard yet that this one was promoted.
+        if any(one.id == member.id and one.slots for members in cluster.views.values() for one in members):
+            raise AdminError(f"{member.title} does not answer, and some nodes say that it owns slots")
+    elif member.is_primary and (sizes := database_sizes(cluster.client(member))):
+        held = ", ".join(f"{keys} in database {database}" for database, keys in sizes.items())
+        raise AdminError(f"{member.title} owns no slots but still has keys: {held}")
 
 
 def _forget(client: Client, node_id: str) -> str:

@@ -2,219 +2,154 @@
 
 from __future__ import annotations
 
-import contextlib
 from collections.abc import Sequence
+from functools import partial
 from itertools import groupby
 
-from starling.tools.admin.client import AdminError, Client, ServerError, Word
+from starling.tools.admin.client import AdminError, show
+from starling.tools.admin.conflicts import ConflictError
 from starling.tools.admin.exclusion import undisturbed
+from starling.tools.admin.form import view
+from starling.tools.admin.keyspace import count_in_slots
 from starling.tools.admin.plan import Move
 from starling.tools.admin.progress import MoveProgress
+from starling.tools.admin.retry import UnsettledError, retry
 from starling.tools.admin.slots import show_ranges
 from starling.tools.admin.topology import Cluster, Member
-from starling.tools.admin.waiting import wait_until
-
-BATCH_KEYS = 100
-SLOTS_AT_ONCE = 32
-"""How many slots are open together: their commands share round trips, and the nodes' writes to nodes.conf."""
-TIMEOUT_MS = 60_000
-_PATIENCE_S = TIMEOUT_MS / 1000 + 5
-_DRAIN_TRIES = 5
-_REPLICAS_S = 10.0
+from starling.tools.admin.transfer import BATCH_KEYS, SLOTS_AT_ONCE, Transfer, set_slots
 
 
 class MoveError(AdminError):
     """Slots could not be moved; they may stay open."""
 
 
-class NotOpenedError(AdminError):
-    """Some of these slots may not go, so all have stayed as they were."""
+class _TakenError(AdminError):
+    """Somebody else is moving one of the slots, or has moved it. We have left none of them open."""
 
 
 def count_keys(cluster: Cluster, moves: Sequence[Move]) -> int:
     """How many keys the slots of these moves have at their sources."""
     total = 0
     for source_id in {move.source_id for move in moves}:
-        requests = [
-            ("CLUSTER", "COUNTKEYSINSLOT", move.slot) for move in moves if move.source_id == source_id
-        ]
-        replies = cluster.client(cluster.find(source_id)).pipeline(requests)
-        total += sum(reply for reply in replies if isinstance(reply, int))
+        slots = [move.slot for move in moves if move.source_id == source_id]
+        total += sum(count_in_slots(cluster.client(cluster.find(source_id)), slots))
     return total
 
 
 def move_slots(
     cluster: Cluster, moves: Sequence[Move], progress: MoveProgress, batch: int = BATCH_KEYS
 ) -> None:
-    """Moves the slots, some at once. Raises MoveError, naming those on their way and the way on, and
-    AdminError while the cluster is being repaired."""
+    """Moves the slots, several at once, and follows failovers of either side. Raises MoveError, which names
+    the open slots and what to do next, and AdminError while the cluster is being repaired."""
     with undisturbed(cluster, "move"):
-        _move_all(cluster, moves, progress, batch)
+        _Mover(cluster, Transfer(cluster, progress, batch), moves).run()
 
 
-def _move_all(cluster: Cluster, moves: Sequence[Move], progress: MoveProgress, batch: int) -> None:
-    by_id = {member.id: member for member in cluster.members}
-    done = 0
-    for (source_id, target_id), going in groupby(moves, lambda move: (move.source_id, move.target_id)):
-        source, target = by_id[source_id], by_id[target_id]
-        slots = [move.slot for move in going]
-        while slots:
-            # Nobody takes over from a primary without slots: it gets the first one alone.
-            count = SLOTS_AT_ONCE if target.slots else 1
-            some, slots = slots[:count], slots[count:]
-            try:
-                move_together(cluster, some, source, target, progress, batch)
-            except NotOpenedError as error:
-                raise MoveError(
-                    f"{error}. Is somebody else moving slots? {done} of {len(moves)} have moved, and the "
-                    "others are as they were."
-                ) from error
-            except AdminError as error:
-                where = f"{cluster.entry[0]}:{cluster.entry[1]}"
-                raise MoveError(
-                    f"slots {show_ranges(some)} stopped on their way from {source.title} to {target.title}: "
-                    f"{str(error).rstrip('.')}. {done} of {len(moves)} slots have moved. To go on: "
-                    f"`starling fix {where}`, then move the rest."
-                ) from error
-            source.slots.difference_update(some)
-            target.slots.update(some)
-            done += len(some)
+class _Mover:
+    def __init__(self, cluster: Cluster, transfer: Transfer, moves: Sequence[Move]) -> None:
+        self._cluster = cluster
+        self._transfer = transfer
+        self._moves = moves
+        self._planned = {member.id: member for member in cluster.members}
+        self._shards = {node_id: {node_id} for move in moves for node_id in (move.source_id, move.target_id)}
+        """For each primary of the plan, the nodes that may have taken its place."""
+        self._moved: set[int] = set()
+        self._opened: set[int] = set()
 
+    def run(self) -> None:
+        for (source_id, target_id), going in groupby(self._moves, lambda one: (one.source_id, one.target_id)):
+            slots = [move.slot for move in going]
+            while slots:
+                # Redis does not fail over a primary without slots, so such a target gets its first one alone.
+                count = SLOTS_AT_ONCE if self._has_slots(target_id) else 1
+                self._move(slots[:count], source_id, target_id)
+                slots = slots[count:]
 
-def move_together(
-    cluster: Cluster,
-    slots: Sequence[int],
-    source: Member,
-    target: Member,
-    progress: MoveProgress,
-    batch: int = BATCH_KEYS,
-) -> None:
-    """Opens the slots, moves their keys, closes them. Raises NotOpenedError, ServerError and
-    UnreachableError."""
-    _open(cluster, slots, source, target)
-    drain(cluster, slots, source, target, progress, batch)
-    hand_over(cluster, slots, source, target, progress)
+    def _has_slots(self, target_id: str) -> bool:
+        return any(one.slots for one in self._cluster.primaries if one.id in self._shards[target_id])
 
+    def _move(self, slots: list[int], source_id: str, target_id: str) -> None:
+        cluster, transfer = self._cluster, self._transfer
+        try:
+            retry(cluster, partial(self._attempt, slots, source_id, target_id), lambda: transfer.work_done)
+        except _TakenError as error:
+            raise MoveError(
+                f"{error}. Is somebody else moving slots? {len(self._moved)} of {len(self._moves)} have "
+                "moved, and the others are as they were."
+            ) from error
+        except AdminError as error:
+            source, target = self._planned[source_id], self._planned[target_id]
+            left = show_ranges(set(slots) - self._moved)
+            first = "" if isinstance(error, ConflictError) else f"`starling fix {show(cluster.entry)}`, "
+            raise MoveError(
+                f"slots {left} stopped on their way from {source.title} to {target.title}: "
+                f"{str(error).rstrip('.')}. {len(self._moved)} of {len(self._moves)} slots have moved. "
+                f"To go on: {first or 'resolve the conflicts, '}then move the rest."
+            ) from error
 
-def _open(cluster: Cluster, slots: Sequence[int], source: Member, target: Member) -> None:
-    """The target opens first: once the source sends clients on with ASK, they must find an open door there.
+    def _attempt(self, slots: list[int], source_id: str, target_id: str) -> None:
+        target = self._primary(target_id)
+        slots = [slot for slot in slots if slot not in self._moved]
+        if self._opened.issuperset(slots) and self._have_arrived(slots, target):
+            # A source that has given away its last slot may be a replica by now.
+            self._moved.update(slots)
+            return
+        source = self._primary(source_id)
+        taken = {slot: reason for slot in slots if (reason := self._taken(slot, source, target, target_id))}
+        if taken and self._opened.isdisjoint(slots):
+            raise _TakenError(next(iter(taken.values())))
+        self._opened.update(slots)
+        ours = [slot for slot in slots if slot not in taken]
+        self._transfer.run(ours, source, target)
+        conflicts = list(self._transfer.conflicts.values())
+        self._moved.update(set(ours) - {conflict.slot for conflict in conflicts})
+        if conflicts:
+            raise ConflictError(conflicts, self._cluster.entry)
+        if taken:
+            self._withdraw([slot for slot in taken if slot in target.importing], target)
+            raise _TakenError(next(iter(taken.values())))
 
-    Where somebody else moves the same slots, one of the two refuses: the source knows whom it gives them to.
-    """
-    opened: list[tuple[Client, int]] = []
-    for member, words in ((target, ("IMPORTING", source.id)), (source, ("MIGRATING", target.id))):
-        client = cluster.client(member)
-        replies = client.pipeline([("CLUSTER", "SETSLOT", slot, *words) for slot in slots])
-        refusals = [reply for reply in replies if isinstance(reply, ServerError)]
-        opened += [
-            (client, slot) for slot, reply in zip(slots, replies, strict=True) if reply not in refusals
-        ]
-        if refusals:
-            for each, slot in opened:
-                each.call("CLUSTER", "SETSLOT", slot, "STABLE")
-            raise NotOpenedError(str(refusals[0]))
+    def _primary(self, planned_id: str) -> Member:
+        """The current primary of that node's shard, as it describes itself now."""
+        cluster, shard = self._cluster, self._shards[planned_id]
+        primaries = [member for member in cluster.primaries if member.id in shard]
+        if not primaries:
+            raise UnsettledError(f"the shard of {self._planned[planned_id].title} has no reachable primary")
+        primary = max(primaries, key=lambda member: member.epoch)
+        known = (*cluster.members, *cluster.absent.values())
+        others = set().union(*(ids for ids in self._shards.values() if ids is not shard))
+        shard.update({member.id for member in known if member.primary_id == primary.id} - others)
+        now = view(cluster.client(primary))[0]
+        if now.id != primary.id or not now.is_primary:
+            raise UnsettledError(f"{primary.title} is no longer a primary")
+        primary.slots, primary.migrating, primary.importing = now.slots, now.migrating, now.importing
+        return primary
 
-
-def _set_slots(client: Client, slots: Sequence[int], *words: str) -> None:
-    client.call_all([("CLUSTER", "SETSLOT", slot, *words) for slot in slots])
-
-
-def drain(
-    cluster: Cluster,
-    slots: Sequence[int],
-    source: Member,
-    target: Member,
-    progress: MoveProgress,
-    batch: int = BATCH_KEYS,
-) -> None:
-    """Moves all keys of open slots, a batch of each at a time.
-
-    Until the source says that a slot is empty: what it still has when it hears of the new owner, it deletes.
-    """
-    client = cluster.client(source)
-    while slots:
-        found = client.call_all([("CLUSTER", "GETKEYSINSLOT", slot, batch) for slot in slots])
-        slots = [slot for slot, keys in zip(slots, found, strict=True) if keys]
-        moving = [keys for keys in found if keys]
-        _migrate_or_replace(cluster, source, target, moving)
-        progress.add(keys=sum(map(len, moving)))
-
-
-def _migrate_or_replace(
-    cluster: Cluster, source: Member, target: Member, moving: Sequence[Sequence[bytes]]
-) -> None:
-    """Keys of several slots. One that is at the target already is replaced: it is a leftover of a MIGRATE
-    whose reply was lost.
-
-    That loses nothing: as long as a key exists at the source, clients are served there and nowhere else, so
-    the source's value is the newest.
-
-    Where writes need replicas, one that falls behind for a moment does not end the move.
-    """
-    left = list(moving)
-
-    def refusal() -> str:
-        requests = [_migrate_words(cluster, source, target, keys) for keys in left]
-        replies = cluster.client(source).pipeline(requests, timeout_s=_PATIENCE_S)
-        behind = []
-        for keys, reply in zip(left, replies, strict=True):
-            if isinstance(reply, ServerError):
-                if "NOREPLICAS" in reply.reply:
-                    behind.append(keys)
-                elif "BUSYKEY" in reply.reply:
-                    migrate(cluster, source, target, keys, "REPLACE")
-                else:
-                    raise reply
-        left[:] = behind
-        return "writes are refused without them" if left else ""
-
-    wait_until(f"replicas of {source.title} and {target.title} to be in step", refusal, _REPLICAS_S)
-
-
-def migrate(cluster: Cluster, source: Member, target: Member, keys: Sequence[bytes], *options: str) -> None:
-    """One MIGRATE of these keys. Raises ServerError and UnreachableError."""
-    words = _migrate_words(cluster, source, target, keys, *options)
-    cluster.client(source).call(*words, timeout_s=_PATIENCE_S)
-
-
-def _migrate_words(
-    cluster: Cluster, source: Member, target: Member, keys: Sequence[bytes], *options: str
-) -> list[Word]:
-    # Ours may be another host's there, as localhost is.
-    known = [one.address for one in cluster.views[source.id] if one.id == target.id and one.address[0]]
-    login = cluster.access.login
-    auth = (("AUTH", "AUTH2")[len(login) - 1], *login) if login else ()
-    return ["MIGRATE", *(known or [target.address])[0], "", 0, TIMEOUT_MS, *options, *auth, "KEYS", *keys]
-
-
-def hand_over(
-    cluster: Cluster, slots: Sequence[int], source: Member, target: Member, progress: MoveProgress
-) -> None:
-    """Closes slots: the target, the source, then the other primaries learn the new owner.
-
-    The target is first. Were the source first and the target then lost, nobody would own the slots; in this
-    order there is at worst an owner too many for a moment, and the target's new config epoch wins. The others
-    would learn it by gossip; telling them saves clients a redirect, so a failure there is no failure of the
-    move.
-    """
-    _set_slots(cluster.client(target), slots, "NODE", target.id)
-    left = list(slots)
-    for tries in range(_DRAIN_TRIES):
-        replies = cluster.client(source).pipeline(
-            [("CLUSTER", "SETSLOT", slot, "NODE", target.id) for slot in left]
+    def _have_arrived(self, slots: list[int], target: Member) -> bool:
+        others = [member for member in self._cluster.primaries if member.id != target.id]
+        return target.slots.issuperset(slots) and not any(
+            slot in member.slots or slot in member.migrating for member in others for slot in slots
         )
-        refused = [
-            (slot, reply) for slot, reply in zip(left, replies, strict=True) if isinstance(reply, ServerError)
-        ]
-        for _, reply in refused:
-            if "still hold keys" not in reply.reply or tries == _DRAIN_TRIES - 1:
-                raise reply
-        left = [slot for slot, _ in refused]
-        if not left:
-            break
-        drain(cluster, left, source, target, progress)
-    progress.add(slots=len(slots))
-    for member in cluster.primaries:
-        if member.id not in (source.id, target.id):
-            with contextlib.suppress(AdminError):
-                _set_slots(cluster.client(member), slots, "NODE", target.id)
+
+    def _taken(self, slot: int, source: Member, target: Member, target_id: str) -> str:
+        """Why the slot is not ours to move; "" if it is."""
+        if slot in target.slots:
+            return ""
+        if slot in source.slots:
+            other = source.migrating.get(slot, target.id)
+            is_ours = other in self._shards[target_id]
+            return "" if is_ours else f"Hash slot {slot} is already migrating to {other}"
+        if slot in self._opened and self._cluster.owner(slot) is None:
+            raise UnsettledError(f"no reachable primary owns slot {slot}")
+        return f"{source.title} is not the owner of hash slot {slot}"
+
+    def _withdraw(self, slots: list[int], target: Member) -> None:
+        """Clears IMPORTING for slots that the source has refused to open towards our target."""
+        client = self._cluster.client(target)
+        coming = {
+            slot for one in self._cluster.primaries for slot, to in one.migrating.items() if to == target.id
+        }
+        slots = [slot for slot in slots if slot not in coming]
+        if any(count_in_slots(client, slots)):
+            raise AdminError(f"somebody else is moving them, and {target.title} has some of their keys")
+        set_slots(client, slots, "STABLE")

@@ -115,9 +115,27 @@ class Cluster:
         """Asks every node again. Raises AdminError when the first one is no cluster node or cannot be
         reached.
         """
+        self._load_from(self._view(self.entry))
+
+    def reload(self) -> None:
+        """Like load(), but starts from another known node if the first one has failed or left the cluster.
+        Raises UnreachableError when there is none."""
+        known = [*self.members, *self.absent.values()]
+        ids = {member.id for member in known}
+        for address in dict.fromkeys(member.address for member in known):
+            try:
+                first = self._view(address)
+            except (UnreachableError, ServerError):
+                continue
+            # A node that was reset or lost its files knows only itself, and would show all slots uncovered.
+            if first[0].id in ids and (len(first) > 1 or len(ids) == 1):
+                self._load_from(first)
+                return
+        raise UnreachableError("no node of the cluster can be reached")
+
+    def _load_from(self, first: list[Member]) -> None:
         self.lost: dict[str, str] = {}
         self.absent: dict[str, Member] = {}
-        first = self._view(self.entry)
         self.views = {first[0].id: first}
         for member in first[1:]:
             self._ask(member)
@@ -128,13 +146,18 @@ class Cluster:
             self._miss(member, f"{show(member.address)} is marked {','.join(sorted(member.flags))}")
             return
         try:
-            self.views[member.id] = self._view(member.address)
+            members = self._view(member.address)
         except UnreachableError as error:
             self._miss(member, str(error))
         except ServerError as error:
             if error.code != "LOADING":
                 raise
             self._miss(member, f"{show(member.address)} loads its data")
+        else:
+            if members[0].id == member.id:
+                self.views[member.id] = members
+            else:
+                self._miss(member, f"{show(member.address)} has another node id now")
 
     def _miss(self, member: Member, reason: str) -> None:
         self.lost[member.id] = reason

@@ -5,7 +5,7 @@ rooms.
 from __future__ import annotations
 
 import sys
-from contextlib import closing
+from contextlib import closing, suppress
 from functools import partial
 from typing import Annotated
 
@@ -24,15 +24,18 @@ from starling.tools.admin.client import (
     parse_address,
     show,
 )
+from starling.tools.admin.conflicts import OnConflict
 from starling.tools.admin.events import TIMEOUT_S, Witnesses, story
 from starling.tools.admin.fix import fix as fix_cluster
 from starling.tools.admin.form import form, require_empty, resolve
+from starling.tools.admin.keyspace import database_sizes
 from starling.tools.admin.progress import progress
 from starling.tools.admin.replicas import missing, shortage
 from starling.tools.admin.slots import show_ranges
 from starling.tools.admin.story import Page, sentence
 from starling.tools.admin.topology import Cluster, Member
-from starling.tools.admin.waiting import wait_until
+from starling.tools.admin.transfer import BATCH_KEYS
+from starling.tools.admin.waiting import InVainError, wait_until
 from starling.tools.output import out, say
 
 app = typer.Typer()
@@ -47,6 +50,7 @@ _SYNC_TIMEOUT_S = 60.0
 
 _MEET_TIMEOUT_S = 30.0
 """Time for a second try: a node gives up the first after its cluster-node-timeout, usually 15 s."""
+_AGREE_TIMEOUT_S = 5.0
 _WEIGHT_MAX = 1_000_000
 
 
@@ -99,7 +103,7 @@ def info(where: Where, *, access: Access) -> None:
     table = Table("primary", "id", "keys", "slots", "replicas")
     total = 0
     for member in sorted(cluster.primaries, key=lambda one: one.address):
-        keys = int(cluster.client(member).call("DBSIZE"))
+        keys = sum(database_sizes(cluster.client(member)).values())
         total += keys
         followers = len(cluster.replicas_of(member))
         table.add_row(show(member.address), member.id[:8], str(keys), str(len(member.slots)), str(followers))
@@ -172,17 +176,17 @@ def reshard(
     slots: Annotated[int, typer.Option("--slots", min=1, max=16384, help="How many.")],
     source: Annotated[str, typer.Option("--from", help="Primaries that give, by comma; or all.")] = "all",
     yes: Yes = False,
-    pipeline: Annotated[int, typer.Option(min=1, help="Keys in one MIGRATE.")] = move.BATCH_KEYS,
+    pipeline: Annotated[int, typer.Option(min=1, help="Keys in one MIGRATE.")] = BATCH_KEYS,
     *,
     access: Access,
 ) -> None:
     """Moves slots with their keys while clients go on."""
-    cluster = Cluster(parse_address(where), access)
-    _sound(cluster)
-    target = _primary(cluster, to)
-    givers = _givers(cluster, source, target)
-    moves = plan.take({member.id: member.slots for member in givers}, target.id, slots)
-    _move(cluster, moves, yes, pipeline)
+    with closing(Cluster(parse_address(where), access)) as cluster:
+        _sound(cluster)
+        target = _primary(cluster, to)
+        givers = _givers(cluster, source, target)
+        moves = plan.take({member.id: member.slots for member in givers}, target.id, slots)
+        _move(cluster, moves, yes, pipeline)
 
 
 def _primary(cluster: Cluster, name: str) -> Member:
@@ -218,7 +222,19 @@ def _move(cluster: Cluster, moves: list[plan.Move], yes: bool, batch: int) -> No
     keys = move.count_keys(cluster, moves)
     with progress(out, keys=keys, slots=len(moves)) as shown:
         move.move_slots(cluster, moves, shown, batch)
+    _require_owned(cluster, {one.slot for one in moves})
     say(f"[OK] {len(moves)} slots moved")
+
+
+def _require_owned(cluster: Cluster, slots: set[int]) -> None:
+    """On Redis, a target that fails right after SETSLOT NODE leaves a successor that never heard of it."""
+
+    def unowned() -> str:
+        cluster.reload()
+        left = slots.difference(*(member.slots for member in (*cluster.primaries, *cluster.absent.values())))
+        return f"nobody owns {show_ranges(left)}; run `starling fix {show(cluster.entry)}`" if left else ""
+
+    wait_until("the moved slots to have an owner", unowned, _AGREE_TIMEOUT_S)
 
 
 @app.command()
@@ -235,16 +251,16 @@ def rebalance(
     access: Access,
 ) -> None:
     """Moves slots until each primary owns its part."""
-    cluster = Cluster(parse_address(where), access)
-    _sound(cluster)
-    taking = [member for member in cluster.primaries if member.slots or use_empty]
-    owned = {member.id: member.slots for member in taking}
-    weights = dict.fromkeys(owned, 1.0) | _weights(cluster, weight or [])
-    moves = plan.balance(owned, weights)
-    if 100 * len(moves) <= threshold * sum(len(slots) for slots in owned.values()) / len(owned):
-        say(f"[OK] Nothing to do: no primary is more than {threshold:g} percent off")
-        return
-    _move(cluster, moves, yes, move.BATCH_KEYS)
+    with closing(Cluster(parse_address(where), access)) as cluster:
+        _sound(cluster)
+        taking = [member for member in cluster.primaries if member.slots or use_empty]
+        owned = {member.id: member.slots for member in taking}
+        weights = dict.fromkeys(owned, 1.0) | _weights(cluster, weight or [])
+        moves = plan.balance(owned, weights)
+        if 100 * len(moves) <= threshold * sum(len(slots) for slots in owned.values()) / len(owned):
+            say(f"[OK] Nothing to do: no primary is more than {threshold:g} percent off")
+            return
+        _move(cluster, moves, yes, BATCH_KEYS)
 
 
 def _weights(cluster: Cluster, given: list[str]) -> dict[str, float]:
@@ -271,6 +287,13 @@ def fix(
             help="Also give away the slots of primaries that are down: their keys are lost.",
         ),
     ] = False,
+    on_conflict: Annotated[
+        OnConflict,
+        typer.Option(
+            help="For a key that differs between the slot's owner and the importing node: keep both copies "
+            "and exit with code 1, or keep one and delete the other."
+        ),
+    ] = OnConflict.KEEP_BOTH,
     *,
     access: Access,
 ) -> None:
@@ -278,12 +301,25 @@ def fix(
     with closing(Cluster(parse_address(where), access)) as cluster:
         health = check_cluster(cluster)
         shown = progress(out, keys=0, slots=len(health.uncovered | health.open_slots.keys()))
-        fix_cluster(cluster, shown, say, with_unreachable_primaries=with_unreachable_primaries)
-        cluster.load()
+        fix_cluster(
+            cluster,
+            shown,
+            say,
+            with_unreachable_primaries=with_unreachable_primaries,
+            on_conflict=on_conflict,
+        )
+        with suppress(InVainError):
+            wait_until("all nodes to agree", partial(_disagreement, cluster), _AGREE_TIMEOUT_S)
     for line in check_cluster(cluster).lines():
         say(line)
     if not check_cluster(cluster).is_sound:
         raise typer.Exit(1)
+
+
+def _disagreement(cluster: Cluster) -> str:
+    """Replicas learn of new owners by gossip, a moment after the primaries."""
+    cluster.reload()
+    return "" if check_cluster(cluster).agreed else "their slot maps differ"
 
 
 @app.command("add-node")

@@ -39,7 +39,8 @@ def test_what_a_primary_was_importing_is_found_at_its_successor(cluster: Running
     wait_until("the nodes to agree", lambda: "" if cluster.health().agreed else "not yet", 30)
     assert cluster.health().open_slots.keys() == {SLOT}
     cluster.starling("fix", f"{HOST}:{cluster.port}")
-    assert cluster.client(cluster.port).call("EXISTS", *KEYS) == len(KEYS)
+    (owner,) = [member for member in cluster.primaries() if SLOT in member.slots]
+    assert cluster.client(owner.address[1]).call("EXISTS", *KEYS) == len(KEYS)
 
 
 @pytest.mark.parametrize("word", ["IMPORTING", "NODE"])

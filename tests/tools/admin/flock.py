@@ -20,6 +20,7 @@ class Node:
     port: int
     slots: set[int] = field(default_factory=set)
     keys: dict[int, dict[bytes, bytes]] = field(default_factory=dict)
+    other_databases: dict[int, dict[int, dict[bytes, bytes]]] = field(default_factory=dict)
     migrating: dict[int, str] = field(default_factory=dict)
     importing: dict[int, str] = field(default_factory=dict)
     primary_id: str | None = None
@@ -38,19 +39,49 @@ class Node:
     def id(self) -> str:
         return f"{self.port:040d}"
 
+    def database(self, index: int) -> dict[int, dict[bytes, bytes]]:
+        return self.other_databases.setdefault(index, {}) if index else self.keys
+
 
 class Flock:
     """The nodes by port. `fail_once` makes the next request that starts so fail with the given error.
-    `idle_s` says when keys were used."""
+    `idle_s` says when keys were used. `before` is called with the port and text of each request."""
 
     def __init__(self, *ports: int) -> None:
         self.nodes = {port: Node(port, known=set(ports)) for port in ports}
         self.log: list[tuple[int, str]] = []
         self.fail_once: dict[tuple[int, str], str] = {}
         self.idle_s: dict[bytes, int] = {}
+        self.before: Callable[[int, str], None] = lambda port, line: None
+        self.selected: dict[int, int] = {}
 
     def client(self, address: Address) -> Client:
         return FlockClient(self, address)
+
+    def fail_over(self, port: int, *, keeps_marks: bool) -> None:
+        """The primary dies and its replica takes over. Open slots follow as in Valkey, or not as in Redis."""
+        old = self.nodes[port]
+        new = next(node for node in self.nodes.values() if node.primary_id == old.id)
+        new.slots, new.keys, new.primary_id = old.slots, old.keys, None
+        new.epoch = max(node.epoch for node in self.nodes.values()) + 1
+        old.slots, old.keys, old.is_down, old.flags = set(), {}, True, {"fail"}
+        if keeps_marks:
+            new.migrating, new.importing = old.migrating, old.importing
+            for node in self.nodes.values():
+                for marks in (node.migrating, node.importing):
+                    marks.update({slot: new.id for slot, other in marks.items() if other == old.id})
+
+    def serving(self, slot: int, key: bytes) -> dict[bytes, bytes] | None:
+        """Where a client that follows redirects ends up; None if they go in a circle."""
+        owners = [node for node in self.nodes.values() if slot in node.slots]
+        if not owners:
+            return None
+        node = max(owners, key=lambda node: node.epoch)
+        if slot in node.migrating and key not in node.keys.get(slot, {}):
+            node = self.nodes[int(node.migrating[slot])]
+            if node.is_down or slot not in node.importing:
+                return None
+        return node.keys.setdefault(slot, {})
 
     def cluster(self, port: int) -> Cluster:
         return FlockCluster(self, (HOST, port))
@@ -92,6 +123,7 @@ class FlockClient(Client):
     def _one(self, words: list[str]) -> Any:
         port, line = self.address[1], " ".join(words)
         self._flock.log.append((port, line))
+        self._flock.before(port, line)
         node = self._flock.nodes.get(port)
         if node is None or node.is_down:
             raise UnreachableError(f"cannot talk to {show(self.address)}: Connection refused")
@@ -162,19 +194,40 @@ class FlockClient(Client):
     def _cluster_myid(self, node: Node, words: list[str]) -> bytes:
         return node.id.encode()
 
+    def _select(self, node: Node, words: list[str]) -> bytes:
+        self._flock.selected[node.port] = int(words[0])
+        return b"OK"
+
+    def _selected(self, node: Node) -> dict[int, dict[bytes, bytes]]:
+        return node.database(self._flock.selected.get(node.port, 0))
+
+    def _get(self, node: Node, words: list[str]) -> bytes | None:
+        key = words[0].encode()
+        return next((of_slot[key] for of_slot in self._selected(node).values() if key in of_slot), None)
+
+    def _type(self, node: Node, words: list[str]) -> bytes:
+        return b"none" if self._get(node, words) is None else b"string"
+
+    def _pttl(self, node: Node, words: list[str]) -> int:
+        return -1
+
     def _cluster_countkeysinslot(self, node: Node, words: list[str]) -> int:
-        return len(node.keys.get(int(words[0]), {}))
+        return len(self._selected(node).get(int(words[0]), {}))
 
     def _cluster_getkeysinslot(self, node: Node, words: list[str]) -> list[bytes]:
-        return sorted(node.keys.get(int(words[0]), {}))[: int(words[1])]
+        return sorted(self._selected(node).get(int(words[0]), {}))[: int(words[1])]
 
     def _cluster_setslot(self, node: Node, words: list[str]) -> Any:
         slot, what, other = int(words[0]), words[1], words[-1]
+        if node.primary_id:
+            return self._error("ERR Please use SETSLOT only with masters.")
         if what == "IMPORTING":
             node.importing[slot] = other
         elif what == "MIGRATING":
-            if node.migrating.setdefault(slot, other) != other:
-                return self._error(f"ERR Hash slot {slot} is already migrating to {node.migrating[slot]}")
+            before = node.migrating.get(slot, other)
+            if before != other and not self._flock.nodes[int(before)].is_down:
+                return self._error(f"ERR Hash slot {slot} is already migrating to {before}")
+            node.migrating[slot] = other
         elif what == "STABLE":
             node.importing.pop(slot, None)
             node.migrating.pop(slot, None)
@@ -189,8 +242,12 @@ class FlockClient(Client):
             )
         if owner_id == node.id:
             node.slots.add(slot)
-            node.importing.pop(slot, None)
+            if node.importing.pop(slot, None):
+                self._cluster_bumpepoch(node, [])
         else:
+            if slot in node.slots:
+                for database in node.other_databases.values():
+                    database.pop(slot, None)
             node.slots.discard(slot)
             node.migrating.pop(slot, None)
         return b"OK"
@@ -254,7 +311,7 @@ class FlockClient(Client):
     def _info_replication(self, node: Node, words: list[str]) -> bytes:
         followers = [other.port for other in self._flock.nodes.values() if other.primary_id == node.id]
         lines = [f"slave{at}:ip={HOST},port={port},state=online" for at, port in enumerate(followers)]
-        return "\r\n".join(["master_link_status:up", *lines, ""]).encode()
+        return "\r\n".join(["master_link_status:up", f"master_replid:{node.id}", *lines, ""]).encode()
 
     def _memory(self, node: Node, words: list[str]) -> int:
         return 100
@@ -263,7 +320,8 @@ class FlockClient(Client):
         return self._flock.idle_s.get(words[1].encode())
 
     def _info_keyspace(self, node: Node, words: list[str]) -> bytes:
-        return b"db0:keys=%d,expires=0\r\n" % count if (count := self._dbsize(node, [])) else b""
+        sizes = {index: sum(map(len, node.database(index).values())) for index in (0, *node.other_databases)}
+        return b"".join(b"db%d:keys=%d,expires=0\r\n" % pair for pair in sizes.items() if pair[1])
 
     def _dbsize(self, node: Node, words: list[str]) -> int:
         return sum(len(of_slot) for of_slot in node.keys.values())
@@ -271,14 +329,19 @@ class FlockClient(Client):
     def _migrate(self, node: Node, words: list[str]) -> Any:
         target = self._flock.nodes[int(words[1])]
         keys = [key.encode() for key in words[words.index("KEYS") + 1 :]]
-        for slot, of_slot in node.keys.items():
+        if target.is_down:
+            return self._error("IOERR error or timeout writing to target instance")
+        reply: Any = b"OK"
+        for slot, of_slot in self._selected(node).items():
             for key in [key for key in keys if key in of_slot]:
-                if key in target.keys.setdefault(slot, {}) and "REPLACE" not in words:
-                    return self._error(
+                there = target.database(int(words[3])).setdefault(slot, {})
+                if key in there and "REPLACE" not in words:
+                    reply = self._error(
                         "ERR Target instance replied with error: BUSYKEY Target key name already exists."
                     )
-                target.keys[slot][key] = of_slot.pop(key)
-        return b"OK"
+                else:
+                    there[key] = of_slot.pop(key)
+        return reply
 
     def _asking(self, node: Node, words: list[str]) -> bytes:
         return b"OK"

@@ -77,7 +77,7 @@ def test_a_node_with_slots_is_not_removed() -> None:
 def test_a_removed_primary_leaves_its_replicas_to_others() -> None:
     flock = with_replicas()
     flock.nodes[2].slots |= flock.nodes[1].slots
-    flock.nodes[1].slots = set()
+    flock.nodes[1].slots, flock.nodes[1].keys = set(), {}
     cluster, said = flock.cluster(2), list[str]()
     membership.del_node(cluster, cluster.find("127.0.0.1:1"), said.append)
     assert flock.nodes[4].primary_id == flock.nodes[3].id
@@ -134,3 +134,16 @@ def test_who_loads_its_new_primary_s_data_forgets_later() -> None:
     cluster = flock.cluster(1)
     membership.del_node(cluster, cluster.find("127.0.0.1:5"), lambda line: None)
     assert all(5 not in node.known for port, node in flock.nodes.items() if port != 5)
+
+
+def test_a_primary_without_slots_is_not_removed_while_it_imports_or_has_keys():
+    flock = three()
+    flock.nodes[3].slots.clear()
+    flock.nodes[3].other_databases = {2: {0: {b"k": b"v"}}}
+    flock.nodes[1].migrating[0] = flock.nodes[3].id
+    for reason in (r"is importing slots \[0\]", "still has keys: 1 in database 2"):
+        cluster = flock.cluster(1)
+        with pytest.raises(AdminError, match=reason):
+            membership.del_node(cluster, cluster.find(flock.nodes[3].id), print)
+        flock.nodes[1].migrating.clear()
+    assert not flock.sent("CLUSTER FORGET")

@@ -1,10 +1,15 @@
 from __future__ import annotations
 
+import re
+from contextlib import nullcontext
+from copy import deepcopy
+
 import pytest
 
+from starling.tools.admin.check import check
 from starling.tools.admin.move import MoveError, count_keys, move_slots
 from starling.tools.admin.plan import Move
-from tests.tools.admin.flock import HOST, Counted, Flock, three
+from tests.tools.admin.flock import HOST, Counted, Flock, three, with_replicas
 
 
 def moves(flock: Flock, *slots: int) -> list[Move]:
@@ -40,12 +45,83 @@ def test_a_primary_without_slots_gets_the_first_one_alone() -> None:
     assert orders == [[slot, way] for slots in ("0", "12") for way in ("IMPORTING", "NODE") for slot in slots]
 
 
-def test_a_leftover_at_the_target_is_replaced() -> None:
+def test_a_different_copy_at_the_target_is_kept_and_an_identical_one_is_no_obstacle() -> None:
     flock = three()
-    flock.nodes[2].keys = {0: {b"0:1": b"old"}}
-    move_slots(flock.cluster(1), moves(flock, 0), Counted())
-    assert flock.nodes[2].keys[0][b"0:1"] == b"v"
-    assert not flock.nodes[1].keys[0]
+    flock.nodes[2].keys = {0: {b"0:1": b"other"}, 1: {b"1:1": b"v"}}
+    with pytest.raises(MoveError, match=r"slots \[0\] stopped .* '0:1' \(slot 0.* 1 of 2 slots have moved"):
+        move_slots(flock.cluster(1), moves(flock, 0, 1), Counted())
+    assert flock.nodes[1].keys[0] == {b"0:1": b"v"}
+    assert flock.nodes[2].keys[0][b"0:1"] == b"other"
+    assert 1 in flock.nodes[2].slots
+
+
+@pytest.mark.parametrize("fails_over", [False, True])
+def test_the_leftover_of_our_own_migrate_is_replaced_unless_the_source_has_changed(fails_over):
+    flock = with_replicas()
+    flock.fail_once[(1, "MIGRATE")] = "IOERR error or timeout reading to target instance"
+
+    def store_a_copy(port, line):
+        if line.startswith("MIGRATE") and flock.fail_once:
+            flock.nodes[2].keys = {0: {b"0:1": b"old"}}
+        elif fails_over and not flock.fail_once and not flock.nodes[1].is_down:
+            flock.fail_over(1, keeps_marks=False)
+
+    flock.before = store_a_copy
+    with pytest.raises(MoveError, match="two different copies") if fails_over else nullcontext():
+        move_slots(flock.cluster(1), moves(flock, 0), Counted())
+    assert flock.nodes[2].keys[0][b"0:1"] == (b"old" if fails_over else b"v")
+
+
+@pytest.mark.usefixtures("no_pauses")
+@pytest.mark.parametrize("keeps_marks", [False, True])
+@pytest.mark.parametrize("victim", [1, 2])
+def test_a_failover_before_any_step_is_ridden_out(victim, keeps_marks):
+    calm = with_replicas()
+    move_slots(calm.cluster(1), moves(calm, 0, 1), Counted())
+    for at in [at for at, (_, line) in enumerate(calm.log) if re.search("SETSLOT|MIGRATE|GETKEYS", line)]:
+        flock = with_replicas()
+        flock.before = lambda *_, at=at, flock=flock: (
+            len(flock.log) == at + 1 and flock.fail_over(victim, keeps_marks=keeps_marks)
+        )
+        move_slots(flock.cluster(1), moves(flock, 0, 1), Counted())
+        target = flock.nodes[5 if victim == 2 else 2]
+        assert {0, 1} <= target.slots
+        assert len(flock.keys(target.port)) == 10
+        assert check(flock.cluster(3)).is_sound
+
+
+@pytest.mark.usefixtures("no_retries")
+def test_a_source_that_is_empty_because_it_restarted_does_not_hand_over():
+    flock = three()
+    flock.nodes[1].keys, flock.nodes[1].state = {}, "fail"
+    with pytest.raises(MoveError, match="reports that the cluster is down"):
+        move_slots(flock.cluster(1), moves(flock, 0), Counted())
+    assert not flock.sent("CLUSTER SETSLOT 0 NODE")
+
+
+def test_a_refused_setslot_does_not_close_slots_that_clients_already_use():
+    flock = three()
+
+    def rival(port, line):
+        if "1 MIGRATING" in line:
+            flock.nodes[1].migrating[1] = flock.nodes[3].id
+            flock.serving(0, b"new")[b"new"] = b"v"
+
+    flock.before = rival
+    with pytest.raises(MoveError, match=r"Hash slot 1 is already migrating .* 1 of 2 have moved"):
+        move_slots(flock.cluster(1), moves(flock, 0, 1), Counted())
+    assert b"new" in flock.serving(0, b"new")
+    assert not flock.nodes[2].importing
+
+
+def test_keys_of_all_databases_move():
+    flock = three()
+    flock.nodes[1].other_databases = {1: {0: {b"a": b"1"}}, 3: {0: {b"a": b"3"}, 100: {b"b": b"3"}}}
+    expected = deepcopy(flock.nodes[1].other_databases)
+    assert count_keys(flock.cluster(1), moves(flock, 0, 100)) == 8
+    move_slots(flock.cluster(1), moves(flock, 0, 100), Counted())
+    assert flock.nodes[2].other_databases == expected
+    assert not any(flock.selected.values())
 
 
 def test_another_primary_that_fails_does_not_stop_the_move() -> None:
@@ -56,11 +132,13 @@ def test_another_primary_that_fails_does_not_stop_the_move() -> None:
     assert 0 in flock.nodes[2].slots
 
 
+@pytest.mark.usefixtures("no_retries")
 def test_a_failure_names_the_slot_and_the_way_on() -> None:
     flock = three()
-    flock.fail_once[(1, "MIGRATE")] = "IOERR error or timeout reading to target"
+    flock.before = lambda _, line: line.startswith("MIGRATE") and setattr(flock.nodes[2], "is_down", True)
     with pytest.raises(
-        MoveError, match=r"slots \[1-2\] stopped .* to target\. 0 of 2 slots .*starling fix 127\.0\.0\.1:1"
+        MoveError,
+        match=r"slots \[1-2\] stopped .* gave up .* IOERR .* 0 of 2 slots .*starling fix 127\.0\.0\.1:1",
     ):
         move_slots(flock.cluster(1), moves(flock, 1, 2), Counted())
     assert flock.nodes[1].migrating
@@ -99,11 +177,10 @@ def test_a_source_that_loads_its_data_is_asked_again() -> None:
     move_slots(cluster, moves(flock, 0), progress)
     assert 0 in flock.nodes[2].slots
     assert progress.keys == len(flock.keys(2)) == 5
-    assert flock.sent("CLUSTER GETKEYSINSLOT") == [1, 1]
 
 
 def test_a_key_that_came_late_is_moved_before_the_source_lets_go() -> None:
     flock = three()
     flock.fail_once[(1, "CLUSTER SETSLOT 0 NODE")] = "ERR Can't assign hashslot 0 ... while I still hold keys"
     move_slots(flock.cluster(1), moves(flock, 0), Counted())
-    assert flock.sent("CLUSTER SETSLOT 0 NODE") == [2, 1, 1, 3]
+    assert flock.sent("CLUSTER SETSLOT 0 NODE") == [2, 1, 2, 1, 3]

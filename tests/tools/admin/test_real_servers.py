@@ -1,0 +1,144 @@
+"""fix, reshard and rebalance against real Starling, Redis and Valkey processes."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import threading
+from contextlib import closing, contextmanager
+
+import pytest
+
+from starling.protocol.keyslot import key_slot
+from starling.testing import Cluster, Options
+from starling.tools.admin.client import Client, ServerError, parse_address, show
+from starling.tools.admin.form import view
+from starling.tools.admin.keyspace import checked, database_sizes, in_database
+from starling.tools.admin.waiting import wait_until
+from starling.tools.cli import main
+
+pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("testing")]
+
+SERVERS = {
+    "starling": "",
+    "redis": shutil.which("redis-server"),
+    "valkey": shutil.which(os.environ.get("STARLING_VALKEY_SERVER", "valkey-server")),
+}
+
+
+@contextmanager
+def started(folder, name, **directives):
+    if SERVERS[name] is None:
+        pytest.skip(f"{name}-server is not on PATH (for Valkey, STARLING_VALKEY_SERVER may name it)")
+    options = Options(replicas=0, server=SERVERS[name], node_timeout_ms=5000, directives=directives)
+    with Cluster(folder, options) as cluster:
+        yield cluster
+
+
+@pytest.fixture(scope="module", params=SERVERS)
+def cluster(request, tmp_path_factory):
+    with started(tmp_path_factory.mktemp("fix"), request.param) as running:
+        yield running
+
+
+def ends(cluster, tag):
+    """The slot of a hash tag, and clients of its owner and of another primary."""
+    cluster.wait_ok()
+    owner = cluster.primary_of(tag)
+    return key_slot(tag.encode()), owner.admin, next(one for one in cluster.nodes if one is not owner).admin
+
+
+def set_slot(client, slot, state, other):
+    client.call("CLUSTER", "SETSLOT", slot, state, view(other)[0].id)
+
+
+def increment(clients, address, key):
+    """INCR as a cluster client does it. Returns whether it was acknowledged within a few redirects."""
+    prefix = []
+    for _ in range(4):
+        reply = clients.setdefault(address, Client(address)).pipeline([*prefix, ("INCR", key)])[-1]
+        if not isinstance(reply, ServerError):
+            return True
+        assert reply.code in ("ASK", "MOVED"), reply
+        address, prefix = parse_address(reply.reply.split()[2]), [("ASKING",)] * (reply.code == "ASK")
+    return False
+
+
+def test_counters_survive_a_fix_of_a_slot_that_only_the_source_has_open(cluster):
+    slot, source, target = ends(cluster, "a")
+    counts = {f"{{a}}{number}": 100 for number in range(400)}
+    source.call_all([("SET", key, 100) for key in counts])
+    set_slot(target, slot, "IMPORTING", source)
+    set_slot(source, slot, "MIGRATING", target)
+    source.call("MIGRATE", *target.address, "", 0, 5000, "KEYS", *list(counts)[::2])
+    target.call("CLUSTER", "SETSLOT", slot, "STABLE")
+    done, clients = threading.Event(), {}
+
+    def write():
+        while not done.is_set():
+            for key in counts:
+                counts[key] += increment(clients, source.address, key)
+
+    writer = threading.Thread(target=write)
+    writer.start()
+    try:
+        wait_until("writes", lambda: "" if max(counts.values()) > 100 else "none yet", 30)
+        assert main(["fix", show(source.address)]) == 0
+    finally:
+        done.set()
+        writer.join()
+        for client in clients.values():
+            client.close()
+    assert list(map(int, cluster.primary_of("a").admin.call("MGET", *counts))) == list(counts.values())
+
+
+@pytest.mark.parametrize(
+    ("tag", "choice", "kept"), [("b", "keep-owner", [b"four"]), ("c", "keep-importer", [b"one", b"two"])]
+)
+def test_diverged_copies_are_kept_until_the_operator_chooses(cluster, capsys, tag, choice, kept):
+    slot, source, target = ends(cluster, tag)
+    members = [f"member{number}" for number in range(600)]
+    set_slot(target, slot, "IMPORTING", source)
+    for command in (("RPUSH", tag, "one", "two"), ("SADD", f"{{{tag}}}set", *members)):
+        target.call_all([("ASKING",), command])
+    source.call_all([("RPUSH", tag, "four"), ("SADD", f"{{{tag}}}set", *reversed(members))])
+    assert main(["fix", show(source.address)]) == 1
+    error = " ".join(capsys.readouterr().err.split())
+    assert f"'{tag}' (slot {slot}" in error
+    assert "}set" not in error
+    assert source.call("LRANGE", tag, 0, -1) == [b"four"]
+    assert target.call_all([("ASKING",), ("LRANGE", tag, 0, -1)])[1] == [b"one", b"two"]
+    assert main(["fix", show(source.address), "--on-conflict", choice]) == 0
+    assert cluster.primary_of(tag).admin.call("LRANGE", tag, 0, -1) == kept
+
+
+def test_valkey_keeps_the_keys_of_all_databases(tmp_path):
+    with started(tmp_path, "valkey", **{"cluster-databases": "4"}) as cluster:
+        slot, source, target = ends(cluster, "06S")
+        where = show(source.address)
+        for database in (0, 1, 3):
+            requests = [("SET", f"{{06S}}{number}", database) for number in range(150)]
+            checked(in_database(source, database, requests))
+
+        def assert_all_at(client):
+            cluster.wait_ok()
+            assert database_sizes(client) == {0: 150, 1: 150, 3: 150}
+            with closing(Client(client.address)) as fresh:
+                assert fresh.call_all([("SELECT", 3), ("GET", "{06S}7")])[1] == b"3"
+
+        assert main(["reshard", where, "--from", where, "--to", show(target.address), "--slots=1", "-y"]) == 0
+        assert_all_at(target)
+        set_slot(source, slot, "IMPORTING", target)
+        set_slot(target, slot, "MIGRATING", source)
+        assert main(["fix", where]) == 0
+        assert_all_at(source)
+        # rebalance gives away a node's highest slots.
+        last = target
+        key = next(
+            key for key in map(str, range(10**6)) if key_slot(key.encode()) == max(view(last)[0].slots)
+        )
+        checked(in_database(last, 2, [("SET", key, "v")]))
+        assert main(["rebalance", where, f"--weight={show(last.address)}=0.99", "--threshold=0", "-y"]) == 0
+        cluster.wait_ok()
+        assert cluster.primary_of(key).admin is not last
+        assert in_database(cluster.primary_of(key).admin, 2, [("GET", key)]) == [b"v"]

@@ -1,0 +1,88 @@
+"""Keys that exist both at a slot's owner and at the node that imports the slot.
+
+Either copy can be the newer one. After a MIGRATE whose reply was lost, the owner's is. After a failover that
+lost the MIGRATING state, clients have created the key anew at the owner, and each copy has writes that the
+other lacks. The nodes do not record which of these happened.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from enum import StrEnum
+from typing import Any, NamedTuple
+
+from starling.tools.admin.client import Address, AdminError, Client, ServerError, Word, show
+from starling.tools.admin.keyspace import checked, in_database
+
+_KEYS_SHOWN = 100
+_READS: dict[bytes, tuple[Word, ...]] = {
+    b"string": ("GET",),
+    b"list": ("LRANGE", 0, -1),
+    b"set": ("SMEMBERS",),
+    b"hash": ("HGETALL",),
+    b"zset": ("ZRANGE", 0, -1, "WITHSCORES"),
+}
+"""DUMP payloads of equal values differ with the encoding, the hash table order and the RDB version."""
+
+
+class OnConflict(StrEnum):
+    """What to do with two different copies of a key when neither is provably older."""
+
+    KEEP_BOTH = "keep-both"
+    KEEP_OWNER = "keep-owner"
+    KEEP_IMPORTER = "keep-importer"
+
+
+class Conflict(NamedTuple):
+    slot: int
+    database: int
+    key: bytes
+    owner: Address
+    importer: Address
+
+    def __str__(self) -> str:
+        database = f" in database {self.database}" if self.database else ""
+        return (
+            f"{repr(self.key)[1:]}{database} (slot {self.slot}, owner {show(self.owner)}, "
+            f"importer {show(self.importer)})"
+        )
+
+
+class ConflictError(AdminError):
+    """Both copies of these keys were kept, and their slots stay open."""
+
+    def __init__(self, conflicts: Sequence[Conflict], entry: Address) -> None:
+        shown = ", ".join(map(str, conflicts[:_KEYS_SHOWN]))
+        more = f" and {len(conflicts) - _KEYS_SHOWN} more" if len(conflicts) > _KEYS_SHOWN else ""
+        super().__init__(
+            f"these keys have two different copies, and neither is provably older: {shown}{more}. Both "
+            "copies were kept and their slots stay open; clients see the owner's copy. Read the importer's "
+            f"after ASKING, then run `starling fix {show(entry)} --on-conflict keep-owner` or "
+            "`--on-conflict keep-importer`"
+        )
+        self.conflicts = list(conflicts)
+
+
+def read_copy(client: Client, database: int, key: bytes) -> tuple[bytes, bool, Any] | None:
+    """One node's copy in comparable form: type, whether it expires, and content. None if it has none."""
+    try:
+        kind, ttl_ms = _ask(client, database, ("TYPE", key), ("PTTL", key))
+        if kind == b"none":
+            return None
+        command, *arguments = _READS.get(kind, ("DUMP",))
+        (content,) = _ask(client, database, (command, key, *arguments))
+    except ServerError as error:
+        # A client has deleted the key, and perhaps created another, since it was listed.
+        if error.code in ("ASK", "WRONGTYPE"):
+            return None
+        raise
+    if kind == b"set":
+        content = set(content)
+    elif kind == b"hash":
+        content = dict(zip(content[::2], content[1::2], strict=True))
+    return kind, ttl_ms >= 0, content
+
+
+def _ask(client: Client, database: int, *requests: Sequence[Word]) -> list[Any]:
+    asking = [each for request in requests for each in (("ASKING",), request)]
+    return checked(in_database(client, database, asking))[1::2]

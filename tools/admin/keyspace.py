@@ -1,0 +1,50 @@
+"""Counts and addresses keys in every database of a node.
+
+Valkey 9 allows several databases in cluster mode. COUNTKEYSINSLOT, GETKEYSINSLOT and MIGRATE see only the
+selected one, but a node that loses a slot deletes its keys in all of them.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from typing import Any
+
+from starling.tools.admin.client import Client, ServerError, Word
+
+
+def database_sizes(client: Client) -> dict[int, int]:
+    """The number of keys in each database that has any."""
+    found = re.findall(r"^db(\d+):keys=(\d+)", client.text("INFO", "keyspace"), re.MULTILINE)
+    return {int(database): int(keys) for database, keys in found if int(keys)}
+
+
+def databases(client: Client) -> list[int]:
+    """The databases to search. 0 is always included: Starling lists deleted keys there for MIGRATE."""
+    return sorted({0, *database_sizes(client)})
+
+
+def in_database(
+    client: Client, database: int, requests: Sequence[Sequence[Word]], *, timeout_s: float | None = None
+) -> list[Any]:
+    """Like Client.pipeline, in that database. The connection is left in database 0."""
+    if not database:
+        return client.pipeline(requests, timeout_s=timeout_s)
+    # Not pipelined: if SELECT failed, the requests would run in the wrong database.
+    client.call("SELECT", database)
+    return client.pipeline([*requests, ("SELECT", 0)], timeout_s=timeout_s)[:-1]
+
+
+def checked(replies: list[Any]) -> list[Any]:
+    """Returns the replies, or raises the first ServerError among them."""
+    for reply in replies:
+        if isinstance(reply, ServerError):
+            raise reply
+    return replies
+
+
+def count_in_slots(client: Client, slots: Sequence[int]) -> list[int]:
+    """How many keys the node has in each of these slots, over all databases."""
+    requests = [("CLUSTER", "COUNTKEYSINSLOT", slot) for slot in slots]
+    counts = [checked(in_database(client, database, requests)) for database in databases(client)]
+    return [sum(of_slot) for of_slot in zip(*counts, strict=True)]

@@ -1,0 +1,202 @@
+"""Takes slots from one primary to another, starting from whatever state an earlier attempt has left.
+
+The order is IMPORTING at the target, MIGRATING at the source, MIGRATE until the source is empty, then SETSLOT
+NODE at the target, the source and the others. Each step can be repeated, and none is ever undone: as soon as
+the source answers ASK, clients create keys at the target, and closing the slot would hide those.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+
+from starling.tools.admin.client import AdminError, Client, ServerError, Word
+from starling.tools.admin.conflicts import Conflict, OnConflict, read_copy
+from starling.tools.admin.form import view
+from starling.tools.admin.keyspace import checked, count_in_slots, databases, in_database
+from starling.tools.admin.progress import MoveProgress
+from starling.tools.admin.retry import UnsettledError, require_serving
+from starling.tools.admin.topology import Cluster, Member
+
+BATCH_KEYS = 100
+SLOTS_AT_ONCE = 32
+"""How many slots are open together: their commands share round trips, and the nodes' writes to nodes.conf."""
+TIMEOUT_MS = 60_000
+_PATIENCE_S = TIMEOUT_MS / 1000 + 5
+
+
+def set_slots(client: Client, slots: Sequence[int], *arguments: str) -> None:
+    """CLUSTER SETSLOT for each slot. Raises ServerError and UnreachableError."""
+    client.call_all([("CLUSTER", "SETSLOT", slot, *arguments) for slot in slots])
+
+
+class Transfer:
+    """One run of a tool. It remembers across attempts what it has learned about the slots."""
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        progress: MoveProgress,
+        batch: int = BATCH_KEYS,
+        on_conflict: OnConflict = OnConflict.KEEP_BOTH,
+    ) -> None:
+        self.conflicts: dict[tuple[int, bytes], Conflict] = {}
+        """The keys of which both copies were kept, by database and name."""
+        self.work_done = 0
+        """Grows with every key and slot that has arrived."""
+        self._cluster = cluster
+        self._progress = progress
+        self._batch = batch
+        self._on_conflict = on_conflict
+        self._clean_since: dict[int, tuple[str, str]] = {}
+        """For slots that were empty at the target when we opened them: the source's id and replication id."""
+        self._in_doubt: set[tuple[int, bytes]] = set()
+        """Keys that we sent in a MIGRATE with an unknown outcome."""
+        self._emptied_at: dict[int, str] = {}
+
+    def run(self, slots: Sequence[int], source: Member, target: Member) -> None:
+        """Moves the slots, except those with a conflict, which stay open. The `slots` of both members must be
+        current. Raises ServerError, UnreachableError and UnsettledError."""
+        self.conflicts = {name: one for name, one in self.conflicts.items() if one.slot not in slots}
+        self.open(slots, source, target)
+        # If a slot was handed over and its source then failed over, what the new source has is out of date.
+        held = [
+            slot
+            for slot in slots
+            if slot in source.slots
+            and (slot not in target.slots or self._emptied_at.get(slot, source.id) == source.id)
+        ]
+        # An open slot gets no new keys at the source, so no other database can have any from here on.
+        for database in databases(self._cluster.client(source)):
+            self._drain(database, held, source, target)
+        blocked = {conflict.slot for conflict in self.conflicts.values()}
+        if empty := [slot for slot in slots if slot not in blocked]:
+            self._confirm([slot for slot in empty if slot not in target.slots], source, target)
+            self._emptied_at.update({slot: source.id for slot in held if slot not in blocked})
+            self._hand_over(empty, source, target)
+
+    def open(self, slots: Sequence[int], source: Member, target: Member) -> None:
+        """The target opens first: once the source answers ASK, the target must accept those clients."""
+        giver, taker = self._cluster.client(source), self._cluster.client(target)
+        slots = [slot for slot in slots if slot not in target.slots]
+        set_slots(taker, slots, "IMPORTING", source.id)
+        if closed := [slot for slot in slots if slot not in source.migrating]:
+            history = (source.id, _replication_id(giver))
+            for slot, count in zip(closed, count_in_slots(taker, closed), strict=True):
+                self._clean_since.pop(slot, None)
+                if not count:
+                    self._clean_since[slot] = history
+        set_slots(giver, slots, "MIGRATING", target.id)
+
+    def _drain(self, database: int, slots: Sequence[int], source: Member, target: Member) -> None:
+        """Passes whatever the source lists to MIGRATE, until it lists nothing but conflicts."""
+        client = self._cluster.client(source)
+        while slots:
+            count = self._batch + len(self.conflicts)
+            requests = [("CLUSTER", "GETKEYSINSLOT", slot, count) for slot in slots]
+            batches = {
+                slot: keys
+                for slot, listed in zip(slots, checked(in_database(client, database, requests)), strict=True)
+                if (keys := [key for key in listed if (database, key) not in self.conflicts][: self._batch])
+            }
+            slots = list(batches)
+            busy = self._migrate(database, list(batches.values()), source, target)
+            for (slot, keys), is_busy in zip(batches.items(), busy, strict=True):
+                if is_busy:
+                    self._migrate_singly(slot, database, keys, source, target)
+
+    def _migrate(
+        self, database: int, batches: Sequence[Sequence[bytes]], source: Member, target: Member, *options: str
+    ) -> list[bool]:
+        """One MIGRATE for each batch. Returns for each whether it was answered with BUSYKEY."""
+        if not batches:
+            return []
+        if database:
+            # MIGRATE would restore the keys into database 0 of a target that lacks this one.
+            in_database(self._cluster.client(target), database, [])
+        head = self._migrate_command(database, source, target)
+        requests = [[*head, *options, "KEYS", *keys] for keys in batches]
+        sent = [{(database, key) for key in keys} - self._in_doubt for keys in batches]
+        self._in_doubt.update(*sent)
+        replies = in_database(self._cluster.client(source), database, requests, timeout_s=_PATIENCE_S)
+        busy = [isinstance(reply, ServerError) and "BUSYKEY" in reply.reply for reply in replies]
+        for keys, names, reply, is_busy in zip(batches, sent, replies, busy, strict=True):
+            if is_busy:
+                self._in_doubt -= names
+            elif not isinstance(reply, ServerError):
+                self._in_doubt -= {(database, key) for key in keys}
+                self.work_done += len(keys)
+                self._progress.add(keys=len(keys))
+        checked([reply for reply, is_busy in zip(replies, busy, strict=True) if not is_busy])
+        return busy
+
+    def _migrate_command(self, database: int, source: Member, target: Member) -> list[Word]:
+        # Use the target's address as the source knows it; `localhost` means a different host there.
+        members = self._cluster.views[source.id]
+        known = [one.address for one in members if one.id == target.id and one.address[0]]
+        login = self._cluster.access.login
+        auth = (("AUTH", "AUTH2")[len(login) - 1], *login) if login else ()
+        return ["MIGRATE", *(known or [target.address])[0], "", database, TIMEOUT_MS, *auth]
+
+    def _migrate_singly(
+        self, slot: int, database: int, keys: Sequence[bytes], source: Member, target: Member
+    ) -> None:
+        """BUSYKEY does not name the key, so the keys of that batch go again one by one."""
+        busy = self._migrate(database, [[key] for key in keys], source, target)
+        for key, is_busy in zip(keys, busy, strict=True):
+            if is_busy:
+                self._resolve(Conflict(slot, database, key, source.address, target.address), source, target)
+
+    def _resolve(self, conflict: Conflict, source: Member, target: Member) -> None:
+        """While the source has a key, clients use only that copy. So the target's cannot change between the
+        comparison and REPLACE."""
+        _, database, key, _, _ = conflict
+        giver, taker = self._cluster.client(source), self._cluster.client(target)
+        if self._on_conflict is not OnConflict.KEEP_OWNER and not self._is_own_leftover(conflict, source):
+            ours, theirs = read_copy(giver, database, key), read_copy(taker, database, key)
+            if ours is None or theirs is None:
+                raise UnsettledError(f"key {conflict} changed while its copies were compared")
+            if ours != theirs:
+                if self._on_conflict is OnConflict.KEEP_IMPORTER:
+                    checked(in_database(giver, database, [("DEL", key)]))
+                else:
+                    self.conflicts[database, key] = conflict
+                return
+        self._migrate(database, [[key]], source, target, "REPLACE")
+
+    def _is_own_leftover(self, conflict: Conflict, source: Member) -> bool:
+        """Whether the target's copy is provably older: only our failed MIGRATE can have created it, and the
+        source has served the key ever since. A restart or failover would have changed its replication id."""
+        if (conflict.database, conflict.key) not in self._in_doubt:
+            return False
+        history = (source.id, _replication_id(self._cluster.client(source)))
+        return self._clean_since.get(conflict.slot) == history
+
+    def _confirm(self, slots: Sequence[int], source: Member, target: Member) -> None:
+        """A node that was demoted, or restarted without its data, lists no keys either. Handing the slots
+        over on that evidence would make the real owner delete them."""
+        require_serving(self._cluster, source)
+        require_serving(self._cluster, target)
+        now = view(self._cluster.client(source))[0]
+        for slot in slots:
+            if now.id != source.id or slot not in now.slots or now.migrating.get(slot) != target.id:
+                raise UnsettledError(f"{source.title} no longer migrates slot {slot} to {target.title}")
+
+    def _hand_over(self, slots: Sequence[int], source: Member, target: Member) -> None:
+        """The target is first. If the source were first and the target then failed, nobody would own the
+        slots; in this order there are at worst two owners for a moment, and the target's new epoch wins."""
+        set_slots(self._cluster.client(target), slots, "NODE", target.id)
+        set_slots(self._cluster.client(source), slots, "NODE", target.id)
+        target.slots.update(slots)
+        source.slots.difference_update(slots)
+        self.work_done += len(slots)
+        self._progress.add(slots=len(slots))
+        for member in self._cluster.primaries:
+            if member.id not in (source.id, target.id):
+                # This only saves clients a redirect: the others also learn the new owner by gossip.
+                with suppress(AdminError):
+                    set_slots(self._cluster.client(member), slots, "NODE", target.id)
+
+
+def _replication_id(client: Client) -> str:
+    return client.text("INFO", "replication").partition("master_replid:")[2].partition("\r")[0]
