@@ -17,6 +17,7 @@ REMARK_BYTES_MAX: Final = 1024
 ARGUMENTS_MAX: Final = 2**31 - 1
 ARGUMENT_BYTES_MAX: Final = 2**40
 _TIMESTAMP: Final = b"#TS:"
+_POSITION: Final = b"#REPL:"
 _END: Final = b"\r\n"
 
 
@@ -31,9 +32,11 @@ class CorruptAof(Exception):
 
 @value
 class Remark:
-    """A line that is no command. `unix_s` is the time that it states, None where it states none."""
+    """A line that is no command. `unix_s` is the time that it states, None where it states none. `position`
+    is the text of a position_line()."""
 
     unix_s: int | None
+    position: bytes = b""
 
 
 AofRecord = list[bytes] | Remark
@@ -43,6 +46,12 @@ AofRecord = list[bytes] | Remark
 def timestamp_line(unix_s: int) -> bytes:
     """The remark that what follows was written at that time, or later."""
     return b"#TS:%d\r\n" % unix_s
+
+
+def position_line(text: bytes) -> bytes:
+    """The annotation that the file is complete up to a replication position: an encoded Position, or just an
+    offset in the history that was last named. Redis skips annotations when it loads a file."""
+    return b"%s%s\r\n" % (_POSITION, text)
 
 
 class AofReader:
@@ -95,6 +104,8 @@ class AofReader:
         if line is None:
             return None
         self._at += len(line) + 2
+        if line.startswith(_POSITION):
+            return Remark(None, line.removeprefix(_POSITION))
         digits = line.removeprefix(_TIMESTAMP)
         return Remark(int(digits) if len(digits) < len(line) and digits.isdigit() else None)
 

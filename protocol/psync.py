@@ -20,6 +20,8 @@ LINE_BYTES_MAX = 64 * 1024
 BULK_BYTES_MAX = 4 * 1024**3
 FIELD_ENDS = b"field-ends"
 """Our own capability, which redis-server passes over: to read hashes whose fields expire."""
+COMPARING_DATA = b"NOMASTERLINK Can't SYNC: I have restarted, and a replica may have newer data"
+"""The reply to PSYNC of a restarted cluster primary that has not decided yet whose data to keep."""
 
 
 class PsyncError(Exception):

@@ -30,6 +30,7 @@ from starling.cluster.core.migration import Migration
 from starling.cluster.core.orders import (
     AddSlots,
     BumpEpoch,
+    DataLoaded,
     DelSlots,
     Failover,
     FlushSlots,
@@ -42,6 +43,7 @@ from starling.cluster.core.orders import (
     OrderRefused,
     ProposeInSync,
     Publish,
+    ReplicaReported,
     Replicate,
     ReplicationStatus,
     Reset,
@@ -55,6 +57,7 @@ from starling.cluster.core.orders import (
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.probe import Prober
 from starling.cluster.core.publishing import Publishing
+from starling.cluster.core.restart import Restart
 from starling.cluster.core.roles import Roles
 from starling.cluster.core.roster import Base
 from starling.cluster.core.round_trip import RoundTrip
@@ -67,6 +70,7 @@ from starling.cluster.core.views import Views
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.capabilities import ALL_CAPABILITIES
+from starling.protocol.position import DataReport
 
 __all__ = ["Core", "Settings"]
 
@@ -157,6 +161,7 @@ class Core(Views):
         self._election = Election(self, self._slots, self._roles, self._records)
         self._manual = ManualFailover(self, self._election, self._epochs)
         self._in_sync = InSyncSets(self, self._records, self._announcer)
+        self._restart = Restart(self, self._records, self._in_sync, self._manual)
         self._spare = SpareReplicas(self, self._roles)
         self._health = Health(self)
         self._publishing = Publishing(self)
@@ -167,6 +172,7 @@ class Core(Views):
             self._prober,
             self._suspicion,
             self._slots,
+            self._restart,
             self._manual,
             self._election,
             self._in_sync,
@@ -193,7 +199,6 @@ class Core(Views):
         self._addresses.look = partial(self._prober.probe, helped=True)
         self._prober.assented = self._in_sync.answered
         self._in_sync.probe = self._prober.probe
-        self._in_sync.take_over = self._take_over
         self._epochs.renew = self._in_sync.renew_soon
         self._suspicion.probe = self._prober.probe
         self._suspicion.excuse = self._prober.excuse
@@ -201,6 +206,7 @@ class Core(Views):
         self._suspicion.silent_ms = self._prober.silent_ms
         self._election.probe = self._prober.probe
         self._election.by_hand = self._manual.can_start
+        self._election.is_chosen = self._manual.is_chosen
         self._election.by_hand_pending = self._manual.pending
         self._manual.in_sync = lambda: self.agreed_in_sync if self.settings.write_acks else None
         self._roles.abandon = self._abandon
@@ -228,7 +234,6 @@ class Core(Views):
         if owns and self.members:
             self._health.restarted()
             self._records.seated()
-            self._in_sync.restarted()
         self._antientropy.was_away()
         self._capabilities.ask_all()
 
@@ -282,9 +287,9 @@ class Core(Views):
             case bus.InSyncReceipt():
                 self._in_sync.receive_receipt(peer, message)
             case bus.Hollow():
-                self._in_sync.receive_hollow(peer)
+                self._restart.receive_hollow(peer)
             case bus.HollowAnswer():
-                self._in_sync.receive_answer(peer, message)
+                self._restart.receive_answer(peer, message)
             case bus.VoteRefused():
                 self._election.receive_refusal(peer, message)
             case bus.Update():
@@ -345,6 +350,12 @@ class Core(Views):
                 self._migration.keys_loaded(order)
             case Replicate():
                 self._replicate(order)
+            case DataLoaded():
+                self._restart.data_loaded(order.data)
+            case ReplicaReported():
+                self._restart.replica_reported(order)
+            case Failover(mode="TAKEOVER") if self.hollow and not self.me.is_replica:
+                self._restart.keep_loaded_data()
             case Failover():
                 self._manual.order(order.mode)
             case HandOver():
@@ -563,6 +574,7 @@ class Core(Views):
         self.link_down_since_ms = order.link_down_since_ms
         self.syncing = order.syncing or order.void
         self.synced = (self.synced or order.link_up) and not order.void
+        self.primary_is_comparing = order.primary_is_comparing
         self.status_number += 1
 
     @property
@@ -600,9 +612,10 @@ class Core(Views):
         """Up to when nobody else has acknowledged writes to our slots, by the core's clock."""
         return self._in_sync.leased_until_ms()
 
-    def _take_over(self) -> None:
-        if not self._manual.pending():
-            self._manual.order("FORCE")
+    @property
+    def loaded_data(self) -> DataReport | None:
+        """What this restarted primary loaded, while a replica with newer data could still replace it."""
+        return self._restart.loaded
 
     def failure_reports(self, node_id: str) -> int:
         """How many others' votes stand against a member."""

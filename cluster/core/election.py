@@ -43,7 +43,8 @@ class Election:
     """Both sides: asking for votes and giving them.
 
     `probe(peer)` asks a member for a sign, which carries its offset. `by_hand()` says whether a manual
-    failover may start its election now; `by_hand_pending()` whether one is under way.
+    failover may start its election now; `by_hand_pending()` whether one is under way; `is_chosen()` whether
+    our restarted primary has asked for it.
     """
 
     def __init__(self, state: State, slots: Slots, roles: Roles, records: SyncRecords) -> None:
@@ -64,6 +65,7 @@ class Election:
         self._refusal = ""
         self.probe: Callable[[Peer], None] = lambda _: None
         self.by_hand: Callable[[], bool] = lambda: False
+        self.is_chosen: Callable[[], bool] = lambda: False
         self.by_hand_pending: Callable[[], bool] = lambda: False
 
     def abandon(self) -> None:
@@ -109,7 +111,7 @@ class Election:
     def _refused(self) -> bool:
         """Whether our data is too old to take over with."""
         state = self._state
-        if self.by_hand() and (state.synced or not state.settings.write_acks):
+        if self.by_hand() and (state.synced or self._replaces_restarted() or not state.settings.write_acks):
             return False
         timeout_ms = state.settings.node_timeout_ms
         age_ms = 0 if state.link_up else state.now_ms - state.link_down_since_ms
@@ -125,6 +127,9 @@ class Election:
             state.trace("warning", f"Currently unable to failover: {reason}")
         self._refusal = reason
         return bool(reason)
+
+    def _replaces_restarted(self) -> bool:
+        return self.is_chosen() and self._state.primary_is_comparing
 
     def tick(self) -> None:
         primary = self._may_stand()
@@ -228,14 +233,19 @@ class Election:
     def _asks_primary(self) -> bool:
         """One that lives and is to be replaced by hand votes as well: of two primaries it is half. Not where
         writes wait for replicas: it would have to doubt itself, and could acknowledge nothing if that
-        election came to nothing."""
+        election came to nothing. A restarted primary acknowledges nothing anyway, and votes if it must."""
+        if self._replaces_restarted() and self._state.needs_every_vote():
+            return True
         return self.by_hand() and not self._state.settings.write_acks
 
     def receive_vote(self, source: Peer, message: Vote) -> None:
         state = self._state
         if message.election_epoch != self._epoch or not source.owned or source.is_replica:
             return
-        self._votes[source.node_id] = message.doubted
+        # When every primary must vote, ours does so too and then doubts itself. No second majority exists
+        # that the doubts would have to guard against.
+        is_unanimous = self._replaces_restarted() and state.needs_every_vote()
+        self._votes[source.node_id] = () if is_unanimous else message.doubted
         self._records.learn(message.records)
         primary = self._may_stand()
         # A voter may have been replaced since it voted, and its place is one.
@@ -336,7 +346,8 @@ class Election:
         primary = self._seat(source)
         if primary is None:
             return "it is no replica of a known master"
-        if primary is state.me and state.settings.write_acks:
+        may_step_down = state.hollow and state.needs_every_vote()
+        if primary is state.me and state.settings.write_acks and not may_step_down:
             return "it is to take our own place"
         if self._records.forbids(source, primary):
             return "it may lack writes that its master has acknowledged"

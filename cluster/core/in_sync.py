@@ -1,4 +1,4 @@
-"""The primary's side of cluster-write-acks: agreeing on who is in sync, its lease, and coming back empty.
+"""The primary's side of cluster-write-acks: agreeing on who is in sync, and its lease.
 
 The node says which replicas it holds for in sync (an order); this room has a majority of the primaries that
 own slots take that down (sync_records.py). Between asking and agreement either set may count for the voters,
@@ -16,24 +16,18 @@ The lease is for reads. While a majority has answered our probes, none of them k
 no successor's record for node-timeout, so that it acknowledges nothing, and what we hold is the newest. We
 are one of that majority, and our successor has our place: so it does not count itself for as long either,
 unless it has seen us step down.
-
-A primary that is restarted may have lost what only memory held. It serves nobody and copies its data to
-nobody until one of those in sync has taken over, or all of them have said that they have nothing either.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 
 from starling.cluster.core.announce import Announcer
 from starling.cluster.core.effects import Event, InSyncChanged
-from starling.cluster.core.orders import OrderRefused
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import State
 from starling.cluster.core.sync_records import SyncRecords
 from starling.protocol.gossip.messages import (
-    Hollow,
-    HollowAnswer,
     InSync,
     InSyncReceipt,
     SyncRecord,
@@ -43,7 +37,6 @@ from starling.protocol.gossip.messages import (
 
 REPEAT_MS = 100
 REMIND_MS = 1000
-ASK_AGAIN_MS = 500
 
 
 class InSyncSets:
@@ -68,10 +61,7 @@ class InSyncSets:
         self._answered: dict[str, tuple[int, tuple[str, ...]]] = {}
         self._leased_ms = 0
         self._next_lease_ms = 0
-        self._next_question_ms = 0
-        self._empty: set[str] = set()
         self.probe: Callable[[Peer], None] = lambda _: None
-        self.take_over: Callable[[], None] = lambda: None
 
     # agreement
 
@@ -91,7 +81,7 @@ class InSyncSets:
         state = self._state
         me = state.me
         if self.agreed is None:
-            state.sync_kept = tuple(sorted(self._holders()))
+            state.sync_kept = tuple(sorted(self.holders()))
         known = state.sync_records.get(me.node_id)
         version, fence = (known.version, known.fence) if known is not None else (0, 0)
         self._record = SyncRecord(me.node_id, me.config_epoch, version + 1, fence, members)
@@ -142,20 +132,15 @@ class InSyncSets:
     def deadline_ms(self) -> int | None:
         state = self._state
         if not self._leads():
-            return state.now_ms if self._record is not None or state.hollow else None
+            return state.now_ms if self._record is not None else None
         due = [self._next_lease_ms] if state.settings.write_acks else []
         if self._renews:
             due.append(self._next_renewal_ms)
-        if state.hollow:
-            due.append(self._next_question_ms)
         if self._record is not None:
             due.append(state.now_ms if self._record.term != state.me.config_epoch else self._next_ms)
         return max(state.now_ms, min(due)) if due else None
 
     def tick(self) -> None:
-        state = self._state
-        if state.hollow:
-            self._ask_for_data()
         if not self._leads():
             self._end_term()
         else:
@@ -210,6 +195,9 @@ class InSyncSets:
             text = f"To be elected anew: election for epoch {self._renewal_epoch}."
             me = state.me.node_id
             state.emit(Event("warning", text, "election", me, me, self._renewal_epoch))
+            if state.needs_every_vote():
+                state.last_vote_epoch = self._renewal_epoch
+                self._count_renewal(me)
         request = VoteRequest(
             state.me.node_id, state.current_epoch, self._renewal_epoch, state.me.config_epoch,
             state.me.owned, True,
@@ -220,10 +208,13 @@ class InSyncSets:
 
     def receive_vote(self, source: Peer, message: Vote) -> None:
         """A voter's consent to our new term."""
-        state = self._state
         if not self._renewal_epoch or message.election_epoch != self._renewal_epoch or not self._leads():
             return
-        self._renewal_votes.add(source.node_id)
+        self._count_renewal(source.node_id)
+
+    def _count_renewal(self, voter_id: str) -> None:
+        state = self._state
+        self._renewal_votes.add(voter_id)
         if len(self._renewal_votes.intersection(state.primary_ids)) >= state.quorum():
             state.me.config_epoch, self._renewal_epoch = self._renewal_epoch, 0
             self._renews = False
@@ -268,18 +259,10 @@ class InSyncSets:
         # Shorter than what the voters wait, as clocks do not run alike.
         return sent[others - 1] + timeout_ms - timeout_ms // 8 if len(sent) >= others else 0
 
-    # restarted
+    # after a restart (restart.py)
 
-    def restarted(self) -> None:
-        """This node came up with slots that it saved."""
-        if self._state.settings.write_acks and not self._state.settings.keeps_all and self._holders():
-            self._state.hollow = True
-            self._state.trace(
-                "warning",
-                "Restarted, and maybe without acknowledged writes: a replica in sync is to take over.",
-            )
-
-    def _holders(self) -> set[str]:
+    def holders(self) -> set[str]:
+        """The other nodes that had every acknowledged write, according to our last record."""
         record = self._records.about(self._state.me)
         if record is None or not record.members:
             return set()
@@ -287,45 +270,8 @@ class InSyncSets:
         # While we were alone nothing was acknowledged: those before have all that was.
         return {record.primary_id, *record.members} - {me} or {*self._state.sync_kept} - {me}
 
-    def _ask_for_data(self) -> None:
-        state = self._state
-        if not (state.me.claims or state.me.owned):
-            state.hollow = False  # others have all its slots, and it has nothing to serve
-            return
-        holders = {node_id for node_id in self._holders() if state.member(node_id) is not None}
-        if not state.settings.write_acks or holders <= self._empty:
-            state.hollow = False
-            state.trace("warning", "Nobody else has the acknowledged writes: serving what was on disk.")
-        elif state.now_ms >= self._next_question_ms:
-            if self._record is None:
-                # Our last word, which may not have reached a majority: without it nobody can be elected.
-                self._ask(tuple(sorted(self._holders())))
-            self._next_question_ms = state.now_ms + ASK_AGAIN_MS
-            self._send_to(holders - self._empty, Hollow(state.me.node_id, state.current_epoch))
-
-    def _send_to(self, node_ids: Iterable[str], message: Hollow) -> None:
-        for node_id in sorted(node_ids):
-            self._state.send(self._state.peers[node_id], message)
-
-    def receive_hollow(self, source: Peer) -> None:
-        """Our primary has come back without its data."""
-        state = self._state
-        follows = state.me.is_replica and state.me.primary_id == source.node_id
-        if (not state.me.is_replica and state.me.owned) or not source.owned:
-            # If it leads and we have not heard of it yet, we may have its data all the same. It asks again.
-            return
-        if follows and state.synced and state.syncing:
-            # A copy from its earlier life will not end; what we had before is still here when the link has.
-            return
-        has = follows and state.synced
-        state.answer(source, HollowAnswer(state.me.node_id, state.current_epoch, has))
-        if has:
-            try:
-                self.take_over()
-            except OrderRefused as refusal:
-                state.trace("warning", f"Can't take over: {refusal}")
-
-    def receive_answer(self, source: Peer, message: HollowAnswer) -> None:
-        """One of those in sync says whether it has our data."""
-        if self._state.hollow:
-            (self._empty.discard if message.has else self._empty.add)(source.node_id)
+    def allow_election_of(self, successor_id: str) -> None:
+        """Sends the voters a record that names the successor. Our last one may not have reached them."""
+        record = self._records.about(self._state.me)
+        if record is not None and record.members and successor_id not in (self.asked or ()):
+            self._ask(tuple(sorted({successor_id, *self.holders()})))

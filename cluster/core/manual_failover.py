@@ -40,6 +40,7 @@ class ManualFailover:
         # the replica's side
         self._primary_offset: int | None = None
         self._can_start = False
+        self._is_chosen = False
         # the primary's side
         self._replica_id: str | None = None
         self._paused_status = 0
@@ -50,6 +51,16 @@ class ManualFailover:
 
     def pending(self) -> bool:
         return self._ends_ms is not None
+
+    def is_chosen(self) -> bool:
+        """Whether our restarted primary has asked for this failover, because we have the newest data."""
+        return self._is_chosen
+
+    def replace_restarted_primary(self) -> None:
+        """Starts a forced failover, unless one is under way. Raises OrderRefused."""
+        if not self._can_start:
+            self.order("FORCE")
+        self._is_chosen = True
 
     def order(self, mode: str) -> None:
         """CLUSTER FAILOVER. Raises OrderRefused."""
@@ -103,7 +114,7 @@ class ManualFailover:
             self._state.emit(PauseWrites(0))
         self._ends_ms = None
         self._primary_offset = None
-        self._can_start = False
+        self._can_start = self._is_chosen = False
         self._replica_id = None
 
     def deadline_ms(self) -> int | None:

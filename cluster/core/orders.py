@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TypeAlias
 
+from starling.protocol.position import DataReport
 from starling.protocol.values import value
 
 
@@ -123,13 +124,32 @@ class SaveConfig:
 class ReplicationStatus:
     """Told by the node before each tick: our offset, whether our link to the primary is up, since when it is
     down (ms, 0 when up or primary), whether a full copy is still being received, and whether the old data
-    has been thrown away for one that is not here yet."""
+    has been thrown away for one that is not here yet. `primary_is_comparing`: our primary has restarted, and
+    refuses to sync until it has compared its data with its replicas'."""
 
     offset: int
     link_up: bool
     link_down_since_ms: int
     syncing: bool = False
     void: bool = False
+    primary_is_comparing: bool = False
+
+
+@value
+class DataLoaded:
+    """Sent by the node once, when it has loaded its files."""
+
+    data: DataReport
+
+
+@value
+class ReplicaReported:
+    """A replica has described its data in a replication handshake. `is_estimate`: it runs an older release,
+    which only sends PSYNC."""
+
+    node_id: str
+    data: DataReport
+    is_estimate: bool = False
 
 
 @value
@@ -160,5 +180,5 @@ class Publish:
 Order: TypeAlias = (
     Meet | Forget | AddSlots | DelSlots | FlushSlots | SetSlotMigrating | SetSlotImporting | SetSlotStable
     | SetSlotNode | KeysLoaded | Replicate | Failover | HandOver | Reset | BumpEpoch | SetConfigEpoch
-    | SaveConfig | ReplicationStatus | ProposeInSync | Located | Publish
+    | SaveConfig | ReplicationStatus | ProposeInSync | Located | Publish | DataLoaded | ReplicaReported
 )  # fmt: skip

@@ -39,7 +39,8 @@ class State:
     `synced` says that this replica has had a link to a primary since it became one.
     `sync_records` are what primaries have said of who is in sync, by their ids; `sync_kept` are
     the last replicas with whom this primary could acknowledge writes; `hollow` says that this
-    primary was restarted and may lack what it had acknowledged.
+    primary was restarted and a replica may have newer data (restart.py); `primary_is_comparing` says that
+    this replica's primary is in that state and has our position.
     """
 
     def __init__(
@@ -85,6 +86,7 @@ class State:
         self.sync_records: dict[str, SyncRecord] = {}
         self.sync_kept: tuple[str, ...] = ()
         self.hollow = False
+        self.primary_is_comparing = False
         self.status_number = 0
         self.effects: list[Effect] = []
         self._effects_seen = 0
@@ -114,6 +116,10 @@ class State:
     def quorum(self) -> int:
         """How many of the primaries that own slots are a majority."""
         return len(self.primary_ids) // 2 + 1
+
+    def needs_every_vote(self) -> bool:
+        """With one or two primaries, no majority exists without the primary that an election is about."""
+        return len(self.primary_ids) <= 2
 
     def place(self, node_id: str) -> int | None:
         """Where a member stands in the roster."""

@@ -106,6 +106,10 @@ class SyncRecords:
         suspects = (state.peers.get(node_id) for node_id in sorted({*state.primary_ids, *state.sync_records}))
         return tuple(peer.node_id for peer in suspects if peer is not None and self._is_doubted(peer))
 
+    def voted_against_myself(self) -> bool:
+        """Whether this primary has voted for its own successor in its present term."""
+        return self._fence(self._state.me) > self._state.me.config_epoch
+
     def _is_doubted(self, peer: Peer) -> bool:
         return self._fence(peer) > peer.config_epoch and self._may_count(peer)
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Final
 
+from starling.cluster.core.routing import DOWN
 from starling.cluster.engine.entries import NO_KEYS, SEVERAL_SLOTS, Entry, common_slot
 from starling.cluster.engine.touched import keys_of
 from starling.cluster.server.context import Server
@@ -143,6 +144,19 @@ def routed(server: Server, request: Request) -> Reply:
         by_tls=session.by_tls,
     )
     return OPEN if refusal is None else ErrorReply(refusal.encode())
+
+
+def verified(server: Server, request: Request) -> Reply:
+    """A restarted primary touches no data until it knows that no replica has newer data.
+
+    Routing stops most requests earlier, but not those without keys, nor reads that
+    cluster-allow-reads-when-down lets through. DBSIZE stays available to show what was loaded.
+    """
+    if server.core is None or not server.core.hollow or request.entry.name == "dbsize":
+        return OPEN
+    if request.any("write") or request.any("readonly") or request.any("runs_scripts"):
+        return ErrorReply(DOWN.encode())
+    return OPEN
 
 
 def memory(server: Server, request: Request) -> Reply:
@@ -298,6 +312,7 @@ GATES: tuple[Gate, ...] = (
     authenticated,
     permitted,
     routed,
+    verified,
     memory,
     tracked,
     savable,

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 from starling.cluster.core.core import Core
 from starling.cluster.core.effects import Address, Event
-from starling.cluster.core.orders import KeysLoaded, ReplicationStatus, SaveConfig
+from starling.cluster.core.orders import DataLoaded, KeysLoaded, ReplicationStatus, SaveConfig
 from starling.cluster.core.settings import Settings
 from starling.cluster.engine.engine import Engine
 from starling.cluster.engine.write_acks import WriteAcks
@@ -32,6 +32,7 @@ from starling.cluster.node.persistence.aof_rewrite import Rewriter
 from starling.cluster.node.persistence.data_set import DataSet
 from starling.cluster.node.persistence.loading import LoadError, Loading
 from starling.cluster.node.persistence.rdb import Disk
+from starling.cluster.node.replication.admission import describe_data
 from starling.cluster.node.replication.failover import Failover
 from starling.cluster.node.replication.replicas import ReplicaLinks
 from starling.cluster.node.replication.transfers import Transfers
@@ -47,6 +48,7 @@ from starling.cluster.spec.options import Options
 from starling.cluster.store.clock import Clock
 from starling.cluster.store.keyspace import Keyspace
 from starling.protocol.gossip.messages import Message
+from starling.protocol.position import AUX_FIELD
 from starling.protocol.resp.types import Reply
 
 if TYPE_CHECKING:
@@ -58,6 +60,7 @@ class Node:
 
     restart_delay_ms: int | None = None
     """After its end the process is to start anew, so much later."""
+    _loaded_changes = (0, 0)
 
     def __init__(
         self,
@@ -196,7 +199,10 @@ class Node:
         self._data_set.resume_history()
         if self.core is not None and self.driver is not None:
             self.core.order(self.world.now_ms(), KeysLoaded(self.server.databases[0].filled_slots()))
+            self.core.order(self.world.now_ms(), DataLoaded(describe_data(self.server)))
+            self._loaded_changes = self.server.dirty, self.disk.last_save_ms
             self.driver.tick()
+            self.serving_changed()
             self.write_acks.tick(self.world.now_ms())
         elif self.options.replicaof is not None:
             self.follow(self.options.replicaof)
@@ -252,6 +258,10 @@ class Node:
         """A full copy of a primary's data has taken the place of ours."""
         self.aof_rewriter.begin_anew()
 
+    def is_unchanged_since_start(self) -> bool:
+        """Whether the data is still what was loaded from disk. A save resets `dirty`, so it counts too."""
+        return self._loaded_changes == (self.server.dirty, self.disk.last_save_ms)
+
     def is_protected(self) -> bool:
         """Whether only this machine may connect: nobody has said otherwise, and there is no password."""
         return self.options.protected_mode and not self.server.users.default.needs_password
@@ -277,6 +287,7 @@ class Node:
             link_down_since_ms=replication.link.down_since_ms,
             syncing=replication.syncing,
             void=replication.is_void,
+            primary_is_comparing=replication.link.is_comparing,
         )
 
     def role_changed(self, primary: tuple[str, int] | None) -> None:
@@ -291,6 +302,9 @@ class Node:
 
     def serving_changed(self) -> None:
         """Parked requests may go on now, or be sent elsewhere; so may those who listen to shard channels."""
+        if self.is_loaded and self.core is not None and not (self.core.hollow or self.core.me.is_replica):
+            self.replication.pinned = None
+        self.server.refresh()
         self.engine.serving_changed()
 
     def pause_writes(self, until_ms: int) -> None:
@@ -396,7 +410,9 @@ class Node:
         if primary is None:
             self.replicas.stop()
         else:
-            self.replication.node_id = self.core.me.node_id if self.core is not None else ""
+            if self.core is not None:
+                self.replication.node_id = self.core.me.node_id
+                self.replication.primary_id = self.core.me.primary_id or ""
             self.replicas.follow(*primary)
         self._changes.adjust_oom_score()
         self.engine.role_changed()
@@ -477,7 +493,8 @@ class Node:
         replication = self.replication
         follows = replication.primary is not None
         database = self.engine.applied_database if follows else replication.database
-        return {
+        position = {AUX_FIELD: replication.position().encode()} if self.core is not None else {}
+        return position | {
             b"repl-stream-db": b"%d" % database,
             b"repl-id": replication.id.encode(),
             b"repl-offset": b"%d" % replication.offset,

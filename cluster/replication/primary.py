@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
+from starling.protocol.position import DataReport
+
 WAIT_BGSAVE = "wait_bgsave"
 SEND_BULK = "send_bulk"
 ONLINE = "online"
@@ -24,6 +26,7 @@ class Replica:
     is its name in the cluster; `parted_at` is where its history and ours part, as FullResync has it.
     `next_offset` is the place in the stream from which on it has still to be sent all, None before the moment
     of its copy is known. `unsent_bytes` tells how much of what was sent its connection has not taken yet.
+    `primary_id` is the node that it expects us to be, and `data` what it says it holds.
     """
 
     session_id: int
@@ -41,6 +44,8 @@ class Replica:
     rdb_parts: frozenset[str] = RDB_PARTS
     old_protocol: bool = False
     node_id: str = ""
+    primary_id: str = ""
+    data: DataReport | None = None
     parted_at: int = -1
     next_offset: int | None = None
     unsent_bytes: Callable[[], int] = lambda: 0

@@ -8,6 +8,7 @@ cdef class PrimaryLink:
     cdef CommandStream _stream
     cdef list _batch
     cdef bytearray _raw
+    cdef Py_ssize_t _batch_bytes
     cdef tuple _transaction
     cdef dict __dict__
 

@@ -6,12 +6,14 @@ transaction without its EXEC, is forgotten and not counted, so that the primary 
 
 from __future__ import annotations
 
+from dataclasses import field
 from typing import TypeAlias
 
 from starling.cluster.replication import replication as words
 from starling.cluster.replication.replication import Replication
 from starling.cluster.spec.options import Options
 from starling.protocol.psync import (
+    COMPARING_DATA,
     FIELD_ENDS,
     LINE_BYTES_MAX,
     CommandStream,
@@ -79,9 +81,10 @@ class AckDue:
 
 @value
 class Apply:
-    """Carry out these commands of the primary's, in order."""
+    """Carry out these commands of the primary's, in order. `offset` is the one behind the last of them."""
 
     commands: list[list[bytes]]
+    offset: int = field(default=0, compare=False)
 
 
 @value
@@ -100,6 +103,7 @@ Effect: TypeAlias = (
 
 _PING, _REPLIES, _ANSWER, _HEADER = "ping", "replies", "answer", "header"
 _PAYLOAD, _LOADING, _STREAM, _OVER = "payload", "loading", "stream", "over"
+_NAME_PRIMARY, _MYID, _MYID_VALUE = "REPLCONF cluster-primary-id", "CLUSTER MYID", "its value"
 _LINES = (_PING, _REPLIES, _ANSWER, _HEADER)
 
 
@@ -121,9 +125,11 @@ class PrimaryLink:
         self._stream = CommandStream()
         self._batch: list[list[bytes]] = []
         self._raw = bytearray()
+        self._batch_bytes = 0
         self._transaction: tuple[list[list[bytes]], bytearray] | None = None
         self._acked_ms = 0
         self._is_asked = False
+        self._knows_node_ids = True
         self._link = replication.link
         self._link.state = words.CONNECTING
         self._link.last_io_ms = now_ms
@@ -255,6 +261,9 @@ class PrimaryLink:
                 b"cluster-node-id",
                 self._replication.node_id.encode(),
             )
+        if self._replication.primary_id:
+            primary_id, data = self._replication.primary_id.encode(), self._replication.describe_data()
+            self._ask(_NAME_PRIMARY, b"REPLCONF", b"cluster-primary-id", primary_id, b"cluster-data", data)
         capabilities = (b"eof", b"psync2", FIELD_ENDS)
         words = (word for each in capabilities for word in (b"capa", each))
         self._ask("REPLCONF capa", b"REPLCONF", *words)
@@ -265,7 +274,13 @@ class PrimaryLink:
 
     def _on_reply(self, line: bytes) -> None:
         question = self._questions.pop(0)
-        if line.startswith(b"-"):
+        if question in (_MYID, _MYID_VALUE):
+            self._on_node_id(question, line)
+        elif question == _NAME_PRIMARY and line.startswith(b"-"):
+            # It cannot check the id for us: an older release, or no Starling node at all.
+            self._ask(_MYID, b"CLUSTER", b"MYID")
+        elif line.startswith(b"-"):
+            self._knows_node_ids &= question != "REPLCONF cluster-node-id"
             text = line.decode("latin-1")
             if question == "AUTH":
                 raise PsyncError(f"Unable to AUTH to MASTER: {text}")
@@ -277,7 +292,18 @@ class PrimaryLink:
             asks = (b"FAILOVER",) if self._replication.failover_state == words.FAILING_OVER else ()
             self._write(b"PSYNC", known.encode(), b"%d" % offset, *asks)
 
+    def _on_node_id(self, question: str, line: bytes) -> None:
+        """A line of the reply to CLUSTER MYID. A sync from another node would replace the shard's data."""
+        expected, text = self._replication.primary_id, line.decode("latin-1")
+        if question == _MYID and text.startswith("$"):
+            self._questions.append(_MYID_VALUE)
+        elif text.startswith("-NOPERM") and self._knows_node_ids:
+            self._say("warning", "Can't verify the node id of MASTER: masteruser may not run CLUSTER MYID.")
+        elif text != expected:
+            raise PsyncError(f"The server at the address of MASTER is not node {expected}: {text}")
+
     def _on_answer(self, line: bytes) -> None:
+        self._link.is_comparing = line[1:] == COMPARING_DATA
         is_failover = self._replication.failover_state == words.FAILING_OVER
         if is_failover:
             self._effects.append(FailoverAnswered(line.startswith((b"+CONTINUE", b"+FULLRESYNC"))))
@@ -358,6 +384,7 @@ class PrimaryLink:
                     self._is_asked = True
             elif word not in (b"ping", b""):
                 self._batch.append(argv)
+                self._batch_bytes = len(self._raw) + len(raw)
             self._raw += raw
 
     def _in_transaction(self, word: bytes, argv: list[bytes], raw: bytes) -> None:
@@ -371,12 +398,13 @@ class PrimaryLink:
         if word == b"exec":
             # It stays a transaction, for the append only file: a crash must not leave half of it there.
             self._batch += [[b"MULTI"], *commands, [b"EXEC"]]
+            self._batch_bytes = len(self._raw) + len(held)
         self._raw += held
         self._transaction = None
 
     def _flush(self) -> None:
         if self._batch:
-            self._effects.append(Apply(self._batch))
+            self._effects.append(Apply(self._batch, self._replication.offset + self._batch_bytes))
             self._batch = []
         if self._raw:
             self._replication.feed_verbatim(bytes(self._raw))

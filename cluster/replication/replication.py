@@ -22,6 +22,7 @@ from dataclasses import dataclass
 from starling.cluster.replication.backlog import Backlog
 from starling.cluster.replication.primary import ONLINE, Replica, Replicas
 from starling.cluster.spec.options import Options
+from starling.protocol.position import ANCESTORS_MAX, UNCOUNTED, Ancestors, Position
 from starling.protocol.psync import CommandStream, Continue, FullResync
 from starling.protocol.resp.pieces import encode_command
 
@@ -29,7 +30,7 @@ NO_ID = "0" * 40
 NO_DATABASE = -1
 UNKNOWN_OFFSET = 1 << 63
 """Beyond all that a stream can have."""
-UNCOUNTED = frozenset((b"ping", b"replconf", b"select", b"multi", b"exec"))
+NOT_WRITES = frozenset((b"ping", b"replconf", b"select", b"multi", b"exec"))
 """What the stream has besides the commands that clients sent."""
 
 NONE = "none"
@@ -49,7 +50,7 @@ class LinkStatus:
     """The link to our primary, as ROLE and INFO tell of it. Times are unix milliseconds, 0 for never.
 
     `sync_total_bytes` is -1 before the snapshot begins, and 0 where its length is not told beforehand.
-    `was_up`: since we are a replica.
+    `was_up`: since we are a replica. `is_comparing`: the primary last answered with COMPARING_DATA.
     """
 
     state: str = NONE
@@ -58,6 +59,7 @@ class LinkStatus:
     sync_total_bytes: int = 0
     sync_read_bytes: int = 0
     was_up: bool = False
+    is_comparing: bool = False
 
 
 class Replication:
@@ -69,6 +71,11 @@ class Replication:
     primary             (host, port) that we follow, or None
     link                the link to it
     node_id             our name in the cluster, which our primary is told; "" outside of one
+    primary_id          the node id that our primary must have; "" outside of a cluster
+    ancestors           the ids that this history had before, for position()
+    written_offset      on a replica, the offset behind the last applied write; PINGs do not move it
+    pinned              what a restarted primary loaded, while it must not claim any later position
+    data_generation     counts how often all data was replaced by a full sync
     failover_state      of a FAILOVER: none, we wait for a replica, or we ask it to be the primary
     synced_offset       how much of that our append only file has on disk for certain; -1 where there is none
     is_void             our data has been thrown away, and no whole copy has taken its place
@@ -86,7 +93,13 @@ class Replication:
         self.failover_state = NO_FAILOVER
         self.is_void = False
         self._catches_up_at = 0
-        self.node_id = ""
+        self.node_id = self.primary_id = ""
+        self.describe_data: Callable[[], bytes] = lambda: b""
+        """The encoded DataReport that a cluster replica sends in its handshake."""
+        self.ancestors: Ancestors = ()
+        self.written_offset = 0
+        self.pinned: Position | None = None
+        self.data_generation = 0
         self.primary: tuple[str, int] | None = None
         self.link = LinkStatus()
         self.backlog: Backlog | None = None
@@ -130,6 +143,19 @@ class Replication:
     def syncing(self) -> bool:
         """Whether a full copy is being received."""
         return self.link.state == SYNC
+
+    def position(self) -> Position:
+        """Which writes our data includes."""
+        if self.pinned is not None:
+            return self.pinned
+        return Position(self.id, self.offset if self.primary is None else self.written_offset, self.ancestors)
+
+    def _leave_id(self) -> None:
+        """To be called before the id changes while the data stays."""
+        position = self.position()
+        if self.backlog is None and self.pinned is None:
+            position = Position(self.id, UNCOUNTED, self.ancestors)
+        self.ancestors = position.lineage[:ANCESTORS_MAX]
 
     def acknowledged_by(self, offset: int) -> int:
         """How many replicas have acknowledged so much: for WAIT."""
@@ -235,7 +261,7 @@ class Replication:
         stream.feed(self.backlog.since(parted_at + 1) + bytes(self._outgoing))
         while (found := stream.next()) is not None:
             argv, _ = found
-            count += bool(argv) and argv[0].lower() not in UNCOUNTED
+            count += bool(argv) and argv[0].lower() not in NOT_WRITES
         return f"{size} bytes, {count} commands"
 
     def _refusal(self, replica: Replica, asked_id: str, asked_offset: int) -> str:
@@ -270,7 +296,7 @@ class Replication:
         our id names is not what we hold: a new id keeps anyone from continuing it."""
         if self.backlog is not None:
             return
-        self.id, self.id2, self.offset2 = new_id(self._rng), NO_ID, -1
+        self.begin_anew()
         self._outgoing.clear()
         self.backlog = Backlog(self._options.repl_backlog_size, self.offset + 1)
 
@@ -293,6 +319,8 @@ class Replication:
 
     def follow(self, host: str, port: int, now_ms: int) -> None:
         """Be a replica of that one. Our id and offset stay: they are what we ask it to continue from."""
+        if self.primary is None:
+            self.written_offset = self.offset
         self.primary = (host, port)
         self.link = LinkStatus(CONNECT, down_since_ms=now_ms, was_up=self.link.was_up)
         if self.backlog is None:
@@ -303,7 +331,9 @@ class Replication:
         """Be a primary: a new history begins where the one that we followed ends."""
         if self.primary is None:
             return
-        self.primary = None
+        self.written_offset = self.offset
+        self._leave_id()
+        self.primary = self.pinned = None
         self.is_void = False
         self._catches_up_at = 0
         self.link = LinkStatus()
@@ -316,10 +346,26 @@ class Replication:
         """A full copy has been loaded: its history is ours. Replicas of ours have to be disconnected."""
         self.id, self.id2 = history_id, NO_ID
         self.offset, self.offset2 = offset, -1
+        self._data_replaced()
         self.is_void = False
         self._catches_up_at = 0
         self._outgoing.clear()
         self.backlog = Backlog(self._options.repl_backlog_size, offset + 1)
+
+    def _data_replaced(self) -> None:
+        self.ancestors, self.pinned, self.written_offset = (), None, self.offset
+        self.data_generation += 1
+
+    def inherit(self, position: Position, now_ms: int) -> None:
+        """Our data was just loaded from a snapshot or an AOF that recorded this position."""
+        if not position.id:
+            return
+        self.written_offset = position.offset
+        self.ancestors = position.ancestors if position.id == self.id else position.lineage[:ANCESTORS_MAX]
+        if self.backlog is None:
+            # An AOF may hold more than its last annotation says, so our id stays new: no partial resync.
+            self.offset, self._alone_since_ms = position.offset, now_ms
+            self.backlog = Backlog(self._options.repl_backlog_size, self.offset + 1)
 
     def go_on(self, history_id: str, offset: int) -> None:
         """A replica's data has been read from a file: it holds this history up to there, and is behind until
@@ -333,6 +379,7 @@ class Replication:
         """Our primary goes on with the stream from where we are; it `reaches` that far by now, -1 where we
         are not told.
         """
+        self.pinned = None
         if self.is_behind and reaches >= 0:
             self._catches_up_at = reaches
         if self.backlog is None:
@@ -350,11 +397,13 @@ class Replication:
         self.begin_anew()
         self.is_void = True
         self.offset = 0
+        self._data_replaced()
         self._outgoing.clear()
         self.backlog = Backlog(self._options.repl_backlog_size, 1)
 
     def begin_anew(self) -> None:
         """Take a new id and forget the one before: whoever asks to continue gets a full copy."""
+        self._leave_id()
         self.id, self.id2, self.offset2 = new_id(self._rng), NO_ID, -1
 
     def rename(self, history_id: str) -> bool:
@@ -362,6 +411,7 @@ class Replication:
         have to be disconnected, so that they hear of it."""
         if history_id in ("", self.id):
             return False
+        self._leave_id()
         self.id2, self.offset2 = self.id, self.offset + 1
         self.id = history_id
         return True
@@ -387,9 +437,9 @@ class Replication:
     def _forget_backlog(self, now_ms: int) -> None:
         ttl_ms = self._options.repl_backlog_ttl * 1000
         if ttl_ms and now_ms - self._alone_since_ms > ttl_ms:
+            self.begin_anew()
             self.backlog = None
             self._outgoing.clear()
-            self.id, self.id2, self.offset2 = new_id(self._rng), NO_ID, -1
 
     # INFO replication
 

@@ -15,6 +15,7 @@ from typing import Final
 
 from starling.cluster.node.log import Log, Throttle
 from starling.cluster.node.persistence.aof_folder import TEMPORARY_INCREMENT, AofFolder
+from starling.cluster.node.persistence.aof_positions import PositionAnnotations
 from starling.cluster.node.world import AppendFile, World
 from starling.cluster.server.context import Server
 from starling.protocol.aof_manifest import Manifest
@@ -38,6 +39,7 @@ class AppendOnly:
         self._server = server
         self._options = server.options
         self._journal = server.journal
+        self._positions = PositionAnnotations(server)
         self._complain = Throttle(log, world.now_ms, ERROR_LOG_INTERVAL_MS)
         self._file: AppendFile | None = None
         self._syncing = False
@@ -85,6 +87,7 @@ class AppendOnly:
             old = self._file
             self._world.files.remove(self.folder.path(TEMPORARY_INCREMENT))
             self._open(TEMPORARY_INCREMENT)
+            self._positions.files_match_memory()
             if old is not None:
                 old.close()
             self._forget(self._journal.fed_bytes)
@@ -93,6 +96,7 @@ class AppendOnly:
         self.flush(force=True)
         if self._journal.pending:
             self._held_at_bytes = self._journal.fed_bytes
+            self._positions.file_begins()
             self._journal.begin()
             return
         self._settle()
@@ -158,6 +162,7 @@ class AppendOnly:
     def _open(self, name: str) -> None:
         self._file = self._world.open_append(self.folder.path(name))
         self._journal.is_open = True
+        self._positions.file_begins()
         self._journal.begin()
 
     def _settle(self) -> None:
@@ -184,6 +189,7 @@ class AppendOnly:
         """What is on its way is written and fsynced."""
         if self._file is None:
             return
+        self._positions.append()
         self.flush(force=True)
         try:
             self._file.sync()
@@ -213,6 +219,7 @@ class AppendOnly:
             return
         if self._server.faults.aof_flush_delay_us:
             self._world.stall(self._server.faults.aof_flush_delay_us)
+        self._positions.append()
         data = bytes(journal.pending)
         try:
             file.write(data)
@@ -301,6 +308,8 @@ class AppendOnly:
     def tick(self) -> None:
         """Ten times a second: the fsync of everysec, and what could not be written before."""
         now_ms = self._world.now_ms()
+        if self._file is not None:
+            self._positions.append_if_renamed()
         if self._journal.pending and (not self._write_error or now_ms >= self._retry_ms):
             self.flush()
         if (

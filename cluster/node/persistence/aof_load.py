@@ -20,6 +20,7 @@ from starling.cluster.server.context import Server
 from starling.cluster.store import dump
 from starling.protocol.aof import AofReader, CorruptAof, Remark
 from starling.protocol.aof_manifest import AofFile
+from starling.protocol.position import Position, parse_position
 from starling.protocol.rdb.records import CorruptFile
 
 PART_BYTES = 256 * 1024
@@ -47,6 +48,8 @@ class AofLoader:
         self._folder = folder
         self._behind_bytes = 0
         self.has_loaded = False
+        self.position = Position()
+        """The last replication position that the files recorded. They may hold more."""
         self.total_bytes = 0
         self.loaded_bytes = 0
 
@@ -55,6 +58,7 @@ class AofLoader:
         databases are empty then."""
         started_ms = self._world.now_ms()
         self.has_loaded = False
+        self.position = Position()
         self._behind_bytes = 0
         try:
             self._folder.read()
@@ -151,6 +155,8 @@ class AofLoader:
                 if record is None:
                     break
                 if isinstance(record, Remark):
+                    if record.position and begun is None:
+                        self._note_position(record.position)
                     continue
                 begun = self._transaction(record, start, begun)
                 self._check(file, record, start)
@@ -166,6 +172,12 @@ class AofLoader:
             raise Truncated(begun, "a transaction without its EXEC")
         if reader.position < size:
             raise Truncated(reader.position, "half a command")
+
+    def _note_position(self, text: bytes) -> None:
+        if text.isdigit():
+            self.position = Position(self.position.id, int(text), self.position.ancestors)
+        else:
+            self.position = parse_position(text)
 
     def _transaction(self, argv: list[bytes], start: int, begun: int | None) -> int | None:
         """Where the transaction begins that is open behind this command."""

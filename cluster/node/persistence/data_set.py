@@ -16,6 +16,7 @@ from starling.cluster.node.persistence.rdb import Disk
 from starling.cluster.node.world import World
 from starling.cluster.replication.replication import Replication
 from starling.cluster.server.context import Server
+from starling.protocol.position import AUX_FIELD, Position, parse_position
 
 ID_CHARACTERS = 40
 
@@ -87,8 +88,23 @@ class DataSet:
             ) from error
 
     def resume_history(self) -> None:
-        """The RDB file tells which place of which replication history it holds: from there a replica of ours,
-        or we as one, may go on without a full copy."""
+        """Continues the replication history that the loaded files belong to."""
+        host = self._host
+        position = self._aof_loader.position if self._aof_loader.has_loaded else self._rdb_position()
+        self._allow_partial_resync()
+        host.replication.inherit(position, host.world.unix_ms())
+        if host.server.core is not None and not self._starts_as_replica():
+            host.replication.pinned = position
+
+    def _rdb_position(self) -> Position:
+        aux = self._host.disk.aux
+        return parse_position(
+            aux.get(AUX_FIELD) or aux.get(b"repl-id", b"") + b":" + aux.get(b"repl-offset", b"")
+        )
+
+    def _allow_partial_resync(self) -> None:
+        """An RDB file is exactly at its offset: from there a replica of ours, or we as one, may go on without
+        a full sync."""
         host = self._host
         aux, replication = host.disk.aux, host.replication
         history, offset = aux.get(b"repl-id", b"").decode("latin-1"), aux.get(b"repl-offset", b"")

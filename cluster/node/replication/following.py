@@ -32,6 +32,7 @@ from starling.cluster.replication.replica import (
     Write,
 )
 from starling.cluster.session.session import Session
+from starling.protocol.position import AUX_FIELD, parse_position
 
 RETRY_MS = 1000
 CONNECT_TIMEOUT_MS_MAX = 5000
@@ -63,7 +64,7 @@ class Following:
         self._newline_ms = 0
         self._stopped = False
         self._over = False
-        self._was_up = False
+        self._was_up = self._was_comparing = False
         self._session: Session | None = None
         begins = "Reconnecting" if is_resumed else "Connecting"
         host.log("notice", f"{begins} to MASTER {primary[0]}:{primary[1]}")
@@ -169,6 +170,9 @@ class Following:
             else:
                 self._leave_clients()
             self._host.primary_link_changed()
+        if self._host.replication.link.is_comparing != self._was_comparing:
+            self._was_comparing = not self._was_comparing
+            self._host.primary_link_changed()
 
     def _join_clients(self) -> None:
         link = self._link
@@ -188,6 +192,7 @@ class Following:
                 apply = self._host.engine.apply
                 for argv in commands:
                     apply(argv)
+                self._host.replication.written_offset = effect.offset
                 # Not within them: the offset that the file is to have is already that behind the last one.
                 self._host.disk.settle_flush()
             case FailoverAnswered(accepted):
@@ -268,6 +273,7 @@ class Following:
             if database.isdigit() and int(database) < len(host.server.databases):
                 host.engine.apply([b"SELECT", database])
             self._machine.loaded(host.world.unix_ms())
+            host.replication.inherit(parse_position(aux.get(AUX_FIELD, b"")), host.world.unix_ms())
             host.disk.copied()
             host.data_replaced()
         self._settle()

@@ -36,6 +36,9 @@ class ReplicaHost(Protocol):
 
     def follow(self, primary: tuple[str, int] | None) -> None: ...
 
+    def is_unchanged_since_start(self) -> bool:
+        """Whether the data is still what was loaded from disk."""
+
     def after_requests(self) -> None: ...
 
     def before_reply(self) -> None:

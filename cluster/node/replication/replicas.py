@@ -5,6 +5,7 @@ Full copies for replicas are full_copies' business; here is what comes before an
 
 from __future__ import annotations
 
+from starling.cluster.node.replication.admission import describe_data, older_data, wrong_primary
 from starling.cluster.node.replication.following import Following
 from starling.cluster.node.replication.full_copies import LOOK_AGAIN_MS, FullCopies, Outlet
 from starling.cluster.node.replication.host import ReplicaHost
@@ -13,6 +14,7 @@ from starling.cluster.replication.replication import NO_FAILOVER
 from starling.cluster.session.session import Kind, Session
 from starling.cluster.spec.errors import NOT_AN_INTEGER
 from starling.cluster.store.values.integers import parse_integer
+from starling.protocol.position import parse_report
 from starling.protocol.psync import FIELD_ENDS, Continue
 from starling.protocol.resp.inline import split_words
 from starling.protocol.resp.types import NO_REPLY, OK, ErrorReply, Reply
@@ -31,6 +33,7 @@ class ReplicaLinks:
         self._replication = host.replication
         self._replication.on_outgoing = self._flush_soon
         self._replication.on_synced = self._synced
+        self._replication.describe_data = lambda: describe_data(host.server).encode()
         self._outlets: dict[int, Outlet] = {}
         self._copies = FullCopies(host, self._outlets, self.flush, self._go_online)
         self._kept_alive_ms = 0
@@ -113,7 +116,10 @@ class ReplicaLinks:
         replica, timeout_ms = outlet.replica, self._host.options.repl_timeout * 1000
         # Whatever it says, and be it a newline while it loads its copy, it is alive.
         replica.ack_ms = max(replica.ack_ms, outlet.connection.heard_ms)
-        if replica.state == WAIT_BGSAVE and keeps_alive:
+        core = self._host.server.core
+        if replica.node_id and core is not None and not core.members:
+            self._drop(outlet, f"Disconnecting replica {replica.address}: this node has left its cluster.")
+        elif replica.state == WAIT_BGSAVE and keeps_alive:
             outlet.connection.write(b"\n")
         elif replica.state == ONLINE and now_ms - replica.ack_ms > timeout_ms and not replica.old_protocol:
             self._drop(outlet, f"Disconnecting timedout replica (streaming sync): {replica.address}")
@@ -203,19 +209,11 @@ class ReplicaLinks:
         offset = _integer(argv[2]) if kind == "PSYNC" else -1
         if offset is None:
             return ErrorReply(NOT_AN_INTEGER.encode())
-        if replication.failover_state != NO_FAILOVER:
-            return ErrorReply(b"NOMASTERLINK Can't SYNC while failing over")
-        if replication.primary is not None and not replication.link_up:
-            return ErrorReply(b"NOMASTERLINK Can't SYNC while not connected with my master")
-        core = self._host.server.core
-        if core is not None and core.hollow:
-            return ErrorReply(b"NOMASTERLINK Can't SYNC: my data may not be what I have acknowledged")
-        replica = outlet.replica
-        if replica.rdb_parts != RDB_PARTS and not replica.takes_eof:
-            return ErrorReply(b"ERR Filtered replica requires EOF capability")
+        history = argv[1].decode("latin-1") if kind == "PSYNC" else "?"
+        if refusal := self._sync_refusal(outlet.replica, history, offset):
+            return ErrorReply(refusal)
         self._host.log("notice", f"Replica {outlet.replica.address} asks for synchronization")
         self.flush()
-        history = argv[1].decode("latin-1") if kind == "PSYNC" else "?"
         outlet.replica.old_protocol = kind == "SYNC"
         answer, reason = replication.answer(outlet.replica, history, offset)
         if kind == "PSYNC":
@@ -238,6 +236,18 @@ class ReplicaLinks:
                 self._host.log("notice", "Delay next BGSAVE for diskless SYNC")
             self._copies.begin_soon()
         return NO_REPLY
+
+    def _sync_refusal(self, replica: Replica, history: str, offset: int) -> bytes:
+        """The error if this replica cannot be fed now; empty if it can."""
+        replication = self._replication
+        if replication.failover_state != NO_FAILOVER:
+            return b"NOMASTERLINK Can't SYNC while failing over"
+        if replication.primary is not None and not replication.link_up:
+            return b"NOMASTERLINK Can't SYNC while not connected with my master"
+        if replica.rdb_parts != RDB_PARTS and not replica.takes_eof:
+            return b"ERR Filtered replica requires EOF capability"
+        host = self._host
+        return wrong_primary(host.server.core, replica) or older_data(host, replica, history, offset)
 
     def _take_role(self, session: Session, history: bytes) -> bytes:
         """Our primary asks us to be the primary (its FAILOVER); why not, when we can't."""
@@ -311,6 +321,10 @@ class ReplicaLinks:
                 replica.port = number
         elif word == b"cluster-node-id":
             replica.node_id = value.decode("latin-1")
+        elif word == b"cluster-primary-id":
+            replica.primary_id = value.decode("latin-1")
+        elif word == b"cluster-data":
+            replica.data = parse_report(value)
         elif word == b"ip-address":
             if len(value) > ADDRESS_BYTES_MAX:
                 return b"REPLCONF ip-address provided by replica instance is too long: %d bytes" % len(value)

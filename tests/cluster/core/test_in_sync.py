@@ -8,11 +8,19 @@ import pytest
 
 from starling.cluster.core.core import Core
 from starling.cluster.core.effects import Effect, Send
-from starling.cluster.core.orders import AddSlots, ProposeInSync, ReplicationStatus, SetConfigEpoch
+from starling.cluster.core.orders import (
+    AddSlots,
+    DataLoaded,
+    ProposeInSync,
+    ReplicaReported,
+    ReplicationStatus,
+    SetConfigEpoch,
+)
 from starling.cluster.core.snapshot import saved_text
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.messages import SyncRecord
+from starling.protocol.position import Content, DataReport, Position
 from tests.cluster.core.alone import introduce, make_core, node_id, rumor, sent, tell
 from tests.cluster.core.test_election import candidate, lose_primary, run
 
@@ -228,14 +236,18 @@ def test_who_calls_our_claim_stale_gives_no_lease() -> None:
 def restarted(**settings: Any) -> Core:
     core = primary()
     answer(core, 4, propose(core, R2))
-    return make_core(core.now_ms + 50, saved_text(core), write_acks=1, **settings)
+    core = make_core(core.now_ms + 50, saved_text(core), write_acks=1, **settings)
+    core.order(core.now_ms, DataLoaded(DataReport(Position(), Content.NOTHING)))
+    return core
 
 
-def test_a_restarted_primary_asks_those_in_sync_and_serves_when_none_has_its_data() -> None:
+def test_a_restarted_primary_serves_when_a_replica_of_an_older_release_declines_to_take_over() -> None:
     core = restarted()
     assert core.hollow
-    core.tick(core.now_ms + 1)
-    (question,) = sent(core.take_effects(), bus.Hollow)
+    guess = DataReport(Position("a" * 40, 10), Content.KEYS, is_live=True)
+    core.order(core.now_ms + 1, ReplicaReported(R2, guess, is_estimate=True))
+    core.order(core.now_ms + 2000, ReplicaReported(R2, guess, is_estimate=True))
+    question, *_ = sent(core.take_effects(), bus.Hollow)
     assert _goes_to(question, 2)
     tell(core, 2, bus.HollowAnswer(R2, 0, True))
     core.tick(core.now_ms + 1000)
@@ -251,10 +263,6 @@ def test_a_restarted_primary_whose_slots_others_have_asks_for_nothing() -> None:
     core.tick(core.now_ms + 1000)
     assert not core.me.is_replica
     assert not core.hollow
-
-
-def test_a_disk_that_keeps_all_makes_no_hollow_primary() -> None:
-    assert not restarted(keeps_all=True).hollow
 
 
 def test_a_replica_takes_over_from_a_hollow_primary_if_it_has_the_data() -> None:

@@ -124,6 +124,8 @@ def test_an_error_is_given_to_who_waits_and_takes_nothing() -> None:
 class Elsewhere:
     """A core whose word on every slot can be set."""
 
+    hollow = False
+
     def __init__(self) -> None:
         self.is_ok = True
         self.migrating: dict[int, str] = {}

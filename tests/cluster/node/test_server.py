@@ -126,13 +126,6 @@ def test_new_connections_are_kept_alive_as_config_set_says() -> None:
     assert single.world.keepalive_s == 7
 
 
-def test_the_voters_are_told_of_a_new_way_to_keep_what_is_written() -> None:
-    single = Single(appendfsync="always")
-    assert not single.node.settings.keeps_all
-    single.connect().send(b"CONFIG SET appendonly yes\r\n")
-    assert single.node.settings.keeps_all
-
-
 def test_write_acks_hold_from_the_first_moment() -> None:
     raw = Single(cluster_enabled="yes", cluster_write_acks="1").connect()
     assert raw.send(b"FLUSHALL\r\n", wait_ms=3000).startswith(b"-NOREPLICAS")

@@ -1,0 +1,49 @@
+"""Annotations that record in the AOF which replication position it has reached.
+
+A restarted primary compares that position with its replicas' (cluster.core.restart). Each annotation follows
+the writes that it covers, so a file that is cut off anywhere never claims more than it holds.
+"""
+
+from __future__ import annotations
+
+from starling.cluster.server.context import Server
+from starling.protocol.aof import position_line
+from starling.protocol.position import Position
+
+
+class PositionAnnotations:
+    """Appends annotations to the AOF buffer, on cluster nodes that replicate or have replicas."""
+
+    def __init__(self, server: Server) -> None:
+        self._journal = server.journal
+        self._replication = server.replication
+        self._is_clustered = server.core is not None
+        self._data_generation = 0
+        self._last = Position()
+
+    def files_match_memory(self) -> None:
+        """A new base is about to be written: the files describe the data that is in memory now."""
+        self._data_generation = self._replication.data_generation
+
+    def file_begins(self) -> None:
+        """An increment must name its history itself, because a rewrite deletes the earlier ones."""
+        self._last = Position()
+
+    def append(self) -> None:
+        """Records the present position, unless it is the last one recorded."""
+        replication = self._replication
+        # During and after a full sync the position describes other data than the old files hold.
+        is_ours = self._data_generation == replication.data_generation
+        if not (self._is_clustered and is_ours) or replication.backlog is None:
+            return
+        position, last = replication.position(), self._last
+        if position.id != last.id:
+            self._journal.pending += position_line(position.encode())
+        elif position.offset != last.offset:
+            self._journal.pending += position_line(b"%d" % position.offset)
+        self._last = position
+
+    def append_if_renamed(self) -> None:
+        """Records a new replication id even if nothing is written. PINGs alone do not touch the disk."""
+        if self._replication.position().id != self._last.id:
+            self.append()

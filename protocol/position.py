@@ -1,0 +1,131 @@
+"""Replication positions: which of two copies of a shard's data is the newer one.
+
+A position is a replication id and an offset, as in PSYNC, plus the ids that the history had before. It is
+stored in RDB and AOF files and sent in the replication handshake, as `id:offset,id:offset,...`, newest first.
+"""
+
+from __future__ import annotations
+
+import re
+from enum import Enum, IntEnum
+from typing import TypeAlias
+
+from starling.protocol.values import value
+
+ANCESTORS_MAX = 8
+UNCOUNTED = -1
+"""The offset of an ancestor that had no backlog: its offset did not count its writes."""
+AUX_FIELD = b"repl-position"
+"""The RDB auxiliary field that holds a position. Redis ignores fields that it does not know."""
+
+Ancestors: TypeAlias = tuple[tuple[str, int], ...]
+"""Earlier replication ids, newest first, each with the offset at which the history left it."""
+
+_PART = re.compile(rb"([0-9a-f]{40}):(-1|[0-9]{1,18})")
+
+
+@value
+class Position:
+    """The data includes every write up to `offset` of history `id`. An empty `id` means unknown."""
+
+    id: str = ""
+    offset: int = 0
+    ancestors: Ancestors = ()
+
+    @property
+    def lineage(self) -> Ancestors:
+        """The ancestors of a history that continues from here."""
+        return ((self.id, self.offset), *self.ancestors) if self.id else ()
+
+    def encode(self) -> bytes:
+        return ",".join(f"{name}:{offset}" for name, offset in self.lineage).encode() or b"?"
+
+
+def parse_position(text: bytes) -> Position:
+    """The inverse of Position.encode(). Malformed text gives the unknown position."""
+    parts = []
+    for part in text.split(b",")[: 1 + ANCESTORS_MAX]:
+        match = _PART.fullmatch(part)
+        if match is None:
+            return Position()
+        parts.append((match[1].decode(), int(match[2])))
+    name, offset = parts[0]
+    return Position(name, offset, tuple(parts[1:])) if offset >= 0 else Position()
+
+
+class Content(IntEnum):
+    """What a copy holds. It decides between copies whose positions cannot be compared."""
+
+    NOTHING = 0
+    FUNCTIONS = 1
+    KEYS = 2
+
+
+@value
+class DataReport:
+    """One node's copy of a shard. `is_live`: a replica that has been in sync with the shard and has not
+    restarted since, as opposed to a node that only has what it loaded from disk."""
+
+    position: Position
+    content: Content
+    is_live: bool = False
+
+    def encode(self) -> bytes:
+        return b"%s %d %d" % (self.position.encode(), self.content, self.is_live)
+
+
+def parse_report(text: bytes) -> DataReport | None:
+    """The inverse of DataReport.encode(). Further fields are ignored, so that later releases can add some."""
+    fields = text.split(b" ")
+    if len(fields) < 3 or fields[1] not in (b"0", b"1", b"2"):
+        return None
+    return DataReport(parse_position(fields[0]), Content(int(fields[1])), fields[2] == b"1")
+
+
+class Relation(Enum):
+    """How one position relates to another."""
+
+    INCLUDES = "has every write that the other has"
+    SUPERSEDES = "is on a later branch, which dropped the other's last writes"
+    BEHIND = "is older"
+    UNRELATED = "cannot be compared"
+
+
+def relation(one: Position, other: Position) -> Relation:
+    """How `one` relates to `other`. Equal positions include each other."""
+    if any(reached >= other_reached for reached, other_reached in _shared(one.lineage, _aliases(other))):
+        return Relation.INCLUDES
+    if any(_shared(_aliases(one), other.lineage)):
+        return Relation.BEHIND
+    return Relation.SUPERSEDES if any(_shared(one.lineage, _aliases(other))) else Relation.UNRELATED
+
+
+def _aliases(position: Position) -> Ancestors:
+    """The position itself, and the ancestors that hold the same data because nothing was written since."""
+    lineage, count = position.lineage, 0
+    while count < len(lineage) and lineage[count][1] == position.offset:
+        count += 1
+    return lineage[:count]
+
+
+def _shared(one: Ancestors, other: Ancestors) -> list[tuple[int, int]]:
+    """For each id in both, the two offsets."""
+    offsets = dict(other)
+    return [(offset, offsets[name]) for name, offset in one if name in offsets]
+
+
+def is_newer(one: DataReport, other: DataReport) -> bool:
+    """Whether `one` is the better copy to keep."""
+    if one.content is other.content is Content.NOTHING:
+        return False
+    forward = relation(one.position, other.position)
+    if forward is Relation.UNRELATED:
+        return _weight(one) > _weight(other)
+    if forward is Relation.INCLUDES:
+        return relation(other.position, one.position) is not Relation.INCLUDES
+    return forward is Relation.SUPERSEDES
+
+
+def _weight(report: DataReport) -> tuple[int, bool, int]:
+    # Offsets carry on across promotions and restarts, so they are a fair guess even between unrelated ids.
+    return report.content, report.is_live, report.position.offset

@@ -1,0 +1,97 @@
+"""A simulated cluster with helpers for restarting the nodes of its first shard."""
+
+from __future__ import annotations
+
+from starling.protocol.resp.types import ErrorReply
+from starling.tools.sim.cluster import SimCluster
+
+KEY = "{06S}list"  # in slot 0
+TIMEOUT_MS = 3000
+AOF = {"appendonly": "yes", "appendfsync": "always"}
+
+
+class Shard(SimCluster):
+    """`primary` and `replicas` are the first shard's hosts, by the roles that they had at the start."""
+
+    def __init__(self, shards=3, replicas=1, seed=1, **settings):
+        self.changed = {}
+        """Directives that differ for the nodes that are started from now on."""
+        settings = {"cluster_node_timeout": str(TIMEOUT_MS), "repl_diskless_sync_delay": "0"} | settings
+        super().__init__(seed, shards * (1 + replicas), **settings)
+        self.form(primaries=shards)
+        self.primary, *self.replicas = self.hosts[::shards]
+        self.replica = self.replicas[0]
+        self.written = []
+        self.settle()
+
+    def options(self, *host):
+        options = super().options(*host)
+        for name, value in self.changed.items():
+            options.set(name, value.split())
+        return options
+
+    def run(self, duration_ms):
+        self.simulation.run_for(duration_ms)
+
+    def settle(self, timeout_ms=30_000):
+        """Waits until every running node is healthy and every running replica is in sync."""
+        self.until(lambda: all(map(self._is_settled, self.alive())), timeout_ms)
+        self.run(100)
+
+    def _is_settled(self, host):
+        node = host.node
+        if node.core.me.is_replica:
+            return node.core.is_ok and node.replication.link_up
+        return node.core.is_ok and not node.server.lacks_in_sync
+
+    def write(self, count=3):
+        for _ in range(count):
+            value = b"%d" % len(self.written)
+            assert self.owner().call("RPUSH", KEY, value) == len(self.written) + 1
+            self.written.append(value)
+        self.run(50)
+
+    def owner(self):
+        owners = [host for host in self.alive() if host.node.core.me.owned & 1]
+        return max(owners, key=lambda host: host.node.core.me.config_epoch)
+
+    def restart(self, *hosts, files=None):
+        """kill -9 and start again. `files` replace the data files of the first host."""
+        for host in hosts:
+            host.crash()
+        if files is not None:
+            put_files(hosts[0], files)
+        self.run(20)
+        for host in hosts:
+            host.start()
+
+    def assert_nothing_lost(self):
+        self.settle()
+        for host in (self.primary, *self.replicas):
+            if host.world.alive:
+                assert self.held_by(host) == self.written, host.host
+
+    def held_by(self, host):
+        client = self.client(host.host)
+        client.call("READONLY")
+        reply = client.call("LRANGE", KEY, "0", "-1")
+        client.close()
+        return reply
+
+    def isolate(self, *hosts):
+        names = [host.host for host in hosts]
+        self.network.cut(names, [host.host for host in self.hosts if host not in hosts])
+
+
+def data_files(host):
+    return {name: data for name, data in host.disk.contents.items() if name != "nodes.conf"}
+
+
+def put_files(host, files):
+    for name in data_files(host):
+        del host.disk.contents[name]
+    host.disk.contents.update(files)
+
+
+def is_down(reply):
+    return isinstance(reply, ErrorReply) and reply.startswith(b"CLUSTERDOWN")

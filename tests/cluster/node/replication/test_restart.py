@@ -1,0 +1,263 @@
+"""A node that returns with less data never overwrites a node that has more."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.cluster.node.replication.shard import AOF, KEY, TIMEOUT_MS, Shard, data_files, is_down, put_files
+
+with_and_without_acks = pytest.mark.parametrize("acks", ["0", "1"])
+
+
+def shut_down(shard, host, *words):
+    shard.send(host.host, "SHUTDOWN", *words)
+    shard.until(lambda: not host.world.alive, 15_000)
+
+
+@with_and_without_acks
+@pytest.mark.parametrize("shards", [1, 2, 3])
+def test_replica_takes_over_from_a_primary_with_an_old_snapshot(acks, shards):
+    shard = Shard(shards, cluster_write_acks=acks)
+    shard.write()
+    shard.primary.call("SAVE")
+    shard.write()
+    shard.restart(shard.primary)
+    shard.assert_nothing_lost()
+    assert shard.owner() is shard.replica
+    shard.write()
+
+
+def missing(_old, _new):
+    return {}
+
+
+def old_folder(old, _new):
+    return old
+
+
+def truncated(_old, new):
+    return {name: data[:-60] if name.endswith("incr.aof") else data for name, data in new.items()}
+
+
+@with_and_without_acks
+@pytest.mark.parametrize("damage", [missing, old_folder, truncated])
+def test_appendfsync_always_is_not_trusted(acks, damage):
+    shard = Shard(cluster_write_acks=acks, **AOF)
+    shard.write()
+    old = data_files(shard.primary)
+    shard.write()
+    shard.restart(shard.primary, files=damage(old, data_files(shard.primary)))
+    shard.assert_nothing_lost()
+    assert shard.owner() is shard.replica
+
+
+@pytest.mark.parametrize(
+    ("before", "after"),
+    [
+        ({"cluster_write_acks": "1"}, AOF),
+        ({"cluster_write_acks": "1"}, {"cluster-write-acks": "0"}),
+        ({}, {"cluster-write-acks": "1"}),
+        (AOF, {"appendonly": "no"}),
+    ],
+)
+def test_settings_changed_at_the_restart(before, after):
+    shard = Shard(**before)
+    shard.write()
+    shard.changed = after
+    shard.restart(shard.primary)
+    shard.assert_nothing_lost()
+
+
+@with_and_without_acks
+@pytest.mark.parametrize(("settings", "how"), [(AOF, "NOSAVE"), ({}, "SAVE")], ids=["aof", "rdb"])
+def test_primary_keeps_its_role_after_a_clean_shutdown(acks, settings, how):
+    shard = Shard(cluster_write_acks=acks, cluster_node_timeout="15000", **settings)
+    shard.write()
+    shut_down(shard, shard.primary, how)
+    shard.primary.start()
+    shard.until(lambda: shard.is_ok(shard.primary), 2100)  # the usual delay after a restart
+    shard.assert_nothing_lost()
+    assert shard.owner() is shard.primary
+
+
+@with_and_without_acks
+def test_complete_aof_keeps_the_role_despite_pings_and_a_rewrite(acks):
+    shard = Shard(cluster_write_acks=acks, repl_ping_replica_period="1", **AOF)
+    shard.write()
+    shard.primary.call("BGREWRITEAOF")
+    shard.run(2500)
+    shard.restart(shard.primary)
+    shard.assert_nothing_lost()
+    assert shard.owner() is shard.primary
+
+
+@pytest.mark.parametrize("restarts", [1, 3])
+def test_lagging_replica_does_not_replace_a_primary_that_has_more(restarts):
+    shard = Shard(**AOF)
+    shard.write()
+    shard.isolate(shard.replica)
+    for _ in range(restarts):
+        shard.until(lambda: shard.is_ok(shard.primary), 10_000)
+        shard.write()
+        shard.restart(shard.primary)
+    shard.network.heal()
+    shard.run(2000)
+    shard.assert_nothing_lost()
+    assert shard.owner() is shard.primary
+
+
+@pytest.mark.parametrize("lagging", [0, 1])
+def test_the_replica_with_the_most_data_takes_over(lagging):
+    shard = Shard(replicas=2)
+    shard.write()
+    shard.isolate(shard.replicas[lagging])
+    shard.write()
+    shard.primary.crash()
+    shard.replicas[lagging].call("CLIENT", "KILL", "TYPE", "master")
+    shard.network.heal()
+    shard.restart(shard.primary)
+    shard.assert_nothing_lost()
+    assert shard.owner() is shard.replicas[1 - lagging]
+
+
+@with_and_without_acks
+def test_an_emptied_replica_does_not_speak_for_the_others(acks):
+    shard = Shard(replicas=2, cluster_write_acks=acks)
+    shard.write()
+    shard.restart(shard.primary, shard.replicas[0])
+    shard.assert_nothing_lost()
+    assert shard.owner() is shard.replicas[1]
+
+
+@with_and_without_acks
+@pytest.mark.parametrize("shards", [1, 2])
+def test_all_primaries_restart_at_once(acks, shards):
+    shard = Shard(shards, cluster_write_acks=acks)
+    keys = ["a", "b", "c"]  # one in each third of the slots
+    for key in keys:
+        shard.set(key, key)
+    shard.write()
+    shard.restart(*shard.hosts[:shards])
+    shard.assert_nothing_lost()
+    assert [shard.get(key) for key in keys] == [key.encode() for key in keys]
+
+
+@with_and_without_acks
+@pytest.mark.parametrize("loser", ["nobody", "primary", "replica"])
+def test_all_nodes_restart_at_once(acks, loser):
+    shard = Shard(cluster_write_acks=acks, **AOF)
+    shard.write()
+    if loser != "nobody":
+        host = getattr(shard, loser)
+        host.crash()
+        put_files(host, {})
+    shard.restart(*shard.hosts)
+    shard.assert_nothing_lost()
+    assert shard.owner() is (shard.replica if loser == "primary" else shard.primary)
+
+
+def test_a_snapshot_taken_while_waiting_does_not_look_newer():
+    shard = Shard(cluster_write_acks="1")
+    shard.write()
+    shard.primary.call("SET", "{06S}short", "x", "PX", "500")
+    shard.primary.call("SAVE")
+    shard.write()
+    shard.replica.call("SAVE")
+    shard.replica.crash()
+    shard.primary.crash()
+    shard.run(600)
+    shard.primary.start()  # deletes the expired key, which moves its offset
+    shut_down(shard, shard.primary, "SAVE")
+    shard.primary.start()
+    shard.replica.start()
+    shard.assert_nothing_lost()
+
+
+def test_without_acks_an_unreachable_replica_is_awaited_for_one_node_timeout():
+    shard = Shard(cluster_allow_reads_when_down="yes")
+    shard.write()
+    shard.replica.crash()
+    shard.restart(shard.primary)
+    shard.run(TIMEOUT_MS - 500)
+    assert is_down(shard.primary.call("LLEN", KEY))
+    assert shard.primary.call("SYNC").startswith(b"NOMASTERLINK")
+    shard.until(lambda: shard.is_ok(shard.primary), 600)
+
+
+def test_a_late_replica_takes_over_if_nothing_was_written_meanwhile():
+    shard = Shard()
+    shard.write()
+    shard.isolate(shard.replica)
+    shard.restart(shard.primary)
+    shard.until(lambda: shard.is_ok(shard.primary), 10_000)
+    shard.network.heal()
+    shard.until(lambda: shard.owner() is shard.replica, 20_000)
+    shard.assert_nothing_lost()
+
+
+def test_with_acks_the_primary_waits_for_its_replica_until_the_operator_gives_it_up():
+    shard = Shard(cluster_write_acks="1", **AOF)
+    shard.write()
+    shard.replica.crash()
+    shard.restart(shard.primary)
+    shard.run(4 * TIMEOUT_MS)
+    assert is_down(shard.primary.call("LLEN", KEY))
+    assert shard.primary.call("CLUSTER", "FAILOVER", "TAKEOVER") == b"OK"
+    shard.until(lambda: shard.is_ok(shard.primary), 5000)
+    shard.replica.start()
+    shard.assert_nothing_lost()
+
+
+@with_and_without_acks
+@pytest.mark.parametrize("keep", ["primary", "replica"])
+def test_no_failover_leaves_the_choice_to_the_operator(acks, keep):
+    """With keep="primary", this is the documented way to restore an older snapshot."""
+    shard = Shard(cluster_write_acks=acks)
+    shard.write()
+    shard.primary.call("SAVE")
+    backup, backed_up = data_files(shard.primary), list(shard.written)
+    shard.write()
+    shard.replica.call("CONFIG", "SET", "cluster-replica-no-failover", "yes")
+    shard.run(500)
+    shard.restart(shard.primary, files=backup)
+    shard.run(4 * TIMEOUT_MS)
+    assert is_down(shard.primary.call("LLEN", KEY))
+    assert shard.held_by(shard.replica) == shard.written
+    assert getattr(shard, keep).call("CLUSTER", "FAILOVER", "TAKEOVER") == b"OK"
+    if keep == "primary":
+        shard.written = backed_up
+    shard.assert_nothing_lost()
+    assert shard.owner() is getattr(shard, keep)
+    shard.write()
+
+
+def test_a_replica_moved_from_another_shard_does_not_take_over_with_that_data():
+    shard = Shard(cluster_allow_replica_migration="no")
+    for _ in range(5):
+        shard.set("c", "x" * 1000)
+    shard.replica.crash()
+    shard.write()
+    shard.primary.call("SAVE")
+    shard.primary.crash()
+    mover = shard.hosts[4]
+    assert mover.call("CLUSTER", "REPLICATE", shard.primary.node.core.me.node_id) == b"OK"
+    shard.primary.start()
+    shard.assert_nothing_lost()
+    assert shard.held_by(mover) == shard.written
+
+
+@pytest.mark.parametrize("acks", ["0"])
+@pytest.mark.parametrize("successor", ["new id", "reset", "standalone"])
+def test_replica_does_not_sync_from_another_node_at_its_primarys_address(acks, successor):
+    shard = Shard(cluster_write_acks=acks)
+    shard.write()
+    shard.primary.crash()
+    if successor == "new id":
+        shard.primary.disk.contents.clear()
+    if successor == "standalone":
+        shard.changed = {"cluster-enabled": "no"}
+    shard.primary.start()
+    if successor == "reset":
+        assert shard.primary.call("CLUSTER", "RESET", "SOFT") == b"OK"
+    shard.until(lambda: not shard.replica.node.core.me.is_replica, 20_000)
+    assert shard.replica.call("DBSIZE") == 1
