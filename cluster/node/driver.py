@@ -30,7 +30,7 @@ from starling.cluster.node.bus.bus import Bus
 from starling.cluster.node.errors import RESOURCE_ERRORS, error_text, is_shortage, run_guarded
 from starling.cluster.node.world import Timer, World
 from starling.cluster.spec.options import Options
-from starling.protocol.gossip.messages import Message
+from starling.protocol.gossip.messages import Ack, Message, Probe, ProbeRequest, Vouch
 
 SYNC_DELAY_MS = 1000
 """How long what is written of nodes.conf may wait for its fsync: slots move by the hundred, and an fsync is
@@ -41,6 +41,14 @@ RETRY_MS = 100
 
 HELD_MESSAGES_MAX = 4096
 """Messages that may wait for nodes.conf. Beyond that the oldest are lost, as on a congested network."""
+
+DEFERRED_MESSAGES_MAX = 16384
+"""Datagrams that arrive during a slow command are dropped once so many messages wait for its end."""
+
+_MESSAGES_WHILE_BUSY = (Probe, Ack, ProbeRequest, Vouch)
+"""Those of the failure detector. Votes, slot claims and the pause of a manual failover have to wait."""
+_EFFECTS_WHILE_BUSY = (Send, Persist, Trace, Event)
+"""Those that touch neither the data nor the clients."""
 
 
 class CoreHost(Protocol):
@@ -88,6 +96,9 @@ class CoreDriver:
         """A write of nodes.conf that failed and is being retried. Messages wait in `_held` meanwhile."""
         self._held: deque[Send] = deque(maxlen=HELD_MESSAGES_MAX)
         self._will_retry_save = False
+        self._is_busy = self._has_deferred = False
+        self._deferred_messages: list[tuple[Address, Message]] = []
+        self._deferred_effects: list[Effect] = []
         self._carry_out: dict[type[Effect], Callable[..., None]] = {
             Send: self._send,
             Persist: self._persist,
@@ -109,12 +120,52 @@ class CoreDriver:
 
     def receive(self, source: Address, message: Message) -> None:
         """A message from the bus."""
+        if not self._is_busy:
+            self.catch_up()
+        elif not isinstance(message, _MESSAGES_WHILE_BUSY):
+            if source.by_link or len(self._deferred_messages) < DEFERRED_MESSAGES_MAX:
+                self._deferred_messages.append((source, message))
+            return
+        self._feed(source, message)
+        self.settle()
+
+    def _feed(self, source: Address, message: Message) -> None:
         if not self._stopped:
             try:
                 self._core.receive(self._world.now_ms(), source, message)
             except Exception as error:
                 self._input_failed("a cluster bus message", error)
+
+    def run_while_busy(self, poll_bus: Callable[[], None]) -> None:
+        """Runs the failure detector in the middle of a slow command, and defers all else: see keepalive.py.
+        `poll_bus` passes what has arrived to receive(), and sends what is queued."""
+        if self._settling or self._stopped:
+            return
+        if not self._has_deferred:
+            self._has_deferred = True
+            self._world.call_at(self._world.now_ms(), self.catch_up)
+        self._is_busy = True
+        try:
+            poll_bus()
+            if self._due_ms is not None and self._due_ms <= self._world.now_ms():
+                self.tick()
+                poll_bus()
+        finally:
+            self._is_busy = False
+
+    def catch_up(self) -> None:
+        """Handles what run_while_busy() has deferred. Must precede the next request: slots may be lost."""
+        if self._has_deferred:
             self.settle()
+
+    def _run_deferred(self) -> None:
+        self._has_deferred = False
+        messages, self._deferred_messages = self._deferred_messages, []
+        effects, self._deferred_effects = self._deferred_effects, []
+        for source, message in messages:
+            self._feed(source, message)
+        for effect in effects:
+            self._carry_out_unless_stopped(effect)
 
     def tick(self) -> None:
         """Time has passed."""
@@ -142,10 +193,12 @@ class CoreDriver:
         To be called after whatever may have given the core an order: an effect may ask something of the
         engine, and that of the core again, so it goes on until the core is silent.
         """
-        if self._settling or self._stopped or self._core.is_settled:
+        if self._settling or self._stopped or (self._core.is_settled and not self._has_deferred):
             return
         self._settling = True
         try:
+            if self._has_deferred and not self._is_busy:
+                self._run_deferred()
             while effects := self._core.take_effects():
                 for effect in effects:
                     self._carry_out_unless_stopped(effect)
@@ -160,8 +213,9 @@ class CoreDriver:
             self._timer.cancel()
 
     def _carry_out_unless_stopped(self, effect: Effect) -> None:
-        # A failed Persist stops the node: the Send behind it must not leave.
-        if not self._stopped:
+        if self._is_busy and not isinstance(effect, _EFFECTS_WHILE_BUSY):
+            self._deferred_effects.append(effect)
+        elif not self._stopped:  # a failed Persist stops the node: the Send behind it must not leave
             try:
                 self._carry_out[type(effect)](effect)
             except Exception as error:

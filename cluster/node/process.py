@@ -15,8 +15,10 @@ from starling.cluster.node import config_file
 from starling.cluster.node.changes import DESCRIPTORS_RESERVED
 from starling.cluster.node.clients.ports import StartError
 from starling.cluster.node.config_file import ConfigError, UnreadableConfigError
+from starling.cluster.node.keepalive import KeepAlive
 from starling.cluster.node.library_files import load_libraries
 from starling.cluster.node.log import Log
+from starling.cluster.node.os.busy_timer import BusyTimer, stop_busy_timer
 from starling.cluster.node.os.world import OsWorld
 from starling.cluster.node.server import Node
 from starling.cluster.spec.options import Options
@@ -173,7 +175,12 @@ def _run(world: OsWorld, options: Options, config_path: str, argv: list[str], fo
         world.close()
         return 1
     _handle_signals(world, node)
-    exit_code = world.run()
+    if options.cluster_enabled:
+        BusyTimer(world.loop, KeepAlive(world, node)).start()
+    try:
+        exit_code = world.run()
+    finally:
+        stop_busy_timer()
     if node.restart_delay_ms is not None:
         _start_again(folder, node.restart_delay_ms)
     return exit_code
@@ -181,6 +188,7 @@ def _run(world: OsWorld, options: Options, config_path: str, argv: list[str], fo
 
 def _start_again(folder: str, delay_ms: int) -> None:
     """The same program with the same words takes this one's place; open files and sockets end with it."""
+    stop_busy_timer()
     time.sleep(delay_ms / 1000)
     os.chdir(folder)
     os.execv(sys.executable, [sys.executable, *sys.orig_argv[1:]])

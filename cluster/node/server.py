@@ -224,13 +224,10 @@ class Node:
         Its clients' requests may be read before its timers fire, so the time is looked at here as well.
         """
         core, driver = self.core, self.driver
-        if (
-            self.is_loaded
-            and core is not None
-            and driver is not None
-            and self.world.now_ms() > core.lease_ends_ms
-        ):
-            driver.tick()
+        if self.is_loaded and core is not None and driver is not None:
+            driver.catch_up()
+            if self.world.now_ms() > core.lease_ends_ms:
+                driver.tick()
 
     def after_requests(self) -> None:
         """What requests have written, or asked of the core, is written and carried out before their replies

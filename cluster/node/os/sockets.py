@@ -56,6 +56,11 @@ class OsDatagramPort:
     def _readable(self) -> None:
         if self._sock.fileno() >= 0:
             self._choose_pace()
+            self.poll()
+
+    def poll(self) -> None:
+        """Delivers the datagrams that are waiting."""
+        if self._sock.fileno() >= 0:
             found = receive(self._sock, _DATAGRAMS_A_TURN)
             self._taken += len(found)
             for data, host, port in found:

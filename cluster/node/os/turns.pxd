@@ -14,6 +14,8 @@ cdef class Turns:
     cdef list _writing
 
     cpdef will_write(self, SocketLink link)
+    @cython.locals(link=SocketLink)
+    cpdef poll(self, tuple endpoint_types)
     @cython.locals(link=SocketLink, ready=list)
     cpdef _turn(self)
     @cython.locals(link=SocketLink)

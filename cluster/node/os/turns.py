@@ -64,6 +64,13 @@ class Turns:
             self.loop.call_soon(self._flush)
         self._writing.append(link)
 
+    def poll(self, endpoint_types: tuple[type, ...]) -> None:
+        """Reads and flushes the links of such endpoints, even in the middle of serving another link."""
+        for link in list(self.links.values()):
+            if isinstance(link._endpoint, endpoint_types):
+                link.serve(_READING)
+                link.flush()
+
     def _turn(self) -> None:
         for _ in range(_TURNS):
             ready = ready_in(self.epoll)

@@ -18,6 +18,7 @@ from collections.abc import Callable, Coroutine, Iterable
 from functools import partial
 from pathlib import Path
 from typing import Any, NoReturn, TextIO
+from weakref import WeakSet
 
 import uvloop
 
@@ -110,6 +111,7 @@ class OsWorld:
         self._forks = self._last_fork_us = 0
         self._epoch_ms = self.unix_ms() - time.monotonic_ns() // 1_000_000
         self._listeners: list[Acceptor | TlsListener] = []
+        self._datagram_ports: WeakSet[OsDatagramPort] = WeakSet()
         self._tasks: set[asyncio.Task[None]] = set()
         self._tls: TlsContexts | None = None
         self._turns = Turns(self.loop)
@@ -330,7 +332,18 @@ class OsWorld:
         done(tuple(str(address[0]) for *_, address in found))
 
     def datagram(self, host: str, port: int, received: Callable[[bytes, str, int], None]) -> OsDatagramPort:
-        return OsDatagramPort(self.loop, datagram_socket(host, port), received)
+        made = OsDatagramPort(self.loop, datagram_socket(host, port), received)
+        self._datagram_ports.add(made)
+        return made
+
+    def poll_datagrams(self) -> None:
+        """Delivers waiting datagrams without the event loop."""
+        for port in list(self._datagram_ports):
+            port.poll()
+
+    def poll_links(self, endpoint_types: tuple[type, ...]) -> None:
+        """Reads and flushes the connections of such endpoints without the event loop."""
+        self._turns.poll(endpoint_types)
 
     def fork_stream(
         self,

@@ -21,7 +21,7 @@ from starling.cluster.core.effects import (
 from starling.cluster.core.orders import Located, ReplicationStatus
 from starling.cluster.node.bus.bus import Bus
 from starling.cluster.node.driver import SYNC_DELAY_MS, CoreDriver
-from starling.protocol.gossip.messages import Message, PauseRequest
+from starling.protocol.gossip.messages import Message, PauseRequest, Probe
 from starling.tools.sim.clock import Simulation
 from starling.tools.sim.network import Network
 from starling.tools.sim.world import SimDisk, SimWorld
@@ -205,3 +205,25 @@ def test_a_core_without_news_is_left_alone() -> None:
     script.is_settled = False
     script.driver.settle()
     assert script.events == ["tick", ("notice", "hello")]
+
+
+def test_during_a_slow_command_only_the_failure_detector_runs() -> None:
+    script = Script([], [RoleChanged("b" * 40, "10.0.0.2", 7000), Send(TO, MESSAGE), ServingChanged()])
+    script.due_ms = script.world.now_ms()
+    script.driver.tick()
+    script.events.clear()
+    probe = Probe("a" * 40, 1, 1, 0, 0, None)
+    arriving = [MESSAGE, probe]
+
+    def poll_bus() -> None:
+        while arriving:
+            script.driver.receive(TO, arriving.pop(0))
+
+    script.driver.run_while_busy(poll_bus)
+    assert script.events[0] == ("receive", TO, probe)
+    assert script.events[2:] == ["tick", ("send", None)]
+
+    script.events.clear()
+    script.driver.receive(TO, probe)
+    deferred_message, _role, _serving, new_message = script.events
+    assert (deferred_message, new_message) == (("receive", TO, MESSAGE), ("receive", TO, probe))

@@ -1,0 +1,87 @@
+"""Keeps a node in the cluster while a slow command blocks its event loop.
+
+Python needs 5 to 100 times as long as Redis for the same command, so one that Redis finishes well within the
+node timeout could get a healthy primary failed over. Instead, a CPU timer interrupts the command and runs the
+failure detector: the node answers probes and sends its own, which also keeps its lease.
+
+The command stays atomic, because nothing else runs: no client, cron job or replication stream. Other bus
+messages, and everything that the core asks of the engine, wait until it ends (CoreDriver.run_while_busy). To
+the other nodes that is a network that delays some messages, which the protocol must tolerate anyway.
+"""
+
+from __future__ import annotations
+
+from types import FrameType
+
+from starling.cluster.node.bus.links import IncomingLink, OutgoingLink
+from starling.cluster.node.os.world import OsWorld
+from starling.cluster.node.server import Node
+
+BUSY_MIN_MS = 30
+"""A shorter delay cannot matter to the failure detector."""
+
+LIMIT_NODE_TIMEOUTS = 20
+LIMIT_MIN_MS = 60_000
+"""A node that is busy for longer than both limits is probably in an endless loop, and should be replaced."""
+
+_NOT_INTERRUPTIBLE = (
+    # These use the core or the bus, which are not reentrant.
+    "starling.cluster.core.",
+    "starling.cluster.node.bus.",
+    "starling.cluster.node.driver",
+    "starling.cluster.node.monitoring.",
+    "starling.cluster.commands.cluster.",
+    "starling.cluster.engine.write_acks",
+    # A node that is saving in order to exit should not delay its own failover.
+    "starling.cluster.node.shutdown",
+)
+
+
+class KeepAlive:
+    """The callback of a BusyTimer."""
+
+    def __init__(self, world: OsWorld, node: Node) -> None:
+        self._world = world
+        self._node = node
+        self._has_given_up = False
+
+    def __call__(self, busy_ms: int, frame: FrameType) -> None:
+        node = self._node
+        if busy_ms < BUSY_MIN_MS or node.driver is None or not node.is_loaded or not is_interruptible(frame):
+            return
+        now_ms = node.clock.now_ms
+        try:
+            if self._is_within_limit(busy_ms):
+                node.driver.run_while_busy(self._poll_bus)
+        except Exception as error:
+            self._world.report_error("the failure detector during a slow command", error)
+        finally:
+            node.clock.now_ms = now_ms  # no key may expire in the middle of a command
+
+    def _is_within_limit(self, busy_ms: int) -> bool:
+        limit_ms = max(LIMIT_MIN_MS, LIMIT_NODE_TIMEOUTS * self._node.options.cluster_node_timeout)
+        had_given_up, self._has_given_up = self._has_given_up, busy_ms > limit_ms
+        if self._has_given_up and not had_given_up:
+            self._node.log(
+                "warning", f"The event loop has been blocked for {busy_ms} ms. No longer answering probes."
+            )
+        return not self._has_given_up
+
+    def _poll_bus(self) -> None:
+        self._world.poll_datagrams()
+        # Links also carry Pub/Sub, which is better left in the socket, unless probes have no other way.
+        if self._node.core is not None and self._node.core.by_link:
+            self._world.poll_links((IncomingLink, OutgoingLink))
+
+
+def is_interruptible(frame: FrameType) -> bool:
+    """Whether the core and the bus may run on top of this stack."""
+    # The node layer owns the sockets, timers and log. Slow code is below it, so little is lost.
+    if frame.f_globals.get("__name__", "").startswith("starling.cluster.node."):
+        return False
+    caller: FrameType | None = frame
+    while caller is not None:
+        if caller.f_globals.get("__name__", "").startswith(_NOT_INTERRUPTIBLE):
+            return False
+        caller = caller.f_back
+    return True

@@ -1,0 +1,56 @@
+"""Interrupts Python code that keeps the event loop from running.
+
+The timer counts CPU time, not wall time, so it never fires in a process that is idle, sleeping, stopped or
+waiting for a disk. Python runs a signal handler in the main thread, between two bytecodes; it does not
+interrupt a single C call or a loop in compiled code.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import signal
+import time
+from collections.abc import Callable
+from types import FrameType
+
+INTERVAL_S = 0.02
+
+
+class BusyTimer:
+    """Calls `on_busy(busy_ms, frame)` after every INTERVAL_S of CPU time that passes within one iteration of
+    the loop. `frame` is the interrupted code. The callback must not raise: the exception would surface there.
+    """
+
+    def __init__(self, loop: asyncio.AbstractEventLoop, on_busy: Callable[[int, FrameType], None]) -> None:
+        self._loop = loop
+        self._on_busy = on_busy
+        self._since_ns: int | None = None
+        self._is_handling = False
+
+    def start(self) -> None:
+        signal.signal(signal.SIGVTALRM, self._interrupted)
+        signal.siginterrupt(signal.SIGVTALRM, False)
+        signal.setitimer(signal.ITIMER_VIRTUAL, INTERVAL_S, INTERVAL_S)
+
+    def _interrupted(self, _number: int, frame: FrameType | None) -> None:
+        if self._is_handling or frame is None or not self._loop.is_running():
+            return
+        self._is_handling = True
+        try:
+            if self._since_ns is None:
+                self._loop.call_soon_threadsafe(self._loop_ran)
+                self._since_ns = time.monotonic_ns()
+            else:
+                self._on_busy((time.monotonic_ns() - self._since_ns) // 1_000_000, frame)
+        except (MemoryError, RecursionError):
+            pass  # the next signal tries again
+        finally:
+            self._is_handling = False
+
+    def _loop_ran(self) -> None:
+        self._since_ns = None
+
+
+def stop_busy_timer() -> None:
+    """Must precede exec and exit, which keep the timer but drop the handler: the signal would be fatal."""
+    signal.setitimer(signal.ITIMER_VIRTUAL, 0)

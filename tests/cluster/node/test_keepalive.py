@@ -1,0 +1,43 @@
+from __future__ import annotations
+
+from types import SimpleNamespace
+from unittest.mock import Mock
+
+from starling.cluster.node.keepalive import LIMIT_MIN_MS, KeepAlive, is_interruptible
+
+SORT = "starling.cluster.commands.keys.sorting"
+CONNECTIONS = "starling.cluster.node.clients.connections"
+
+
+def stack(*modules):
+    """The innermost frame of calls through these modules, outermost first."""
+    frame = None
+    for name in modules:
+        frame = SimpleNamespace(f_globals={"__name__": name}, f_back=frame)
+    return frame
+
+
+def test_code_that_uses_the_core_or_the_sockets_is_not_interrupted():
+    assert is_interruptible(stack(CONNECTIONS, SORT))
+    assert not is_interruptible(stack(CONNECTIONS))
+    assert not is_interruptible(stack(CONNECTIONS, "starling.cluster.core.slots", "heapq"))
+    assert not is_interruptible(stack("starling.cluster.node.bus.bus", "starling.protocol.gossip.codec"))
+
+
+def test_an_endless_loop_is_not_kept_alive():
+    node = Mock()
+    node.options.cluster_node_timeout = 1000
+    keep_alive = KeepAlive(Mock(), node)
+    for busy_ms in (LIMIT_MIN_MS, LIMIT_MIN_MS + 20, LIMIT_MIN_MS + 40):
+        keep_alive(busy_ms, stack(SORT))
+    assert (node.driver.run_while_busy.call_count, node.log.call_count) == (1, 1)
+    keep_alive(100, stack(SORT))
+    assert node.driver.run_while_busy.call_count == 2
+
+
+def test_an_error_does_not_reach_the_interrupted_command():
+    world, node = Mock(), Mock()
+    node.options.cluster_node_timeout = 1000
+    node.driver.run_while_busy.side_effect = OSError
+    KeepAlive(world, node)(100, stack(SORT))
+    world.report_error.assert_called_once()

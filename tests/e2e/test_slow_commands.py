@@ -1,0 +1,109 @@
+"""A command that takes several node timeouts causes no failover, on real processes."""
+
+from __future__ import annotations
+
+import os
+import signal
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+import redis
+
+from starling.tools.admin.waiting import wait_until
+from starling.tools.testing.cluster import Cluster
+from starling.tools.testing.options import Options
+
+pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
+
+NODE_TIMEOUT_MS = 1000
+LIBRARY = '''
+import pathlib, time
+from starling.extending import command
+
+@command("SPIN", "key file seconds:integer", group="generic", since="1.0.0", flags="WRITE", keys="RW UPDATE")
+def spin(ctx, key, file, seconds):
+    """Sets the key, computes for so long on any machine, and sets it again. The file shows that it runs."""
+    ctx.db.put(key, b"half done")
+    pathlib.Path(file.decode()).touch()
+    now_ms, ends = ctx.now_ms, time.monotonic() + int(seconds)
+    while time.monotonic() < ends:
+        sum(range(1000))
+    ctx.db.put(key, b"done")
+    return ctx.now_ms - now_ms
+'''
+
+
+@pytest.fixture(scope="module")
+def running(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("slow")
+    (folder / "spin.py").write_text(LIBRARY)
+    directives = {
+        "load-library": str(folder / "spin.py"),
+        "enable-debug-command": "yes",
+        "cluster-secret": "a-secret-for-this-test",
+    }
+    options = Options(replicas=1, write_acks=1, node_timeout_ms=NODE_TIMEOUT_MS, directives=directives)
+    with Cluster(folder, options) as cluster:
+        yield cluster
+
+
+@pytest.fixture
+def cluster(running):
+    running.wait_ok()
+    return running
+
+
+def client_of(node):
+    return redis.Redis(node.host, node.port, socket_timeout=60, retry=None)
+
+
+def spin(pool, node, folder, seconds):
+    """Returns when the command has begun."""
+    begun = folder / "begun"
+    reply = pool.submit(client_of(node).execute_command, "SPIN", "k", str(begun), seconds)
+    wait_until("the command to begin", lambda: "" if begun.exists() else "it has not", 30)
+    return reply
+
+
+def test_a_busy_primary_stays_in_service_and_its_command_is_atomic(cluster, tmp_path):
+    primary, (replica,) = cluster.primary_of("k"), cluster.replicas_of("k")
+    with ThreadPoolExecutor() as pool:
+        reply = spin(pool, primary, tmp_path, 4)
+        assert client_of(primary).get("k") == b"done"
+        assert reply.result() == 0  # the clock stood still for it
+    assert client_of(primary).set("k", "next")
+    assert cluster.replicas_of("k") == [replica]
+
+
+def test_a_write_that_a_takeover_overtakes_is_not_acknowledged(cluster, tmp_path):
+    primary, (replica,) = cluster.primary_of("k"), cluster.replicas_of("k")
+    client_of(primary).set("k", "before")
+    with ThreadPoolExecutor() as pool:
+        reply = spin(pool, primary, tmp_path, 3)
+        replica.admin.call("CLUSTER", "FAILOVER", "TAKEOVER")
+        with pytest.raises(redis.RedisError):
+            reply.result()
+    cluster.wait_ok()
+    assert cluster.primary_of("k") is replica
+    assert client_of(replica).get("k") == b"before"
+
+
+def test_a_sleeping_primary_is_still_failed_over(cluster):
+    primary, (replica,) = cluster.primary_of("k"), cluster.replicas_of("k")
+    with ThreadPoolExecutor() as pool:
+        pool.submit(client_of(primary).execute_command, "DEBUG", "SLEEP", 5)
+        wait_until("a failover", lambda: "" if replica.admin.call("ROLE")[0] == b"master" else "none", 30)
+
+
+def test_a_primary_that_is_stopped_in_a_slow_command_is_failed_over(cluster, tmp_path):
+    primary, (replica,) = cluster.primary_of("k"), cluster.replicas_of("k")
+    process_id = client_of(primary).info()["process_id"]
+    with ThreadPoolExecutor() as pool:
+        reply = spin(pool, primary, tmp_path, 2)
+        os.kill(process_id, signal.SIGSTOP)
+        try:
+            wait_until("a failover", lambda: "" if replica.admin.call("ROLE")[0] == b"master" else "none", 30)
+        finally:
+            os.kill(process_id, signal.SIGCONT)
+        with pytest.raises(redis.RedisError):
+            reply.result()
