@@ -23,6 +23,7 @@ from starling.cluster.node.clients.connections import Clients
 from starling.cluster.node.clients.ports import ClientPorts, StartError, Way
 from starling.cluster.node.cron import Cron
 from starling.cluster.node.driver import CoreDriver, update_settings
+from starling.cluster.node.errors import ErrorLog
 from starling.cluster.node.log import Log
 from starling.cluster.node.nodes_conf import load_core
 from starling.cluster.node.packet_filter import is_dropped
@@ -82,6 +83,8 @@ class Node:
         self.log = Log(world.log, world.unix_ms, world.pid)
         self.log.level = options.loglevel
         self.log.role = "M"
+        self.errors = ErrorLog(self.log, world.now_ms)
+        world.on_error = self.errors.report
         self.clock = Clock(world.unix_ms(), world.stopwatch_ns, world.unix_ms)
         self._background = Background(world, self.clock, self.after_requests)
         self.replication = Replication(options, world.random)
@@ -340,7 +343,7 @@ class Node:
     def reset_statistics(self) -> None:
         self.world.forget_forks()
         self.clients.reset_statistics()
-        self.aof.delayed_syncs = 0
+        self.aof.delayed_syncs = self.errors.count = 0
 
     def allocated(self, *, anew: bool = False) -> Allocated:
         return self.world.allocated(anew=anew)
@@ -477,11 +480,14 @@ class Node:
                 "cluster_loop_lag_ms": self.cron.lag_ms,
                 "cluster_loop_lag_max_ms": self.cron.lag_max_ms,
             }
+            if self.driver is not None:
+                lags["cluster_config_save_status"] = "ok" if self.driver.is_config_saved else "err"
             return (self.bus.stats.info_fields() if self.bus is not None else {}) | lags
         clients = self.clients
         return {
             **clients.traffic.info_fields(),
             "rejected_connections": clients.refused,
+            "background_errors": self.errors.count,
             "client_output_buffer_limit_disconnections": clients.closed_for_output,
         }
 
