@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Generator, Iterator
 from typing import Protocol, TypeAlias
 
+from starling.cluster.node.errors import error_text
 from starling.cluster.node.log import Log
 from starling.cluster.node.world import Timer, World
 from starling.cluster.server.context import Server
@@ -109,6 +110,11 @@ class Loading:
                     return
         except LoadError as error:
             self._end(error)
+            return
+        except Exception as error:
+            # Otherwise the node would answer -LOADING for ever.
+            self._world.report_error("loading", error)
+            self._end(LoadError(f"Error loading the DB: {error_text(error)}"))
             return
         self._end(None)
 

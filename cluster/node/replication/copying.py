@@ -18,6 +18,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Protocol
 
+from starling.cluster.node.errors import RESOURCE_ERRORS, error_text
 from starling.cluster.node.log import Log
 from starling.cluster.node.persistence.delays import slowed
 from starling.cluster.node.persistence.loading import LoadError, Loading, Work
@@ -86,6 +87,8 @@ class FileCopy:
         self._host = host
         self._done = done
         self._name = f"temp-{host.world.unix_ms() // 1000}.{host.world.pid}.rdb"
+        # A file left by a failed attempt would be appended to, and its older snapshot would be loaded.
+        host.world.files.remove(self._name)
         self._file: AppendFile | None = host.world.open_append(self._name)
         self._seal = Seal(checksum=host.server.checks_files)
         self._is_abandoned = False
@@ -117,7 +120,10 @@ class FileCopy:
         if self._file is not None:
             self._file.close()
             self._file = None
+        try:
             self._host.world.files.remove(self._name)
+        except RESOURCE_ERRORS as error:
+            self._host.log("warning", f"Error removing {self._name}: {error_text(error)}")
 
     def _synced(self, failure: str) -> None:
         if self._is_abandoned:
@@ -131,14 +137,14 @@ class FileCopy:
             self._file.close()
             self._file = None
             host.world.files.rename(self._name, host.options.dbfilename)
-        except OSError as error:
+        except RESOURCE_ERRORS as error:
             host.log(
                 "warning",
                 "Failed trying to rename the temp DB into "
-                f"{host.options.dbfilename} in MASTER <-> REPLICA synchronization: {error.strerror or error}",
+                f"{host.options.dbfilename} in MASTER <-> REPLICA synchronization: {error_text(error)}",
             )
             self._remove()
-            self._done({}, error.strerror or str(error))
+            self._done({}, error_text(error))
             return
         self.is_loading = True
         host.log("notice", "MASTER <-> REPLICA sync: Flushing old data")

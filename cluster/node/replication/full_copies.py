@@ -17,6 +17,7 @@ from typing import Protocol
 
 from starling.cluster.engine.engine import Engine
 from starling.cluster.node.clients.connections import ClientConnection
+from starling.cluster.node.errors import RESOURCE_ERRORS, error_text
 from starling.cluster.node.log import Log
 from starling.cluster.node.persistence.accounts import RDB
 from starling.cluster.node.persistence.rdb import Disk
@@ -215,9 +216,9 @@ class FullCopies:
                 streamed,
                 account,
             )
-        except OSError as error:
+        except RESOURCE_ERRORS as error:
             host.disk.accounts.close(account, RDB)
-            self._failed(copy, f"Can't fork: {error.strerror}")
+            self._failed(copy, f"Can't fork: {error_text(error)}")
             return
         host.log("notice", f"Background RDB transfer started by pid {copy.child.pid}")
         self._tell_moment(copy)
@@ -294,15 +295,20 @@ class FullCopies:
                 outlet.connection.write(b"$%d\r\n" % size)
                 outlet.is_being_sent = True
                 self._send(outlet, files.read_parts(name, PART_BYTES))
-            except OSError as error:
-                self._host.log("warning", f"Failed to open/stat DB file after BGSAVE: {error.strerror}")
+            except RESOURCE_ERRORS as error:
+                self._host.log("warning", f"Failed to open/stat DB file after BGSAVE: {error_text(error)}")
                 outlet.connection.abort()
         self.begin_soon()
 
     def _send(self, outlet: Outlet, parts: Iterator[bytes]) -> None:
         """As much as it takes now, and the rest when it has taken that."""
         while outlet.is_being_sent and not _is_behind(outlet):
-            part = next(parts, None)
+            try:
+                part = next(parts, None)
+            except RESOURCE_ERRORS as error:
+                self._host.log("warning", f"Read error sending DB to replica: {error_text(error)}")
+                outlet.connection.abort()
+                return
             if part is None:
                 outlet.is_being_sent = False
                 if not outlet.replica.rdb_only:
