@@ -8,6 +8,7 @@ order.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from contextlib import ExitStack
 from functools import partial
 
 from starling.cluster.core.core import Core
@@ -575,16 +576,19 @@ class Engine:
         if server.scripting.is_halted:
             self._script_calls.tick()
             return
-        if self._parked:
-            self.retry_parked()
-        server.tracking.shrink(server.options.tracking_table_max_keys)
-        self._upkeep.tick()
-        if self._waiters:
-            self._tick_waiters()
-        server.statistics.sample(server.clock.now_ms)
+        # Each step runs even if an earlier one raises. ExitStack calls them from the last to the first.
+        with ExitStack() as steps:
+            steps.callback(server.statistics.sample, server.clock.now_ms)
+            steps.callback(self._tick_waiters)
+            steps.callback(self._upkeep.tick)
+            steps.callback(server.tracking.shrink, server.options.tracking_table_max_keys)
+            if self._parked:
+                self.retry_parked()
 
     def _tick_waiters(self) -> None:
         """Behind active expiry, and behind whatever the node itself has changed."""
+        if not self._waiters:
+            return
         self._waiters.touch_due(self._server.clock.now_ms)
         self._unblocker.serve_ready()
         self._unblocker.expire()
