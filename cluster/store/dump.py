@@ -193,14 +193,13 @@ def _database(database: Keyspace, uses: Uses | None, count: Callable[[int], None
 
 def _keys(database: Keyspace, uses: Uses | None, count: Callable[[int], None]) -> Iterator[KeyRecord]:
     """All keys, expired ones that are still there among them: their DEL has not been propagated yet."""
-    for slot in database.slots:
+    for slot in filter(None, database.slots):
         for key, entry in slot.read_items():
             made = KeyRecord(database.index, key, _record(entry.value), entry.expire_ms)
             if uses is not None:
                 made.idle_s, made.frequency = uses(entry)
             yield made
-        if slot:
-            count(len(slot))
+        count(len(slot))
 
 
 def _record(value: Value) -> Record:

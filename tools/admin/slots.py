@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections.abc import Iterable
 from itertools import pairwise
 
@@ -10,12 +11,15 @@ SLOT_COUNT = 16384
 
 def ranges(slots: Iterable[int]) -> list[tuple[int, int]]:
     """Runs of neighbouring slots as (first, last), in order."""
+    ordered = sorted(set(slots))
     found: list[tuple[int, int]] = []
-    for slot in sorted(slots):
-        if found and found[-1][1] == slot - 1:
-            found[-1] = (found[-1][0], slot)
-        else:
-            found.append((slot, slot))
+    start = 0
+    while start < len(ordered):
+        # Within a run, slot minus index is constant, so its end can be found by bisection.
+        offset = ordered[start] - start
+        end = bisect_right(range(len(ordered)), offset, start, key=lambda index: ordered[index] - index)
+        found.append((ordered[start], ordered[end - 1]))
+        start = end
     return found
 
 
