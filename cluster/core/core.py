@@ -20,6 +20,7 @@ from starling.cluster.core.antientropy import AntiEntropy
 from starling.cluster.core.capabilities import CapabilityExchange
 from starling.cluster.core.effects import Address, Effect, Event, Persist
 from starling.cluster.core.election import Election
+from starling.cluster.core.epoch_grants import EpochGrants
 from starling.cluster.core.epochs import Epochs
 from starling.cluster.core.gossip import Gossip
 from starling.cluster.core.health import Health
@@ -38,6 +39,8 @@ from starling.cluster.core.orders import (
     HandOver,
     KeysLoaded,
     Located,
+    MarksChanged,
+    MarksReplicated,
     Meet,
     Order,
     OrderRefused,
@@ -62,6 +65,9 @@ from starling.cluster.core.roles import Roles
 from starling.cluster.core.roster import Base
 from starling.cluster.core.round_trip import RoundTrip
 from starling.cluster.core.settings import Settings
+from starling.cluster.core.slot_claims import SlotClaims
+from starling.cluster.core.slot_failover import SlotFailover
+from starling.cluster.core.slot_marks import SlotMark
 from starling.cluster.core.slots import Slots
 from starling.cluster.core.spare_replicas import SpareReplicas
 from starling.cluster.core.suspicion import Suspicion
@@ -162,6 +168,9 @@ class Core(Views):
         self._manual = ManualFailover(self, self._election, self._epochs)
         self._in_sync = InSyncSets(self, self._records, self._announcer)
         self._restart = Restart(self, self._records, self._in_sync, self._manual)
+        self._grants = EpochGrants(self, self._records, self._announcer, self._epochs, self._in_sync)
+        self._slot_claims = SlotClaims(self, self._slots, self._epochs, self._grants)
+        self._slot_failover = SlotFailover(self, self._slots, self._roles)
         self._spare = SpareReplicas(self, self._roles)
         self._health = Health(self)
         self._publishing = Publishing(self)
@@ -181,7 +190,9 @@ class Core(Views):
             self._capabilities,
         )
         self._room_ticks = tuple(room.tick for room in rooms_with_time)
-        self._room_deadlines = tuple(room.deadline_ms for room in (*rooms_with_time, self._health))
+        self._room_deadlines = tuple(
+            room.deadline_ms for room in (*rooms_with_time, self._health, self._grants)
+        )
         self._connect_rooms()
 
     def _connect_rooms(self) -> None:
@@ -199,7 +210,6 @@ class Core(Views):
         self._addresses.look = partial(self._prober.probe, helped=True)
         self._prober.assented = self._in_sync.answered
         self._in_sync.probe = self._prober.probe
-        self._epochs.renew = self._in_sync.renew_soon
         self._suspicion.probe = self._prober.probe
         self._suspicion.excuse = self._prober.excuse
         self._suspicion.silent = self._prober.silent
@@ -228,7 +238,7 @@ class Core(Views):
                 self.rehash(peer)
                 self.judged(peer)
         self.list_members()
-        owns = bool(self.me.claims)
+        owns = bool(self.me.claims or self.importing)
         self._slots.restore()
         self._roles.begin()
         if owns and self.members:
@@ -294,8 +304,8 @@ class Core(Views):
                 self._election.receive_refusal(peer, message)
             case bus.Update():
                 self._merge(message.claim, peer)
-            case bus.Ceded():
-                self._slots.receive_ceded(peer, message)
+            case bus.Ceded() | bus.StillMigrating() | bus.EpochRequest() | bus.EpochGrant():
+                self._receive_migration(peer, message)
             case bus.ViewRequest():
                 self._antientropy.receive_request(peer, message)
             case bus.View():
@@ -312,6 +322,18 @@ class Core(Views):
                 self._publishing.receive_receipt(peer, message)
             case bus.ShardPublished():
                 self._publishing.receive_sharded(message)
+
+    def _receive_migration(self, peer: Peer, message: bus.Message) -> None:
+        match message:
+            case bus.Ceded():
+                self._slots.receive_ceded(peer, message)
+            case bus.StillMigrating():
+                self._slot_failover.receive_still_migrating(peer, message)
+            case bus.EpochRequest():
+                self._merge(message.claim, peer)
+                self._grants.receive_request(peer, message)
+            case bus.EpochGrant():
+                self._grants.receive_grant(peer, message)
 
     def order(self, now_ms: int, order: Order) -> str:
         """Carries it out; what the reply's status says (mostly "OK"; BUMPEPOCH has more). Raises
@@ -348,6 +370,10 @@ class Core(Views):
                 self._migration.node(order)
             case KeysLoaded():
                 self._migration.keys_loaded(order)
+            case MarksReplicated():
+                self._slot_claims.replicated(order.slots)
+            case MarksChanged(claim) if claim is not None and (primary := self.primary()) is not None:
+                self._merge(claim, primary)
             case Replicate():
                 self._replicate(order)
             case DataLoaded():
@@ -442,6 +468,9 @@ class Core(Views):
 
     def _settle(self) -> None:
         """After an input: what follows from it, the disk before the others, and when we want to be called."""
+        self._slot_failover.update()
+        self._grants.settle_collision()
+        self._slot_claims.update()
         self._health.update()
         self._gossip.flush()
         if self.save_now or (self.save_due_ms is not None and self.now_ms >= self.save_due_ms):
@@ -476,11 +505,17 @@ class Core(Views):
             case bus.MemberFact():
                 return self._merge_member(fact)
             case bus.ClaimFact():
-                return self._slots.merge(fact)
+                return self._merge_claim(fact)
             case bus.DoubtFact():
                 return self._suspicion.merge_doubt(fact)
             case bus.FailFact():
                 return self._suspicion.merge_fail(fact, source)
+
+    def _merge_claim(self, fact: bus.ClaimFact) -> bool:
+        is_news = self._slots.merge(fact)
+        if is_news:
+            self._slot_failover.claim_changed(self.peers[fact.node_id])
+        return is_news
 
     def _merge_rumor(self, fact: bus.Fact, source: Peer) -> bool:
         news = self._merge(fact, source)
@@ -496,14 +531,17 @@ class Core(Views):
         return True
 
     def _receive_probe(self, peer: Peer, message: bus.Probe) -> None:
-        stale = peer.stale() or self._election.doubts(peer)
+        successor = self._records.slotless_successor(peer)
+        stale = peer.stale() or successor is not None or self._election.doubts(peer)
         if peer.stale():
             self._update(peer)
+        if successor is not None:
+            self.send(peer, bus.Update(self.me.node_id, self.current_epoch, successor.claim_fact()))
         if not stale:
             peer.assented_ms = self.now_ms
         if message.accused:
             self._suspicion.answer_accuser(peer, message.accused)
-        doubted = self._records.doubted() if peer.owned else ()
+        doubted = () if peer.is_replica else self._records.doubted()
         self._prober.receive_probe(peer, message, stale=stale, doubted=doubted)
         self._capabilities.probed_by(peer, message)
         self._compare(peer, message.view)
@@ -576,6 +614,14 @@ class Core(Views):
         self.synced = (self.synced or order.link_up) and not order.void
         self.primary_is_comparing = order.primary_is_comparing
         self.status_number += 1
+
+    def slot_marks(self) -> dict[int, SlotMark]:
+        """The open slots that this primary's replicas must know of."""
+        return self._slot_failover.marks()
+
+    def was_taken_back(self, slot: int) -> bool:
+        """Whether this node imported the slot, and the shard that it came from owns it again unasked."""
+        return self._slots.taken_back(1 << slot)
 
     @property
     def open_rumors(self) -> int:

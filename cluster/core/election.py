@@ -23,6 +23,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from starling.cluster.core import shards
 from starling.cluster.core.effects import Event
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.roles import Roles
@@ -100,7 +101,9 @@ class Election:
         """The primary to take over from, if this replica should do so now."""
         state = self._state
         primary = state.primary()
-        if not state.me.is_replica or primary is None or not primary.owned:
+        if not state.me.is_replica or primary is None or primary.is_replica:
+            return None
+        if not primary.owned and not state.primary_imports():
             return None
         if self.by_hand():
             return primary
@@ -292,7 +295,8 @@ class Election:
         if self._voted.get(epoch) == source.node_id:
             self._send_vote(source, epoch)
             return
-        if self._has_voted(epoch):
+        seat = self._seat(source)
+        if self._has_voted(epoch) or (seat is not None and epoch <= seat.granted_epoch):
             state.answer(source, VoteRefused(state.me.node_id, state.current_epoch, epoch))
             return
         why = self._why_not(source, message)
@@ -335,9 +339,9 @@ class Election:
 
     def _seat(self, source: Peer) -> Peer | None:
         """The primary whose place is asked for: a replica's, or its own, which it wants to hold anew."""
-        if source.owned and not source.is_replica:
-            return source
-        return self._state.peers.get(source.primary_id or "") if source.is_replica else None
+        if source.is_replica:
+            return self._state.peers.get(source.primary_id or "")
+        return source if source.owned or source.node_id in self._state.sync_records else None
 
     def _why_not(self, source: Peer, message: VoteRequest) -> str:
         state = self._state
@@ -360,6 +364,8 @@ class Election:
         again = self._voted.get(primary.voted_epoch) == source.node_id
         if primary.voted_ms and state.now_ms - primary.voted_ms < wait_ms and not again:
             return "can't vote about this master before its time"
+        if not message.slots:
+            return self._why_not_slotless(source, primary, message)
         owner_ids = state.owners.among(message.slots)
         for owner_id in sorted(owner_ids):
             owner = state.peers[owner_id]
@@ -370,7 +376,17 @@ class Election:
         # It asks again, and what either has not heard yet it has heard by then.
         return "" if owner_ids == {primary.node_id} else "the slots that it claims are not its master's"
 
+    def _why_not_slotless(self, source: Peer, primary: Peer, message: VoteRequest) -> str:
+        """A primary that imports its first slots has keys to take over, but no slot to check the request
+        by."""
+        state = self._state
+        newer = primary if primary.owned or primary.is_replica else shards.successor(state, primary)
+        if newer is not None:
+            state.send(source, Update(state.me.node_id, state.current_epoch, newer.claim_fact()))
+        is_current = newer is None and message.config_epoch == primary.config_epoch
+        return "" if is_current else "its view of its master is not ours"
+
     def doubts(self, peer: Peer) -> bool:
         """Whether we have voted, not long ago, for someone to take over from this member."""
         wait_ms = 2 * self._state.settings.node_timeout_ms
-        return bool(peer.voted_ms) and self._state.now_ms - peer.voted_ms < wait_ms and peer.owned != 0
+        return bool(peer.voted_ms) and self._state.now_ms - peer.voted_ms < wait_ms and not peer.is_replica

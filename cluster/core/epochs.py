@@ -9,8 +9,6 @@ smaller or moves it to a greater epoch, and once nobody takes epochs by hand all
 
 from __future__ import annotations
 
-from collections.abc import Callable
-
 from starling.cluster.core.announce import Announcer
 from starling.cluster.core.orders import OrderRefused
 from starling.cluster.core.peers import Peer
@@ -22,7 +20,8 @@ class Epochs:
     def __init__(self, state: State, announcer: Announcer) -> None:
         self._state = state
         self._announcer = announcer
-        self.renew: Callable[[], None] = lambda: None
+        self.collided_epoch: int | None = None
+        """A config epoch that this node has to leave with the consent of a majority (epoch_grants.py)."""
 
     def take_greatest(self) -> bool:
         """Gives this node the greatest config epoch unless it has it already. The caller announces it.
@@ -84,7 +83,7 @@ class Epochs:
         if self._state.settings.write_acks:
             # We may have been replaced without knowing it, and a greater epoch would take the slots back,
             # with all that the new owner has acknowledged: this one a majority has to give.
-            self.renew()
+            self.collided_epoch = me.config_epoch
             return
         self._take_next()
         self._state.trace(

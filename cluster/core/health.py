@@ -123,7 +123,9 @@ class Health:
         state = self._state
         primary = state.primary()
         followed = primary.owned if primary is not None else 0
-        served_for = (state.is_ok, state.me.is_replica, state.me.owned, followed, *state.migrating)
+        # A missing key of an open slot needs a redirect, on a replica too.
+        open_slots = state.replicated_marks if state.me.is_replica else state.migrating
+        served_for = (state.is_ok, state.me.is_replica, state.me.owned, followed, *open_slots)
         if served_for == self._served_for:
             return
         self._served_for = served_for
@@ -132,8 +134,9 @@ class Health:
             read = followed
         elif state.is_ok:
             served = state.me.owned
-            if state.migrating:
-                served = slotset.without(served, slotset.from_slots(state.migrating))
+        if open_slots:
+            mask = slotset.from_slots(open_slots)
+            served, read = slotset.without(served, mask), slotset.without(read, mask)
         _mark(state.serving, self._served, served)
         _mark(state.reading, self._read, read)
         self._served, self._read = served, read

@@ -75,7 +75,7 @@ class InSyncSets:
         return self._record is not None and self.asked != self.agreed
 
     def _leads(self) -> bool:
-        return not self._state.me.is_replica and bool(self._state.me.owned)
+        return self._state.can_be_failed_over()
 
     def _ask(self, members: tuple[str, ...]) -> None:
         state = self._state
@@ -241,12 +241,16 @@ class InSyncSets:
     def leased_until_ms(self) -> int:
         """Up to when what we hold is known to be the newest; the core's clock."""
         state = self._state
-        return self._leased_ms if state.quorum() > 1 else state.now_ms + state.settings.node_timeout_ms
+        return (
+            self._leased_ms
+            if state.quorum() > bool(state.me.owned)
+            else state.now_ms + state.settings.node_timeout_ms
+        )
 
     def _lease_ms(self) -> int:
         state = self._state
         timeout_ms = state.settings.node_timeout_ms
-        others = state.quorum() - 1
+        others = state.quorum() - bool(state.me.owned)
         answers = {node_id: self._answered.get(node_id, (0, ())) for node_id in state.primary_ids}
         doubted = {*self._records.doubted()}
         for sent_ms, doubts in answers.values():

@@ -37,7 +37,8 @@ class Migration:
         return peer
 
     def _changed(self) -> None:
-        self._state.save(now=True)
+        # After a power cut a lost mark would hide the keys that have moved.
+        self._state.save(now=True, durable=bool(self._state.settings.write_acks))
         self._state.emit(ServingChanged())
 
     def migrating(self, order: SetSlotMigrating) -> None:
@@ -46,13 +47,19 @@ class Migration:
             raise OrderRefused(f"ERR I'm not the owner of hash slot {order.slot}")
         target = self._target(order.node_id, "I don't know about node")
         before = self._state.member(self._state.migrating.get(order.slot, ""))
-        if before not in (None, target) and not before.is_replica and not before.failed:
+        if before is not None and before is not target and self._can_go_on(before):
             # Two tools at once: each would move some of the keys to its own target, and whichever target gets
             # the slot last has the other one delete what it was given.
             raise OrderRefused(f"ERR Hash slot {order.slot} is already migrating to {before.node_id}")
         self._state.migrating[order.slot] = target.node_id
         self._slots.let_go(1 << order.slot)
         self._changed()
+
+    def _can_go_on(self, target: Peer) -> bool:
+        """Whether the target of a migration is up, or has a replica that can take over the moved keys."""
+        state = self._state
+        shard = (target, *(state.peers[node_id] for node_id in state.followers.of(target.node_id)))
+        return not target.is_replica and not all(peer.failed for peer in shard)
 
     def importing(self, order: SetSlotImporting) -> None:
         self._require_primary()
@@ -72,7 +79,7 @@ class Migration:
 
         The target takes a fresh config epoch without asking anyone: its claim must win over the source's. Two
         targets that do so at the same time collide, which epochs.py settles; they claim different slots, so
-        that meanwhile nobody's slot is in doubt.
+        that meanwhile nobody's slot is in doubt. With cluster-write-acks it asks first (slot_claims.py).
         """
         self._require_primary()
         state = self._state
@@ -86,6 +93,11 @@ class Migration:
             )
         if not order.keys_left:
             state.migrating.pop(slot, None)
+        if target is not state.me:
+            state.accepted = slotset.without(state.accepted, 1 << slot)
+        if target is state.me and slot in state.importing and state.claims_need_consent():
+            self._slots.accept(1 << slot)
+            return
         if target is state.me:
             imported = state.importing.pop(slot, None) is not None
             if imported and self._epochs.take_greatest():
@@ -130,6 +142,6 @@ class Migration:
                     f"I have keys for slot {slot}, but the slot is assigned to another node. "
                     "Setting it to importing state.",
                 )
-                state.save(now=True)
+                self._changed()
         if unassigned:
             self._slots.claim(slotset.from_slots(unassigned))

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from dataclasses import field
 from typing import TypeAlias
 
+from starling.protocol.gossip.messages import ClaimFact
 from starling.protocol.position import DataReport
 from starling.protocol.values import value
 
@@ -65,6 +67,20 @@ class SetSlotNode:
     slot: int
     node_id: str
     keys_left: int
+
+
+@value
+class MarksChanged:
+    """The primary has changed this replica's `replicated_marks`. `claim` is what it claimed at that point."""
+
+    claim: ClaimFact | None
+
+
+@value
+class MarksReplicated:
+    """The in-sync replicas know that this node has accepted these slots (a slotset)."""
+
+    slots: int = field(repr=False)
 
 
 @value
@@ -181,4 +197,5 @@ Order: TypeAlias = (
     Meet | Forget | AddSlots | DelSlots | FlushSlots | SetSlotMigrating | SetSlotImporting | SetSlotStable
     | SetSlotNode | KeysLoaded | Replicate | Failover | HandOver | Reset | BumpEpoch | SetConfigEpoch
     | SaveConfig | ReplicationStatus | ProposeInSync | Located | Publish | DataLoaded | ReplicaReported
+    | MarksChanged | MarksReplicated
 )  # fmt: skip

@@ -27,6 +27,7 @@ class Peer:
     are those for clients, 0 where there is none. `shard_id` is the shard's where that is not named after
     this primary. `line` is how it was last written (snapshot.py), and `line_made_of` what that was made of.
     `capabilities` is None until the member has answered a query (capabilities.py).
+    `granted_epoch` is the greatest config epoch that this node has granted to it (epoch_grants.py).
     """
 
     node_id: str
@@ -60,6 +61,7 @@ class Peer:
     reachable: bool = False
     voted_ms: int = 0
     voted_epoch: int = 0
+    granted_epoch: int = 0
     assented_ms: int = 0
     led_ms: int = 0
     wants_replicas: bool = False

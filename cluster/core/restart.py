@@ -72,7 +72,7 @@ class Restart:
 
     def _has_slots(self) -> bool:
         me = self._state.me
-        return bool(me.claims or me.owned)
+        return bool(me.claims) or self._state.can_be_failed_over()
 
     def _replica_ids(self) -> set[str]:
         return {*self._state.followers.of(self._state.me.node_id), *self._in_sync_ids()}
@@ -233,7 +233,7 @@ class Restart:
         """Our primary has restarted and asks us to take over."""
         state = self._state
         follows = state.me.is_replica and state.me.primary_id == source.node_id
-        if (not state.me.is_replica and state.me.owned) or not source.owned:
+        if state.can_be_failed_over() or not (source.owned or (follows and state.primary_imports())):
             # If it leads and we have not heard of it yet, we may have its data all the same. It asks again.
             return
         if follows and state.synced and state.syncing:

@@ -33,9 +33,16 @@ class Roles:
         me.claims, me.shard_id = 0, ""
         self._state.migrating.clear()
         self._state.importing.clear()
+        self._state.accepted = 0
         self.abandon()
         self._announcer.claim()
         self.tell_node()
+
+    def follow_successor(self, successor: Peer) -> None:
+        """Becomes a replica of the node that has taken over this shard."""
+        text = f"Configuration change detected. Reconfiguring myself as a replica of {successor.node_id}"
+        self._state.trace("warning", text)
+        self.follow(successor, same_data=True)
 
     def _has_kept_its_promise(self) -> bool:
         """Whether this primary has all that it ever acknowledged, by agreement with the voters. They know

@@ -50,7 +50,9 @@ def route(
         if down is not None:
             return down
     mine = owner is state.me
-    target = state.peers.get(state.migrating.get(slot, "")) if mine else None
+    reads_replica = readonly and not writes and state.me.primary_id == owner.node_id
+    target_id = state.replicated_target(slot) if reads_replica else state.migrating.get(slot, "")
+    target = state.peers.get(target_id) if mine or reads_replica else None
     importing = not mine and slot in state.importing
     if migrate and (target is not None or importing):
         return None
@@ -58,7 +60,7 @@ def route(
         return TRY_AGAIN if missing < keys else _redirect(state, "ASK", slot, target, by_tls=by_tls)
     if importing and asking:
         return TRY_AGAIN if keys > 1 and missing else None
-    if mine or (readonly and not writes and state.me.primary_id == owner.node_id):
+    if mine or reads_replica:
         return None
     return _redirect(state, "MOVED", slot, owner, by_tls=by_tls)
 

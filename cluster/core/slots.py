@@ -40,6 +40,7 @@ from __future__ import annotations
 from functools import reduce
 from operator import or_
 
+from starling.cluster.core import shards
 from starling.cluster.core.announce import Announcer
 from starling.cluster.core.effects import Event, ServingChanged, SlotsChanged
 from starling.cluster.core.epochs import Epochs
@@ -74,6 +75,8 @@ class Slots:
         """What DELSLOTS has taken from this node, and nobody else has claimed yet."""
         self._imported = 0
         """What this node has got from others, who may claim it still."""
+        self._imported_from: dict[str, int] = {}
+        """The slots that this node has imported and not passed on, by the id of their previous shard."""
         self._answers_left = 0
         self._overridden = 0
         self._override_ends_ms: int | None = None
@@ -155,7 +158,8 @@ class Slots:
     def _may_outbid(self) -> bool:
         """Where nothing acknowledged may be lost, not while we may have been replaced without knowing it: a
         greater epoch would take all slots back."""
-        return self._state.is_ok or not self._state.settings.write_acks
+        state = self._state
+        return not state.settings.write_acks or (state.is_ok and not state.claims_need_consent())
 
     def _expect(self, heir: Peer | None, slots: int) -> None:
         """A primary that has given slots away, or was replaced, may be heard before the one that has them
@@ -269,6 +273,7 @@ class Slots:
         me = self._state.me
         lost = without(mine_before, me.owned)
         gained = without(me.owned, mine_before)
+        self._reclaim(lost & self._imported)
         winner = None
         if lost and not me.owned and not me.is_replica:
             winner = self._winner(lost, mine_before)
@@ -280,11 +285,44 @@ class Slots:
         if lost or gained:
             self._mine_changed(gained, lost, follows=winner is not None)
         if winner is not None:
+            same_data = shards.same_shard(self._state, winner, me)
             self._state.trace(
                 "warning",
                 f"Configuration change detected. Reconfiguring myself as a replica of {winner.node_id}",
             )
-            self._roles.follow(winner, same_data=winner.owned == (mine_before or primarys_before))
+            self._roles.follow(winner, same_data=same_data)
+
+    def _reclaim(self, slots: int) -> None:
+        """Accepts freshly imported slots again that a late claim of their source has won back."""
+        state = self._state
+        if not (slots and self._answers_left and state.claims_need_consent()):
+            return
+        for node_id in state.owners.among(slots):
+            owner = state.peers[node_id]
+            if not shards.same_shard(state, owner, state.me):
+                self.accept(slots & owner.owned)
+        self._answers_left -= 1
+
+    def accept(self, slots: int) -> None:
+        """Leaves it to slot_claims.py to claim these slots, and imports them until then."""
+        state = self._state
+        for slot in slotset.to_slots(slots):
+            if owner_id := state.owners.id_of(slot) or state.importing.get(slot):
+                state.importing[slot] = owner_id
+                state.accepted |= 1 << slot
+        state.save(now=True)
+        state.emit(ServingChanged())
+
+    def taken_back(self, slots: int) -> bool:
+        """Whether the shard that this node imported one of these slots from owns it again. That happens when
+        the source's replica is elected before it hears that the migration is over."""
+        state = self._state
+        owners = (state.peers[node_id] for node_id in state.owners.among(slots))
+        return any(slots & peer.owned & self._imported_from.get(state.shard_id(peer), 0) for peer in owners)
+
+    def handed_over(self) -> dict[int, str]:
+        """The slots that this node has given away, until their new owner claims them; each with that node."""
+        return {slot: node_id for node_id, slots in self._ceded.items() for slot in slotset.to_slots(slots)}
 
     def _winner(self, lost: int, before: int) -> Peer | None:
         """Whom to follow, now that the last slot is gone: who has taken over the shard, even if some of its
@@ -294,12 +332,24 @@ class Slots:
         heirs = [peer for peer in state.members if peer.owned and state.shard_id(peer) == shard_id]
         if heirs:
             return max(heirs, key=lambda peer: peer.config_epoch)
+        if self._may_hold_keys(lost):
+            return None
         for slot in slotset.to_slots(lost):
             winner = state.owners[slot]
             if winner is not None and winner is not state.me:
                 whole = winner.owned == before
                 return winner if whole or state.settings.allow_replica_migration else None
         return None
+
+    def _may_hold_keys(self, lost: int) -> bool:
+        """Whether this shard may have the only copy of some keys, though it has lost its last slots. A full
+        sync from another shard would destroy them."""
+        state = self._state
+        if state.me.is_replica:
+            # It follows its primary if that one moves.
+            return state.primary_imports() or bool(state.settings.write_acks)
+        unasked = without(lost, slotset.from_slots(state.migrating) | _union(self._ceded))
+        return bool(state.importing or self.taken_back(lost) or (unasked and state.settings.write_acks))
 
     def _mine_changed(self, gained: int, lost: int, *, follows: bool = False) -> None:
         """`follows`: this node is about to be a replica of whoever has its slots now. It keeps the keys then
@@ -312,6 +362,9 @@ class Slots:
             for slot in slotset.to_slots(gained):
                 state.importing.pop(slot, None)
             state.emit(SlotsChanged(tuple(slotset.to_slots(gained)), anothers))
+            if state.settings.write_acks:
+                # After a power cut this node must neither drop a slot that it has nor claim one that it gave.
+                state.save(durable=True)
         state.emit(ServingChanged())
         state.save()
 
@@ -367,8 +420,15 @@ class Slots:
 
     def receive_ceded(self, source: Peer, message: Ceded) -> None:
         """Claims what was given to this node, unless it has gone on to a third one since."""
-        given = message.slots & (source.owned | self._state.uncovered)
-        if given and not self._state.me.is_replica and self._may_outbid():
+        state = self._state
+        given = without(message.slots & (source.owned | state.uncovered), _union(self._ceded))
+        # A late message may be about a slot that has gone back since, for which the sender took a new epoch.
+        if not given or state.me.is_replica or message.epoch < source.config_epoch:
+            return
+        if state.claims_need_consent():
+            state.importing.update(dict.fromkeys(slotset.to_slots(given), source.node_id))
+            self.accept(given)
+        elif self._may_outbid():
             count = given.bit_count()
             text = f"Claiming slots that node {source.node_id} has given to this one: {count}"
             self._state.trace("notice", text)
@@ -378,6 +438,7 @@ class Slots:
     def let_go(self, slots: int) -> None:
         """Another node may take these now."""
         self._imported = without(self._imported, slots)
+        self._imported_from = _without(self._imported_from, slots)
 
     def _given_away(self) -> int:
         return _union(self._ceded) if self._state.me.config_epoch > self._ceded_epoch else 0
@@ -385,18 +446,29 @@ class Slots:
     def claim(self, slots: int, *, imported: bool = False) -> None:
         """Claims slots for this node and binds them here at once."""
         self._take_back(slots)
+        self._state.accepted = without(self._state.accepted, slots)
         if imported:
+            self._note_sources(slots)
+            if without(slots, self._imported) or not self._state.claims_need_consent():
+                self._answers_left = ANSWERS_MAX
             self._imported |= slots
-            self._answers_left = ANSWERS_MAX
             self._override_ends_ms = self._state.now_ms + OVERRIDE_MS
         self._state.me.claims |= slots
         self._announcer.claim()
         self.bind(slots, self._state.me)
 
+    def _note_sources(self, slots: int) -> None:
+        state = self._state
+        for node_id in state.owners.among(slots):
+            source = state.peers[node_id]
+            self._imported_from = _with(self._imported_from, state.shard_id(source), slots & source.owned)
+
     def take_over(self, slots: int) -> None:
         """Weighs after this node has become the owner of a whole shard."""
         self._overridden = without(self._overridden, slots)
         self._take_back(slots)
+        # What it imported in an earlier term may have moved on since.
+        self.let_go(slotset.ALL_SLOTS)
         self.weigh(slots)
 
     def _take_back(self, slots: int) -> None:
@@ -450,7 +522,7 @@ class Slots:
         self._ceded.clear()
         self._expected.clear()
         self._deleted = 0
-        self._imported = 0
+        self.let_go(slotset.ALL_SLOTS)
         self._overridden = 0
         self._override_ends_ms = None
         for peer in self._state.peers.values():

@@ -10,8 +10,10 @@ from starling.cluster.core.hearsay import Hearsay
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.roster import Base, Ordered, Owners, PeerTable, place_of, with_id, without_id
 from starling.cluster.core.settings import Settings
+from starling.cluster.core.slot_marks import MarkKind, SlotMark
 from starling.cluster.core.viewhash import ViewHash
 from starling.cluster.core.watch import Watch
+from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import COUNTER_MAX, EPOCH_STEP_MAX, Message, SyncRecord
 from starling.protocol.gossip.slotset import ALL_SLOTS, SLOTS
 
@@ -35,6 +37,9 @@ class State:
     may make a primary an orphan: judgements, new owners, new replicas.
     `by_link` are the ids of members that datagrams do not reach (datagrams.py); `came_by_link` says that
     the message at hand has come by a TCP link.
+    `accepted` are the importing slots that were assigned to this node, which has yet to claim them.
+    `replicated_marks` are the open slots as of this node's replication offset, whatever its role.
+    `waits_for_replicas` is set by a node that reports when its replicas have them (MarksReplicated).
     `incarnation_kept` is an incarnation that none was given above, as nodes.conf has it.
     `synced` says that this replica has had a link to a primary since it became one.
     `sync_records` are what primaries have said of who is in sync, by their ids; `sync_kept` are
@@ -71,6 +76,9 @@ class State:
         self.uncovered = 0 if base.peers else ALL_SLOTS
         self.migrating: dict[int, str] = {}
         self.importing: dict[int, str] = {}
+        self.accepted = 0
+        self.replicated_marks: dict[int, SlotMark] = {}
+        self.waits_for_replicas = False
         self.messages_sent: dict[str, int] = {}
         self.messages_received: dict[str, int] = {}
         self.by_link: set[str] = set()
@@ -112,6 +120,28 @@ class State:
     def primary(self) -> Peer | None:
         """The primary that this node follows."""
         return self.peers.get(self.me.primary_id) if self.me.primary_id else None
+
+    def can_be_failed_over(self) -> bool:
+        """Whether this primary has data for a replica to take over: it owns slots, or imports its first."""
+        if self.me.is_replica:
+            return False
+        return bool(self.me.owned) or (bool(self.importing) and self._voters_support_slot_failover())
+
+    def claims_need_consent(self) -> bool:
+        """Whether an imported slot may be claimed only with the consent of replicas and voters."""
+        return bool(self.settings.write_acks) and self._voters_support_slot_failover()
+
+    def _voters_support_slot_failover(self) -> bool:
+        return not any(voter.lacks(Capability.SLOT_FAILOVER) for voter in self.primaries)
+
+    def replicated_target(self, slot: int) -> str:
+        """The node that this replica's primary is migrating the slot to, or ""."""
+        mark = self.replicated_marks.get(slot)
+        return mark.node_id if mark is not None and mark.kind is MarkKind.MIGRATING else ""
+
+    def primary_imports(self) -> bool:
+        """Whether this replica's primary is importing a slot."""
+        return any(mark.kind is not MarkKind.MIGRATING for mark in self.replicated_marks.values())
 
     def quorum(self) -> int:
         """How many of the primaries that own slots are a majority."""

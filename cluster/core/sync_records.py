@@ -28,6 +28,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
+from starling.cluster.core import shards
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import State
 from starling.protocol.gossip.messages import InSync, InSyncReceipt, SyncRecord
@@ -126,8 +127,18 @@ class SyncRecords:
         """Below which term we take no word of this owner's: we have voted to replace it, or for whom it has
         replaced to stay."""
         claimants = [each for each in self._state.members if each.stale() and each.claims & owner.owned]
+        if not owner.owned:
+            claimants += [each for each in self._state.members if shards.supersedes(self._state, owner, each)]
         votes = [epoch for epoch, slots in self._voted_about.items() if slots & owner.owned]
         return max(*votes, *(self._fence(each) for each in (owner, *claimants)), 0)
+
+    def has_voted_against(self, primary: Peer) -> bool:
+        """Whether this node has voted to replace the primary in its current config epoch."""
+        return self._seat_fence(primary) > primary.config_epoch
+
+    def slotless_successor(self, peer: Peer) -> Peer | None:
+        """The node that has taken over from a primary without slots. Lost slots show it for the others."""
+        return None if peer.is_replica or peer.claims else shards.successor(self._state, peer)
 
     def all(self) -> tuple[SyncRecord, ...]:
         return tuple(self._state.sync_records.values())
@@ -172,7 +183,10 @@ class SyncRecords:
         )  # fmt: skip
 
     def _may_take(self, source: Peer, record: SyncRecord, known: SyncRecord | None) -> bool:
-        if source.is_replica or not source.owned or record.term > source.config_epoch:
+        if source.is_replica or record.term > source.config_epoch:
+            return False
+        # A primary that imports its first slots owns none, and claims none.
+        if not source.owned and (source.claims or self.slotless_successor(source) is not None):
             return False
         if known is not None and _age(known) > _age(record):
             return False
@@ -184,7 +198,10 @@ class SyncRecords:
         if self._is_just_seated():
             return True
         since_ms = state.now_ms - state.settings.node_timeout_ms
-        return any(peer.assented_ms > since_ms and peer.stale() for peer in state.members)
+        return any(
+            peer.assented_ms > since_ms and (peer.stale() or self.slotless_successor(peer) is not None)
+            for peer in state.members
+        )
 
     def _is_just_seated(self) -> bool:
         state = self._state

@@ -126,11 +126,14 @@ def routed(server: Server, request: Request) -> Reply:
     missing = 0
     # Channels have no place of their own: they move with their slot, at once. MIGRATE goes on in any case.
     on_channels, migrates = request.any("pubsub"), request.entry.name == "migrate"
-    if not (on_channels or migrates) and (slot in core.migrating or slot in core.importing):
+    is_open = slot in core.migrating or slot in core.importing or slot in core.replicated_marks
+    if is_open and not (on_channels or migrates):
         # Each key once: a key named twice is still one key that may have moved.
         peek = server.databases[0].peek
         keys = list(dict.fromkeys(keys))
-        missing = len([1 for key in keys if peek(key) is None])
+        # A key in doubt has not moved, even if it is gone: the target's copy of it is stale.
+        in_doubt = server.slot_state.in_doubt.get(slot, ())
+        missing = len([1 for key in keys if peek(key) is None and key not in in_doubt])
     session = request.session
     refusal = core.route(
         slot,
@@ -275,6 +278,9 @@ def unpaused(server: Server, request: Request) -> Reply:
     if request.session.kind is Kind.REPLICA:
         return OPEN
     if server.paused(writes=request.any("write") or request.any("may_replicate")):
+        return LATER
+    # SETSLOT writes to the replication stream, which stands still during a manual failover.
+    if server.replication.holds_still and request.entry.name == "cluster|setslot":
         return LATER
     # A script may touch keys that it does not name.
     if server.in_transfer and (request.any("runs_scripts") or _touches_transfer(server, request)):

@@ -23,6 +23,8 @@ class Need:
     asked_ms: int
     until_ms: int
     writes: bool
+    redirects: bool = False
+    """The reply sends the client to another shard, so the offset must be on enough replicas too."""
 
 
 class HeldReplies:
@@ -54,7 +56,8 @@ class HeldReplies:
             elif need.writes:
                 may_leave = need.offset <= acknowledged
             else:
-                may_leave = need.offset <= confirmed and need.asked_ms <= leased_ms
+                safe = acknowledged if need.redirects else confirmed
+                may_leave = need.offset <= safe and need.asked_ms <= leased_ms
             if may_leave or need is None:
                 out += data
             elif now_ms >= need.until_ms:

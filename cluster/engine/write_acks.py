@@ -14,8 +14,13 @@ and what may be said to clients meanwhile:
 In a new term nothing is answered before the first agreement: what this node had when it began counts as
 answered.
 
-A primary without slots has no agreement, as nobody is elected in its place. It is written to all the same:
-the keys of its first slots come before these. Then all its replicas that are in step count as in sync.
+An ASK redirect says that a key is gone from here, and the client then writes it on another shard. It is held
+until enough replicas have every write so far, or a successor could bring the old key back. So is a list of
+the keys that a migrating slot has left, on which a tool decides that the migration is complete.
+
+A primary that neither owns nor imports slots has no agreement, as nobody is elected in its place. Nor has one
+that imports its first slots while some voters run an older release. Then all its connected replicas count as
+in sync.
 """
 
 from __future__ import annotations
@@ -29,6 +34,7 @@ from starling.cluster.session.session import Kind, Session
 from starling.protocol.resp.types import QUEUED, ErrorReply, Reply
 
 DATA_FLAGS = frozenset(("readonly", "write", "may_replicate"))
+KEY_LISTINGS = frozenset(("cluster|getkeysinslot", "cluster|countkeysinslot"))
 
 
 class Waiting(Protocol):
@@ -48,7 +54,7 @@ class WriteAcks:
         self._core = server.core
         self.is_on = False
         self.acknowledged = self.confirmed = -1
-        self._written = 0
+        self._written = self._term_offset = 0
         self._asked_for = 0
         self._acked: dict[str, int] = {}
         self._owed: dict[str, tuple[int, int]] = {}
@@ -71,11 +77,28 @@ class WriteAcks:
         if session.write_offset != before:
             self._written = max(self._written, session.write_offset)
             return Need(session.write_offset, now_ms, until_ms, writes=True)
-        if type(reply) is ErrorReply or reply is QUEUED or not self._is_about_data(argv):
+        if type(reply) is ErrorReply:
+            redirects = reply.startswith(b"ASK ")
+            if not redirects:
+                return None
+        else:
+            redirects = self._lists_migrating_slot(argv)
+            if reply is QUEUED or not (redirects or self._is_about_data(argv)):
+                return None
+        self._written = max(self._written, self._server.slot_state.write_offset)
+        # What this node had when its term began counts as acknowledged.
+        redirects = redirects and self._written > self._term_offset
+        if (
+            self.acknowledged if redirects else self.confirmed
+        ) >= self._written and self.leased_ms() >= now_ms:
             return None
-        if self.confirmed >= self._written and self.leased_ms() >= now_ms:
-            return None
-        return Need(self._written, now_ms, until_ms, writes=False)
+        return Need(self._written, now_ms, until_ms, writes=False, redirects=redirects)
+
+    def _lists_migrating_slot(self, argv: list[bytes]) -> bool:
+        if self._core is None or not self._core.migrating:
+            return False
+        spec = self._server.runner.lookup(argv)
+        return spec is not None and spec.name in KEY_LISTINGS and int(argv[2]) in self._core.migrating
 
     def _is_about_data(self, argv: list[bytes]) -> bool:
         spec = self._server.runner.lookup(argv)
@@ -159,7 +182,7 @@ class WriteAcks:
     def _begin_term(self, now_ms: int) -> None:
         self._acked.clear()
         self._owed.clear()
-        self._written = self._replication.offset
+        self._written = self._term_offset = self._replication.offset
         self._asked_for = 0
         self.acknowledged = self.confirmed = -1
         self._term_since_ms = now_ms
@@ -169,6 +192,7 @@ class WriteAcks:
         core = self._core
         if core is None or core.me.is_replica or self._replication.primary is not None:
             return
+        self._written = max(self._written, self._server.slot_state.write_offset)
         before = self.acknowledged, self.confirmed
         agreed, asked = self._agreed(), core.asked_in_sync or ()
         if agreed is not None:
@@ -183,7 +207,7 @@ class WriteAcks:
             self.release()
 
     def _note_slots(self, now_ms: int) -> None:
-        if self._core is not None and self._core.me.owned:
+        if self._core is not None and self._core.can_be_failed_over():
             if self._was_without_slots():
                 self._term_since_ms = now_ms
             self._owned_ms = now_ms
@@ -194,8 +218,8 @@ class WriteAcks:
         return self._owned_ms is None or self._now_ms - self._owned_ms > timeout_ms
 
     def _has_no_successor(self) -> bool:
-        """Whether this primary has no slots, for which somebody could be elected."""
-        return self._core is not None and not self._core.me.owned and self._was_without_slots()
+        """Whether this primary has nothing for which somebody could be elected."""
+        return self._core is not None and not self._core.can_be_failed_over() and self._was_without_slots()
 
     def _agreed(self) -> tuple[str, ...] | None:
         """The replicas that the voters know of; None where they know of none, or of no promise."""

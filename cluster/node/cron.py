@@ -65,6 +65,7 @@ class Cron:
         yield "keyspace", node.engine.tick
         yield "replication", node.replicas.tick
         yield "write acks", lambda: node.write_acks.tick(node.world.now_ms())
+        yield "open slots", node.replication_advanced
         yield "failover", node.failover.tick
         if not node.server.loading and not node.server.scripting.is_halted:
             # If both are scheduled, the AOF rewrite goes first, as in Redis.

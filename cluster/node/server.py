@@ -26,6 +26,7 @@ from starling.cluster.node.driver import CoreDriver, update_settings
 from starling.cluster.node.errors import ErrorLog
 from starling.cluster.node.log import Log
 from starling.cluster.node.nodes_conf import load_core
+from starling.cluster.node.open_slots import OpenSlots
 from starling.cluster.node.packet_filter import is_dropped
 from starling.cluster.node.persistence.aof import AppendOnly
 from starling.cluster.node.persistence.aof_folder import AofFolder
@@ -93,19 +94,11 @@ class Node:
         """Where the cluster bus listens; stays when CONFIG SET moves the port for clients."""
         update_settings(self.settings, options, self.bus_port)
         self.core = self._load_core() if options.cluster_enabled else None
-        self.server = Server(
-            options=options,
-            clock=self.clock,
-            random=world.random,
-            databases=[Keyspace(self.clock, index) for index in range(self._database_count())],
-            replication=self.replication,
-            core=self.core,
-            host=self,
-            started_ms=self.clock.now_ms,
-        )
+        self.server = self._build_server()
         load_users(self.server.users, world.files, options)
         self.engine = Engine(self.server)
         self.write_acks = WriteAcks(self.server)
+        self.open_slots = OpenSlots(world, self.server, self.core, self.write_acks) if self.core else None
         self.disk = Disk(world, self.log, self.server, self._rdb_aux)
         folder = AofFolder(world.files, self.log, options)
         self.loading = Loading(world, self.log, self.server)
@@ -125,6 +118,18 @@ class Node:
         self._changes = Changes(self)
         self.cron = Cron(self)
         self._is_starting = self.is_loaded = self._stopped = False
+
+    def _build_server(self) -> Server:
+        return Server(
+            options=self.options,
+            clock=self.clock,
+            random=self.world.random,
+            databases=[Keyspace(self.clock, index) for index in range(self._database_count())],
+            replication=self.replication,
+            core=self.core,
+            host=self,
+            started_ms=self.clock.now_ms,
+        )
 
     # start
 
@@ -305,6 +310,8 @@ class Node:
         if self.is_loaded and self.core is not None and not (self.core.hollow or self.core.me.is_replica):
             self.replication.pinned = None
         self.server.refresh()
+        if self.open_slots is not None:
+            self.open_slots.update()
         self.engine.serving_changed()
 
     def pause_writes(self, until_ms: int) -> None:
@@ -319,7 +326,13 @@ class Node:
     def in_sync_changed(self) -> None:
         """Held replies may go, writes may be let through, or a replica may be named to the voters."""
         self.write_acks.tick(self.world.now_ms())
+        self.replication_advanced()
         self.engine.retry_parked()
+
+    def replication_advanced(self) -> None:
+        """More of the replication stream may be on the replicas now."""
+        if self.open_slots is not None:
+            self.open_slots.check()
 
     def published(self, channel: bytes, message: bytes, *, sharded: bool) -> None:
         """A client of another node has published a message."""
@@ -403,6 +416,10 @@ class Node:
     def migrate(self, session: Session, request: Migration) -> None:
         self.transfers.start(session, request)
 
+    def setslot_done(self, session: Session, slot: int) -> Reply:
+        assert self.open_slots is not None
+        return self.open_slots.setslot_done(session, slot, may_wait=not self.engine.is_nested())
+
     def follow(self, primary: tuple[str, int] | None) -> None:
         self.log.role = "M" if primary is None else "S"
         # CONFIG GET and REWRITE tell whom we follow now: after a restart it is to be the same.
@@ -414,9 +431,13 @@ class Node:
                 self.replication.node_id = self.core.me.node_id
                 self.replication.primary_id = self.core.me.primary_id or ""
             self.replicas.follow(*primary)
+            self.transfers.demotions += 1
         self._changes.adjust_oom_score()
         self.engine.role_changed()
+        self.server.slot_state.write_offset = 0
         self.write_acks.role_changed(self.world.now_ms())
+        if self.open_slots is not None:
+            self.open_slots.role_changed()
 
     def begin_failover(self, target: tuple[str, int] | None, *, timeout_ms: int, forces: bool) -> None:
         self.failover.begin(target, timeout_ms=timeout_ms, forces=forces)

@@ -28,8 +28,8 @@ class StrayKeys:
         self._engine = engine
 
     def promoted(self) -> None:
-        """A replica has become a primary. It has the keys that its primary was importing, and was never told
-        that their slots are open: no tool would look for them."""
+        """A replica has become a primary. A predecessor of an older release did not replicate its open slots,
+        so no tool would look for the keys that it was importing."""
         core = self._server.core
         if core is not None:
             owned = filter(core.owners.id_of, self._server.databases[0].filled_slots())
@@ -37,9 +37,12 @@ class StrayKeys:
 
     def drop(self, slots: tuple[int, ...]) -> None:
         """Deletes the keys of slots that this node has lost: after GRACE_MS where another node owns them now.
-        Our replicas delete them as well."""
+        Our replicas delete them as well. Keys that may be the only copy stay, and their slot is opened."""
         core = self._server.core
         filled = list(filter(self._server.databases[0].slot_count, slots))
+        if core is not None:
+            wanted = core.owners.id_of if core.settings.write_acks else core.was_taken_back
+            core.order(self._world.now_ms(), KeysLoaded(tuple(filter(wanted, filled))))
         if core is not None and any(map(core.owners.id_of, filled)):
             later = partial(self._engine.when_idle, partial(self._drop_unwanted, filled))
             self._world.call_at(self._world.now_ms() + GRACE_MS, later)

@@ -12,6 +12,7 @@ from typing import TypeAlias
 from starling.cluster.replication import replication as words
 from starling.cluster.replication.replication import Replication
 from starling.cluster.spec.options import Options
+from starling.protocol import slot_records
 from starling.protocol.psync import (
     COMPARING_DATA,
     FIELD_ENDS,
@@ -382,6 +383,8 @@ class PrimaryLink:
             if word == b"replconf":
                 if [each.lower() for each in argv[1:2]] == [b"getack"]:
                     self._is_asked = True
+                elif slot_records.is_record(argv):
+                    self._batch.append(argv)
             elif word not in (b"ping", b""):
                 self._batch.append(argv)
                 self._batch_bytes = len(self._raw) + len(raw)

@@ -17,6 +17,7 @@ from starling.cluster.server.faults import Faults
 from starling.cluster.server.gauge import Allocated, Gauge
 from starling.cluster.server.journal import Journal
 from starling.cluster.server.scripting import Scripting
+from starling.cluster.server.slot_state import SlotState
 from starling.cluster.server.statistics import Statistics
 from starling.cluster.session.acl.denials import Denials
 from starling.cluster.session.acl.user import User
@@ -154,6 +155,9 @@ class Host(Protocol):
     def migrate(self, session: Session, request: Migration) -> None:
         """Starts a transfer; gives the session its reply when done."""
 
+    def setslot_done(self, session: Session, slot: int) -> Reply:
+        """Replicates what CLUSTER SETSLOT has changed; its reply, which may be LATER."""
+
     def follow(self, primary: tuple[str, int] | None) -> None:
         """Replicate from host and port, or (None) from nobody."""
 
@@ -265,7 +269,8 @@ class Server:
         "databases", "denials", "dirty", "events", "faults", "gauge", "host", "in_transfer", "journal",
         "lacks_in_sync", "leftovers", "lets_read", "loads_aside", "make_room", "monitors", "near_limit",
         "options", "ordinary_usec", "plain_bytes", "pubsub", "random", "replication", "runner", "save_failed",
-        "scripting", "sessions", "started_ms", "statistics", "tracking", "users", "waiters", "watches",
+        "scripting", "sessions", "slot_state", "started_ms", "statistics", "tracking", "users", "waiters",
+        "watches",
     )  # fmt: skip
 
     def __init__(
@@ -296,6 +301,7 @@ class Server:
         self.sessions: dict[int, Session] = {}
         self.dirty = 0
         self.journal = Journal(clock, options)
+        self.slot_state = SlotState(core, replication, self.journal)
         self.in_transfer: set[bytes] = set()
         self.watches = Watches()
         self.waiters = Waiters()
@@ -380,6 +386,13 @@ class Server:
                 "warning",
                 f"A library of functions that came with the data can't be loaded, and is only kept: {reason}",
             )
+
+    def keep_slot_state(self, aux: dict[bytes, bytes]) -> None:
+        """The data has been replaced by an RDB file with these auxiliary fields."""
+        try:
+            self.slot_state.load(aux)
+        except ValueError as error:
+            self.host.log("warning", f"Ignoring the open slots that came with the data: {error}")
 
     def touched(self, database: int, key: bytes, event: bytes, by: Session | None = None) -> None:
         """Tells whoever wants to know that a key has changed; `by` is the client that has changed it, which

@@ -404,6 +404,33 @@ class Ceded(Message):
 
 
 @value
+class StillMigrating(Message):
+    """The sender was migrating these slots to the receiver's predecessor. Needs SLOT_FAILOVER."""
+
+    kind: ClassVar[str] = "migrating"
+    slots: int = field(repr=False)
+
+
+@value
+class EpochRequest(Message):
+    """A primary asks for a greater config epoch; `claim` is its current one. Needs SLOT_FAILOVER."""
+
+    kind: ClassVar[str] = "epoch-req"
+    config_epoch: int
+    claim: ClaimFact
+
+
+@value
+class EpochGrant(Message):
+    """The sender will vote to replace the receiver only in a greater epoch. `doubted` is as in
+    InSyncReceipt."""
+
+    kind: ClassVar[str] = "epoch-ack"
+    config_epoch: int
+    doubted: tuple[str, ...]
+
+
+@value
 class ViewRequest(Message):
     """Tell me what you know where it is not what I know. `hashes` are those of the parts of the sender's
     view, a power of two. `spread` asks for the answer to be marked as that of another cluster (see View)."""

@@ -14,7 +14,7 @@ from starling.cluster.session.session import Session
 from starling.cluster.spec.options import Options
 from starling.cluster.store.clock import Clock
 from starling.cluster.store.keyspace import Keyspace
-from starling.protocol.resp.types import LATER, NO_REPLY, Reply
+from starling.protocol.resp.types import LATER, NO_REPLY, OK, Reply
 from starling.protocol.resp.writer import encode
 from tests.support.oracle import words
 
@@ -101,6 +101,9 @@ class NotingHost:
 
     def reload(self, *, saves: bool, flushes: bool) -> str | None:
         return self.refuses or None
+
+    def setslot_done(self, _session: Session, _slot: int) -> Reply:
+        return OK
 
     def migrate(self, session: Session, request: Migration) -> None:
         raise AssertionError("no transfer is expected here")

@@ -10,9 +10,11 @@ from starling.cluster.replication.primary import ONLINE
 from starling.cluster.replication.primary import Waiter as AckWaiter
 from starling.cluster.replication.replication import NO_FAILOVER
 from starling.cluster.server.context import Context
+from starling.cluster.session.session import Kind
 from starling.cluster.session.waiters import Waiter
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import SYNTAX, CommandError
+from starling.protocol import slot_records
 from starling.protocol.resp.types import LATER, OK, Reply, Status
 
 FOLLOW_SYNTAX = "args={host-port={host port:integer} | no-one={NO ONE}}"
@@ -241,6 +243,12 @@ def waitaof(ctx: Context, local_text: bytes, replicas_text: bytes, timeout_text:
 )
 def replconf(ctx: Context, *_words: bytes) -> Reply:
     """Tells a primary about the replica on this connection, and how far it is."""
+    if ctx.session.kind is Kind.PRIMARY and slot_records.is_record(ctx.argv):
+        try:
+            ctx.server.slot_state.apply(ctx.argv[2], is_loading=ctx.server.loading)
+        except ValueError as error:
+            raise CommandError(f"ERR {error}") from None
+        return OK
     return ctx.server.host.become_replica_link(ctx.session, "REPLCONF", ctx.argv)
 
 

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
+from itertools import islice
 
 from starling.cluster.commands.arguments import integer, integer_between
 from starling.cluster.commands.cluster.members import ADMIN, core_of, key_count, ordered, text
@@ -10,6 +11,7 @@ from starling.cluster.core.orders import (
     AddSlots,
     DelSlots,
     FlushSlots,
+    Order,
     SetSlotImporting,
     SetSlotMigrating,
     SetSlotNode,
@@ -113,19 +115,33 @@ def cluster_setslot(ctx: Context, slot_word: bytes, action: bytes, *words: bytes
     if core_of(ctx).me.is_replica:
         raise CommandError("ERR Please use SETSLOT only with masters.")
     slot = slot_number(slot_word)
-    name = action.lower()
+    ordered(ctx, _setslot_order(ctx, slot, action.lower(), words))
+    return ctx.server.host.setslot_done(ctx.session, slot)
+
+
+def _setslot_order(ctx: Context, slot: int, name: bytes, words: tuple[bytes, ...]) -> Order:
     if name == b"stable" and not words:
-        return ordered(ctx, SetSlotStable(slot))
+        return SetSlotStable(slot)
     if len(words) != 1:
         raise CommandError(SETSLOT_MISUSE)
     node_id = text(words[0])
     if name == b"migrating":
-        return ordered(ctx, SetSlotMigrating(slot, node_id))
+        return SetSlotMigrating(slot, node_id)
     if name == b"importing":
-        return ordered(ctx, SetSlotImporting(slot, node_id))
+        return SetSlotImporting(slot, node_id)
     if name == b"node":
-        return ordered(ctx, SetSlotNode(slot, node_id, ctx.server.databases[0].slot_count(slot)))
+        return SetSlotNode(slot, node_id, _keys_left(ctx, slot))
     raise CommandError(SETSLOT_MISUSE)
+
+
+def _keys_left(ctx: Context, slot: int) -> int:
+    return ctx.server.databases[0].slot_count(slot) + sum(1 for _ in _deleted_in_doubt(ctx, slot))
+
+
+def _deleted_in_doubt(ctx: Context, slot: int) -> Iterator[bytes]:
+    """Keys that are gone here but still need a MIGRATE, which deletes their stale copy at the target."""
+    stored = ctx.server.databases[0].stored
+    return (key for key in ctx.server.slot_state.doubted_keys(slot) if stored(key) is None)
 
 
 @command(
@@ -149,7 +165,7 @@ def cluster_countkeysinslot(ctx: Context, slot_word: bytes) -> Reply:
     slot = integer(slot_word)
     if not 0 <= slot < SLOTS:
         raise CommandError("ERR Invalid slot")
-    return ctx.server.databases[0].slot_count(slot)
+    return _keys_left(ctx, slot)
 
 
 @command(
@@ -167,7 +183,8 @@ def cluster_getkeysinslot(ctx: Context, slot_word: bytes, count_word: bytes) -> 
     slot, count = integer(slot_word), integer(count_word)
     if not 0 <= slot < SLOTS or count < 0:
         raise CommandError("ERR Invalid slot or number of keys")
-    return list(ctx.server.databases[0].slot_keys(slot, count))
+    keys = ctx.server.databases[0].slot_keys(slot, count)
+    return [*keys, *islice(_deleted_in_doubt(ctx, slot), count - len(keys))]
 
 
 @command(

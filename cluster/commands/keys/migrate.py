@@ -8,6 +8,7 @@ from starling.cluster.commands.arguments import integer
 from starling.cluster.server.context import Context, Migration
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import SYNTAX, CommandError
+from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.types import LATER, Reply, Status
 
 DEFAULT_TIMEOUT_MS = 1000
@@ -65,7 +66,11 @@ def migrate(
     timeout_ms = integer(timeout)
     target_database = integer(database)
     names = [key] if options.keys is None else options.keys
-    present = tuple(dict.fromkeys(name for name in names if ctx.db.peek(name) is not None))
+    # A deleted key that is in doubt is migrated too: the transfer deletes the target's stale copy.
+    in_doubt = ctx.server.slot_state.doubted_keys(key_slot(names[0])) if names and not options.copy else ()
+    present = tuple(
+        dict.fromkeys(name for name in names if ctx.db.peek(name) is not None or name in in_doubt)
+    )
     if not present:
         return Status(b"NOKEY")
     if ctx.server.runner.is_nested():

@@ -7,11 +7,13 @@ from dataclasses import dataclass
 from starling.cluster.commands.arguments import integer
 from starling.cluster.commands.expirations import is_over
 from starling.cluster.server.context import Context
+from starling.cluster.server.slot_state import FENCE
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import SYNTAX, CommandError
 from starling.cluster.store.dump import dump, restore
 from starling.cluster.store.frequency import counts_uses
 from starling.cluster.store.keyspace import Value
+from starling.protocol.keyslot import key_slot
 from starling.protocol.rdb.records import BadFooter, CorruptPayload
 from starling.protocol.resp.types import OK, Reply
 
@@ -95,7 +97,20 @@ def restore_(ctx: Context, key: bytes, ttl_text: bytes, payload: bytes, *words: 
 )
 def restore_asking(ctx: Context, key: bytes, ttl_text: bytes, payload: bytes, *words: bytes) -> Reply:
     """Takes in a key that another node moves here."""
+    if len(words) >= 2 and words[-2] == FENCE:
+        _pass_fence(ctx, key, words[-1])
+        words = words[:-2]
+        del ctx.argv[-2:]  # replicas and the AOF get a command that Redis understands
     return restore_(ctx, key, ttl_text, payload, *words)
+
+
+def _pass_fence(ctx: Context, key: bytes, token: bytes) -> None:
+    try:
+        is_current = ctx.server.slot_state.pass_fence(key_slot(key), token.decode())
+    except ValueError:
+        raise CommandError(SYNTAX) from None
+    if not is_current:
+        raise CommandError("ERR This key migration has been superseded")
 
 
 def _set_use(ctx: Context, key: bytes, options: _Options) -> None:

@@ -128,6 +128,7 @@ class AofLoader:
                 f"Error reading the RDB preamble of the AOF file {file.name}, AOF loading aborted: {error}"
             ) from error
         self._server.keep_libraries(loader.libraries)
+        self._server.keep_slot_state(loader.aux)
         version = loader.aux.get(b"redis-ver", b"unknown").decode()
         self._log("notice", f"Loading RDB produced by version {version}")
         self._log("notice", "RDB is base AOF")

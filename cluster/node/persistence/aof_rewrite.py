@@ -75,7 +75,8 @@ class Rewriter:
             return self._disk.snapshot(is_aof_base=True, count=count)
         stamp = timestamp_line(self._world.unix_ms() // 1000) if self._options.aof_timestamp_enabled else b""
         return chain(
-            [stamp], rewrite(self._server.databases, self._server.scripting.libraries.codes(), count)
+            [stamp, self._server.slot_state.aof_command()],
+            rewrite(self._server.databases, self._server.scripting.libraries.codes(), count),
         )
 
     # CONFIG SET appendonly

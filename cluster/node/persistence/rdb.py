@@ -117,6 +117,7 @@ class Disk:
             self._server.leftovers.add_databases([each.take_out() for each in self._server.databases])
             raise LoadError(f"{name}: {error_text(error)}") from error
         self.aux = loader.aux
+        self._server.keep_slot_state(loader.aux)
         self._server.keep_libraries(loader.libraries)
         self.keys_loaded = loader.keys_loaded
         self._told_of_load(loader, started_ms)
@@ -171,6 +172,7 @@ class Disk:
         options, now_ms = self._options, self._world.unix_ms()
         aux = {b"redis-ver": b"7.0.15", b"redis-bits": b"64", b"ctime": b"%d" % (now_ms // 1000)}
         aux |= {b"aof-base": b"1"} if is_aof_base else self._own_aux() | {b"aof-base": b"0"}
+        aux |= self._server.slot_state.rdb_fields()
         return dump.snapshot(
             self._server.databases if DATA in parts else (),
             aux,

@@ -248,6 +248,7 @@ class SocketCopy:
         host.log("notice", "MASTER <-> REPLICA sync: Discarding old DB in background")
         host.server.leftovers.add_databases(old)
         host.server.keep_libraries(self._loader.libraries)
+        host.server.keep_slot_state(self._loader.aux)
         self._done(self._loader.aux, "")
 
 

@@ -47,5 +47,8 @@ class ReplicaHost(Protocol):
     def data_replaced(self) -> None:
         """A full copy has taken the place of all data."""
 
+    def replication_advanced(self) -> None:
+        """A replica has acknowledged more of the stream."""
+
     def primary_link_changed(self) -> None:
         """We are in step with our primary now, or not any more."""

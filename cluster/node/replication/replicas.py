@@ -349,6 +349,7 @@ class ReplicaLinks:
             outlet.replica, offset, self._host.world.unix_ms(), synced_offset=synced_offset
         )
         self._host.write_acks.acked(outlet.replica.node_id, offset)
+        self._host.replication_advanced()
         return NO_REPLY
 
     def _go_online(self, outlet: Outlet) -> None:

@@ -13,9 +13,10 @@ cdef class Transfer:
     cdef Session _session
     cdef Keyspace _database
     cdef Target _target
-    cdef list _awaited, _moved
+    cdef list _awaited, _moved, _unclear, _fence
+    cdef int _slot
     cdef bint _was_kept, _is_astray, _heard, _is_over
-    cdef long long _progress_ms
+    cdef long long _progress_ms, _demotions
 
-    cdef _restore(self, bytes key)
+    cdef _restore(self, bytes key, bint is_in_doubt)
     cpdef replied(self, object reply)

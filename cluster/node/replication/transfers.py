@@ -4,18 +4,19 @@ Why no write is lost: from the moment that its keys are dumped until their end, 
 server.in_transfer, and the engine parks every request that touches one. A parked request is routed anew when
 the transfer is over: it finds the key still here, or gone, and is then sent to the target (ASK).
 
-What can go wrong: - The link breaks, or time runs out, before the target's answer is here. The target may
-hold a copy or may not; ours
-  stays, and as long as the slot is not given away ours is the one that is served. The next attempt says so
-  with BUSYKEY, or overwrites the copy with REPLACE.
-- This node is demoted meanwhile. It deletes nothing then: its new primary has the keys, and decides. - The
-slot is taken away meanwhile, and its keys with it. There is nothing left to delete, and only a key that was
-  deleted here is propagated as such.
-In each case every key is on at least one of the two, and the owner of the slot has one that is served.
+What can go wrong:
+- The target's answer is lost, late or unclear. It may or may not have a copy. Ours stays and is served; in a
+  migrating slot the key is now in doubt (cluster.server.slot_state), so that the copy can never be served.
+  Otherwise the next attempt gets BUSYKEY, or overwrites the copy with REPLACE, as in Redis.
+- This node is demoted meanwhile. It deletes nothing: its new primary has the keys, and decides.
+- The slot is taken away meanwhile, and its keys with it. There is nothing left to delete.
+In each case every key is on at least one of the two, and the owner of the slot has the one that is served.
 """
 
 from __future__ import annotations
 
+from functools import partial
+from ipaddress import ip_address
 from typing import Final, Protocol
 
 import hiredis
@@ -24,15 +25,21 @@ from starling.cluster.engine.engine import Engine
 from starling.cluster.node.world import Link, Timer, World
 from starling.cluster.replication.replication import Replication
 from starling.cluster.server.context import Migration, Server
+from starling.cluster.server.slot_state import FENCE, fence_token
 from starling.cluster.session.session import Session
 from starling.cluster.spec.options import Options
 from starling.cluster.store import dump
+from starling.protocol.gossip.capabilities import Capability
+from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.pieces import encode_command
 from starling.protocol.resp.types import OK, ErrorReply, Reply
 
 IDLE_MS_MAX = 10_000
 IDLE_LINKS_MAX = 64
 PATIENCE_MS = 1
+PAUSED_RETRY_MS = 10
+UNCONFIRMED = ("NOREPLICAS Not enough replicas have", "NOREPLICAS What")
+"""The errors of a target that has carried out the command but could not replicate it."""
 REFUSED = "Connection refused"
 _NOTHING: Final = object()
 
@@ -108,9 +115,13 @@ class Transfer:
         self._was_kept = False
         self._awaited: list[bytes | None] = []
         self._moved: list[bytes] = []
+        self._unclear: list[bytes] = []
+        self._slot = key_slot(request.keys[0])
+        self._fence: list[bytes] = []
         self._error: ErrorReply | None = None
         self._is_astray = False
         self._heard = False
+        self._demotions = transfers.demotions
         self._is_over = False
         self._progress_ms = self._host.world.now_ms()
 
@@ -118,6 +129,11 @@ class Transfer:
     def due_ms(self) -> int:
         """When it has waited for too long."""
         return self._progress_ms + self._request.timeout_ms
+
+    @property
+    def _was_demoted(self) -> bool:
+        """Even if this node is a primary again, another one may have changed the keys in between."""
+        return self._demotions != self._transfers.demotions
 
     def start(self) -> None:
         """Takes the keys, and a link."""
@@ -149,6 +165,8 @@ class Transfer:
         self._progress_ms = self._host.world.now_ms()
         request, out = self._request, bytearray()
         self._awaited = []
+        self._fence = self._transfers.fence(self._slot, request)
+        in_doubt = () if request.copy else self._host.server.slot_state.doubted_keys(self._slot)
         if request.password is not None:
             user = [] if request.user is None else [request.user]
             out += encode_command([b"AUTH", *user, request.password])
@@ -157,23 +175,30 @@ class Transfer:
             out += encode_command([b"SELECT", b"%d" % request.database])
             self._awaited.append(None)
         for key in request.keys:
-            command = self._restore(key)
+            command = self._restore(key, key in in_doubt)
             if command:
                 out += command
                 self._awaited.append(key)
         self._awaited.reverse()
         self._target.link.write(out)
+        if not self._awaited:
+            # All keys have expired. Not from here: the request that began this has not returned yet.
+            self._host.world.call_at(self._host.world.now_ms(), partial(self._end, keeps_link=True))
 
-    def _restore(self, key: bytes) -> bytes:
-        """The command that makes the key there; nothing when it has just expired."""
+    def _restore(self, key: bytes, is_in_doubt: bool) -> bytes:
+        """The command that gives the target our version of the key; nothing when it has just expired."""
         entry = self._database.peek(key)
+        if entry is None and is_in_doubt:
+            # Restoring a key that has already expired deletes it, and needs no further ACL permission.
+            words = [key, b"1", dump.dump(b""), b"REPLACE", b"ABSTTL", *self._fence]
+            return encode_command([b"RESTORE-ASKING", *words])
         if entry is None:
             return b""
         ttl_ms = max(1, entry.expire_ms - self._host.world.unix_ms()) if entry.expire_ms else 0
         payload = dump.dump(entry.value, compress=self._host.options.rdbcompression)
         name = b"RESTORE-ASKING" if self._host.options.cluster_enabled else b"RESTORE"
-        replace = [b"REPLACE"] if self._request.replace else []
-        return encode_command([name, key, b"%d" % ttl_ms, payload, *replace])
+        replace = [b"REPLACE"] if self._request.replace or is_in_doubt else []
+        return encode_command([name, key, b"%d" % ttl_ms, payload, *replace, *self._fence])
 
     # what comes back
 
@@ -203,8 +228,10 @@ class Transfer:
                 self._error = ErrorReply(b"ERR Target instance replied with error: " + text)
             # After a refused AUTH or SELECT the keys may be there, but not where they were to go.
             self._is_astray = self._is_astray or key is None
-        elif key is not None and not self._is_astray:
-            self._moved.append(key)
+            if key is not None and str(reply).startswith(UNCONFIRMED):
+                self._unclear.append(key)
+        elif key is not None:
+            (self._unclear if self._is_astray else self._moved).append(key)
         if not self._awaited:
             self._end(keeps_link=self._error is None)
 
@@ -213,6 +240,7 @@ class Transfer:
         if self._is_over:
             return
         if self._was_kept and not self._heard:
+            self._doubt_unclear()
             self._take_link(None)
         elif was_connected:
             self._fail("reading to target instance")
@@ -239,7 +267,22 @@ class Transfer:
 
     # the end
 
+    def _doubt_unclear(self) -> None:
+        """Remembers the keys of which the target may now have a copy, though ours stay."""
+        unclear = self._unclear + [key for key in self._awaited if key is not None]
+        if self._was_demoted or (self._request.copy and self._fence):
+            unclear += self._moved
+        self._unclear, self._awaited = [], []
+        core = self._host.server.core
+        if core is None or core.me.is_replica:
+            return
+        if unclear and (self._fence or self._slot in core.migrating):
+            self._transfers.failed += 1
+            self._host.server.slot_state.doubt(self._slot, unclear)
+
     def _end(self, *, keeps_link: bool) -> None:
+        if self._is_over:
+            return
         self._is_over = True
         self._transfers.running.remove(self)
         self._target.transfer = None
@@ -248,8 +291,16 @@ class Transfer:
             self._transfers.keep(self._target)
         else:
             self._target.abort()
+        self._finish()
+
+    def _finish(self) -> None:
         server = self._host.server
+        if server.replication.holds_still and server.replication.primary is None:
+            # A manual failover has fixed the offset at which the replica takes over. It would miss our DEL.
+            self._host.world.call_at(self._host.world.now_ms() + PAUSED_RETRY_MS, self._finish)
+            return
         server.clock.look()
+        self._doubt_unclear()
         reply = self._delete_moved()
         server.in_transfer.difference_update(self._request.keys)
         self._session.finish(reply)
@@ -262,16 +313,20 @@ class Transfer:
         if self._request.copy:
             return reply
         replication, database = self._host.replication, self._database
-        if replication.primary is not None:
+        if replication.primary is not None or self._was_demoted:
             return ErrorReply(b"READONLY You can't write against a read only replica.")
+        server = self._host.server
+        # Before the DEL: a replica that had only the DEL would take the moved key for a stale copy.
+        server.slot_state.resolve(self._slot, self._moved)
         gone = [key for key in self._moved if database.delete(key)]
         if gone:
-            server = self._host.server
             server.dirty += len(gone)
             for key in gone:
                 server.touched(database.index, key, b"del")
             self._host.engine.propagate(database.index, [b"DEL", *gone])
+        if self._moved:
             self._session.write_offset = replication.offset
+            server.slot_state.written()
         return reply
 
 
@@ -286,6 +341,11 @@ class Transfers:
         self.running: set[Transfer] = set()
         self.begun: list[Transfer] = []
         """Those of this turn of the event loop."""
+        self.demotions = 0
+        """How often this node has been told to follow a primary."""
+        self.failed = 0
+        """How many have left keys in doubt. Part of the fencing token."""
+        self._incarnation = host.server.core.me.incarnation if host.server.core is not None else 0
         self._is_awaiting = False
         self._kept: list[Target] = []
         self._timer: Timer | None = None
@@ -299,6 +359,17 @@ class Transfers:
         self._wake_by(transfer.due_ms)
         transfer.start()
         self.begun.append(transfer)
+
+    def fence(self, slot: int, request: Migration) -> list[bytes]:
+        """The FENCE option for RESTORE-ASKING, if this request goes to the slot's target and that knows
+        it."""
+        core = self.host.server.core
+        target = core.member(core.migrating.get(slot, "")) if core is not None else None
+        if core is None or target is None or not target.supports(Capability.SLOT_FAILOVER):
+            return []
+        if request.port not in (target.port, target.tls_port) or _are_different(request.host, target.host):
+            return []
+        return [FENCE, fence_token(core, self._incarnation, self.failed)]
 
     def await_begun(self) -> None:
         """Waits a moment for those that have just begun: a few keys are over there sooner than the event loop
@@ -350,3 +421,14 @@ class Transfers:
         waits += [target.idle_since_ms + IDLE_MS_MAX for target in self._kept]
         if waits:
             self._wake_by(min(waits))
+
+
+def _are_different(host: str, other: str) -> bool:
+    """Whether these are certainly two hosts. A name or a loopback address may be an alias."""
+    if host == other:
+        return False
+    try:
+        addresses = ip_address(host), ip_address(other)
+    except ValueError:
+        return False
+    return addresses[0] != addresses[1] and not addresses[0].is_loopback

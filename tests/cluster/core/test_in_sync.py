@@ -283,7 +283,7 @@ def test_a_replica_takes_over_from_a_hollow_primary_if_it_has_the_data() -> None
 def test_a_replica_that_has_not_heard_of_its_new_primary_does_not_say_that_it_has_nothing() -> None:
     core = candidate(write_acks=1)
     assert not tell(core, 4, bus.Hollow(node_id(4), 2))
-    tell(core, 4, rumor(4, bus.ClaimFact(node_id(4), 9, 9, "", core.peers[node_id(1)].claims)))
+    tell(core, 4, rumor(4, bus.ClaimFact(node_id(4), 9, 9, "", core.peers[node_id(1)].claims, node_id(1))))
     (reply,) = sent(tell(core, 4, bus.Hollow(node_id(4), 2)), bus.HollowAnswer)
     assert isinstance(reply.message, bus.HollowAnswer)
     assert reply.message.has
@@ -310,7 +310,7 @@ def test_a_replaced_primary_has_what_it_acknowledged_until_its_successor_has_cop
     core = primary()
     answer(core, 4, propose(core, R2))
     core.hollow = hollow
-    tell(core, 2, rumor(2, bus.ClaimFact(R2, 9, 9, "", core.me.claims)))
+    tell(core, 2, rumor(2, bus.ClaimFact(R2, 9, 9, "", core.me.claims, core.me.node_id)))
     assert core.me.primary_id == R2
     core.order(core.now_ms, ReplicationStatus(10, False, core.now_ms))
     (reply,) = sent(tell(core, 2, bus.Hollow(R2, 9)), bus.HollowAnswer)

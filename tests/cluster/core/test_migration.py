@@ -86,6 +86,9 @@ def test_a_slot_on_its_way_is_given_to_no_other_node_as_long_as_the_first_can_ta
         core.order(core.now_ms, SetSlotMigrating(1, node_id(3)))
     assert core.migrating == {1: node_id(1)}
     core.peers[node_id(1)].failed = True
+    with pytest.raises(OrderRefused, match="already migrating"):
+        core.order(core.now_ms, SetSlotMigrating(1, node_id(3)))
+    core.peers[node_id(2)].failed = True
     core.order(core.now_ms, SetSlotMigrating(1, node_id(3)))
     assert core.migrating == {1: node_id(3)}
     core.order(core.now_ms, SetSlotStable(1))
@@ -224,7 +227,9 @@ def test_a_node_claims_what_it_was_given_unless_a_third_one_has_it() -> None:
     core = source()
     introduce(core, 3, slots=range(30, 31), epoch=6)
     given = slotset.from_slots([10, 30, 40])
-    tell(core, 1, bus.Ceded(node_id(1), 0, given))
+    tell(core, 1, bus.Ceded(node_id(1), 3, given))
+    assert core.slot_ranges(core.me.node_id) == [(1, 2)], "the sender has taken a new epoch since"
+    tell(core, 1, bus.Ceded(node_id(1), 4, given))
     assert core.slot_ranges(core.me.node_id) == [(1, 2), (10, 10), (40, 40)]
     assert core.me.config_epoch == 7
 
@@ -245,7 +250,7 @@ def test_a_node_that_may_have_been_replaced_outbids_nobody() -> None:
     introduce(core, 1, slots=range(10, 20), epoch=4)
     before = core.me.config_epoch
     assert not core.is_ok
-    tell(core, 1, bus.Ceded(node_id(1), 0, slotset.from_slots([10])))
+    tell(core, 1, bus.Ceded(node_id(1), 4, slotset.from_slots([10])))
     assert (core.me.config_epoch, core.owners[10]) == (before, core.peers[node_id(1)])
 
 

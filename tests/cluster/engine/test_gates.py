@@ -17,6 +17,7 @@ class FakeCore:
         self.serving = bytearray(b"\0" * 100 + b"\1" * 16284)
         self.migrating: dict[int, str] = {}
         self.importing: dict[int, str] = {}
+        self.replicated_marks = {}
         self.hollow = False
         self.asked: list[dict[str, object]] = []
         self.answer: str | None = "MOVED 5 127.0.0.1:7001"

@@ -130,6 +130,7 @@ class Elsewhere:
         self.is_ok = True
         self.migrating: dict[int, str] = {}
         self.importing: dict[int, str] = {}
+        self.replicated_marks = {}
         self.refusal: str | None = None
         self.asked: list[int] = []
         self.serving = bytearray(b"\1" * 16384)

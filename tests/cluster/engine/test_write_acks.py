@@ -286,13 +286,11 @@ def test_the_first_slots_of_a_new_shard_bring_their_keys() -> None:
     assert client.send("ASKING", "GET b", "ASKING", "SET b 2") == b"+OK\r\n$1\r\n1\r\n+OK\r\n+OK\r\n"
     for voter in cluster.hosts[1:3]:
         voter.world.pause()
-    for host in (new, source):
-        assert host.call("CLUSTER", "SETSLOT", "3300", "NODE", _id(new)) == b"OK"
-    cluster.simulation.run_for(300)
-    assert client.send("SET b 3", "GET b") == b"", "too few voters know the replica yet"
+    assert mover.send(f"CLUSTER SETSLOT 3300 NODE {_id(new)}") == b"+OK\r\n"
+    assert client.send(f"CLUSTER SETSLOT 3300 NODE {_id(new)}", wait_ms=300) == b"", "no epoch granted yet"
     for voter in cluster.hosts[1:3]:
         voter.world.resume()
-    assert client.take(500) == b"+OK\r\n$1\r\n3\r\n"
+    assert client.take(500) == b"+OK\r\n"
     assert in_sync(new) == (_id(replica),)
     assert client.send("SET b 4") == b"+OK\r\n"
     new.crash()

@@ -54,6 +54,9 @@ messages: st.SearchStrategy[bus.Message] = st.one_of(
     st.builds(bus.VoteRefused, ids, versions, versions),
     st.builds(bus.Update, ids, versions, claims),
     st.builds(bus.Ceded, ids, versions, slots),
+    st.builds(bus.StillMigrating, ids, versions, slots),
+    st.builds(bus.EpochRequest, ids, versions, versions, claims),
+    st.builds(bus.EpochGrant, ids, versions, versions, st.lists(ids, max_size=3).map(tuple)),
     st.builds(bus.ViewRequest, ids, versions, st.lists(u64, max_size=5).map(tuple), st.booleans()),
     st.builds(
         bus.View,

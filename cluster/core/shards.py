@@ -1,0 +1,37 @@
+"""Which node is the current primary of a shard.
+
+A failover normally shows in the slots: the old primary loses them all. That is not enough during a slot
+migration, where the old primary may own no slot yet. The shard id and the config epoch decide then.
+"""
+
+from __future__ import annotations
+
+from starling.cluster.core.peers import Peer
+from starling.cluster.core.state import State
+
+
+def same_shard(state: State, one: Peer, other: Peer) -> bool:
+    return state.shard_id(one) == state.shard_id(other)
+
+
+def supersedes(state: State, new: Peer, old: Peer) -> bool:
+    """Whether `new` has taken over from `old`, which still calls itself a primary."""
+    if new.is_replica or old.is_replica or new.config_epoch <= old.config_epoch:
+        return False
+    # Older releases could leave two working primaries with one shard id. Their slots are disjoint.
+    return same_shard(state, new, old) and (not old.owned or bool(new.claims & old.claims))
+
+
+def successor(state: State, primary: Peer) -> Peer | None:
+    """The newest primary that supersedes this one, if any. Takes O(members)."""
+    found = [peer for peer in state.peers.values() if supersedes(state, peer, primary)]
+    return max(found, key=lambda peer: peer.config_epoch, default=None)
+
+
+def current_primary(state: State, peer: Peer) -> Peer:
+    """The node that now serves the data of `peer`, as far as this node knows. Takes O(members)."""
+    seen: set[str] = set()
+    while peer.node_id not in seen and peer.is_replica:
+        seen.add(peer.node_id)
+        peer = state.peers.get(peer.primary_id or "", peer)
+    return successor(state, peer) or peer

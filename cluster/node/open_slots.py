@@ -1,0 +1,145 @@
+"""Keeps a primary's replicas informed of its open slots, and answers CLUSTER SETSLOT once they are."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from starling.cluster.core.core import Core
+from starling.cluster.core.orders import MarksReplicated
+from starling.cluster.engine.write_acks import WriteAcks
+from starling.cluster.node.world import World
+from starling.cluster.server.context import Server
+from starling.cluster.session.session import Session
+from starling.protocol.gossip import slotset
+from starling.protocol.gossip.capabilities import Capability
+from starling.protocol.resp.types import LATER, OK, ErrorReply, Reply
+
+REPLICA_WAIT_MS = 1000
+"""Without cluster-write-acks: how long SETSLOT waits for replicas before it answers OK anyway."""
+SILENT_REPLICA_MS = 2000
+"""Replicas acknowledge every second. One that has been silent for longer is not waited for."""
+CONSENT_WAIT_MS = 2000
+"""With cluster-write-acks: the least time that SETSLOT waits. It may need several fsyncs on other nodes."""
+
+UNCONFIRMED = ErrorReply(
+    b"NOREPLICAS The slot's new state was not confirmed by the replicas and the other primaries in time. "
+    b"It may still take effect."
+)
+
+
+@dataclass(eq=False, slots=True)
+class _Request:
+    """A SETSLOT that waits for its reply."""
+
+    session: Session
+    slot: int
+    offset: int
+    is_claim: bool
+    until_ms: int
+
+
+class OpenSlots:
+    def __init__(self, world: World, server: Server, core: Core, write_acks: WriteAcks) -> None:
+        self._world = world
+        self._server = server
+        self._core = core
+        self._state = server.slot_state
+        self._write_acks = write_acks
+        self._requests: list[_Request] = []
+        self._is_new_term = True
+        self._offset = 0
+        """Where the replication stream was after the last change of marks."""
+        self._reported = 0
+        core.waits_for_replicas = True
+
+    def role_changed(self) -> None:
+        self._is_new_term = True
+        self._offset = self._reported = 0
+        self.update()
+
+    def update(self) -> None:
+        """Called whenever the core's view of the slots may have changed, before any request is served."""
+        core, server = self._core, self._server
+        if core.me.is_replica:
+            primary = core.primary()
+            if primary is not None and primary.lacks(Capability.SLOT_FAILOVER):
+                # An older release will never say that the slots of its predecessor were closed.
+                self._state.load({})
+        elif server.replication.primary is None and not (server.loading or core.hollow):
+            self._publish()
+        self.check()
+
+    def _publish(self) -> None:
+        core, state = self._core, self._state
+        if state.publish_marks(core.slot_marks()):
+            self._offset = self._server.replication.offset
+            if core.accepted:
+                state.written()
+                self._server.replication.ask_for_acks()
+        if self._is_new_term:
+            self._is_new_term = False
+            # A MIGRATE may have been running at the failover or the crash, with any of these keys.
+            database = self._server.databases[0]
+            for slot in core.migrating:
+                state.doubt(slot, database.slot_keys(slot, database.slot_count(slot)))
+        for slot in [slot for slot in state.in_doubt if core.owners[slot] not in (core.me, None)]:
+            state.resolve(slot, list(state.in_doubt[slot]))
+
+    def setslot_done(self, session: Session, slot: int, *, may_wait: bool) -> Reply:
+        """The reply to a SETSLOT that the core has carried out: OK, or LATER."""
+        core, before = self._core, self._offset
+        self.update()
+        if self._offset != before:
+            self._state.written()
+            self._write_acks.tick(self._world.now_ms())
+        options = self._server.options
+        consent_ms = max(CONSENT_WAIT_MS, options.cluster_write_acks_timeout_ms)
+        until_ms = self._world.now_ms() + (consent_ms if self._write_acks.is_on else REPLICA_WAIT_MS)
+        request = _Request(session, slot, self._offset, slotset.contains(self._core.accepted, slot), until_ms)
+        # The source of a finished migration keeps its mark, and a third node has none: nothing to wait for.
+        is_unchanged = self._offset == before and not (slot in core.migrating or slot in core.importing)
+        if not may_wait or is_unchanged or self._is_done(request):
+            return OK
+        session.waiting = request
+        self._requests.append(request)
+        self._server.replication.ask_for_acks()
+        return LATER
+
+    def check(self) -> None:
+        """Called when a replica has acknowledged, and by the cron."""
+        core = self._core
+        self._reported &= core.accepted
+        is_published = core.accepted and self._state.marks == core.slot_marks()
+        if is_published and core.accepted != self._reported and self._is_replicated(self._offset):
+            self._reported = core.accepted
+            core.order(self._world.now_ms(), MarksReplicated(core.accepted))
+        for request in list(self._requests):
+            reply = self._reply(request)
+            if reply is not None and request in self._requests:
+                self._requests.remove(request)
+                if isinstance(reply, ErrorReply):
+                    self._server.statistics.count_error(reply)
+                request.session.finish(reply)
+
+    def _reply(self, request: _Request) -> Reply:
+        """None while the request has to wait."""
+        if not self._core.me.is_replica:
+            if self._is_done(request):
+                return OK
+            if self._world.now_ms() < request.until_ms:
+                return None
+        return UNCONFIRMED if self._write_acks.is_on else OK
+
+    def _is_done(self, request: _Request) -> bool:
+        if request.is_claim:
+            return slotset.contains(self._core.me.claims, request.slot)
+        return self._is_replicated(request.offset)
+
+    def _is_replicated(self, offset: int) -> bool:
+        if self._write_acks.is_on and self._core.can_be_failed_over():
+            return self._write_acks.confirmed >= offset
+        heard_ms = self._world.unix_ms() - SILENT_REPLICA_MS
+        replicas = self._server.replication.replicas
+        return all(
+            each.ack_offset >= offset for each in replicas if each.is_online and each.ack_ms > heard_ms
+        )

@@ -1,0 +1,177 @@
+"""The state of slot migrations that belongs to the data: it is replicated and saved along with the keys.
+
+Marks say which slots are open (cluster.core.slot_marks). They travel in the replication stream, so a replica
+that has seen a key move away also knows where it went.
+
+A key is *in doubt* when the target of a migration may have a stale copy of it: a MIGRATE ended without a
+clear answer, or the source failed over or restarted while one may have been running. Until a later MIGRATE
+has replaced or deleted that copy, the source serves the key itself, even if a client deletes it, and keeps
+listing it in CLUSTER GETKEYSINSLOT. So the slot cannot be closed over a stale copy.
+
+A *fence* at the target rejects the RESTORE of an abandoned MIGRATE, or of a replaced source, that arrives
+after a newer one. Its token is "shard id:config epoch:incarnation:failed transfers" of the source.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable
+from dataclasses import replace
+
+from starling.cluster.core.core import Core
+from starling.cluster.core.orders import MarksChanged
+from starling.cluster.core.slot_marks import MarkKind, SlotMark
+from starling.cluster.replication.replication import Replication
+from starling.cluster.server.journal import Journal
+from starling.protocol import slot_records
+from starling.protocol.resp.pieces import encode_command
+from starling.protocol.slot_records import SlotRecord
+
+FENCE = b"FENCE"
+"""The option of RESTORE-ASKING that carries the token. Only nodes with SLOT_FAILOVER are sent it."""
+KEYS_PER_RECORD = 1000
+_KINDS = {kind.value: kind for kind in MarkKind}
+
+
+class SlotState:
+    """`write_offset` is the replication offset of the last change that a reply may depend on."""
+
+    def __init__(self, core: Core | None, replication: Replication, journal: Journal) -> None:
+        self._core = core
+        self._replication = replication
+        self._journal = journal
+        self.marks: dict[int, SlotMark] = core.replicated_marks if core is not None else {}
+        self.in_doubt: dict[int, dict[bytes, None]] = {}
+        self._fences: dict[int, str] = {}
+        self.write_offset = 0
+
+    # on a primary
+
+    def publish_marks(self, marks: dict[int, SlotMark]) -> bool:
+        """Replicates the difference to these marks; whether there was any."""
+        if marks == self.marks:
+            return False
+        assert self._core is not None
+        changed: dict[int, tuple[str, str] | None] = dict.fromkeys(self.marks.keys() - marks.keys())
+        # A replica must not forget a mark before it knows who owns the slot now.
+        claim = self._core.me.claim_fact() if changed else None
+        changed |= {slot: mark for slot, mark in marks.items() if self.marks.get(slot) != mark}
+        self._write(SlotRecord(marks=changed, claim=claim))
+        return True
+
+    def doubt(self, slot: int, keys: Iterable[bytes]) -> None:
+        known = self.in_doubt.get(slot, {})
+        new = [key for key in keys if key not in known]
+        for start in range(0, len(new), KEYS_PER_RECORD):
+            self._write(SlotRecord(doubt={slot: new[start : start + KEYS_PER_RECORD]}))
+
+    def resolve(self, slot: int, keys: Iterable[bytes]) -> None:
+        """The target has no stale copy of these keys any more."""
+        known = self.in_doubt.get(slot, {})
+        old = [key for key in keys if key in known]
+        for start in range(0, len(old), KEYS_PER_RECORD):
+            self._write(SlotRecord(resolved={slot: old[start : start + KEYS_PER_RECORD]}))
+
+    def doubted_keys(self, slot: int) -> Collection[bytes]:
+        """The keys in doubt of a slot that this primary is migrating."""
+        is_migrating = self._core is not None and slot in self._core.migrating
+        return self.in_doubt.get(slot, ()) if is_migrating else ()
+
+    def pass_fence(self, slot: int, token: str) -> bool:
+        """Whether a RESTORE with this token is still wanted. Raises ValueError for a malformed token."""
+        known = self._fences.get(slot)
+        if token == known:
+            return True
+        shard_id, age = _parse_token(token)
+        if self._core is None or slot not in self._core.importing:
+            return False
+        if known is not None and _parse_token(known)[0] == shard_id and _parse_token(known)[1] > age:
+            return False
+        self._write(SlotRecord(fences={slot: token}))
+        self.written()
+        return True
+
+    def written(self) -> None:
+        """With cluster-write-acks, replies now wait until the replicas have the stream up to here."""
+        self.write_offset = self._replication.offset
+
+    def _write(self, record: SlotRecord) -> None:
+        self._change(record)
+        self._replication.feed(encode_command(slot_records.to_command(record)))
+        self._append_to_file(record)
+
+    def _append_to_file(self, record: SlotRecord) -> None:
+        # A claim in a file would be outdated when it is loaded; nodes.conf has the current one.
+        if self._journal.is_open:
+            self._journal.feed(encode_command(slot_records.to_command(replace(record, claim=None))))
+
+    # on a replica, and while loading
+
+    def apply(self, data: bytes, *, is_loading: bool) -> None:
+        """Applies a record from the primary or from the AOF. Raises ValueError."""
+        core = self._core
+        if core is None:
+            return
+        record = _decode(data)
+        self._change(record)
+        if not is_loading:
+            self._append_to_file(record)
+            core.order(core.now_ms, MarksChanged(record.claim))
+
+    def load(self, aux: dict[bytes, bytes]) -> None:
+        """Replaces the state with that of an RDB file. Raises ValueError."""
+        self.marks.clear()
+        self.in_doubt.clear()
+        self._fences.clear()
+        if self._core is not None and slot_records.RDB_FIELD in aux:
+            self._change(_decode(aux[slot_records.RDB_FIELD]))
+
+    def rdb_fields(self) -> dict[bytes, bytes]:
+        record = self._snapshot()
+        return {} if record is None else {slot_records.RDB_FIELD: slot_records.encode(record)}
+
+    def aof_command(self) -> bytes:
+        """The whole state, for an AOF base without RDB preamble."""
+        record = self._snapshot()
+        return b"" if record is None else encode_command(slot_records.to_command(record))
+
+    def _snapshot(self) -> SlotRecord | None:
+        if not (self.marks or self.in_doubt):
+            return None
+        doubt = {slot: list(keys) for slot, keys in self.in_doubt.items()}
+        return SlotRecord(marks=dict(self.marks), doubt=doubt, fences=self._fences)
+
+    def _change(self, record: SlotRecord) -> None:
+        for slot, mark in record.marks.items():
+            if mark is None:
+                self.marks.pop(slot, None)
+                self._fences.pop(slot, None)
+            elif mark[0] in _KINDS:
+                self.marks[slot] = SlotMark(_KINDS[mark[0]], mark[1])
+        for slot, keys in record.doubt.items():
+            self.in_doubt.setdefault(slot, {}).update(dict.fromkeys(keys))
+        for slot, keys in record.resolved.items():
+            known = self.in_doubt.get(slot, {})
+            for key in keys:
+                known.pop(key, None)
+            if not known:
+                self.in_doubt.pop(slot, None)
+        self._fences.update(record.fences)
+
+
+def fence_token(core: Core, incarnation: int, failed_transfers: int) -> bytes:
+    """`incarnation` is the one at the node's start."""
+    return f"{core.shard_id(core.me)}:{core.me.config_epoch}:{incarnation}:{failed_transfers}".encode()
+
+
+def _parse_token(token: str) -> tuple[str, tuple[int, int, int]]:
+    if len(token) > 128:
+        raise ValueError("fencing token too long")
+    shard_id, epoch, incarnation, failed_transfers = token.split(":")
+    return shard_id, (int(epoch), int(incarnation), int(failed_transfers))
+
+
+def _decode(data: bytes) -> SlotRecord:
+    record = slot_records.decode(data)
+    for token in record.fences.values():
+        _parse_token(token)
+    return record

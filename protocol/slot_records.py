@@ -1,0 +1,95 @@
+"""Records about open slots, as they appear in the replication stream, the AOF and RDB files.
+
+A record travels as `REPLCONF capa slot-state:<JSON>`. Redis, Valkey and older releases of Starling ignore a
+capability that they do not know, so they can still replicate from this node and load its files. An RDB file
+has one record with the whole state in the auxiliary field `slot-state`, which they ignore as well.
+
+The JSON object may have these members; unknown ones are ignored:
+
+    marks      {slot: [kind, node id]}; null closes the slot
+    doubt      {slot: [key, ...]}: the target may have a stale copy of these keys (bytes as Latin-1)
+    resolved   {slot: [key, ...]}: it no longer has
+    fences     {slot: token}: the newest fencing token that the source has sent
+    claim      [node id, version, config epoch, shard id, slots]: the primary's; slots as ranges or in hex
+"""
+
+from __future__ import annotations
+
+import json
+from dataclasses import dataclass, field
+from typing import Any, Final
+
+from starling.protocol.gossip import slotset
+from starling.protocol.gossip.messages import ClaimFact
+
+PREFIX: Final = b"slot-state:"
+RDB_FIELD: Final = b"slot-state"
+
+
+@dataclass(slots=True)
+class SlotRecord:
+    """One change, or the whole state as a change from nothing."""
+
+    marks: dict[int, tuple[str, str] | None] = field(default_factory=dict)
+    doubt: dict[int, list[bytes]] = field(default_factory=dict)
+    resolved: dict[int, list[bytes]] = field(default_factory=dict)
+    fences: dict[int, str] = field(default_factory=dict)
+    claim: ClaimFact | None = None
+
+
+def is_record(argv: list[bytes]) -> bool:
+    """Whether this REPLCONF command carries a record."""
+    return len(argv) == 3 and argv[2].startswith(PREFIX)
+
+
+def to_command(record: SlotRecord) -> list[bytes]:
+    return [b"REPLCONF", b"capa", encode(record)]
+
+
+def encode(record: SlotRecord) -> bytes:
+    members: dict[str, object] = {"marks": record.marks, "fences": record.fences}
+    for name, table in (("doubt", record.doubt), ("resolved", record.resolved)):
+        members[name] = {slot: [key.decode("latin-1") for key in keys] for slot, keys in table.items()}
+    if (claim := record.claim) is not None:
+        ranges = slotset.few_ranges(claim.slots)
+        slots = f"{claim.slots:x}" if ranges is None else ranges
+        members["claim"] = [claim.node_id, claim.version, claim.config_epoch, claim.shard_id, slots]
+    present = {name: member for name, member in members.items() if member}
+    return PREFIX + json.dumps(present, separators=(",", ":")).encode()
+
+
+def decode(data: bytes) -> SlotRecord:
+    """Raises ValueError."""
+    try:
+        members = json.loads(data.removeprefix(PREFIX))
+        marks = members.get("marks", {}).items()
+        return SlotRecord(
+            {_slot(slot): None if mark is None else (str(mark[0]), str(mark[1])) for slot, mark in marks},
+            _keys(members.get("doubt", {})),
+            _keys(members.get("resolved", {})),
+            {_slot(slot): str(token) for slot, token in members.get("fences", {}).items()},
+            _claim(*members["claim"]) if "claim" in members else None,
+        )
+    except (TypeError, AttributeError, LookupError, OverflowError, RecursionError) as error:
+        raise ValueError(f"malformed slot record: {error}") from error
+
+
+def _slot(number: str | int) -> int:
+    slot = int(number)
+    if not 0 <= slot < slotset.SLOTS:
+        raise ValueError(f"invalid slot {slot}")
+    return slot
+
+
+def _keys(table: dict[str, list[str]]) -> dict[int, list[bytes]]:
+    return {_slot(slot): [key.encode("latin-1") for key in keys] for slot, keys in table.items()}
+
+
+def _claim(node_id: str, version: int, config_epoch: int, shard_id: str, slots: Any) -> ClaimFact:
+    if isinstance(slots, str):
+        mask = int(slots, 16) & slotset.ALL_SLOTS
+    else:
+        mask = slotset.from_ranges((_slot(first), _slot(last)) for first, last in slots)
+    if min(version, config_epoch) < 0 or len(bytes.fromhex(shard_id)) not in (0, 20):
+        raise ValueError("invalid claim")
+    return ClaimFact(str(node_id), int(version), int(config_epoch), "", mask, shard_id)

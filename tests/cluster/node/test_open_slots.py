@@ -1,0 +1,244 @@
+"""Open slots follow failovers and restarts: whole nodes in the simulated World."""
+
+from __future__ import annotations
+
+import pytest
+
+from starling.protocol.resp.types import ErrorReply
+from starling.tools.sim.cluster import PORT
+from tests.cluster.node.migrating import KEY, OTHER, Migrating, is_primary, node_id
+
+ITEMS = [b"one", b"two", b"three"]
+
+with_and_without_acks = pytest.mark.parametrize("acks", [0, 1])
+
+
+def half_moved(acks, **options):
+    """KEY has moved and was changed at the target; OTHER is still at the source."""
+    run = Migrating(acks, **options)
+    assert run.call("RPUSH", KEY, "one", "two") == 2
+    assert run.call("SET", OTHER, "stays") == b"OK"
+    run.open()
+    assert run.migrate(KEY) == b"OK"
+    assert run.call("RPUSH", KEY, "three") == 3
+    run.run(50)
+    return run
+
+
+def assert_whole(run):
+    assert run.call("LRANGE", KEY, "0", "-1") == ITEMS
+    assert run.call("GET", OTHER) == b"stays"
+
+
+@with_and_without_acks
+@pytest.mark.parametrize("how", ["crash", "manual"])
+@pytest.mark.parametrize("sides", ["source", "target", "source target", "target source"])
+def test_moved_keys_are_served_after_a_failover(acks, how, sides):
+    run = half_moved(acks)
+    for side in sides.split():
+        primary, replica = getattr(run, side), getattr(run, f"{side}_replica")
+        run.fail_over(primary, replica, how)
+        assert_whole(run)
+        setattr(run, side, replica)
+        if how == "crash":
+            primary.start()
+            run.settle()
+    assert f"[0->-{node_id(run.target)}]".encode() in run.source.call("CLUSTER", "NODES")
+    assert f"[0-<-{node_id(run.source)}]".encode() in run.target.call("CLUSTER", "NODES")
+    assert sorted(run.open_slots()) == sorted([run.source.host, run.target.host])
+    run.finish()
+    assert_whole(run)
+    assert not run.open_slots()
+
+
+@with_and_without_acks
+def test_a_slot_stays_open_when_the_old_primary_takes_over_again(acks):
+    run = half_moved(acks)
+    run.fail_over(run.source, run.source_replica, "manual")
+    run.run(2500)
+    run.fail_over(run.source_replica, run.source, "manual")
+    assert_whole(run)
+
+
+@pytest.mark.parametrize("diskless", ["disabled", "swapdb"])
+def test_a_full_sync_carries_the_open_slots(diskless):
+    run = half_moved(0, repl_diskless_load=diskless, enable_debug_command="yes")
+    run.source_replica.crash()
+    run.source_replica.start()
+    run.source.call("DEBUG", "CHANGE-REPL-ID")
+    run.settle()
+    assert run.source.node.replication.full_syncs == 2
+    run.fail_over(run.source, run.source_replica)
+    assert_whole(run)
+
+
+@with_and_without_acks
+def test_a_closed_slot_is_not_opened_again_by_a_failover(acks):
+    run = half_moved(acks)
+    run.finish()
+    run.fail_over(run.source, run.source_replica)
+    run.fail_over(run.target, run.target_replica)
+    assert run.owners() == {node_id(run.target_replica)}
+    assert not run.open_slots()
+    assert_whole(run)
+
+
+@with_and_without_acks
+@pytest.mark.parametrize("how", ["crash", "manual"])
+def test_a_primary_that_imports_its_first_slot_is_failed_over(acks, how):
+    run = half_moved(acks, new_shard=True)
+    run.fail_over(run.target, run.target_replica, how)
+    assert_whole(run)
+    if how == "crash":
+        run.target.start()
+    run.until(lambda: run.target.node.core.me.primary_id == node_id(run.target_replica))
+    run.settle()
+    run.finish(target=run.target_replica)
+    assert_whole(run)
+
+
+@with_and_without_acks
+def test_other_replicas_follow_the_successor_of_a_primary_without_slots(acks):
+    run = half_moved(acks, new_shard=True, replicas=2)
+    replicas = run.cluster.hosts[-2:]
+    run.target.crash()
+    run.until(lambda: any(map(is_primary, replicas)))
+    run.settle()
+    winner, other = sorted(replicas, key=is_primary, reverse=True)
+    assert other.node.core.me.primary_id == node_id(winner)
+    assert run.call("RPUSH", KEY, "four") == 4
+
+
+@with_and_without_acks
+def test_a_primary_that_imports_its_first_slot_does_not_empty_its_replica_by_a_quick_restart(acks):
+    run = half_moved(acks, new_shard=True)
+    run.target.crash()
+    run.target.start()
+    run.until(lambda: is_primary(run.target_replica))
+    run.settle()
+    assert_whole(run)
+
+
+def test_a_replaced_primary_without_slots_serves_no_stale_read():
+    run = half_moved(1, new_shard=True, replicas=2)
+    run.isolate(run.target)
+    run.until(lambda: any(map(is_primary, run.cluster.hosts[-2:])))
+    run.until(lambda: run.source.node.core.migrating[0] != node_id(run.target))
+    run.run(1500)
+    assert run.call("RPUSH", KEY, "four") == 4
+    client = run.cluster.client(run.target.host)
+    client.call("ASKING")
+    assert isinstance(client.call("LLEN", KEY), ErrorReply)
+
+
+def test_a_target_that_missed_the_mark_is_told_by_the_source():
+    """Asynchronous replication may lose the mark. Clients must not be redirected in a circle then."""
+    run = Migrating(0)
+    run.cluster.network.cut([run.target.host], [run.target_replica.host])
+    run.open()
+    run.target.crash()
+    run.until(lambda: is_primary(run.target_replica))
+    run.cluster.network.heal()
+    run.settle()
+    run.until(lambda: 0 in run.target_replica.node.core.importing)
+    assert run.call("SET", KEY, "new") == b"OK"
+
+
+@with_and_without_acks
+def test_setslot_is_answered_when_the_replica_has_it(acks):
+    run = Migrating(acks)
+    run.cluster.network.conditions.latency_us = 20_000
+    assert run.target.call("CLUSTER", "SETSLOT", "0", "IMPORTING", node_id(run.source)) == b"OK"
+    (replica,) = run.target.node.replication.replicas
+    assert replica.ack_offset >= run.target.node.server.slot_state.write_offset > 0
+    assert 0 in run.target_replica.node.core.replicated_marks
+
+
+@pytest.mark.parametrize(("acks", "reply"), [(0, b"OK"), (1, b"NOREPLICAS")])
+def test_setslot_does_not_wait_for_ever(acks, reply):
+    run = Migrating(acks)
+    run.isolate(run.target)
+    assert run.target.call("CLUSTER", "SETSLOT", "0", "IMPORTING", node_id(run.source)).startswith(reply)
+
+
+def test_setslot_works_in_a_transaction():
+    run = half_moved(1)
+    client = run.cluster.client(run.source.host)
+    client.call("MULTI")
+    client.call("CLUSTER", "SETSLOT", "0", "STABLE")
+    assert client.call("EXEC") == [b"OK"]
+    run.until(lambda: not run.source_replica.node.core.replicated_marks)
+
+
+def test_a_replica_redirects_a_read_of_a_moved_key():
+    run = half_moved(0)
+    client = run.cluster.client(run.source_replica.host)
+    client.call("READONLY")
+    assert client.call("GET", OTHER) == b"stays"
+    assert client.call("LLEN", KEY) == b"ASK 0 %s:%d" % (run.target.host.encode(), PORT)
+
+
+def test_no_ask_until_the_replica_knows_that_the_key_is_gone():
+    """Otherwise the client would write at the target, and the replica would bring the old key back."""
+    run = half_moved(1)
+    run.cluster.network.cut([run.source.host], [run.source_replica.host])
+    assert run.migrate(OTHER).startswith(b"NOREPLICAS")
+    assert run.source.call("GET", OTHER).startswith(b"NOREPLICAS")
+    assert run.source.call("CLUSTER", "GETKEYSINSLOT", "0", "10").startswith(b"NOREPLICAS")
+
+
+def test_a_replaced_target_does_not_win_its_old_slots_back():
+    run = half_moved(1, replicas=2)
+    assert run.migrate(OTHER) == b"OK"
+    assert run.source.call("CLUSTER", "BUMPEPOCH").startswith((b"BUMPED", b"STILL"))
+    run.settle()
+    old = run.target
+    epoch = old.node.core.me.config_epoch
+    # Its replicas get the mark, but no voter hears the request for an epoch.
+    replicas = [run.cluster.hosts[4], run.cluster.hosts[7]]
+    run.isolate(old, *replicas)
+    assert old.call("CLUSTER", "SETSLOT", "0", "NODE", node_id(old)).startswith(b"NOREPLICAS")
+    assert old.node.core.me.config_epoch == epoch
+    run.cluster.network.heal()
+    run.isolate(old)
+    run.until(lambda: any(map(is_primary, replicas)))
+    run.cluster.network.heal()
+    run.until(lambda: not is_primary(old))
+    run.settle()
+    # The successor completes what its predecessor had accepted.
+    winner = next(filter(is_primary, replicas))
+    run.until(lambda: run.owners() == {node_id(winner)})
+    assert_whole(run)
+
+
+@with_and_without_acks
+@pytest.mark.parametrize("new_shard", [False, True])
+@pytest.mark.parametrize("side", ["source", "target"])
+@pytest.mark.parametrize("delay_ms", [0, 1, 2, 4])
+def test_a_crash_while_the_slot_changes_hands_loses_nothing(acks, new_shard, side, delay_ms):
+    run = half_moved(acks, new_shard=new_shard)
+    assert run.migrate(OTHER) == b"OK"
+    run.cluster.send(run.target.host, "CLUSTER", "SETSLOT", "0", "NODE", node_id(run.target))
+    run.run(delay_ms)
+    run.fail_over(getattr(run, side), getattr(run, f"{side}_replica"))
+    run.run(2000)
+    assert_whole(run)
+    getattr(run, side).start()
+    run.settle()
+    assert_whole(run)
+    assert len(run.owners()) == 1
+
+
+@with_and_without_acks
+def test_a_primary_that_loses_its_last_slot_keeps_the_keys_that_it_imports(acks):
+    run = half_moved(acks, new_shard=True)
+    last = "16383"
+    for source, target in ((run.third, run.target), (run.target, run.third)):
+        assert target.call("CLUSTER", "SETSLOT", last, "IMPORTING", node_id(source)) == b"OK"
+        assert source.call("CLUSTER", "SETSLOT", last, "MIGRATING", node_id(target)) == b"OK"
+        for host in (target, source):
+            assert host.call("CLUSTER", "SETSLOT", last, "NODE", node_id(target)) == b"OK"
+        run.settle()
+    assert is_primary(run.target)
+    assert run.target_replica.node.core.me.primary_id == node_id(run.target)
+    assert_whole(run)
