@@ -11,6 +11,7 @@ from starling.cluster.node.bus.bus import Bus
 from starling.cluster.node.clients.connections import Clients
 from starling.cluster.node.clients.ports import ClientPorts, StartError
 from starling.cluster.node.driver import update_settings
+from starling.cluster.node.errors import RESOURCE_ERRORS, error_text
 from starling.cluster.node.log import Log
 from starling.cluster.node.persistence.aof_rewrite import Rewriter
 from starling.cluster.node.persistence.rdb import Disk
@@ -140,7 +141,7 @@ class Changes:
                 world.restore_oom_score()
             else:
                 world.set_oom_score(own, values[2], is_relative=way != "absolute")
-        except OSError as error:
-            self._host.log("warning", f"Unable to write oom_score_adj: {error.strerror}")
+        except RESOURCE_ERRORS as error:
+            self._host.log("warning", f"Unable to write oom_score_adj: {error_text(error)}")
             return False
         return True

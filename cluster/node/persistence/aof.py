@@ -10,9 +10,9 @@ Source: https://redis.io/docs/latest/operate/oss_and_stack/management/persistenc
 
 from __future__ import annotations
 
-import os
 from typing import Final
 
+from starling.cluster.node.errors import RESOURCE_ERRORS, error_text
 from starling.cluster.node.log import Log, Throttle
 from starling.cluster.node.persistence.aof_folder import TEMPORARY_INCREMENT, AofFolder
 from starling.cluster.node.persistence.aof_positions import PositionAnnotations
@@ -132,7 +132,7 @@ class AppendOnly:
         self._open(name)
         try:
             self.folder.persist(manifest)
-        except OSError:
+        except RESOURCE_ERRORS:
             self._close()
             self._file = old
             raise
@@ -193,8 +193,8 @@ class AppendOnly:
         self.flush(force=True)
         try:
             self._file.sync()
-        except OSError as error:
-            self._log("warning", f"Fail to fsync the AOF file: {error.strerror}")
+        except RESOURCE_ERRORS as error:
+            self._log("warning", f"Fail to fsync the AOF file: {error_text(error)}")
 
     def stop(self) -> None:
         """CONFIG SET appendonly no, or the end of the node: what is on its way is written and fsynced."""
@@ -219,11 +219,11 @@ class AppendOnly:
             return
         if self._server.faults.aof_flush_delay_us:
             self._world.stall(self._server.faults.aof_flush_delay_us)
-        self._positions.append()
-        data = bytes(journal.pending)
         try:
+            self._positions.append()
+            data = bytes(journal.pending)
             file.write(data)
-        except OSError as error:
+        except RESOURCE_ERRORS as error:
             self._write_failed(error)
             return
         journal.pending.clear()
@@ -264,8 +264,8 @@ class AppendOnly:
     def _spares_disk(self) -> bool:
         return self._options.no_appendfsync_on_rewrite and self.is_rewriting
 
-    def _write_failed(self, error: OSError) -> None:
-        reason = os.strerror(error.errno or 0)
+    def _write_failed(self, error: Exception) -> None:
+        reason = error_text(error)
         if self._options.appendfsync == "always":
             self._log(
                 "warning",
@@ -281,11 +281,11 @@ class AppendOnly:
     def _sync_now(self, file: AppendFile) -> None:
         try:
             file.sync()
-        except OSError as error:
+        except RESOURCE_ERRORS as error:
             self._log(
                 "warning",
                 "Can't persist AOF for fsync error when the AOF fsync policy is 'always': "
-                f"{os.strerror(error.errno or 0)}. Exiting...",
+                f"{error_text(error)}. Exiting...",
             )
             self._world.abort(1)
         self._unsynced_bytes = 0
@@ -324,7 +324,10 @@ class AppendOnly:
             self._unsynced_bytes = 0
             self._synced_ms = now_ms
             written = self._written
-            self._file.sync_soon(lambda failure: self._synced(failure, written))
+            try:
+                self._file.sync_soon(lambda failure: self._synced(failure, written))
+            except RESOURCE_ERRORS as error:
+                self._synced(error_text(error), written)
         elif self._file is not None and not self._unsynced_bytes and not self._syncing and self.is_well:
             # Whatever the stream has brought since (a PING) changed nothing that would have to be written.
             self._written = (self._journal.fed_bytes, self._server.replication.offset)
