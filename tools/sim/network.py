@@ -7,6 +7,7 @@ import zlib
 from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass
+from functools import partial
 from typing import Protocol, TypeVar
 
 from starling.cluster.node.world import Endpoint
@@ -14,6 +15,7 @@ from starling.tools.sim.clock import Simulation
 
 _T = TypeVar("_T")
 _RETRANSMIT_US = 200_000
+_SYN_RETRY_US = 1_000_000
 
 
 @dataclass(slots=True)
@@ -103,9 +105,13 @@ class Network:
                 lambda: place.run(lambda: endpoint.closed(reason)),
             )
 
-        def arrive() -> None:
-            if self.is_cut(source[0], target[0]):
-                fail("Connection timed out", timeout_ms * 1000)
+        def arrive(left_us: int = timeout_ms * 1000) -> None:
+            if self.is_cut(source[0], target[0]) and left_us > _SYN_RETRY_US:
+                # TCP sends the SYN again, so a connect with a long timeout succeeds when the cut heals.
+                retry = partial(arrive, left_us - _SYN_RETRY_US)
+                simulation.at(simulation.now_us + _SYN_RETRY_US, target[0], what, retry)
+            elif self.is_cut(source[0], target[0]):
+                fail("Connection timed out", left_us)
             elif target not in self.streams:
                 fail("Connection refused", self.delay_us())
             else:

@@ -123,3 +123,16 @@ def test_a_stream_that_may_stall_for_so_long_ends_after_that() -> None:
         one.link.write(b"lost")
     pair.simulation.run_for(1500)
     assert (stalled.ends, patient.ends) == (["Connection timed out"], [])
+
+
+def test_a_connect_succeeds_if_the_cut_heals_before_its_timeout():
+    pair = Pair()
+    pair.network.cut(["10.0.0.1"], ["10.0.0.2"])
+    patient, hasty = Recorder(), Recorder()
+    pair.worlds[1].connect("10.0.0.1", 7000, patient, timeout_ms=60_000)
+    pair.worlds[1].connect("10.0.0.1", 7000, hasty, timeout_ms=1500)
+    pair.simulation.run_for(2500)
+    pair.network.heal()
+    pair.simulation.run_for(1000)
+    assert patient.link is not None
+    assert hasty.ends == ["Connection timed out"]
