@@ -12,7 +12,6 @@ from starling.tools.sim.history_state import ADMIN_HOST, RunState, core_of, id_o
 from starling.tools.sim.network import Conditions
 
 _NODES_CONF = "nodes.conf"
-_DAMAGE = ("changed-settings", "lost-files", "wipe")
 _ERRORS = ("EMFILE", "ENOSPC", "EIO", "ENOMEM")
 _SUPERVISOR_MS = 250
 
@@ -60,7 +59,7 @@ class Faults:
 
     def strike(self) -> None:
         """Injects one fault now."""
-        if self._state.is_over or not self._choices:
+        if self._state.is_over or not self._choices or not self._state.may_disturb():
             return
         hosts = self._cluster.alive()
         aimed = [host for host in hosts if host.host in self.targets]
@@ -70,6 +69,7 @@ class Faults:
                 hosts = [each for host in aimed for each in self._state.replicas_of(host)] or aimed
         if hosts:
             self._random.choice(self._choices)(self._random.choice(hosts))
+            self._state.is_disturbed = True
 
     def _note(self, text: str) -> None:
         self._state.note("FAULT", text)
@@ -85,12 +85,7 @@ class Faults:
         state, rng = self._state, self._random
         if not (state.any_crash or is_redundant(state, host)):
             return
-        damages = [] if state.any_crash else [kind for kind in _DAMAGE if kind in state.kinds]
-        damage = rng.choice([*damages, "", ""])
-        # A second wiped primary could leave no majority to elect anyone.
-        if damage == "wipe" and (self._has_wiped or not is_replaceable(state, host)):
-            damage = ""
-        self._has_wiped |= damage == "wipe"
+        damage = "" if state.any_crash else self._choose_damage(host)
         self._note(f"kill -9 {host.host} ({'replica' if core_of(host).me.is_replica else 'primary'})")
         host.crash()
         if "power-cut" in state.kinds and rng.random() < 0.3:
@@ -106,6 +101,19 @@ class Faults:
 
         self._down[host.host] = restart
         state.later(rng.choice(downtimes_ms), restart)
+
+    def _choose_damage(self, host: SimHost) -> str:
+        state = self._state
+        is_primary = not core_of(host).me.is_replica
+        is_calm = not state.is_disturbed or "wipe-overlap" in state.kinds
+        # One wipe a seed: a second could leave no majority to elect anyone.
+        may_wipe = not self._has_wiped and (is_calm or not is_primary) and is_replaceable(state, host)
+        kinds = ["changed-settings", "lost-files", *(["wipe"] if may_wipe else [])]
+        damage = self._random.choice([*(kind for kind in kinds if kind in state.kinds), "", ""])
+        if damage == "wipe":
+            self._has_wiped = True
+            state.wiped_primary = id_of(host) if is_primary else ""
+        return damage
 
     def _damage(self, host: SimHost, kind: str) -> None:
         rng, disk = self._random, host.disk

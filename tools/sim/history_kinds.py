@@ -30,8 +30,10 @@ FAULTS = {
 }
 NOT_PROMISED = {
     "partition-admin": "admin tools reach both sides of a partition",
+    "wipe-overlap": "a primary is wiped while other faults and failovers are under way",
 }
-"""Drawn only when named: cluster-write-acks does not cover SETSLOT NODE on a primary that is cut off."""
+"""Drawn only when named. cluster-write-acks does not cover SETSLOT NODE on a primary that is cut off. And if
+one of three primaries is gone for good while another must be elected, neither gets a majority."""
 
 GROUPS = {"all": (*OPERATIONS, *FAULTS), "operations": tuple(OPERATIONS), "faults": tuple(FAULTS)}
 NAMES = (*GROUPS, *OPERATIONS, *FAULTS, *NOT_PROMISED)

@@ -190,7 +190,8 @@ class Operator:
         """A manual failover, usually to one of the preferred replicas."""
         rng = self._random
         replicas = [host for host in self._state.members() if core_of(host).me.is_replica]
-        if replicas:
+        if replicas and self._state.may_disturb():
+            self._state.is_disturbed = True
             host = rng.choice(preferred if preferred and rng.random() < 0.7 else replicas)
             self._command(host, rng.choice(("CLUSTER FAILOVER", "CLUSTER FAILOVER FORCE")))
 

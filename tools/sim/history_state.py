@@ -43,6 +43,9 @@ class RunState:
     """Hosts whose system calls fail, so that their node may exit at any moment."""
     former_ids: dict[str, str] = field(default_factory=dict)
     """The ids of nodes that were wiped, and their hosts."""
+    is_disturbed: bool = False
+    """A fault or a manual failover has happened."""
+    wiped_primary: str = ""
     log: list[str] = field(default_factory=list)
     """Faults and admin operations."""
     failures: list[str] = field(default_factory=list)
@@ -75,6 +78,13 @@ class RunState:
             for host in self.cluster.alive()
             if host.host not in self.leaving and len(core_of(host).peers) > 1
         ]
+
+    def may_disturb(self) -> bool:
+        """Whether a fault or a manual failover may begin: not before a wiped primary has been replaced."""
+        if not self.wiped_primary or "wipe-overlap" in self.kinds:
+            return True
+        peers = (core_of(host).peers.get(self.wiped_primary) for host in self.members())
+        return not any(peer is not None and peer.owned for peer in peers)
 
     def replicas_of(self, primary: SimHost) -> list[SimHost]:
         """The members that replicate a node."""
