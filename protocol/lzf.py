@@ -9,6 +9,7 @@ Source: http://oldhome.schmorp.de/marc/liblzf.html
 
 from __future__ import annotations
 
+import zlib
 from typing import Final
 
 _LITERALS_MAX: Final = 32
@@ -19,6 +20,8 @@ _EXPANSION_MAX: Final = _MATCH_MAX
 """No input byte yields more output than a whole match."""
 _FEW_BYTES: Final = 2048
 """Below this a text is put together quicker as bytes, copied with each addition, than in a bytearray."""
+_PRECHECK_BYTES_MIN: Final = 4096
+_PRECHECK_STEP_BYTES: Final = 1 << 20
 
 
 class CorruptLzf(ValueError):
@@ -27,7 +30,7 @@ class CorruptLzf(ValueError):
 
 def compress(data: bytes, size_max: int) -> bytes | None:
     """The compressed form of `data`; None when that would take more than `size_max` bytes."""
-    if size_max <= 0 or _has_no_repeats(data):
+    if size_max <= 0 or _has_no_repeats(data) or (size_max < len(data) and _is_incompressible(data)):
         return None
     return _Compressor(data, size_max).run()
 
@@ -37,6 +40,15 @@ def _has_no_repeats(data: bytes) -> bool:
     if len(data) >= 4096 or data.find(data[-3:]) < len(data) - 3:
         return False
     return len(set(zip(data, data[1:], data[2:], strict=False))) >= len(data) - 2
+
+
+def _is_incompressible(data: bytes) -> bool:
+    """Whether deflate gains nothing on a large value, such as an image. LZF is weaker and would fail too, but
+    in Python it needs 30 times as long to find out."""
+    if len(data) < _PRECHECK_BYTES_MIN:
+        return False
+    pieces = (data[at : at + _PRECHECK_STEP_BYTES] for at in range(0, len(data), _PRECHECK_STEP_BYTES))
+    return all(len(zlib.compress(piece, 1)) >= len(piece) for piece in pieces)
 
 
 class _Compressor:

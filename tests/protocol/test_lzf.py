@@ -80,3 +80,17 @@ def test_garbage_is_refused_or_gives_what_was_promised(data: bytes, size: int) -
 def test_says_what_is_wrong(data: bytes, size: int, reason: str) -> None:
     with pytest.raises(CorruptLzf, match=reason):
         decompress(data, size)
+
+
+@pytest.mark.parity
+def test_barely_compressible_values_are_compressed_when_redis_does(oracle: Oracle) -> None:
+    source = random.Random(3)
+    outcomes = set()
+    for repeated_bytes in range(0, 60, 4):
+        pieces = [source.randbytes(500) for _ in range(20)]
+        text = b"".join(piece + piece[:repeated_bytes] for piece in pieces)
+        oracle.call("SET", "lzf", text)
+        is_plain = compress(text, len(text) - 4) is None
+        assert is_plain == (text in oracle.call("DUMP", "lzf").text)
+        outcomes.add(is_plain)
+    assert outcomes == {True, False}
