@@ -5,7 +5,8 @@ Source: https://redis.io/docs/latest/commands/sort/
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
+from operator import itemgetter
 from typing import Final
 
 from starling.cluster.commands.arguments import integer, parse_double
@@ -17,6 +18,7 @@ from starling.cluster.store.values.hash import Hash
 from starling.cluster.store.values.list import List
 from starling.cluster.store.values.set import Set
 from starling.cluster.store.values.sorted_set import SortedSet
+from starling.cluster.store.values.sorting import sort_in_steps
 from starling.protocol.resp.types import Reply
 
 _Lookup = Callable[[bytes], bytes | None]
@@ -121,12 +123,11 @@ def sort_ro(ctx: Context, key: bytes, *words: bytes) -> Reply:
 
 
 def _sort(ctx: Context, key: bytes, wanted: _Wanted) -> Reply:
-    elements = _ordered(ctx, ctx.db.get(key), wanted)
-    start, stop = wanted.bounds(len(elements))
-    chosen: list[bytes | None] = [*elements[start:stop]]
+    elements = _selected(ctx, ctx.db.get(key), wanted)
+    chosen: list[bytes | None] = [*elements]
     if wanted.get:
         finds = [_lookup(ctx.db, pattern) for pattern in wanted.get]
-        chosen = [find(element) for element in elements[start:stop] for find in finds]
+        chosen = [find(element) for element in elements for find in finds]
     if wanted.store is None:
         return [*chosen]
     if chosen:
@@ -137,29 +138,43 @@ def _sort(ctx: Context, key: bytes, wanted: _Wanted) -> Reply:
     return len(chosen)
 
 
-def _ordered(ctx: Context, value: object, wanted: _Wanted) -> list[bytes]:
-    """The elements in the order wanted. Raises CommandError."""
+def _selected(ctx: Context, value: object, wanted: _Wanted) -> list[bytes]:
+    """The elements within LIMIT, in the order wanted. Raises CommandError."""
     if value is None:
         return []
-    elements = _elements(value)
-    if not wanted.unsorted:
-        find = None if wanted.by is None else _lookup(ctx.db, wanted.by)
-        order = _by_text(find, wanted) if wanted.by_text else _by_weight(elements, find)
-        return sorted(elements, key=order, reverse=wanted.reverse)
-    if isinstance(value, Set):
-        # A set has no order of its own; what is kept must be the same on each replica.
-        return sorted(elements, reverse=wanted.reverse) if wanted.store is not None else elements
-    return elements[::-1] if wanted.reverse else elements
-
-
-def _elements(value: object) -> list[bytes]:
-    """Raises CommandError(WRONG_TYPE)."""
+    if not isinstance(value, (List, Set, SortedSet)):
+        raise CommandError(WRONG_TYPE)
     if isinstance(value, SortedSet):
         value.mark()  # as in Redis, where that shows in OBJECT ENCODING
-        return [member for member, _ in value]
-    if isinstance(value, (List, Set)):
-        return list(value)
-    raise CommandError(WRONG_TYPE)
+    size = len(value)
+    start, stop = wanted.bounds(size)
+    if not wanted.unsorted:
+        return _sorted(ctx, _slice(value, 0, size), wanted)[start:stop]
+    if isinstance(value, Set):
+        # A set has no order of its own; what is kept must be the same on each replica.
+        members = list(value) if wanted.store is None else sort_in_steps(list(value), reverse=wanted.reverse)
+        return members[start:stop]
+    if start >= stop:
+        return []
+    return _slice(value, size - stop, size - start)[::-1] if wanted.reverse else _slice(value, start, stop)
+
+
+def _slice(value: List | Set | SortedSet, start: int, stop: int) -> list[bytes]:
+    if isinstance(value, Set):
+        return list(value)[start:stop]
+    return value.names(start, stop) if isinstance(value, SortedSet) else value.slice(start, stop)
+
+
+def _sorted(ctx: Context, elements: list[bytes], wanted: _Wanted) -> list[bytes]:
+    """Raises CommandError when a weight is no number."""
+    find = None if wanted.by is None else _lookup(ctx.db, wanted.by)
+    if wanted.by_text:
+        order = _by_text(find, wanted)
+        pairs = [(order(element), element) for element in elements]
+        return [element for _, element in sort_in_steps(pairs, itemgetter(0), wanted.reverse)]
+    # Equal weights are ordered by the elements' bytes. A missing weight is 0.
+    weighted = [(_weight(find(element) if find else element), element) for element in elements]
+    return [element for _, element in sort_in_steps(weighted, reverse=wanted.reverse)]
 
 
 def _by_text(find: _Lookup | None, wanted: _Wanted) -> Callable[[bytes], bytes]:
@@ -173,16 +188,6 @@ def _by_text(find: _Lookup | None, wanted: _Wanted) -> Callable[[bytes], bytes]:
 
 def _collated(text: bytes) -> bytes:
     return text.partition(b"\0")[0]
-
-
-def _by_weight(elements: Iterable[bytes], find: _Lookup | None) -> Callable[[bytes], tuple[float, bytes]]:
-    """By number, and by their bytes where numbers are equal; what is not there weighs 0.
-
-    Raises CommandError when anything is no number.
-    """
-    texts = [(element, find(element) if find else element) for element in elements]
-    weights = {element: _weight(text) for element, text in texts}
-    return lambda element: (weights[element], element)
 
 
 def _weight(text: bytes | None) -> float:

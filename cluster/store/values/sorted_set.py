@@ -13,6 +13,7 @@ from starling.cluster.store.values.packed import Packed
 from starling.cluster.store.values.ranges import LexRange, ScoreRange
 from starling.cluster.store.values.ranking import Ranking
 from starling.cluster.store.values.sampler import FEW
+from starling.cluster.store.values.sorting import sort_in_steps
 
 
 class SortedSet(Packed):
@@ -42,7 +43,7 @@ class SortedSet(Packed):
     def _fill(self, scores: dict[bytes, float]) -> None:
         if not self.is_marked():
             scores = {member: _unsigned(score) for member, score in scores.items()}
-        ordered = sorted((score, member) for member, score in scores.items())
+        ordered = sort_in_steps([(score, member) for member, score in scores.items()])
         words: list[bytes | float] = [part for score, member in ordered for part in (member, float(score))]
         if not self.splice(self.end(), 0, words):
             self.enlarge(scores, Ranking(ordered))
