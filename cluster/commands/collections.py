@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence, Sized
+from collections.abc import Collection, Iterable, Iterator, Sequence, Sized
 from random import Random
 from typing import Final, TypeVar
 
@@ -116,3 +116,16 @@ def scan(
         matches = matcher(wanted.pattern)
         members = [member for member in members if matches(member)]
     return value, following, members
+
+
+def without(members: Collection[bytes], others: Iterable[Collection[bytes]]) -> Iterator[bytes]:
+    """The members that none of `others` has, in order. Each of those costs the smaller of its own size and
+    that of `members`: a lookup in each for every member would be quadratic with many small ones."""
+    small: set[bytes] = set()
+    excluded: list[Collection[bytes]] = [small]
+    for other in others:
+        if len(other) < len(members):
+            small.update(other)
+        else:
+            excluded.append(other)
+    return (member for member in members if not any(member in each for each in excluded))

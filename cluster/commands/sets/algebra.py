@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable, Sequence
 from itertools import islice
 
 from starling.cluster.commands.arguments import integer_between, positive
-from starling.cluster.commands.collections import NO_KEYS, store_result
+from starling.cluster.commands.collections import NO_KEYS, store_result, without
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import SYNTAX, CommandError
@@ -27,7 +27,7 @@ _Combine = Callable[[Sequence[Set]], Iterable[bytes]]
 def _intersection(sets: Sequence[Set]) -> Iterable[bytes]:
     """Members that all sets have, in the order of the smallest."""
     smallest, *others = sorted(sets, key=len)
-    rest = [other.members for other in others]
+    rest = [other.members for other in others if other != smallest]  # a key may be named again
     return (member for member in smallest if all(member in other for other in rest))
 
 
@@ -41,8 +41,7 @@ def _union(sets: Sequence[Set]) -> Iterable[bytes]:
 def _difference(sets: Sequence[Set]) -> Iterable[bytes]:
     """Members of the first set that no other has."""
     first, *others = sets
-    rest = [other.members for other in others]
-    return (member for member in first if not any(member in other for other in rest))
+    return without(list(first), [other.members for other in others])
 
 
 def _sets(ctx: Context, keys: Sequence[bytes]) -> list[Set]:

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from itertools import islice
 
 from starling.cluster.commands.arguments import double, format_double, integer, positive
-from starling.cluster.commands.collections import pairs, store_result
+from starling.cluster.commands.collections import pairs, store_result, without
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import SYNTAX, WRONG_TYPE, CommandError
@@ -40,6 +40,27 @@ _AGGREGATES: dict[bytes, _Aggregate] = {
 }
 
 
+class _Unscored(Mapping[bytes, float]):
+    """Gives each member the score 1, without copying: an intersection may look up only a few of them."""
+
+    def __init__(self, members: Mapping[bytes, object]) -> None:
+        self._members = members
+
+    def __getitem__(self, member: bytes) -> float:
+        if member not in self._members:
+            raise KeyError(member)
+        return 1.0
+
+    def __contains__(self, member: object) -> bool:
+        return member in self._members
+
+    def __iter__(self) -> Iterator[bytes]:
+        return iter(self._members)
+
+    def __len__(self) -> int:
+        return len(self._members)
+
+
 class _Source:
     """One input: its scores, and by what they count."""
 
@@ -60,7 +81,7 @@ def _sources(ctx: Context, keys: Sequence[bytes]) -> list[_Source]:
         elif isinstance(value, SortedSet):
             found.append(_Source(value.scores))
         elif isinstance(value, Set):
-            found.append(_Source(dict.fromkeys(value.members, 1.0)))
+            found.append(_Source(_Unscored(value.members)))
         else:
             raise CommandError(WRONG_TYPE)
     return found
@@ -97,11 +118,8 @@ def _common(first: _Source, others: list[_Source]) -> Iterator[bytes]:
 
 def _difference(sources: list[_Source], _aggregate: _Aggregate) -> dict[bytes, float]:
     first, *others = sources
-    return {
-        member: score
-        for member, score in first.scores.items()
-        if not any(member in other.scores for other in others)
-    }
+    kept = without(first.scores, [other.scores for other in others])
+    return {member: first.scores[member] for member in kept}
 
 
 class _Request:
@@ -145,7 +163,7 @@ class _Request:
             at += 1
         if self.counts:
             for source in self.sources:
-                source.scores = dict.fromkeys(source.scores, 1.0)
+                source.scores = _Unscored(source.scores)
 
 
 def _reply(ctx: Context, name: str, numkeys: bytes, words: Sequence[bytes], combine: _Combine) -> Reply:
