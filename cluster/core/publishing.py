@@ -1,330 +1,307 @@
-"""Pub/sub between the nodes: a message published here goes to the clients of the others as well.
+"""Carries PUBLISH to all nodes, and SPUBLISH to the nodes of the publisher's shard.
 
-PUBLISH goes along the tree by which rumors are told (delegation.py), cut at its publisher: the ring of ids
-behind the publisher is split among k heads (cluster-gossip-fanout), each of which takes its stretch on and
-splits that in turn. So a message costs each node one frame (and a receipt for all that came within
-RECEIPT_MS), whoever publishes. All publishers' trees have one shape, turned: a node talks to the same
-k * log N others for all of them, and the TCP links to those stay open. A frame has all that one publisher
-sent within one turn of its loop. SPUBLISH goes straight to the few members of its shard.
+In a small cluster the publisher sends to every member. In a larger one PUBLISH follows the tree that rumors
+use (delegation.py): the ring of ids after the publisher is split among cluster-gossip-fanout relays, each of
+which splits its range again. All trees have the same shape, so a node keeps links to the same few others.
+Either way a message costs one frame per node, and a frame holds all that was published in one loop iteration.
 
-Order. As long as nobody comes or goes, a message takes the same links as the one before it, and a link keeps
-order. Where the tree changes, paths differ: so a publisher numbers its messages, in a stream for each of its
-lives, and whoever finds a number missing holds what follows for up to GAP_MS. What came already is dropped.
+Every hop keeps a frame until it is acknowledged (publish_outbox.py), and the receiver restores the
+publisher's order (publish_inbox.py). After two timeouts the range of a silent relay goes to the next ones,
+so that a paused or dead node delays only its own subscribers.
 
-What can go wrong, and why everyone hears of it all the same:
-- A head says nothing: it is sent the same again once, as its link may have been cut; then its stretch is
-  split among the next heads, and for a while it is only told, and nobody behind it relies on it. The first
-  frames after a death reach those behind it later by two waits.
-- A link drops a frame: the receipt names an unbroken run of frames, so that what was lost comes again.
-- A receipt is lost: the next one covers it, or the frame comes again, and is known by its number.
-- Lists of members differ: a stretch is of ids, and means the same to all; whoever does not know a member
-  cannot tell it.
-What stays lost, as pub/sub allows: what a head acknowledged and did not pass on before it died, what comes
-later than GAP_MS, and what is dropped where more than UNSENT_BYTES_MAX or HELD_BYTES_MAX would be kept.
+Messages for a member are dropped, and counted, when:
+- it is marked FAIL, or acknowledges nothing for twice the node timeout;
+- its backlog exceeds cluster-link-sendbuf-limit;
+- it runs release 41037ec and the message needs more than one frame.
+A relay that dies loses what it had acknowledged but not forwarded. The receivers count that as a gap.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from starling.cluster.core.delegation import Arc, split
 from starling.cluster.core.effects import Deliver
 from starling.cluster.core.orders import Publish
 from starling.cluster.core.peers import Peer
+from starling.cluster.core.publish_inbox import Inbox
+from starling.cluster.core.publish_outbox import WINDOW_BYTES, Frame, Outbox
 from starling.cluster.core.round_trip import RoundTrip
 from starling.cluster.core.state import State
 from starling.protocol.gossip import messages as bus
-from starling.protocol.gossip.codec import FRAME_BYTES_MAX, PUBLICATIONS_MAX, encoded_bytes
+from starling.protocol.gossip.capabilities import Capability
+from starling.protocol.gossip.codec import FRAME_BYTES_MAX, PUBLICATIONS_MAX
+
+DIRECT_NODES_MAX = 10
+"""Clusters up to this size use no relays."""
 
 RECEIPT_MS = 20
-"""How long a receipt waits for more that it can cover."""
+"""How long an acknowledgement waits for more frames to cover."""
 
 WAIT_MIN_MS = 300
-"""How long a head may at least be silent before it is sent to again, and as long again before its stretch is
-taken from it. TCP has sent a lost segment once more by then."""
+"""The shortest retransmission timeout. TCP has resent a lost segment by then."""
 
 ROUND_TRIPS = 4
-MUTE_MS = 5_000
-"""How long nobody is put behind a head that was silent, unless it is heard of before."""
+TIMEOUTS_BEFORE_BYPASS = 2
+LOG_PERIOD_MS = 5000
 
-GAP_MS = 3_000
 FRAME_BYTES = 64 << 10
-"""Where a frame of several messages ends."""
+"""A frame of several messages ends at this size."""
 
 MESSAGE_BYTES_MAX = FRAME_BYTES_MAX - FRAME_BYTES
-UNSENT_BYTES_MAX = 32 << 20
-HELD_BYTES_MAX = 8 << 20
-HELD_OVERHEAD_BYTES = 256
-"""What a publication takes in memory beside its text: empty ones must not be held without end either."""
+"""Larger messages are sent in fragments, which release 41037ec cannot receive."""
+
+FRAGMENT_BYTES = 1 << 20
 
 
 @dataclass(slots=True)
-class _Parcel:
-    """A frame that was sent, once or (`again`) twice, and when last."""
+class _Receiver:
+    """A member that we send to. `dropped` has, by publisher, the life and the number up to which messages for
+    it were dropped. `last_dropped` identifies the last of those, so that a fragmented one counts once."""
 
-    message: bus.Published
-    sent_ms: int
-    again: bool = False
-
-
-@dataclass(slots=True)
-class _Head:
-    """A member to whom stretches are handed. `parcels` are the frames that it has not acknowledged, by their
-    numbers; `heard_ms` is when it was last heard of."""
-
-    number: int
-    parcels: dict[int, _Parcel] = field(default_factory=dict)
-    heard_ms: int = 0
-    mute_until_ms: int = 0
-
-
-@dataclass(slots=True)
-class _Stream:
-    """One publisher's messages in one of its lives. `held` are those behind a gap, which ends at
-    `gap_until_ms`."""
-
-    life: int
-    next: int
-    held: dict[int, bus.Publication] = field(default_factory=dict)
-    held_bytes: int = 0
-    gap_until_ms: int = 0
+    outbox: Outbox
+    dropped: dict[str, tuple[int, int]] = field(default_factory=dict)
+    last_dropped: tuple[object, ...] = ()
 
 
 class Publishing:
-    """Sends what is published to those whom it concerns, and hands over what others publish."""
+    """Sends our clients' messages, relays those of other nodes, and delivers them to our subscribers."""
 
     def __init__(self, state: State) -> None:
         self._state = state
-        # Its own: receipts wait for company, which the answers to probes do not.
+        # Separate from the probes' estimate, because these acknowledgements are delayed on purpose.
         self._round_trip = RoundTrip()
+        self._inbox = Inbox(state)
         self._life = 0
-        self._next = 1
-        self._written: list[bus.Publication] = []
-        self._heads: dict[str, _Head] = {}
-        self._waiting: dict[str, _Head] = {}
-        self._unsent_bytes = 0
+        self._next = {False: 1, True: 1}
+        """By whether it is the sequence of SPUBLISH; so is `_written`."""
+        self._written: dict[bool, list[bus.Publication]] = {}
+        self._receivers: dict[str, _Receiver] = {}
+        self._waiting: dict[str, Outbox] = {}
         self._runs: dict[str, tuple[int, int]] = {}
         self._receipts_due: dict[str, int] = {}
-        self._streams: dict[str, _Stream] = {}
-        self._gaps: dict[str, _Stream] = {}
+        self._next_log_ms = 0
 
-    # what our clients publish
+    # our clients' messages
 
     def publish(self, order: Publish) -> None:
-        """To all members, or with `sharded` to the primary and the replicas of this node's own shard."""
-        state = self._state
-        message = bus.ShardPublished(state.me.node_id, state.current_epoch, order.channel, order.message)
-        if encoded_bytes(message) > MESSAGE_BYTES_MAX:
-            state.trace("warning", "A published message is too long for the cluster bus: not sent to others.")
-        elif not order.sharded:
-            self._written.append(bus.Publication(order.channel, order.message))
-        else:
-            for peer in self._shard():
-                if not peer.failed:
-                    state.send(peer, message, reliable=True)
-
-    def _shard(self) -> Iterable[Peer]:
-        state = self._state
-        shard_id = state.me.primary_id or state.me.node_id
-        return (peer for peer in state.members if shard_id in (peer.node_id, peer.primary_id))
+        self._written.setdefault(order.sharded, []).append(bus.Publication(order.channel, order.message))
 
     def flush(self) -> int | None:
-        """Sends what was published since the last call; when tick() is wanted for it. To be called when the
-        turn of the loop ends."""
-        written, self._written = self._written, []
-        if not written or not self._state.members:
+        """Sends what was published in this loop iteration. Returns when tick() is due, if that changed."""
+        if not self._written:
             return None
-        # No life of a node has an incarnation that one before had.
-        self._life = self._life or self._state.me.incarnation
-        roster, me = self._state.roster, self._state.me.node_id
-        whole = Arc(me, roster[roster.index(me) - 1])
-        for publications in _batches(written):
-            first, self._next = self._next, self._next + len(publications)
-            self._hand_on(bus.Published(me, 0, me, self._life, first, publications, 0, me), whole)
+        written, self._written = self._written, {}
+        state, me = self._state, self._state.me.node_id
+        # Every run of the process has incarnations of its own.
+        self._life = self._life or state.me.incarnation
+        for sharded, publications in written.items():
+            direct_ids = self._direct_ids(sharded=sharded)
+            if direct_ids == []:
+                continue
+            kind = bus.ShardBatch if sharded else bus.Published
+            for batch, part, parts in _frames(publications):
+                first = self._next[sharded]
+                self._next[sharded] += len(batch)
+                message = kind(me, 0, me, self._life, first, batch, 0, me, 0, part, parts)
+                if direct_ids is None:
+                    self._relay(message, Arc(me, state.roster[(state.place(me) or 0) - 1]))
+                for node_id in direct_ids or ():
+                    self._send_to_leaf(state.peers[node_id], message)
         return self.deadline_ms()
 
-    # handing on
-
-    def _hand_on(self, message: bus.Published, duty: Arc) -> None:
-        """Splits a duty among heads, and sends to each."""
-        told_only: list[str] = []
-
-        def can_head(node_id: str) -> bool:
-            peer = self._state.troubled.get(node_id)
-            if self._state.member(node_id) is None or (peer is not None and peer.failed):
-                return False
-            if peer is None and not self._is_mute(node_id):
-                return True
-            told_only.append(node_id)
-            return False
-
-        for head, part in split(duty, self._state.settings.gossip_fanout, self._state.roster, can_head):
-            assert isinstance(part, Arc)
-            self._send(head, message, part.until)
-        for node_id in told_only:
-            self._send(node_id, message, node_id)
-
-    def _is_mute(self, node_id: str) -> bool:
-        head = self._heads.get(node_id)
-        return head is not None and head.mute_until_ms > self._state.now_ms
-
-    def _send(self, node_id: str, message: bus.Published, until: str) -> None:
+    def _direct_ids(self, *, sharded: bool) -> list[str] | None:
+        """All receivers of our own messages, or None where they are reached through relays."""
         state = self._state
-        head = self._heads.get(node_id)
-        if head is None:
-            # Begun anywhere, so that another life of ours does not go on with numbers that were used.
-            head = self._heads[node_id] = _Head(state.rng.getrandbits(48))
-        head.number += 1
-        sent = bus.Published(
-            state.me.node_id, state.current_epoch, message.origin, message.life, message.first,
-            message.publications, head.number, until,
-        )  # fmt: skip
-        if head.mute_until_ms <= state.now_ms:
-            self._unsent_bytes += encoded_bytes(sent)
-            head.parcels[head.number] = _Parcel(sent, state.now_ms)
-            self._waiting[node_id] = head
-            while self._unsent_bytes > UNSENT_BYTES_MAX and len(head.parcels) > 1:
-                self._drop(node_id, head, next(iter(head.parcels)))
-        state.send(state.peers[node_id], sent, reliable=True)
+        ids: Iterable[str] = state.roster
+        if sharded:
+            primary_id = state.me.primary_id or state.me.node_id
+            ids = (primary_id, *state.followers.of(primary_id))
+        elif len(state.roster) > DIRECT_NODES_MAX:
+            return None
+        return [node_id for node_id in ids if state.member(node_id) is not None]
 
-    def _drop(self, node_id: str, head: _Head, number: int) -> bus.Published:
-        """Waits no longer for this parcel."""
-        message = head.parcels.pop(number).message
-        self._unsent_bytes -= encoded_bytes(message)
-        if not head.parcels:
-            del self._waiting[node_id]
-        return message
+    # sending
+
+    def _relay(self, message: bus.Published, duty: Arc) -> None:
+        """Splits a range of members among relays."""
+        state = self._state
+        leaves: list[Peer] = []
+
+        def can_relay(node_id: str) -> bool:
+            peer = state.member(node_id)
+            if peer is None:
+                return False
+            if peer.troubled or self._is_silent(node_id) or not _can_receive(peer, message):
+                leaves.append(peer)
+                return False
+            return True
+
+        for node_id, part in split(duty, state.settings.gossip_fanout, state.roster, can_relay):
+            assert isinstance(part, Arc)
+            self._enqueue(state.peers[node_id], message, part.until)
+        for peer in leaves:
+            self._send_to_leaf(peer, message)
+
+    def _is_silent(self, node_id: str) -> bool:
+        receiver = self._receivers.get(node_id)
+        return receiver is not None and receiver.outbox.timeouts >= TIMEOUTS_BEFORE_BYPASS
+
+    def _send_to_leaf(self, peer: Peer, message: bus.Published) -> None:
+        state = self._state
+        if peer.fail_holds():
+            self._count_dropped(peer.node_id, message)
+        elif _can_receive(peer, message):
+            self._enqueue(peer, message, peer.node_id)
+        elif message.parts:
+            self._count_dropped(peer.node_id, message)
+            self._warn(
+                f"A published message of 8 MB or more is not sent to {peer.node_id}: upgrade that node."
+            )
+        else:
+            for each in message.publications:
+                plain = bus.ShardPublished(state.me.node_id, state.current_epoch, each.channel, each.message)
+                state.send(peer, plain, reliable=True)
+
+    def _receiver(self, node_id: str) -> _Receiver:
+        receiver = self._receivers.get(node_id)
+        if receiver is None:
+            # A random start, so that a restarted sender does not reuse numbers.
+            receiver = self._receivers[node_id] = _Receiver(Outbox(self._state.rng.getrandbits(48)))
+        return receiver
+
+    def _enqueue(self, peer: Peer, message: bus.Published, until: str) -> None:
+        state = self._state
+        outbox = self._receiver(peer.node_id).outbox
+        numbered = type(message)(
+            state.me.node_id, state.current_epoch, message.origin, message.life, message.first,
+            message.publications, outbox.next_number, until, 0, message.part, message.parts,
+        )  # fmt: skip
+        outbox.add(numbered)
+        self._fill_window(peer, outbox)
+        if 0 < state.settings.link_sendbuf_limit < outbox.backlog_bytes:
+            self._warn(
+                f"Dropping published messages for {peer.node_id}: cluster-link-sendbuf-limit is exceeded."
+            )
+            state.watch.sendbuf_overflows += 1
+            state.watch.overflowed_frames += len(outbox.in_flight) + len(outbox.backlog)
+            self._give_up(peer.node_id, outbox)
+
+    def _fill_window(self, peer: Peer, outbox: Outbox) -> None:
+        window_bytes = min(WINDOW_BYTES, self._state.settings.link_sendbuf_limit or WINDOW_BYTES)
+        frames = outbox.fill_window(self._state.now_ms, window_bytes)
+        if outbox.in_flight:
+            self._waiting[peer.node_id] = outbox
+        else:
+            self._waiting.pop(peer.node_id, None)
+        self._transmit(peer, frames)
+
+    def _transmit(self, peer: Peer, frames: list[Frame]) -> None:
+        for frame in frames:
+            message = frame.message
+            if peer.supports(Capability.RELIABLE_PUBLISH):
+                message = replace(message, floor=self._floor(peer.node_id, message))
+            # After a downgrade this fails for what was queued before. _time_out() then drops it.
+            if _can_receive(peer, message):
+                self._state.send(peer, message, reliable=True)
+
+    def _floor(self, node_id: str, message: bus.Published) -> int:
+        """The number below which the receiver need not wait for this publisher's messages."""
+        state, receiver = self._state, self._receivers[node_id]
+        kind, origin = type(message), message.origin
+        if origin == state.me.node_id and (kind is bus.ShardBatch or len(state.roster) <= DIRECT_NODES_MAX):
+            # There is no other path, so only what is still in flight can come.
+            in_flight = (frame.message for frame in receiver.outbox.in_flight.values())
+            return next(each.first for each in in_flight if type(each) is kind and each.origin == origin)
+        life, end = receiver.dropped.get(origin, (0, 0))
+        return end if life == message.life else 0
 
     def receive_receipt(self, source: Peer, message: bus.PublishReceipt) -> None:
-        """A head has taken on what it was sent. What was sent before that and is not acknowledged is lost,
-        for a link keeps order."""
-        head = self._heads.get(source.node_id)
-        if head is None:
+        receiver = self._receivers.get(source.node_id)
+        if receiver is None:
             return
-        numbers = [number for number in head.parcels if number <= message.last]
-        for number in numbers:
-            parcel = head.parcels[number]
-            if number < message.first and not parcel.again:
-                self._send_again(source, parcel)
-            else:
-                self._drop(source.node_id, head, number)
-        if numbers and not parcel.again:
-            self._round_trip.sample(self._state.now_ms - parcel.sent_ms)
-        self._heard(head)
+        outbox, now_ms = receiver.outbox, self._state.now_ms
+        last = outbox.in_flight.get(message.last)
+        if last is not None and not last.is_retransmitted and not outbox.timeouts:
+            self._round_trip.sample(now_ms - last.sent_ms)
+        self._transmit(source, outbox.acknowledge(now_ms, message))
+        self._fill_window(source, outbox)
 
-    def _send_again(self, to: Peer, parcel: _Parcel) -> None:
-        parcel.again = True
-        parcel.sent_ms = self._state.now_ms
-        self._state.send(to, parcel.message, reliable=True)
+    def _time_out(self, peer: Peer, outbox: Outbox) -> None:
+        state = self._state
+        oldest = next(iter(outbox.in_flight.values()))
+        is_lost = outbox.timeouts and state.now_ms - outbox.progress_ms > 2 * state.settings.node_timeout_ms
+        if is_lost or peer.fail_holds() or not _can_receive(peer, oldest.message):
+            self._give_up(peer.node_id, outbox)
+            return
+        frames = outbox.time_out(state.now_ms)
+        if outbox.timeouts == TIMEOUTS_BEFORE_BYPASS:
+            self._bypass(peer.node_id, outbox.frames())
+        self._transmit(peer, frames)
 
-    def _heard(self, head: _Head) -> None:
-        head.heard_ms = self._state.now_ms
-        head.mute_until_ms = 0
+    def _bypass(self, node_id: str, frames: list[Frame]) -> None:
+        """Hands the ring ranges that a member was to serve with these frames to other relays."""
+        for frame in frames:
+            message = frame.message
+            if message.until != node_id:
+                frame.message = replace(message, until=node_id)
+                self._relay(message, Arc(node_id, message.until))
+
+    def _give_up(self, node_id: str, outbox: Outbox) -> None:
+        self._waiting.pop(node_id, None)
+        frames = outbox.clear()
+        for frame in frames:
+            self._count_dropped(node_id, frame.message)
+        self._bypass(node_id, frames)
+
+    def _count_dropped(self, node_id: str, message: bus.Published) -> None:
+        receiver = self._receiver(node_id)
+        identity = type(message), message.origin, message.life, message.first - message.part
+        if identity != receiver.last_dropped:
+            receiver.last_dropped = identity
+            self._state.watch.publish_dropped += len(message.publications)
+        if type(message) is bus.Published:
+            end = message.life, message.first + len(message.publications)
+            receiver.dropped[message.origin] = max(end, receiver.dropped.get(message.origin, end))
+
+    def _warn(self, text: str) -> None:
+        if self._state.now_ms >= self._next_log_ms:
+            self._next_log_ms = self._state.now_ms + LOG_PERIOD_MS
+            self._state.trace("warning", text)
 
     # receiving
 
     def receive_sharded(self, message: bus.ShardPublished) -> None:
-        """A client of another node of this shard has published a message."""
+        """SPUBLISH from a node that runs 41037ec, or does not know our capabilities yet."""
         self._state.emit(Deliver(message.channel, message.message, sharded=True))
 
     def receive(self, source: Peer, message: bus.Published) -> None:
-        """Someone has handed us messages, and members to tell them."""
         state = self._state
-        if source.node_id in self._heads:
-            self._heard(self._heads[source.node_id])
         if not self._is_news(source, message.number):
             state.watch.duplicates += len(message.publications)
             return
         if message.origin == state.me.node_id:
             return
-        if message.until != state.me.node_id:
-            self._hand_on(message, Arc(state.me.node_id, message.until))
+        if message.until != state.me.node_id and type(message) is bus.Published:
+            self._relay(message, Arc(state.me.node_id, message.until))
         if state.member(message.origin) is not None and message.life <= bus.COUNTER_MAX:
-            self._take(message)
+            self._inbox.take(source, message)
+        else:
+            state.watch.publish_dropped += len(message.publications)
 
     def _is_news(self, source: Peer, number: int) -> bool:
-        """Whether a frame of this number has not just come from this member, who will have a receipt."""
+        """Schedules the acknowledgement of a frame. False if it is in the current run of received frames."""
         first, last = self._runs.get(source.node_id, (number, number - 1))
         is_news = not first <= number <= last
         if is_news and number != last + 1:
-            # What came before it would not be covered by a later receipt.
+            # An acknowledgement names one unbroken run, so the previous run needs its own.
             if source.node_id in self._receipts_due:
                 self._send_receipt(source.node_id)
             first = number
         self._runs[source.node_id] = (first, number if is_news else last)
         self._receipts_due.setdefault(source.node_id, self._state.now_ms + RECEIPT_MS)
         return is_news
-
-    def _take(self, message: bus.Published) -> None:
-        """Hands to our clients what is next, and holds what is not."""
-        stream = self._streams.get(message.origin)
-        if stream is None or stream.life < message.life:
-            # What came first may yet come by another way; whoever has just joined waits for it in vain, once.
-            stream = self._streams[message.origin] = _Stream(message.life, 1)
-            self._gaps.pop(message.origin, None)
-        elif stream.life > message.life:
-            return
-        for number, publication in enumerate(message.publications, message.first):
-            if number < stream.next or number in stream.held:
-                self._state.watch.duplicates += 1
-            elif number == stream.next:
-                self._deliver(stream, publication)
-            else:
-                stream.held[number] = publication
-                stream.held_bytes += _held_bytes(publication)
-        self._go_on(message.origin, stream)
-        while stream.held_bytes > HELD_BYTES_MAX:
-            self._skip(message.origin, stream)
-
-    def _deliver(self, stream: _Stream, publication: bus.Publication) -> None:
-        stream.next += 1
-        self._state.emit(Deliver(publication.channel, publication.message, sharded=False))
-
-    def _go_on(self, origin: str, stream: _Stream) -> None:
-        """What was held for want of what has come now; a gap that is left is a new one."""
-        before = stream.next
-        while (publication := stream.held.pop(stream.next, None)) is not None:
-            stream.held_bytes -= _held_bytes(publication)
-            self._deliver(stream, publication)
-        if not stream.held:
-            self._gaps.pop(origin, None)
-        elif origin not in self._gaps or before != stream.next:
-            stream.gap_until_ms = self._state.now_ms + GAP_MS
-            self._gaps[origin] = stream
-
-    def _skip(self, origin: str, stream: _Stream) -> None:
-        """Waits no longer for what is missing."""
-        stream.next = min(stream.held)
-        self._go_on(origin, stream)
-
-    # time
-
-    def deadline_ms(self) -> int | None:
-        if not (self._receipts_due or self._waiting or self._gaps):
-            return None
-        return min(self._deadlines(), default=None)
-
-    def _deadlines(self) -> Iterator[int]:
-        yield from self._receipts_due.values()
-        yield from (self._overdue_ms(head) for head in self._waiting.values())
-        yield from (stream.gap_until_ms for stream in self._gaps.values())
-
-    def _overdue_ms(self, head: _Head) -> int:
-        oldest = next(iter(head.parcels.values()))
-        wait_ms = max(WAIT_MIN_MS, ROUND_TRIPS * self._round_trip.timeout_ms(1))
-        return max(oldest.sent_ms, head.heard_ms) + wait_ms
-
-    def tick(self) -> None:
-        now_ms = self._state.now_ms
-        for node_id in [node_id for node_id, due_ms in self._receipts_due.items() if due_ms <= now_ms]:
-            self._send_receipt(node_id)
-        for node_id, head in list(self._waiting.items()):
-            if head.parcels and self._overdue_ms(head) <= now_ms:
-                self._overdue(node_id, head)
-        for origin, stream in list(self._gaps.items()):
-            if stream.gap_until_ms <= now_ms:
-                self._skip(origin, stream)
 
     def _send_receipt(self, node_id: str) -> None:
         state = self._state
@@ -333,47 +310,62 @@ class Publishing:
         if peer is not None:
             state.send(peer, bus.PublishReceipt(state.me.node_id, state.current_epoch, *self._runs[node_id]))
 
-    def _overdue(self, node_id: str, head: _Head) -> None:
-        peer = self._state.member(node_id)
-        oldest = next(iter(head.parcels.values()))
-        if not oldest.again and peer is not None and not peer.failed:
-            for parcel in head.parcels.values():
-                self._send_again(peer, parcel)
-            return
-        head.mute_until_ms = self._state.now_ms + MUTE_MS
-        for number in list(head.parcels):
-            message = self._drop(node_id, head, number)
-            if message.until != node_id:
-                self._hand_on(message, Arc(node_id, message.until))
+    # time
+
+    def deadline_ms(self) -> int | None:
+        inbox_ms = self._inbox.deadline_ms()
+        if not self._receipts_due and not self._waiting:
+            return inbox_ms
+        timeout_ms = self._timeout_ms()
+        deadlines = [outbox.deadline_ms(timeout_ms) for outbox in self._waiting.values()]
+        deadlines += self._receipts_due.values()
+        return min(deadlines if inbox_ms is None else [inbox_ms, *deadlines])
+
+    def _timeout_ms(self) -> int:
+        return max(WAIT_MIN_MS, ROUND_TRIPS * self._round_trip.timeout_ms(1))
+
+    def tick(self) -> None:
+        now_ms = self._state.now_ms
+        for node_id in [node_id for node_id, due_ms in self._receipts_due.items() if due_ms <= now_ms]:
+            self._send_receipt(node_id)
+        for node_id, outbox in list(self._waiting.items()):
+            if outbox.in_flight and outbox.deadline_ms(self._timeout_ms()) <= now_ms:
+                self._time_out(self._state.peers[node_id], outbox)
+        self._inbox.tick()
 
     def forget(self, node_id: str) -> None:
-        """A member is gone."""
-        head = self._heads.pop(node_id, None)
-        if head is not None:
-            for number in list(head.parcels):
-                self._drop(node_id, head, number)
-        self._streams.pop(node_id, None)
-        self._gaps.pop(node_id, None)
-        self._runs.pop(node_id, None)
-        self._receipts_due.pop(node_id, None)
+        if node_id in self._waiting:
+            self._give_up(node_id, self._waiting[node_id])
+        self._inbox.forget(node_id)
+        for table in (self._receivers, self._runs, self._receipts_due):
+            table.pop(node_id, None)
 
 
-def _bytes(publication: bus.Publication) -> int:
-    return len(publication.channel) + len(publication.message)
+def _can_receive(peer: Peer, message: bus.Published) -> bool:
+    is_understood_by_all = type(message) is bus.Published and not message.parts
+    return is_understood_by_all or peer.supports(Capability.RELIABLE_PUBLISH)
 
 
-def _held_bytes(publication: bus.Publication) -> int:
-    return HELD_OVERHEAD_BYTES + _bytes(publication)
-
-
-def _batches(publications: list[bus.Publication]) -> Iterator[tuple[bus.Publication, ...]]:
-    """In as many frames as it takes; one that is long has one of its own."""
+def _frames(publications: list[bus.Publication]) -> Iterator[tuple[tuple[bus.Publication, ...], int, int]]:
+    """The publications of each frame, with its `part` and `parts`."""
     batch: list[bus.Publication] = []
-    size = 0
+    batch_bytes = 0
     for publication in publications:
-        if batch and (size + _bytes(publication) > FRAME_BYTES or len(batch) == PUBLICATIONS_MAX):
-            yield tuple(batch)
-            batch, size = [], 0
-        batch.append(publication)
-        size += _bytes(publication)
-    yield tuple(batch)
+        size = len(publication.channel) + len(publication.message)
+        if batch and (batch_bytes + size > FRAME_BYTES or len(batch) == PUBLICATIONS_MAX):
+            yield tuple(batch), 0, 0
+            batch, batch_bytes = [], 0
+        if size <= MESSAGE_BYTES_MAX:
+            batch.append(publication)
+            batch_bytes += size
+            continue
+        starts = range(0, max(len(publication.channel), len(publication.message)), FRAGMENT_BYTES)
+        for part, start in enumerate(starts):
+            piece = slice(start, start + FRAGMENT_BYTES)
+            yield (
+                (bus.Publication(publication.channel[piece], publication.message[piece]),),
+                part,
+                len(starts),
+            )
+    if batch:
+        yield tuple(batch), 0, 0

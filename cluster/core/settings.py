@@ -23,6 +23,7 @@ class Settings:
 
     node_timeout_ms: int = 15000
     gossip_fanout: int = 3
+    link_sendbuf_limit: int = 0
     replica_validity_factor: int = 10
     allow_replica_migration: bool = True
     migration_barrier: int = 1

@@ -16,6 +16,13 @@ class Watch:
 
     rumors: int = 0
     duplicates: int = 0
+    publish_dropped: int = 0
+    """Published messages that were given up, counted once for each member that they were meant for."""
+    publish_gaps: int = 0
+    """How often this node skipped another node's published messages because they did not arrive."""
+    sendbuf_overflows: int = 0
+    """How often a backlog of published messages exceeded cluster-link-sendbuf-limit."""
+    overflowed_frames: int = 0
     mismatched_ms: int = 0
     mismatch_since_ms: int | None = None
     differs_long: bool = False

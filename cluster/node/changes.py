@@ -109,6 +109,8 @@ class Changes:
             host.ports.move(name)
         if name in ("cluster-secret", "tls-cluster") and host.bus is not None:
             host.bus.trust(host.options.cluster_secret, by_tls=host.options.tls_cluster)
+        if name == "cluster-link-sendbuf-limit" and host.bus is not None:
+            host.bus.sendbuf_limit = host.options.cluster_link_sendbuf_limit
         if name.startswith("tls-") and host.options.tls_cluster and host.bus is not None:
             host.bus.authenticate_anew()
         if host.bus is not None and host.options.bus_port() != host.bus_port:

@@ -30,7 +30,6 @@ _REASONS: Final = {
     "replicas are sent each write without delay": "repl-disable-tcp-nodelay",
     "a replica that cannot carry out a write, or keep it on disk, says so in its log and goes on": ""
     "propagation-error-behavior replica-ignore-disk-write-errors",
-    "a link of the bus holds 32 MB at the most, and drops what is more": "cluster-link-sendbuf-limit",
 }
 
 INERT: Final = {name: reason for reason, names in _REASONS.items() for name in names.split()}

@@ -18,6 +18,9 @@ class Capability(IntFlag):
     SLOT_FAILOVER = 1 << 1
     """Slots that are being migrated stay open across a failover of the source or the target."""
 
+    RELIABLE_PUBLISH = 1 << 2
+    """Retransmits published messages until they are acknowledged; understands fragments and ShardBatch."""
+
 
 NO_CAPABILITIES: Final = Capability(0)
 ALL_CAPABILITIES: Final = ~NO_CAPABILITIES

@@ -76,6 +76,7 @@ from starling.protocol.gossip.messages import (
     Receipts,
     Rumor,
     Rumors,
+    ShardBatch,
     ShardPublished,
     Sought,
     StillMigrating,
@@ -162,6 +163,15 @@ _RUMOR = record(Rumor, {"fact": _FACT, "roster": U32, "told": U64, "until": OPTI
 _RECEIPT = record(Receipt, {"has": FLAG, "told": U64})
 _PUBLISHED = {"channel": BYTES, "message": BYTES}
 _PUBLICATION = record(Publication, _PUBLISHED)
+_BATCH = {
+    "origin": NODE_ID,
+    "life": VERSION,
+    "first": U64,
+    "publications": many(_PUBLICATION, PUBLICATIONS_MAX),
+    "number": U64,
+    "until": NODE_ID,
+}
+_BATCH_ADDED = {"floor": U64, "part": U32, "parts": U32}
 _BALLOT = record(Ballot, {"node_id": NODE_ID, "incarnation": VERSION, "round": U32, "age_ms": U32})
 _CUT = record(Cut, {"voters": BITMAP, "ballots": many(_BALLOT, _ITEMS_MAX)})
 _SYNC_RECORD = record(
@@ -224,17 +234,8 @@ _LAYOUTS: dict[int, Layout] = {
     ),
     26: Layout(Hollow, {}),
     27: Layout(HollowAnswer, {"has": FLAG}),
-    19: Layout(
-        Published,
-        {
-            "origin": NODE_ID,
-            "life": VERSION,
-            "first": U64,
-            "publications": many(_PUBLICATION, PUBLICATIONS_MAX),
-            "number": U64,
-            "until": NODE_ID,
-        },
-    ),
+    19: Layout(Published, _BATCH, added=_BATCH_ADDED),
+    45: Layout(ShardBatch, _BATCH, added=_BATCH_ADDED),
     20: Layout(PublishReceipt, {"first": U64, "last": U64}),
     21: Layout(ViewRequest, {"hashes": many(U64, _PARTS_MAX), "spread": FLAG}),
     22: Layout(

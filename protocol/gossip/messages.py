@@ -479,6 +479,9 @@ class Published(Message):
 
     `first` is the number of the first publication; they count up in one `life` of the origin, from 1.
     `number` is the sender's own for this receiver, and counts its frames.
+
+    With Capability.RELIABLE_PUBLISH only: the receiver need not wait for publications numbered below `floor`.
+    If `parts` is not 0, the one publication is fragment `part` (from 0) of a larger one.
     """
 
     kind: ClassVar[str] = "publish"
@@ -488,6 +491,16 @@ class Published(Message):
     publications: tuple[Publication, ...]
     number: int
     until: str
+    floor: int = 0
+    part: int = 0
+    parts: int = 0
+
+
+@value
+class ShardBatch(Published):
+    """Published for SPUBLISH, with its own sequence and no relays. Needs Capability.RELIABLE_PUBLISH."""
+
+    kind: ClassVar[str] = "publishshard"
 
 
 @value

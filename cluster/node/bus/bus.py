@@ -65,6 +65,8 @@ class Bus:
     def __init__(self, world: World, log: Log, receive: Receive) -> None:
         self.stats = BusStats()
         self.port = 0
+        self.sendbuf_limit = 0
+        """cluster-link-sendbuf-limit; 0 is none."""
         self.keyring: KeyRing | None = None
         """None without a secret."""
         self.now_ms = world.now_ms

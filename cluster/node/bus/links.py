@@ -28,8 +28,6 @@ if TYPE_CHECKING:  # a node without a secret does without cryptography's import,
     from starling.cluster.node.bus.keyring import Acceptance, KeyRing
     from starling.cluster.node.bus.sealing import RecordSealer
 
-QUEUE_BYTES_MAX = 32 << 20
-
 _TLS_HANDSHAKE = b"\x16\x03"
 """How whoever speaks TLS begins: RFC 8446, 5.1."""
 
@@ -76,6 +74,7 @@ class LinkHost(Protocol):
 
     stats: BusStats
     port: int
+    sendbuf_limit: int
     keyring: KeyRing | None
 
     def now_ms(self) -> int: ...
@@ -118,9 +117,9 @@ class OutgoingLink:
         return self.opened_ms, self._queued_bytes + (self._link.unsent_bytes() if self._link else 0)
 
     def send(self, frame: bytes, kind: int = 0) -> None:
-        """Queues a frame; drops it where the queue is full."""
+        """Queues a frame; drops it if the queue already exceeds cluster-link-sendbuf-limit."""
         _, waiting = self.state()
-        if waiting + len(frame) > QUEUE_BYTES_MAX:
+        if 0 < self._host.sendbuf_limit < waiting:
             self._host.stats.frames_dropped += 1
             return
         self.used_ms = self._host.now_ms()

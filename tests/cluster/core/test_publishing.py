@@ -4,13 +4,19 @@ from __future__ import annotations
 
 import random
 from collections import Counter
+from dataclasses import replace
+
+import pytest
 
 from starling.cluster.core import publishing
 from starling.cluster.core.core import Core
 from starling.cluster.core.effects import Address, Deliver, Effect, Send
 from starling.cluster.core.orders import Publish, Replicate
+from starling.cluster.core.publish_inbox import HELD_BYTES_MIN
+from starling.cluster.core.publish_outbox import PUBLICATION_OVERHEAD_BYTES
 from starling.cluster.core.snapshot import saved_text
 from starling.protocol.gossip import messages as bus
+from starling.protocol.gossip.capabilities import NO_CAPABILITIES
 from starling.protocol.gossip.codec import FRAME_BYTES_MAX
 from tests.cluster.core.alone import introduce, make_core, node_id, sent, tell
 from tests.cluster.core.cluster import Cluster, Node
@@ -42,11 +48,11 @@ class Ears:
                 return
         self._carry_out(node, effect)
 
-    def publish(self, name: str, *texts: bytes) -> None:
+    def publish(self, name: str, *texts: bytes, sharded: bool = False) -> None:
         """In one turn of the node's loop."""
         core = self.cluster.core(name)
         for text in texts:
-            core.order(self.cluster.now_ms, Publish(b"news", text, sharded=False))
+            core.order(self.cluster.now_ms, Publish(b"news", text, sharded))
         self.cluster._after(self.cluster.nodes[name])
 
     def lists(self, but: str) -> list[list[bytes]]:
@@ -97,13 +103,6 @@ def test_what_members_publish_is_delivered_and_strangers_are_not_heard() -> None
     assert not texts(tell(core, 1, handed(3, [b"b"], life=bus.COUNTER_MAX + 1)))
 
 
-def test_what_no_frame_can_carry_stays_here() -> None:
-    core = make_core()
-    introduce(core, 1)
-    assert published(core, bytes(FRAME_BYTES_MAX), sharded=False) == []
-    assert len(published(core, bytes(publishing.MESSAGE_BYTES_MAX - 100), sharded=False)) == 1
-
-
 def test_every_node_is_told_once_with_about_one_frame_a_node() -> None:
     for count in (2, 6, 40):
         ears = Ears(count)
@@ -144,10 +143,7 @@ def test_links_that_break_all_the_time_cost_time_but_no_message_and_no_order() -
             ears.publish("n3", text)
             ears.cluster.run(50)
         ears.cluster.run(8_000)
-        for heard in ears.lists("n3"):
-            assert heard == [text for text in said if text in set(heard)]
-            # What is sent twice and lost twice is lost: pub/sub allows it.
-            assert len(heard) >= 57
+        assert ears.lists("n3") == [said] * 11
 
 
 def test_whoever_is_behind_a_dead_head_hears_it_all_the_same() -> None:
@@ -211,48 +207,40 @@ def test_the_first_may_come_second() -> None:
 
 
 def test_a_gap_ends() -> None:
-    core = make_core()
+    core = make_core(node_timeout_ms=5000)
     introduce(core, 1)
     tell(core, 1, handed(1, [b"1"]))
     tell(core, 1, handed(2, [b"3"], first=3))
     tell(core, 1, handed(3, [b"5"], first=5))
-    for delay_ms, heard in ((publishing.GAP_MS - 1, []), (1, [b"3"]), (publishing.GAP_MS, [b"5"])):
+    for delay_ms, heard in (
+        (core.settings.node_timeout_ms - 1, []),
+        (1, [b"3"]),
+        (core.settings.node_timeout_ms, [b"5"]),
+    ):
         core.tick(core.now_ms + delay_ms)
         assert texts(core.take_effects()) == heard
     assert texts(tell(core, 1, handed(4, [b"4"], first=4))) == []
+    assert core.watch.publish_gaps == 2
 
 
 def test_what_is_held_is_bounded() -> None:
-    core = make_core()
+    core = make_core(link_sendbuf_limit=1 << 20)
     introduce(core, 1)
     tell(core, 1, handed(1, [b""]))
-    half = bytes(publishing.HELD_BYTES_MAX // 2)
+    half = bytes(HELD_BYTES_MIN // 2)
     assert texts(tell(core, 1, handed(2, [half], first=3))) == []
     assert texts(tell(core, 1, handed(3, [half], first=5))) == [half]
 
 
 def test_empty_messages_are_not_held_without_end_either() -> None:
-    core = make_core()
+    core = make_core(link_sendbuf_limit=1 << 20)
     introduce(core, 1)
     tell(core, 1, handed(1, [b""]))
     batch = [b""] * 4096
     effects: list[Effect] = []
-    for turn in range(20):
+    for turn in range(40):
         effects += tell(core, 1, handed(2 + turn, batch, first=3 + turn * len(batch)))
-    assert (
-        20 * len(batch) - len(texts(effects)) <= publishing.HELD_BYTES_MAX // publishing.HELD_OVERHEAD_BYTES
-    )
-
-
-def test_what_waits_for_receipts_is_bounded() -> None:
-    core = make_core()
-    introduce(core, 1)
-    text = bytes(publishing.MESSAGE_BYTES_MAX - 100)
-    for _ in range(6):
-        published(core, text, sharded=False)
-    # Four of them are kept; all are sent again at once, for nothing was heard.
-    core.tick(core.now_ms + 1001)
-    assert len(sent(core.take_effects(), bus.Published)) == publishing.UNSENT_BYTES_MAX // len(text)
+    assert 40 * len(batch) - len(texts(effects)) <= HELD_BYTES_MIN // PUBLICATION_OVERHEAD_BYTES
 
 
 def test_a_receipt_names_an_unbroken_run() -> None:
@@ -281,12 +269,141 @@ def test_a_frame_that_comes_again_is_passed_on_once_though_others_came_since() -
 
 
 def test_what_is_held_already_is_not_counted_as_more() -> None:
-    core = make_core()
+    core = make_core(link_sendbuf_limit=1 << 20)
     introduce(core, 1)
     tell(core, 1, handed(1, [b"1"]))
     for number in (2, 3, 4):
         tell(core, 1, handed(number, [b"3"], first=3))
     assert core.watch.duplicates == 2
-    half = bytes(publishing.HELD_BYTES_MAX // 2)
+    half = bytes(HELD_BYTES_MIN // 2)
     for number in (5, 6, 7):
         assert texts(tell(core, 1, handed(number, [half], first=4))) == []
+
+
+def numbered(count, size):
+    return [(b"%d:" % number).ljust(size, b"x") for number in range(count)]
+
+
+def next_on_the_ring(ears, name):
+    """The node that gets this node's messages first, and relays them in a large cluster."""
+    order = sorted(ears.cluster.nodes, key=ears.cluster.id)
+    return order[(order.index(name) + 1) % len(order)]
+
+
+def pause(ears, name):
+    """What is sent to it meanwhile is lost, as when its socket is full and the link times out."""
+    ears.cluster.stop(name)
+    return lambda: (ears.cluster.nodes[name].held.clear(), ears.cluster.resume(name))
+
+
+@pytest.mark.parametrize(("primaries", "sharded"), [(3, False), (8, False), (3, True)])
+def test_a_node_that_was_paused_gets_every_message(primaries, sharded):
+    ears = Ears(primaries, 1)
+    paused = "n4" if sharded else next_on_the_ring(ears, "n1")
+    resume = pause(ears, paused)
+    said = numbered(100, 100_000)
+    for text in said:
+        ears.publish("n1", text, sharded=sharded)
+        ears.cluster.run(50)
+    assert sharded or ears.lists("n1") == [said] * (2 * primaries - 2)
+    resume()
+    ears.cluster.run(4000)
+    assert ears.heard == {
+        name: said for name in ([paused] if sharded else ears.cluster.nodes) if name != "n1"
+    }
+    assert ears.cluster.core("n1").watch.publish_dropped == 0
+
+
+def test_a_relay_that_is_paused_after_it_acknowledged_loses_nothing():
+    ears = Ears(16)
+    cluster, relay = ears.cluster, next_on_the_ring(ears, "n1")
+    ears.publish("n1", b"0")
+    cluster.run(100)
+    cluster.cut = lambda source, target: source.name == relay and target.name != "n1"
+    ears.publish("n1", b"1")
+    cluster.run(100)
+    resume = pause(ears, relay)
+    cluster.heal()
+    ears.publish("n1", b"2")
+    cluster.run(6000)
+    resume()
+    cluster.run(4000)
+    assert ears.lists("n1") == [[b"0", b"1", b"2"]] * 15
+
+
+@pytest.mark.parametrize(("primaries", "sharded"), [(1, False), (6, False), (1, True)])
+def test_a_message_larger_than_a_frame_arrives_in_order(primaries, sharded):
+    ears = Ears(primaries, 1, lost=0.1)
+    said = [b"before", random.Random(1).randbytes(FRAME_BYTES_MAX + 12345), b"after"]
+    ears.publish("n1", *said, sharded=sharded)
+    ears.cluster.run(10_000)
+    assert ears.lists("n1") == [said] * (2 * primaries - 1)
+
+
+def test_a_channel_name_may_be_larger_than_a_frame_too():
+    core, other = make_core(), make_core(seed=8)
+    introduce(core, 1)
+    introduce(other, 1)
+    channel = random.Random(1).randbytes(FRAME_BYTES_MAX + 1)
+    core.order(core.now_ms, Publish(channel, b"short", sharded=False))
+    delivered = []
+    while sends := sent(core.take_effects(), bus.Published):
+        for send in sends:
+            forwarded = replace(send.message, sender=node_id(1), origin=node_id(1), until=other.me.node_id)
+            delivered += [each for each in tell(other, 1, forwarded) if isinstance(each, Deliver)]
+        receipt = bus.PublishReceipt(node_id(1), 0, sends[0].message.number, sends[-1].message.number)
+        core.receive(core.now_ms, sends[0].to, receipt)
+    assert delivered == [Deliver(channel, b"short", False)]
+
+
+@pytest.mark.parametrize("nodes", [3, 12])
+def test_the_sendbuf_limit_bounds_the_backlog_and_drops_are_counted(nodes):
+    ears = Ears(nodes)
+    core, paused = ears.cluster.core("n1"), next_on_the_ring(ears, "n1")
+    limit = core.settings.link_sendbuf_limit = 1 << 20
+    ears.publish("n1", b"first")
+    ears.cluster.run(100)
+    resume = pause(ears, paused)
+    said = numbered(90, 100_000)
+    for text in said:
+        ears.publish("n1", text)
+        ears.cluster.run(50)
+        outbox = core._publishing._receivers[ears.cluster.id(paused)].outbox
+        assert sum(frame.size for frame in outbox.frames()) <= 2 * limit + 101_000
+    resume()
+    ears.cluster.run(3000)
+    dropped = core.watch.publish_dropped
+    assert 0 < core.watch.sendbuf_overflows < dropped < len(said)
+    assert ears.heard.pop(paused) == [b"first", *said[dropped:]]
+    assert ears.cluster.core(paused).watch.publish_gaps == 1
+    assert list(ears.heard.values()) == [[b"first", *said]] * (nodes - 2)
+
+
+def test_messages_for_a_failed_node_are_counted_and_do_not_delay_it_after_its_return():
+    ears = Ears(3)
+    cluster, core = ears.cluster, ears.cluster.core("n1")
+    ears.publish("n1", b"0")
+    cluster.run(100)
+    resume = pause(ears, "n2")
+    ears.publish("n1", b"1", b"2")
+    cluster.run_until(lambda: core.watch.publish_dropped == 2, 25_000)
+    ears.publish("n1", b"3")
+    resume()
+    cluster.run_until(lambda: not core.peers[cluster.id("n2")].fail_holds(), 5000)
+    ears.publish("n1", b"4")
+    cluster.run(10)
+    assert (ears.heard["n2"], core.watch.publish_dropped) == ([b"0", b"4"], 3)
+
+
+def test_a_node_of_41037ec_is_sent_only_what_it_can_parse():
+    core = make_core()
+    introduce(core, 1)
+    core.peers[node_id(1)].capabilities = NO_CAPABILITIES
+    core.order(core.now_ms, Replicate(node_id(1), 0))
+    for sharded in (False, True):
+        for text in (b"small", bytes(FRAME_BYTES_MAX)):
+            core.order(core.now_ms, Publish(b"news", text, sharded))
+    plain, shard = (send.message for send in sent(core.take_effects(), bus.Published | bus.ShardPublished))
+    assert (type(plain), plain.floor, plain.parts) == (bus.Published, 0, 0)
+    assert type(shard) is bus.ShardPublished
+    assert core.watch.publish_dropped == 2

@@ -73,6 +73,7 @@ messages: st.SearchStrategy[bus.Message] = st.one_of(
     st.builds(bus.Ballots, ids, versions, u64, u32, st.lists(cuts, max_size=4).map(tuple)),
     st.builds(bus.PausedOffset, ids, versions, u64),
     st.builds(bus.Published, ids, versions, ids, versions, u64, publications, u64, ids),
+    st.builds(bus.ShardBatch, ids, versions, ids, versions, u64, publications, u64, ids, u64, u32, u32),
     st.builds(bus.PublishReceipt, ids, versions, u64, u64),
     st.builds(bus.ShardPublished, ids, versions, st.binary(max_size=40), st.binary(max_size=2000)),
 )

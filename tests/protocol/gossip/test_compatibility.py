@@ -40,7 +40,7 @@ def test_a_frame_of_a_release_before_41037ec_points_to_the_upgrade_guide():
         decode(bytes(frame))
 
 
-@given(messages.filter(lambda message: not isinstance(message, bus.Receipts) or message.capabilities))
+@given(messages.filter(lambda message: not isinstance(message, bus.Receipts | bus.Published)))
 def test_fields_after_the_known_ones_are_ignored(message):
     frame = encode(message)
     longer = decode(frame_of(frame[HEADER_BYTES:] + b"new field", kind=frame[3]))

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import pytest
 
-from starling.cluster.node.bus import links
 from starling.protocol.gossip.codec import encode
 from tests.cluster.node.bus.two import FIRST, SECOND, Two, large_view, probe
 
@@ -12,12 +11,10 @@ SECRET = ("a secret of the cluster",)
 
 
 @pytest.mark.parametrize("secrets", [(), (SECRET, SECRET)])
-def test_what_waits_for_a_link_has_a_limit(
-    secrets: tuple[tuple[str, ...], ...], monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_what_waits_for_a_link_has_a_limit(secrets: tuple[tuple[str, ...], ...]) -> None:
     two = Two(*secrets)
     size = len(encode(large_view()))
-    monkeypatch.setattr(links, "QUEUE_BYTES_MAX", 3 * size)
+    two.buses[0].sendbuf_limit = 2 * size
     for _ in range(5):
         two.buses[0].send(SECOND, large_view())
     (link,) = two.buses[0].describe()

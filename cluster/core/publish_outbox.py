@@ -1,0 +1,119 @@
+"""The published messages that one member has not acknowledged yet.
+
+Frames are numbered, and only a window of them is in flight, so a backlog waits here, where all outboxes share
+the message bytes, and never delays the votes and view exchanges that use the same TCP link. Links break and
+are closed when they stall, so every frame is kept and retransmitted until it is acknowledged.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from dataclasses import dataclass
+
+from starling.protocol.gossip.messages import Publication, Published, PublishReceipt
+
+WINDOW_BYTES = 4 << 20
+FRAME_OVERHEAD_BYTES = 512
+PUBLICATION_OVERHEAD_BYTES = 128
+"""Approximate memory use beyond the payload, so that limits also apply to empty messages."""
+
+RETRY_MAX_MS = 2000
+SLOWEST_BYTES_PER_MS = 5000
+"""Large frames get time to cross a link of this speed before they are retransmitted."""
+
+
+def memory_bytes(publication: Publication) -> int:
+    return PUBLICATION_OVERHEAD_BYTES + len(publication.channel) + len(publication.message)
+
+
+@dataclass(slots=True)
+class Frame:
+    message: Published
+    size: int
+    sent_ms: int = 0
+    is_retransmitted: bool = False
+
+
+class Outbox:
+    """Methods return the frames to send now; the caller sends them."""
+
+    def __init__(self, first_number: int) -> None:
+        self.next_number = first_number
+        self.in_flight: dict[int, Frame] = {}
+        self.backlog: deque[Frame] = deque()
+        self.backlog_bytes = 0
+        self.timeouts = 0
+        """Consecutive timeouts without an acknowledgement."""
+        self.progress_ms = 0
+        """When the oldest frame became the oldest."""
+        self._in_flight_bytes = 0
+        self._timed_out_ms = 0
+
+    def add(self, message: Published) -> None:
+        """Queues a message that has `next_number`."""
+        self.next_number += 1
+        frame = Frame(message, FRAME_OVERHEAD_BYTES + sum(map(memory_bytes, message.publications)))
+        self.backlog.append(frame)
+        self.backlog_bytes += frame.size
+
+    def fill_window(self, now_ms: int, window_bytes: int) -> list[Frame]:
+        """Moves frames from the backlog into flight. The last one may exceed the window."""
+        if not self.in_flight:
+            self.progress_ms = now_ms
+        frames = []
+        while self.backlog and self._in_flight_bytes < window_bytes:
+            frame = self.backlog.popleft()
+            frame.sent_ms = now_ms
+            self.backlog_bytes -= frame.size
+            self._in_flight_bytes += frame.size
+            self.in_flight[frame.message.number] = frame
+            frames.append(frame)
+        return frames
+
+    def acknowledge(self, now_ms: int, receipt: PublishReceipt) -> list[Frame]:
+        """Removes the acknowledged frames. Returns earlier ones: a link keeps order, so they are lost."""
+        self.timeouts = 0
+        lost = []
+        for position, (number, frame) in enumerate(list(self.in_flight.items())):
+            if number > receipt.last:
+                break
+            if number >= receipt.first:
+                del self.in_flight[number]
+                self._in_flight_bytes -= frame.size
+                if position == 0:
+                    self.progress_ms = now_ms
+            elif not frame.is_retransmitted:
+                lost.append(frame)
+        return self._retransmit(now_ms, lost)
+
+    def deadline_ms(self, timeout_ms: int) -> int:
+        """When the oldest frame in flight times out."""
+        oldest = next(iter(self.in_flight.values()))
+        backoff_ms = min(timeout_ms << min(max(self.timeouts - 1, 0), 8), max(timeout_ms, RETRY_MAX_MS))
+        return max(oldest.sent_ms, self.progress_ms) + backoff_ms + oldest.size // SLOWEST_BYTES_PER_MS
+
+    def time_out(self, now_ms: int) -> list[Frame]:
+        """Retransmits only the oldest frame, because the member may just be slow. If it acknowledged that one
+        after the previous timeout but not the others, the link has lost those too."""
+        frames = list(self.in_flight.values())
+        if frames[0].sent_ms >= self._timed_out_ms:
+            del frames[1:]
+        self.timeouts += 1
+        self._timed_out_ms = now_ms
+        return self._retransmit(now_ms, frames)
+
+    def frames(self) -> list[Frame]:
+        return [*self.in_flight.values(), *self.backlog]
+
+    def clear(self) -> list[Frame]:
+        frames = self.frames()
+        self.in_flight.clear()
+        self.backlog.clear()
+        self.backlog_bytes = self._in_flight_bytes = 0
+        return frames
+
+    @staticmethod
+    def _retransmit(now_ms: int, frames: list[Frame]) -> list[Frame]:
+        for frame in frames:
+            frame.sent_ms, frame.is_retransmitted = now_ms, True
+        return frames
