@@ -348,6 +348,7 @@ def update_settings(settings: Settings, options: Options, bus_port: int) -> None
     """What the core goes by is what the options say now. `bus_port` is where the bus listens."""
     settings.node_timeout_ms = options.cluster_node_timeout
     settings.gossip_fanout = options.cluster_gossip_fanout
+    settings.link_sendbuf_limit = options.cluster_link_sendbuf_limit
     settings.replica_validity_factor = options.cluster_replica_validity_factor
     settings.allow_replica_migration = options.cluster_allow_replica_migration
     settings.write_acks = options.cluster_write_acks

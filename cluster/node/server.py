@@ -187,6 +187,7 @@ class Node:
                 "computed by adding 10000 to the Redis port, exceeds 65535."
             )
         bus = Bus(self.world, self.log, self._from_bus)
+        bus.sendbuf_limit = self.options.cluster_link_sendbuf_limit
         bus.trust(self.options.cluster_secret, by_tls=self.options.tls_cluster)
         try:
             bus.open(self.options.bind, self.bus_port)

@@ -11,6 +11,7 @@ from starling.cluster.core.peers import Peer
 from starling.cluster.server.context import Context, Host
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import CommandError
+from starling.protocol.gossip.capabilities import ALL_CAPABILITIES
 from starling.protocol.resp.types import Repeated, Reply, Verbatim
 
 PER_NODE = "O(N) where N is the total number of Cluster nodes"
@@ -119,17 +120,27 @@ def info_fields(core: Core, host: Host) -> dict[str, str | int]:
         for kind, count in counts.items():
             fields[f"cluster_stats_messages_{kind}_{way}"] = count
         fields[f"cluster_stats_messages_{way}"] = sum(counts.values())
-    fields["total_cluster_links_buffer_limit_exceeded"] = 0
+    fields["total_cluster_links_buffer_limit_exceeded"] = core.watch.sendbuf_overflows
     # What follows Redis does not have.
     fields["cluster_nodes_pfail"] = core.members_pfail()
     fields["cluster_nodes_fail"] = core.members_fail()
     fields["cluster_nodes_without_udp"] = len(core.by_link)
+    fields["cluster_nodes_without_capabilities"] = sum(
+        not core.peers.look(node_id).supports(ALL_CAPABILITIES) for node_id in core.roster
+    )
     fields["cluster_stats_rumors_spread"] = core.watch.rumors
     fields["cluster_stats_rumors_open"] = core.open_rumors
     fields["cluster_stats_duplicates_received"] = core.watch.duplicates
     fields["cluster_stats_view_mismatch_ms"] = core.watch.mismatch_ms(core.now_ms)
     fields["cluster_stats_round_trip_ms"] = f"{core.round_trip_ms:.2f}"
-    return fields | host.info_fields("cluster")
+    fields["cluster_stats_publish_dropped"] = core.watch.publish_dropped
+    fields["cluster_stats_publish_gaps"] = core.watch.publish_gaps
+    fields |= host.info_fields("cluster")
+    if "cluster_stats_frames_dropped" in fields:
+        # The bus counts what its links refuse, and the core what overflows before it reaches a link.
+        dropped = int(fields["cluster_stats_frames_dropped"]) + core.watch.overflowed_frames
+        fields["cluster_stats_frames_dropped"] = dropped
+    return fields
 
 
 @command("CLUSTER LINKS", group="cluster", since="7.0.0", flags="STALE", complexity=PER_NODE, tips=CHANGING)

@@ -114,6 +114,14 @@ _FIELDS: Final = {
         "cluster_stats_bytes_sent": ("starling_bus_sent_bytes_total", "All bytes sent on the cluster bus"),
         "cluster_stats_bytes_received": ("starling_bus_received_bytes_total", "All bytes received on it"),
         "cluster_stats_frames_dropped": ("starling_bus_frames_dropped_total", "Not sent: a queue was full"),
+        "cluster_stats_publish_dropped": (
+            "starling_bus_publish_dropped_total",
+            "Published messages given up, once for each member that they were meant for",
+        ),
+        "cluster_stats_publish_gaps": (
+            "starling_bus_publish_gaps_total",
+            "Times that missing published messages of another node were skipped",
+        ),
         "cluster_stats_frames_malformed": ("starling_bus_frames_malformed_total", "Refused: no valid frame"),
         "cluster_stats_frames_unauthenticated": (
             "starling_bus_frames_unauthenticated_total",
