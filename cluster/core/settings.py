@@ -11,8 +11,6 @@ ELECTION_MIN_MS = 2000
 class Settings:
     """The node updates it in place on CONFIG SET, and then calls Core.settings_changed().
 
-    `keeps_all`: all that is acknowledged is on disk, and is there again after a restart.
-
     `announce_ip` is the address that this node has been given; without one it is where others reach it.
     `announce_port` and `announce_tls_port` are what it tells of its ports for clients, 0 for one that it does
     not have; both 0 leave them as they are. So does `announce_bus_port`. `replicates_by_tls`: replicas follow
@@ -29,7 +27,6 @@ class Settings:
     migration_barrier: int = 1
     replica_no_failover: bool = False
     write_acks: int = 0
-    keeps_all: bool = False
     require_full_coverage: bool = True
     allow_reads_when_down: bool = False
     allow_pubsub_when_down: bool = True

@@ -352,7 +352,6 @@ def update_settings(settings: Settings, options: Options, bus_port: int) -> None
     settings.replica_validity_factor = options.cluster_replica_validity_factor
     settings.allow_replica_migration = options.cluster_allow_replica_migration
     settings.write_acks = options.cluster_write_acks
-    settings.keeps_all = options.appendonly and options.appendfsync == "always"
     settings.migration_barrier = options.cluster_migration_barrier
     settings.replica_no_failover = options.cluster_replica_no_failover
     settings.require_full_coverage = options.cluster_require_full_coverage

@@ -481,6 +481,7 @@ class Server:
             self._loading
             or self.scripting.is_halted
             or self._pauses
+            or (self.core is not None and self.core.hollow)
             or self.save_failed  # PING is refused then
             or self.journal.error
             or self.tracking.exceeds(options.tracking_table_max_keys)
