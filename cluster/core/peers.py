@@ -7,7 +7,7 @@ from operator import attrgetter
 
 from starling.cluster.core.viewhash import digest
 from starling.protocol.gossip.capabilities import Capability
-from starling.protocol.gossip.messages import ClaimFact, FailFact, MemberFact
+from starling.protocol.gossip.messages import REPLICA_LOADING, ClaimFact, FailFact, MemberFact
 
 
 @dataclass(eq=False, slots=True)
@@ -26,6 +26,7 @@ class Peer:
     primary may move to it. Times are in milliseconds of the World's clock; 0 is never. `port` and `tls_port`
     are those for clients, 0 where there is none. `shard_id` is the shard's where that is not named after
     this primary. `line` is how it was last written (snapshot.py), and `line_made_of` what that was made of.
+    `is_loading` says that this replica has no usable copy of its primary's data.
     `capabilities` is None until the member has answered a query (capabilities.py).
     `granted_epoch` is the greatest config epoch that this node has granted to it (epoch_grants.py).
     """
@@ -65,6 +66,7 @@ class Peer:
     assented_ms: int = 0
     led_ms: int = 0
     wants_replicas: bool = False
+    is_loading: bool = False
     capabilities: Capability | None = None
     capabilities_valid_until: int = 0
     record_hash: int = 0
@@ -112,7 +114,7 @@ class Peer:
             self.claim_version,
             self.config_epoch,
             self.primary_id or "",
-            self.claims,
+            REPLICA_LOADING if self.is_loading and self.primary_id else self.claims,
             self.shard_id,
         )
 

@@ -50,7 +50,7 @@ from starling.cluster.core.roles import Roles
 from starling.cluster.core.roster import Base
 from starling.cluster.core.state import State
 from starling.protocol.gossip import slotset
-from starling.protocol.gossip.messages import Ceded, ClaimFact
+from starling.protocol.gossip.messages import REPLICA_LOADING, Ceded, ClaimFact
 from starling.protocol.gossip.slotset import without
 
 OVERRIDE_MS = 1000
@@ -126,6 +126,7 @@ class Slots:
         state.follows(peer, fact.primary_id or None)
         peer.shard_id = fact.shard_id
         peer.claims = 0 if peer.is_replica else fact.slots
+        peer.is_loading = peer.is_replica and bool(fact.slots & REPLICA_LOADING)
         state.sees_epoch(fact.config_epoch)
         state.rehash(peer)
         state.save()

@@ -51,6 +51,11 @@ class MemberFact:
         return self.incarnation
 
 
+REPLICA_LOADING = 1
+"""In the `slots` of a replica's ClaimFact: it has no usable copy of its primary's data. A replica claims no
+slots, and every release ignores that field for replicas, so the flag can be gossiped in a mixed cluster."""
+
+
 @value
 class ClaimFact:
     """A node's role and the slots it claims at a config epoch, all of them (CLAIM). Told first by the node
@@ -384,6 +389,16 @@ class VoteRefused(Message):
     """The sender's vote in this epoch is another's: the candidate cannot have it in any but a newer one."""
 
     kind: ClassVar[str] = "auth-nack"
+    election_epoch: int
+
+
+@value
+class ElectionEnded(Message):
+    """The sender has not won, and will not win, any election to replace `primary_id` in an epoch up to
+    `election_epoch`. The receiver may take back its votes in those elections."""
+
+    kind: ClassVar[str] = "auth-end"
+    primary_id: str
     election_epoch: int
 
 

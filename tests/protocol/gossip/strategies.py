@@ -52,6 +52,7 @@ messages: st.SearchStrategy[bus.Message] = st.one_of(
     st.builds(bus.Hollow, ids, versions),
     st.builds(bus.HollowAnswer, ids, versions, st.booleans()),
     st.builds(bus.VoteRefused, ids, versions, versions),
+    st.builds(bus.ElectionEnded, ids, versions, ids, versions),
     st.builds(bus.Update, ids, versions, claims),
     st.builds(bus.Ceded, ids, versions, slots),
     st.builds(bus.StillMigrating, ids, versions, slots),
