@@ -107,3 +107,22 @@ def test_a_primary_that_is_stopped_in_a_slow_command_is_failed_over(cluster, tmp
             os.kill(process_id, signal.SIGCONT)
         with pytest.raises(redis.RedisError):
             reply.result()
+
+
+def test_probes_are_answered_over_tcp_where_udp_is_blocked(tmp_path):
+    no_udp = (
+        "from starling.cluster.node.os.sockets import OsDatagramPort\nOsDatagramPort.send = lambda *_: None\n"
+    )
+    (tmp_path / "spin.py").write_text(LIBRARY + no_udp)
+    directives = {"load-library": str(tmp_path / "spin.py")}
+    options = Options(replicas=0, node_timeout_ms=NODE_TIMEOUT_MS, directives=directives)
+    with Cluster(tmp_path, options) as cluster, ThreadPoolExecutor() as pool:
+
+        def missing():
+            logs = [path.read_text() for node in cluster.nodes for path in tmp_path.glob(f"{node.port}/*.log")]
+            return "" if sum("by TCP, not by UDP" in log for log in logs) == 3 else "not all nodes use it"
+
+        wait_until("probes to go over TCP", missing, 60)
+        primary = cluster.primary_of("k")
+        spin(pool, primary, tmp_path, 4).result()
+        assert client_of(primary).get("k") == b"done"
