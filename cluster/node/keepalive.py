@@ -32,9 +32,21 @@ _NOT_INTERRUPTIBLE = (
     "starling.cluster.node.monitoring.",
     "starling.cluster.commands.cluster.",
     "starling.cluster.engine.write_acks",
+    # CONFIG REWRITE uses the same temporary file as nodes.conf.
+    "starling.cluster.node.config_file",
     # A node that is saving in order to exit should not delay its own failover.
     "starling.cluster.node.shutdown",
 )
+"""Modules that must be nowhere on the stack."""
+
+_NODE_LAYER = "starling.cluster.node."
+_INTERRUPTIBLE_IN_NODE_LAYER = (
+    "starling.cluster.node.persistence.",
+    "starling.cluster.node.os.files",
+    "starling.cluster.node.replication.following",
+)
+"""The node layer shares sockets, timers and the log with the bus, so its own code is not interrupted. These
+are exempt: compiled code has no frames, so a slow save, load or replicated command appears to run in them."""
 
 
 class KeepAlive:
@@ -76,8 +88,8 @@ class KeepAlive:
 
 def is_interruptible(frame: FrameType) -> bool:
     """Whether the core and the bus may run on top of this stack."""
-    # The node layer owns the sockets, timers and log. Slow code is below it, so little is lost.
-    if frame.f_globals.get("__name__", "").startswith("starling.cluster.node."):
+    innermost = frame.f_globals.get("__name__", "")
+    if innermost.startswith(_NODE_LAYER) and not innermost.startswith(_INTERRUPTIBLE_IN_NODE_LAYER):
         return False
     caller: FrameType | None = frame
     while caller is not None:

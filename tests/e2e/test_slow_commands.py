@@ -119,7 +119,9 @@ def test_probes_are_answered_over_tcp_where_udp_is_blocked(tmp_path):
     with Cluster(tmp_path, options) as cluster, ThreadPoolExecutor() as pool:
 
         def missing():
-            logs = [path.read_text() for node in cluster.nodes for path in tmp_path.glob(f"{node.port}/*.log")]
+            logs = [
+                path.read_text() for node in cluster.nodes for path in tmp_path.glob(f"{node.port}/*.log")
+            ]
             return "" if sum("by TCP, not by UDP" in log for log in logs) == 3 else "not all nodes use it"
 
         wait_until("probes to go over TCP", missing, 60)

@@ -1,8 +1,10 @@
 from __future__ import annotations
 
+from importlib.util import find_spec
 from types import SimpleNamespace
 from unittest.mock import Mock
 
+from starling.cluster.node import keepalive
 from starling.cluster.node.keepalive import LIMIT_MIN_MS, KeepAlive, is_interruptible
 
 SORT = "starling.cluster.commands.keys.sorting"
@@ -22,6 +24,17 @@ def test_code_that_uses_the_core_or_the_sockets_is_not_interrupted():
     assert not is_interruptible(stack(CONNECTIONS))
     assert not is_interruptible(stack(CONNECTIONS, "starling.cluster.core.slots", "heapq"))
     assert not is_interruptible(stack("starling.cluster.node.bus.bus", "starling.protocol.gossip.codec"))
+
+
+def test_a_save_in_compiled_code_is_interrupted_but_not_a_config_rewrite():
+    files = "starling.cluster.node.os.files"
+    assert is_interruptible(stack("starling.cluster.node.persistence.rdb", files))
+    assert not is_interruptible(stack("starling.cluster.node.config_file", files))
+
+
+def test_the_modules_that_are_named_exist():
+    for name in (*keepalive._NOT_INTERRUPTIBLE, *keepalive._INTERRUPTIBLE_IN_NODE_LAYER):
+        assert find_spec(name.rstrip(".")) is not None, name
 
 
 def test_an_endless_loop_is_not_kept_alive():
