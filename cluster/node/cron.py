@@ -23,6 +23,7 @@ class Cron:
     def __init__(self, node: Node) -> None:
         self._node = node
         self._ticks = 0
+        self._errors_seen = 0
         self.lag_ms = 0
         self.lag_max_ms = 0
 
@@ -72,3 +73,7 @@ class Cron:
             yield "AOF rewrite", node.aof_rewriter.tick
             yield "RDB save", node.disk.tick
         yield "AOF fsync", node.aof.tick
+        if node.errors.count != self._errors_seen:
+            # If a flush failed, no other is scheduled: that only happens when the buffer was empty.
+            self._errors_seen = node.errors.count
+            yield "replication stream", node.replicas.flush

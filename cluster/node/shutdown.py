@@ -19,6 +19,8 @@ from starling.cluster.server.context import Server
 from starling.cluster.spec.options import Options
 
 _LOOK_AGAIN_MS = 10
+_OVERDUE_MS = 2000
+"""A handover always ends sooner after its deadline than this, unless one of its timers has failed."""
 _FOR_EVER_MS = 1 << 62
 
 
@@ -79,12 +81,19 @@ class Shutdown:
             # The replica needs a moment, whatever little time the others are given.
             deadline_ms = max(self._deadline_ms, node.world.now_ms() + TIMEOUT_MS)
             self._is_waiting = True
+            self._timer = node.world.call_at(deadline_ms + _OVERDUE_MS, self._give_up_handover)
             self._handover.begin(deadline_ms, self._let_catch_up)
             return None
         return self._let_catch_up()
 
+    def _give_up_handover(self) -> None:
+        if not self._node.is_stopped:
+            self._let_catch_up()
+
     def _let_catch_up(self) -> str | None:
         node = self._node
+        if self._timer is not None:
+            self._timer.cancel()
         if node.world.now_ms() >= self._deadline_ms or not self._lagging():
             return self._finish()
         self._is_waiting = True
