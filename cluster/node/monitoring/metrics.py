@@ -78,6 +78,10 @@ _FIELDS: Final = {
         "sync_full": ("redis_replica_resyncs_full", "Full copies that replicas were given"),
         "sync_partial_ok": ("redis_replica_partial_resync_accepted", "Replicas that resumed the stream"),
         "sync_partial_err": ("redis_replica_partial_resync_denied", "Replicas that could not resume it"),
+        "background_errors": (
+            "starling_background_errors_total",
+            "Exceptions caught in timers, cron steps, background jobs and socket callbacks",
+        ),
     },
     "cpu": {
         "used_cpu_sys": ("redis_cpu_sys_seconds_total", "CPU time in the kernel"),
@@ -140,6 +144,10 @@ _FIELDS: Final = {
         "cluster_stats_round_trip_ms": (
             "starling_gossip_round_trip_seconds",
             "How long members take to answer",
+        ),
+        "cluster_config_save_status": (
+            "starling_cluster_config_save_status",
+            "0 while nodes.conf cannot be written",
         ),
         "cluster_loop_lag_ms": ("starling_loop_lag_seconds", "How late the event loop's last tick was"),
         "cluster_loop_lag_max_ms": ("starling_loop_lag_max_seconds", "How late its latest tick was so far"),
