@@ -132,8 +132,8 @@ class AppendFile(Protocol):
         """Makes all that was written outlast a power cut. Raises OSError."""
 
     def sync_soon(self, done: Callable[[str], None]) -> None:
-        """The same while the node goes on; done("") in the end, or done(why it failed). Never raises, and
-        needs no descriptor."""
+        """The same while the node goes on; done("") in the end, or done(why it failed). Needs no
+        descriptor."""
 
     def close(self) -> None:
         """Without a sync; one that is under way goes on."""

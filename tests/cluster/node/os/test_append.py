@@ -3,6 +3,7 @@ from __future__ import annotations
 import asyncio
 import errno
 import os
+import threading
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -75,3 +76,21 @@ def test_half_a_write_is_cut_away(
     file.write(b"third")
     assert (tmp_path / "file").read_bytes() == b"firstthird"
     file.close()
+
+
+def test_an_fsync_needs_neither_a_descriptor_nor_a_thread(tmp_path, loop, monkeypatch) -> None:
+    def no_thread(_):
+        raise RuntimeError("can't start new thread")
+
+    file = OsAppendFile(loop, str(tmp_path / "file"))
+    synced, done = [], loop.create_future()
+    with monkeypatch.context() as patch:
+        patch.delattr(os, "dup")
+        patch.setattr(os, "fdatasync", synced.append)
+        patch.setattr(threading.Thread, "start", no_thread)
+        file.sync_soon(done.set_result)
+    assert loop.run_until_complete(done) == ""
+    assert len(synced) == 1
+    file.close()
+    with pytest.raises(OSError, match="Bad file descriptor"):
+        os.fstat(synced[0])

@@ -71,3 +71,26 @@ def test_a_connection_gets_the_keepalive_of_its_moment(world: OsWorld) -> None:
         (descriptor,) = world._turns.links
         with socket.fromfd(descriptor, socket.AF_INET, socket.SOCK_STREAM) as accepted:
             assert accepted.getsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE) == 7
+
+
+def test_no_reply_leaves_if_the_work_after_the_reads_fails(world: OsWorld) -> None:
+    reported = []
+    world.on_error = lambda _where, error: reported.append(type(error))
+    with ExitStack() as stack:
+        (client,) = connected(world, stack, [Recorder(echo=True)])
+        world.around_reads(lambda: None, lambda: 1 / 0)
+        client.sendall(b"x")
+        run_until(world, lambda: reported == [ZeroDivisionError])
+        assert client.recv(1) == b""
+
+
+def test_an_endpoint_that_fails_on_connecting_is_closed(world: OsWorld) -> None:
+    class Failing(Recorder):
+        def connected(self, link):
+            raise MemoryError
+
+    reported, ends = [], [Failing(), Failing()]
+    world.on_error = lambda _where, error: reported.append(type(error))
+    world.connect("127.0.0.1", world.listen("127.0.0.1", 0, lambda: ends[0]).port, ends[1])
+    run_until(world, lambda: all(end.ends for end in ends))
+    assert reported == [MemoryError] * 2

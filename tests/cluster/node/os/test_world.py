@@ -68,3 +68,32 @@ def test_signals_are_heard_whether_the_loop_runs_already_or_not(world: OsWorld) 
     finally:
         world.loop.remove_signal_handler(signal.SIGTERM)
         signal.signal(signal.SIGTERM, before)
+
+
+def test_a_child_fails_if_one_of_its_chunks_is_not_delivered(world: OsWorld) -> None:
+    def lose(_chunk):
+        raise MemoryError
+
+    reported, ends = [], []
+    world.on_error = lambda _where, error: reported.append(type(error))
+    world.fork_stream(lambda: [bytes(1 << 20)] * 4, lose, ends.append)
+    run_until(world, lambda: bool(ends))
+    assert (ends, reported) == (["Cannot allocate memory"], [MemoryError])
+
+
+def test_a_failing_datagram_does_not_cost_those_behind_it(world: OsWorld) -> None:
+    reported, numbers = [], []
+    world.on_error = lambda _where, error: reported.append(type(error))
+    port = world.datagram("127.0.0.1", 0, lambda data, *_: numbers.append(int(data)))
+    for data in (b"x", b"1"):
+        port.send(data, "127.0.0.1", port.port)
+    run_until(world, lambda: numbers == [1])
+    port.close()
+    assert reported == [ValueError]
+
+
+def test_a_failed_background_fsync_of_a_file_is_reported(world: OsWorld, tmp_path) -> None:
+    reported = []
+    world.on_error = lambda where, _error: reported.append(where)
+    world.files.sync_soon(str(tmp_path / "missing"))
+    run_until(world, lambda: reported == ["a background fsync"])

@@ -1,0 +1,216 @@
+"""Real processes that have run out of file descriptors."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import resource
+import socket
+import subprocess
+import sys
+import time
+from pathlib import Path
+from urllib.request import urlopen
+
+import pytest
+
+from starling.protocol.resp.reader import ReplyReader
+from starling.protocol.resp.types import ErrorReply
+from starling.tools.up.ports import free_port
+from tests.support.oracle import Connection
+from tests.support.process import ROOT
+
+LIMIT = 128
+PROGRAM = f"""
+import os, resource, sys
+resource.setrlimit(resource.RLIMIT_NOFILE, ({LIMIT}, {LIMIT}))
+fdatasync = os.fdatasync
+def logged(descriptor):
+    fdatasync(descriptor)
+    os.write(1, b"fdatasync of %d bytes\\n" % os.fstat(descriptor).st_size)
+os.fdatasync = logged
+from starling.cluster.node.process import main
+sys.exit(main(sys.argv[1:]))
+"""
+ENDS_THE_SESSION = {"shutdown", "quit", "monitor", "sync", "psync", "multi", "client|reply"}
+ENDS_THE_SESSION |= {"subscribe", "psubscribe", "ssubscribe", "client|pause"}
+NEEDS_A_PEER = {"replicaof", "slaveof", "failover", "migrate", "cluster|meet"}
+SAMPLES = {"integer": "1", "double": "0.01", "unix-time": "1", "key": "key", "pattern": "*", "string": "1"}
+NEED_FILES = (
+    "INFO everything",
+    "MEMORY STATS",
+    "MEMORY DOCTOR",
+    "CONFIG REWRITE",
+    "CONFIG SET oom-score-adj yes",
+    "ACL SAVE",
+    "ACL LOAD",
+    "SAVE",
+    "DEBUG RELOAD",
+    "INCREX float BYFLOAT 1.5",
+    "EVAL return(cjson.encode({cmsgpack.pack(1),redis.sha1hex('')})) 0",
+)
+
+
+def until(condition):
+    deadline = time.monotonic() + 30
+    while not condition():
+        assert time.monotonic() < deadline
+        time.sleep(0.02)
+
+
+class Starved:
+    """A node with `ulimit -n 128`, and a client that connected while there was room."""
+
+    def __init__(self, stack, folder, *arguments):
+        folder.mkdir()
+        self.stack, self.folder = stack, folder
+        self.port, self.bus_port, self.metrics_port = free_port(), free_port(), free_port()
+        (folder / "users.acl").touch()
+        (folder / "redis.conf").write_text(
+            f"port {self.port}\ncluster-port {self.bus_port}\nmetrics-port {self.metrics_port}\n"
+            "bind 127.0.0.1\nappendonly yes\naclfile users.acl\nenable-debug-command yes\n"
+            "repl-diskless-sync-delay 0\n"
+        )
+        self.process = subprocess.Popen(
+            [sys.executable, "-c", PROGRAM, "redis.conf", *arguments],
+            cwd=folder,
+            env=os.environ | {"PYTHONPATH": str(ROOT)},
+            stdout=stack.enter_context((folder / "log").open("a")),
+            stderr=subprocess.STDOUT,
+        )
+        stack.callback(self.process.wait)
+        stack.callback(self.process.kill)
+        until(lambda: "Ready to accept" in self.log())
+        self.client = stack.enter_context(contextlib.closing(Connection(self.port, timeout_s=30)))
+
+    def log(self):
+        return (self.folder / "log").read_text()
+
+    def call(self, command):
+        reader = ReplyReader()
+        reader.feed(self.client.raw(*command.split()))
+        (reply,) = reader.replies()
+        assert not isinstance(reply, ErrorReply), command
+        return reply
+
+    def info(self, command="INFO"):
+        return dict(line.split(":", 1) for line in self.call(command).decode().splitlines() if ":" in line)
+
+    def flood(self, port):
+        """Opens more idle connections than the node has descriptors."""
+        before = int(self.info()["rejected_connections"])
+        for _ in range(LIMIT + 20):
+            self.stack.enter_context(socket.create_connection(("127.0.0.1", port)))
+        until(lambda: int(self.info()["rejected_connections"]) >= before + 20)
+
+    def starve(self, how):
+        self.flood(self.port)
+        if how == "lowered limit":
+            used = {int(path.name) for path in Path(f"/proc/{self.process.pid}/fd").iterdir()}
+            first_free = min(set(range(20 + LIMIT // 3, LIMIT + 1)) - used)
+            resource.prlimit(self.process.pid, resource.RLIMIT_NOFILE, (first_free - 10, LIMIT))
+            self.flood(self.port)
+        elif self.info()["cluster_enabled"] == "1":
+            self.flood(self.bus_port)
+
+    def check_log(self):
+        assert "Traceback" not in self.log()
+        assert self.info()["background_errors"] == self.info()["unexpected_error_replies"] == "0"
+
+
+@pytest.fixture
+def stack():
+    with contextlib.ExitStack() as made:
+        yield made
+
+
+def pairs(flat):
+    return dict(zip(flat[::2], flat[1::2], strict=True))
+
+
+def sample_arguments(arguments):
+    """The shortest argument list that COMMAND DOCS allows."""
+    for argument in map(pairs, arguments):
+        if b"optional" in argument.get(b"flags", ()):
+            continue
+        kind = argument[b"type"].decode()
+        if b"token" in argument:
+            yield argument[b"token"].decode()
+        if kind in ("oneof", "block"):
+            yield from sample_arguments(argument[b"arguments"][: 1 if kind == "oneof" else None])
+        elif kind != "pure-token":
+            yield SAMPLES[kind]
+
+
+def sample_commands(docs):
+    for name, doc in ((name.decode(), pairs(doc)) for name, doc in pairs(docs).items()):
+        if b"subcommands" in doc:
+            yield from sample_commands(doc[b"subcommands"])
+        elif name not in ENDS_THE_SESSION | NEEDS_A_PEER:
+            yield " ".join([*name.split("|"), *sample_arguments(doc.get(b"arguments", ()))])
+
+
+@pytest.mark.parametrize("how", ["connections", "lowered limit"])
+@pytest.mark.parametrize("cluster", ["no", "yes"])
+def test_every_command_is_answered_and_periodic_work_goes_on(stack, tmp_path, cluster, how):
+    node = Starved(stack, tmp_path / "node", "--cluster-enabled", cluster)
+    if cluster == "yes":
+        node.call("CLUSTER ADDSLOTSRANGE 0 16383")
+        until(lambda: node.info("CLUSTER INFO")["cluster_state"] == "ok")
+    node.starve(how)
+
+    node.call("SET short lived PX 10")
+    assert not node.call("BLPOP nothing 0.05")
+    until(lambda: node.call("DBSIZE") == 0)
+    size = (node.folder / "appendonlydir/appendonly.aof.1.incr.aof").stat().st_size
+    until(lambda: f"fdatasync of {size} bytes" in node.log())
+
+    for command in NEED_FILES:
+        assert node.call(command)
+    for command, field in (("BGSAVE", "rdb_bgsave_in_progress"), ("BGREWRITEAOF", "aof_rewrite_in_progress")):
+        node.call(command)
+        until(lambda field=field: node.info()[field] == "0")
+    assert {value for name, value in node.info().items() if name.endswith("_status")} == {"ok"}
+    with urlopen(f"http://127.0.0.1:{node.metrics_port}/metrics", timeout=30) as response:
+        assert b"\nstarling_background_errors_total 0.0\n" in response.read()
+
+    commands = list(sample_commands(node.call("COMMAND DOCS")))
+    assert len(commands) > 300
+    for command in commands:
+        node.client.raw("DEL", "key")
+        assert b"Too many open files" not in node.client.raw(*command.split()), command
+    assert "Too many open files" not in node.log()
+    node.check_log()
+    with pytest.raises(ConnectionError):
+        node.call("SHUTDOWN SAVE")
+    assert node.process.wait(30) == 0
+
+
+def test_maxclients_can_be_reached_and_the_next_client_is_told_why_not(stack, tmp_path):
+    node = Starved(stack, tmp_path / "node")
+    node.flood(node.port)
+    assert node.info()["connected_clients"] == node.info()["maxclients"] == str(LIMIT - 32)
+    with socket.create_connection(("127.0.0.1", node.port), 30) as late:
+        assert late.recv(100) == b"-ERR max number of clients reached\r\n"
+
+
+def test_a_node_full_of_clients_joins_replicates_and_takes_over(stack, tmp_path):
+    primary, replica = (Starved(stack, tmp_path / name, "--cluster-enabled", "yes") for name in "ab")
+    primary.call("CLUSTER ADDSLOTSRANGE 0 16383")
+    until(lambda: primary.info("CLUSTER INFO")["cluster_state"] == "ok")
+    primary.call("SET key value")
+    replica.flood(replica.port)
+    primary.call(f"CLUSTER MEET 127.0.0.1 {replica.port} {replica.bus_port}")
+    until(lambda: replica.info("CLUSTER INFO")["cluster_state"] == "ok")
+    replica.call(f"CLUSTER REPLICATE {primary.call('CLUSTER MYID').decode()}")
+    until(lambda: replica.info().get("master_link_status") == "up")
+    until(lambda: b"slave" in primary.call("CLUSTER NODES"))
+    replica.call("CLUSTER FAILOVER")
+    until(lambda: replica.info()["role"] == "master")
+    assert replica.call("GET key") == b"value"
+    assert "myself,master" in (replica.folder / "nodes.conf").read_text()
+    replica.check_log()
+    target = Starved(stack, tmp_path / "target", "--cluster-enabled", "yes")
+    target.call("CLUSTER ADDSLOTSRANGE 0 16383")
+    until(lambda: target.info("CLUSTER INFO")["cluster_state"] == "ok")
+    assert replica.call(f"MIGRATE 127.0.0.1 {target.port} key 0 10000") == b"OK"

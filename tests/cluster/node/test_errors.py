@@ -1,0 +1,198 @@
+"""An exception in one timer, step or job is reported, and stops nothing else."""
+
+from __future__ import annotations
+
+import random
+
+import pytest
+
+from starling.cluster.node.errors import LOG_INTERVAL_MS
+from starling.tools.sim.cluster import SimCluster
+from starling.tools.sim.injection import injected
+from tests.cluster.node.single import Single
+
+
+def broken(*_):
+    raise injected(RuntimeError("broken"))
+
+
+class Broken:
+    """Stands in for an object, one of whose methods raises. Compiled classes cannot be patched in place."""
+
+    def __init__(self, real, method):
+        self._real = real
+        setattr(self, method, broken)
+
+    def __getattr__(self, name):
+        return getattr(self._real, name)
+
+
+def count(single, text):
+    return sum(text in line for line in single.world.lines)
+
+
+@pytest.mark.parametrize("part", ["replicas", "write_acks", "failover", "aof_rewriter", "disk", "clients"])
+def test_a_failing_cron_step_skips_no_other(part):
+    single = Single(appendonly="yes")
+    raw = single.connect()
+    setattr(single.node, part, Broken(getattr(single.node, part), "tick"))
+    assert raw.send(b"SET short lived PX 50\r\nBLPOP nothing 1.2\r\n", 2500) == b"+OK\r\n*-1\r\n"
+    assert raw.send(b"DBSIZE\r\n") == b":0\r\n"
+    assert not single.disk.unsynced
+    assert single.node.errors.count >= 2
+
+
+def test_failing_expiry_does_not_stop_fsync_or_blocking_timeouts():
+    single = Single(appendonly="yes")
+    raw = single.connect()
+    raw.send(b"SET key value\r\n")
+    single.node.server.scripting.collect = broken
+    assert raw.send(b"BLPOP nothing 1.2\r\n", 2500) == b"*-1\r\n"
+    assert not single.disk.unsynced
+    assert count(single, "Unhandled error in cron (keyspace)") == 1
+
+
+def test_errors_are_all_counted_and_logged_at_a_limited_rate_with_a_traceback():
+    single = Single()
+    raw = single.connect()
+    single.node.failover.tick = broken
+    single.simulation.run_for(LOG_INTERVAL_MS)
+    assert count(single, "Unhandled error in cron (failover): RuntimeError('broken')") == 1
+    assert count(single, "in broken") == 1
+    single.node.soon(broken)
+    single.simulation.run_for(100)
+    assert count(single, "Unhandled error in a callback") == 1
+    assert count(single, "(99 more since the last report)") == 1
+    del single.node.failover.tick
+    assert b"background_errors:102\r\n" in raw.send(b"INFO stats\r\n")
+    assert b"background_errors:0\r\n" in raw.send(b"CONFIG RESETSTAT\r\nINFO stats\r\n")
+
+
+def test_a_bug_in_a_cron_step_fails_the_simulation():
+    single = Single()
+    single.node.failover.tick = lambda: 1 / 0
+    with pytest.raises(ZeroDivisionError):
+        single.simulation.run_for(200)
+
+
+def test_a_failing_background_job_is_reported_and_the_others_finish():
+    single, steps = Single(), []
+    single.node.in_background(map(broken, [1]))
+    single.node.in_background(map(steps.append, range(3)))
+    single.simulation.run_for(100)
+    assert steps == [0, 1, 2]
+    assert count(single, "Unhandled error in a background job") == 1
+
+
+def test_a_client_whose_queued_request_fails_is_disconnected_not_left_hanging():
+    single = Single()
+    raw = single.connect()
+    raw.send(b"BLPOP nothing 0.2\r\nPING\r\n")
+    single.node.before_requests = broken
+    single.simulation.run_for(500)
+    assert raw.is_closed
+
+
+def test_a_shutdown_that_fails_is_called_off():
+    single = Single()
+    raw = single.connect()
+    single.node.disk.stop = broken
+    assert raw.send(b"SHUTDOWN\r\nSET key value\r\n").endswith(b"Check logs.\r\n+OK\r\n")
+
+
+def test_replies_do_not_wait_for_ever_after_a_failed_flush_of_the_replication_stream():
+    cluster = SimCluster(1, 2)
+    cluster.form(1)
+    primary, replica = cluster.hosts
+    cluster.until(lambda: replica.node.replication.link_up, 10_000)
+
+    def once():
+        del primary.node.replicas.flush
+        broken()
+
+    primary.node.replicas.flush = once
+    assert primary.call("SET", "key", "value") == b"OK"
+    assert primary.node.errors.count == 1
+    cluster.until(lambda: replica.call("DBSIZE") == 1, 1000)
+
+
+def test_the_cluster_timer_survives_and_does_not_spin():
+    cluster = SimCluster(1, 3, cluster_node_timeout="2000")
+    cluster.form(3)
+    node = cluster.hosts[0].node
+    node.core.tick = broken
+    cluster.simulation.run_for(3000)
+    assert 5 < node.errors.count <= 31
+    del node.core.tick
+    cluster.hosts[1].crash()
+    dead = node.core.peers[cluster.hosts[1].node.core.me.node_id]
+    cluster.until(lambda: dead.failed, 10_000)
+
+
+def test_a_failed_role_change_is_retried():
+    cluster = SimCluster(1, 2)
+    cluster.form(1)
+    primary, replica = cluster.hosts
+    cluster.until(lambda: replica.node.replication.link_up, 10_000)
+    primary.node.role_changed = broken
+    assert replica.call("CLUSTER", "FAILOVER", "TAKEOVER") == b"OK"
+    cluster.until(lambda: primary.node.errors.count > 0, 10_000)
+    del primary.node.role_changed
+    cluster.until(lambda: primary.node.replication.link_up, 10_000)
+
+
+@pytest.mark.parametrize("error", ["EMFILE", "ENOMEM", "MemoryError"])
+def test_no_vote_leaves_until_it_is_saved_and_the_voter_stays_alive(error):
+    cluster = SimCluster(1, 2)
+    cluster.form(1)
+    voter, replica = cluster.hosts
+    cluster.until(lambda: replica.node.replication.link_up, 10_000)
+    voter.disk.errors.fail(error, ["files.write_atomically", "files.replace"])
+    assert replica.call("CLUSTER", "FAILOVER") == b"OK"
+    cluster.simulation.run_for(1000)
+    assert voter.node.core.last_vote_epoch
+    assert replica.node.core.me.is_replica
+    assert b"cluster_config_save_status:err" in voter.call("CLUSTER", "INFO")
+    voter.disk.errors.clear()
+    cluster.until(lambda: not replica.node.core.me.is_replica, 1000)
+    assert b"cluster_config_save_status:ok" in voter.call("CLUSTER", "INFO")
+    voter.disk.cut_power(random.Random(1))
+    assert b"lastVoteEpoch %d " % voter.node.core.last_vote_epoch in voter.disk.contents["nodes.conf"]
+
+
+def test_a_manifest_that_was_rejected_but_reached_the_disk_is_taken_back():
+    single = Single(appendonly="yes")
+    raw = single.connect()
+    errors = single.disk.errors
+    errors.fail("ENOSPC", ["file.write"])
+    raw.send(b"SET first 1\r\n")
+    # The new base's own fsync succeeds. The one after the manifest's rename does not.
+    errors.fail("EIO", ["files.sync_folder"], skip=1, times=1)
+    raw.send(b"BGREWRITEAOF\r\n")
+    assert ("files.sync_folder", "EIO") in errors.failed
+    errors.clear()
+    raw.take(1200)
+    assert raw.send(b"SET second 2\r\n") == b"+OK\r\n"
+    single.world.kill()
+    single.start()
+    assert single.connect().send(b"EXISTS first second\r\n") == b":2\r\n"
+
+
+@pytest.mark.parametrize("error", ["ENOSPC", "MemoryError"])
+@pytest.mark.parametrize("call", ["file.write", "file.sync"])
+def test_with_appendfsync_always_a_write_that_is_not_on_disk_is_never_acknowledged(call, error):
+    single = Single(appendonly="yes", appendfsync="always")
+    raw = single.connect()
+    single.disk.errors.fail(error, [call])
+    assert raw.send(b"SET key value\r\n") == b""
+    assert single.world.exit_code == 1
+
+
+def test_a_shutdown_ends_even_if_its_handover_fails():
+    cluster = SimCluster(1, 2)
+    cluster.form(1)
+    primary, replica = cluster.hosts
+    cluster.until(lambda: replica.node.replication.link_up, 10_000)
+    primary.node.after_requests = broken
+    primary.node.shutdown(save=False, now=False, force=False, failover=True)
+    cluster.until(lambda: primary.world.exit_code == 0, 20_000)

@@ -1,0 +1,232 @@
+"""Fails each World call of a workload in turn. Afterwards the node must work, and have lost no write."""
+
+from __future__ import annotations
+
+import random
+from collections import Counter
+
+import pytest
+
+from starling.cluster.node.clients.ports import StartError
+from starling.protocol.keyslot import key_slot
+from starling.protocol.resp.types import ErrorReply
+from starling.tools.sim.cluster import PORT, NoReplyError, SimCluster
+from starling.tools.sim.injection import ALL_CALLS, CALLS_BY_ERROR, ERRORS
+
+REPEATS_MAX = 4
+"""A call that happens more often, such as a socket read, is failed at this many evenly spread places."""
+FREQUENT = {"link.read", "datagram.send", "accept", "file.write", "allocated"}
+NEVER_RAISE = {"link.read", "datagram.send", "accept", "connect", "child", "file.sync_soon"}
+"""These report a failure as text, so the type of the error makes no difference."""
+IDLE = {
+    "loading": 0,
+    "rdb_bgsave_in_progress": 0,
+    "aof_enabled": 1,
+    "aof_rewrite_in_progress": 0,
+    "aof_rewrite_scheduled": 0,
+    "aof_last_write_status": "ok",
+    "aof_buffer_length": 0,
+    "aof_pending_bio_fsync": 0,
+    "current_save_keys_total": 0,
+}
+
+
+class Workload:
+    """Clients that tolerate errors, and remember which of their writes were acknowledged."""
+
+    def __init__(self, count, **settings):
+        self.cluster = SimCluster(1, count, appendonly="yes", repl_diskless_sync_delay="0", **settings)
+        self.hosts = self.cluster.hosts
+        self.wait = self.cluster.simulation.run_for
+        self.acknowledged = []
+        self._written = 0
+
+    def attempt(self, host, command):
+        try:
+            return host.call(*command.split())
+        except NoReplyError:
+            return ErrorReply(b"disconnected")
+
+    def write(self, host):
+        self._written += 1
+        if isinstance(self.attempt(host, f"RPUSH list {self._written}"), int):
+            self.acknowledged.append(b"%d" % self._written)
+
+    def step(self, host, command, writer, wait_ms=10):
+        self.attempt(host, command)
+        self.write(writer)
+        self.wait(wait_ms)
+        self.write(writer)
+
+    def check(self, primary, replica):
+        """With the faults gone: nothing is stuck, periodic work goes on, and the data is on both disks."""
+        for host in self.hosts:
+            self.cluster.until(lambda host=host: is_idle(host), 130_000)
+        self.cluster.until(lambda: is_in_sync(primary, replica), 10_000)
+        assert primary.call("SET", "short", "lived", "PX", "50") == b"OK"
+        assert not primary.call("BLPOP", "nothing", "0.05")
+        count = len(self.acknowledged)
+        self.write(primary)
+        assert len(self.acknowledged) == count + 1
+        self.wait(1300)
+        assert b"short" not in primary.node.server.databases[0].slot_keys(key_slot(b"short"), 10)
+        items = primary.call("LRANGE", "list", "0", "-1")
+        assert [item for item in items if item in self.acknowledged] == self.acknowledged
+        assert len(set(items)) == len(items)
+        for host in (primary, replica):
+            host.crash()
+            host.disk.cut_power(random.Random(1))
+        for host in (primary, replica):
+            host.start()
+            assert list(host.node.server.databases[0].peek(b"list").value) == items
+
+
+def is_idle(host):
+    fields = host.node.info_fields("persistence")
+    return all(fields.get(name, 0) == value for name, value in IDLE.items())
+
+
+def is_in_sync(primary, replica):
+    ours, theirs = primary.node.replication, replica.node.replication
+    return (
+        theirs.link_up
+        and theirs.offset == ours.offset
+        and [each.is_online for each in ours.replicas] == [True]
+    )
+
+
+class Standalone(Workload):
+    """AOF, rewrite, BGSAVE, both kinds of full sync, and MIGRATE."""
+
+    def __init__(self, **settings):
+        super().__init__(3, cluster_enabled="no", databases="1", **settings)
+        self.hosts[0].call("SET", "moved", "value")
+
+    def run(self):
+        primary, replica, target = self.hosts
+        self.step(primary, "BGREWRITEAOF", primary)
+        self.step(primary, "BGSAVE", primary, 1100)
+        self.step(replica, f"REPLICAOF {primary.host} {PORT}", primary, 300)
+        self.step(primary, f"MIGRATE {target.host} {PORT} moved 0 200", primary)
+        self.step(primary, "CONFIG SET repl-diskless-sync no oom-score-adj yes", primary)
+        self.step(replica, "REPLICAOF NO ONE", primary)
+        self.step(replica, "SET diverged 1", primary)
+        self.step(replica, f"REPLICAOF {primary.host} {PORT}", primary, 1100)
+        for command in ("CONFIG SET appendonly no", "SAVE", "CONFIG SET appendonly yes", "INFO"):
+            self.step(primary, command, primary)
+
+    def verify(self):
+        primary, replica, target = self.hosts
+        assert all(host.world.alive for host in self.hosts)
+        assert b"value" in (primary.call("GET", "moved"), target.call("GET", "moved"))
+        # These may have been refused. If they were not, they change nothing.
+        assert primary.call("CONFIG", "SET", "appendonly", "yes") == b"OK"
+        assert replica.call("REPLICAOF", primary.host, str(PORT)).startswith(b"OK")
+        self.check(primary, replica)
+
+
+class Clustered(Workload):
+    """A node joins, and a manual failover needs a vote and a new epoch."""
+
+    def __init__(self):
+        super().__init__(2, cluster_write_acks="1", cluster_node_timeout="2000")
+        self.cluster.form(1)
+        self.cluster.until(lambda: self.hosts[0].node.core.agreed_in_sync, 10_000)
+
+    def run(self):
+        first, second = self.hosts
+        self.step(first, "CLUSTER BUMPEPOCH", first)
+        self.step(first, "CLUSTER DELSLOTS 0", first)
+        self.step(first, "CLUSTER ADDSLOTS 0", first, 1100)
+        self.step(second, "CLUSTER FAILOVER", first, 300)
+        self.step(second, "CLUSTER SAVECONFIG", second, 1100)
+
+    def verify(self):
+        for host in self.hosts:
+            if not host.world.alive:
+                assert {error for _, error in host.disk.errors.failed} <= {"EIO", "ENOSPC"}
+                assert any("can't update cluster config file" in line for line in host.world.lines)
+                host.start()
+        self.wait(6000)
+        primary, replica = sorted(self.hosts, key=lambda host: host.node.core.me.is_replica)
+        primary.call("CLUSTER", "ADDSLOTS", "0")  # the first attempt may have been refused
+        self.cluster.until(lambda: self.cluster.agree() and all(map(self.cluster.is_ok, self.hosts)), 30_000)
+        self.cluster.until(lambda: primary.call("DEL", "nothing") == 0, 30_000)
+        self.check(primary, replica)
+
+
+def places(make, victim):
+    """Each call that the victim makes in a run without errors, and which repetition of it."""
+    workload = make()
+    workload.hosts[victim].disk.errors.trace = trace = []
+    workload.run()
+    for call, count in sorted(Counter(trace).items()):
+        stride = -(-count // REPEATS_MAX) if call in FREQUENT else 1
+        yield from ((call, skip) for skip in range(0, count, stride))
+
+
+def survive(workload, victim, error, calls=None, **when):
+    errors = workload.hosts[victim].disk.errors
+    errors.fail(error, calls, **when)
+    try:
+        workload.run()
+        errors.clear()
+        assert errors.failed
+        workload.verify()
+    except Exception as failure:
+        failure.add_note(
+            f"{error} in {calls} {when}:\n" + "\n".join(workload.hosts[victim].world.lines[-40:])
+        )
+        raise
+
+
+@pytest.mark.parametrize("victim", [0, 1], ids=["primary", "replica"])
+@pytest.mark.parametrize("make", [Standalone, Clustered])
+def test_one_call_fails(make, victim):
+    for number, (call, skip) in enumerate(places(make, victim)):
+        # Callers tell an OSError from a MemoryError far more often than one errno from another.
+        errnos = [error for error in ERRORS[:-1] if call in CALLS_BY_ERROR[error]]
+        if errnos:
+            survive(make(), victim, errnos[number % len(errnos)], [call], skip=skip, times=1)
+        if call not in NEVER_RAISE:
+            survive(make(), victim, "MemoryError", [call], skip=skip, times=1)
+
+
+@pytest.mark.parametrize("probability", [1, 0.3])
+@pytest.mark.parametrize("error", ERRORS)
+@pytest.mark.parametrize("victim", [0, 1], ids=["primary", "replica"])
+@pytest.mark.parametrize("make", [Standalone, Clustered])
+def test_calls_keep_failing(make, victim, error, probability):
+    # Commands have to get through, or there is no workload.
+    survive(make(), victim, error, ALL_CALLS - {"accept", "link.read"}, probability=probability)
+
+
+@pytest.mark.parametrize("error", ["EIO", "MemoryError"])
+@pytest.mark.parametrize("appendonly", ["yes", "no"])
+def test_a_start_with_a_failing_call_serves_all_data_or_none_and_destroys_nothing(appendonly, error):
+    cluster = SimCluster(1, 1, appendonly=appendonly)
+    cluster.form(1)
+    (host,) = cluster.hosts
+    identity = host.node.core.me.node_id
+    for command in ("SET key value", "BGREWRITEAOF", "SAVE"):
+        host.call(*command.split())
+    host.crash()
+    files, errors = dict(host.disk.contents), host.disk.errors
+    errors.trace = trace = []
+    host.start()
+    errors.trace = None
+    assert "files.read_parts" in trace
+    for skip in range(len(trace)):
+        host.crash()
+        host.disk.contents = dict(files)
+        errors.fail(error, ALL_CALLS, skip=skip, times=1)
+        try:
+            host.start()
+        except (StartError, OSError, MemoryError):
+            host.crash()
+        cluster.simulation.run_for(10)
+        errors.clear()
+        if not host.world.alive:
+            host.start()
+        assert host.node.core.me.node_id == identity
+        assert host.call("DBSIZE") == 1, trace[skip]
