@@ -66,6 +66,7 @@ class Cron:
         yield "keyspace", node.engine.tick
         yield "replication", node.replicas.tick
         yield "write acks", lambda: node.write_acks.tick(node.world.now_ms())
+        yield "key transfers", node.transfers.tick
         yield "open slots", node.replication_advanced
         yield "failover", node.failover.tick
         if not node.server.loading and not node.server.scripting.is_halted:

@@ -9,7 +9,7 @@ cdef class Target:
 
 
 cdef class Transfer:
-    cdef object _transfers, _host, _request, _error
+    cdef object _transfers, _host, _request, _error, _target_id
     cdef Session _session
     cdef Keyspace _database
     cdef Target _target

@@ -117,6 +117,8 @@ class Transfer:
         self._moved: list[bytes] = []
         self._unclear: list[bytes] = []
         self._slot = key_slot(request.keys[0])
+        core = self._host.server.core
+        self._target_id = core.migrating.get(self._slot, "") if core is not None else ""
         self._fence: list[bytes] = []
         self._error: ErrorReply | None = None
         self._is_astray = False
@@ -134,6 +136,14 @@ class Transfer:
     def _was_demoted(self) -> bool:
         """Even if this node is a primary again, another one may have changed the keys in between."""
         return self._demotions != self._transfers.demotions
+
+    def has_lost_target(self) -> bool:
+        """Whether the node that the slot was migrating to has failed or been replaced."""
+        core = self._host.server.core
+        target = core.member(self._target_id) if core is not None else None
+        if core is None or target is None:
+            return False
+        return target.fail_holds() or core.migrating.get(self._slot, self._target_id) != self._target_id
 
     def start(self) -> None:
         """Takes the keys, and a link."""
@@ -338,7 +348,7 @@ class Transfers:
 
     def __init__(self, host: TransferHost) -> None:
         self.host = host
-        self.running: set[Transfer] = set()
+        self.running: list[Transfer] = []
         self.begun: list[Transfer] = []
         """Those of this turn of the event loop."""
         self.demotions = 0
@@ -355,7 +365,7 @@ class Transfers:
         """Begins a transfer; the session gets its reply at the end."""
         transfer = Transfer(self, session, request)
         session.waiting = transfer
-        self.running.add(transfer)
+        self.running.append(transfer)
         self._wake_by(transfer.due_ms)
         transfer.start()
         self.begun.append(transfer)
@@ -370,6 +380,11 @@ class Transfers:
         if request.port not in (target.port, target.tls_port) or _are_different(request.host, target.host):
             return []
         return [FENCE, fence_token(core, self._incarnation, self.failed)]
+
+    def tick(self) -> None:
+        """Ends transfers to a lost target. Their keys would be blocked until the timeout, often a minute."""
+        for transfer in [each for each in self.running if each.has_lost_target()]:
+            transfer.time_out()
 
     def await_begun(self) -> None:
         """Waits a moment for those that have just begun: a few keys are over there sooner than the event loop
