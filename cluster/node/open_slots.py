@@ -20,6 +20,8 @@ SILENT_REPLICA_MS = 2000
 """Replicas acknowledge every second. One that has been silent for longer is not waited for."""
 CONSENT_WAIT_MS = 2000
 """With cluster-write-acks: the least time that SETSLOT waits. It may need several fsyncs on other nodes."""
+LOST_SLOT_GRACE_MS = 2000
+"""`redis-cli --cluster fix` gives an open slot to the target first, and migrates the remaining keys then."""
 
 UNCONFIRMED = ErrorReply(
     b"NOREPLICAS The slot's new state was not confirmed by the replicas and the other primaries in time. "
@@ -50,6 +52,7 @@ class OpenSlots:
         self._offset = 0
         """Where the replication stream was after the last change of marks."""
         self._reported = 0
+        self._lost_ms: dict[int, int] = {}
         core.waits_for_replicas = True
 
     def role_changed(self) -> None:
@@ -59,15 +62,21 @@ class OpenSlots:
 
     def update(self) -> None:
         """Called whenever the core's view of the slots may have changed, before any request is served."""
-        core, server = self._core, self._server
+        core = self._core
         if core.me.is_replica:
             primary = core.primary()
             if primary is not None and primary.lacks(Capability.SLOT_FAILOVER):
                 # An older release will never say that the slots of its predecessor were closed.
                 self._state.load({})
-        elif server.replication.primary is None and not (server.loading or core.hollow):
+        elif self._may_write():
             self._publish()
         self.check()
+
+    def _may_write(self) -> bool:
+        core, server = self._core, self._server
+        return server.replication.primary is None and not (
+            core.me.is_replica or server.loading or core.hollow
+        )
 
     def _publish(self) -> None:
         core, state = self._core, self._state
@@ -82,8 +91,15 @@ class OpenSlots:
             database = self._server.databases[0]
             for slot in core.migrating:
                 state.doubt(slot, database.slot_keys(slot, database.slot_count(slot)))
-        for slot in [slot for slot in state.in_doubt if core.owners[slot] not in (core.me, None)]:
-            state.resolve(slot, list(state.in_doubt[slot]))
+
+    def _expire_doubts(self) -> None:
+        """Once another shard serves a slot, its copies may be newer than ours."""
+        core, state, now_ms = self._core, self._state, self._world.now_ms()
+        lost = [slot for slot in state.in_doubt if core.owners[slot] not in (core.me, None)]
+        self._lost_ms = {slot: self._lost_ms.get(slot, now_ms) for slot in lost}
+        for slot, since_ms in self._lost_ms.items():
+            if now_ms - since_ms >= LOST_SLOT_GRACE_MS:
+                state.resolve(slot, list(state.in_doubt[slot]))
 
     def setslot_done(self, session: Session, slot: int, *, may_wait: bool) -> Reply:
         """The reply to a SETSLOT that the core has carried out: OK, or LATER."""
@@ -108,6 +124,8 @@ class OpenSlots:
     def check(self) -> None:
         """Called when a replica has acknowledged, and by the cron."""
         core = self._core
+        if (self._state.in_doubt or self._lost_ms) and self._may_write():
+            self._expire_doubts()
         self._reported &= core.accepted
         is_published = core.accepted and self._state.marks == core.slot_marks()
         if is_published and core.accepted != self._reported and self._is_replicated(self._offset):

@@ -72,9 +72,10 @@ class SlotState:
             self._write(SlotRecord(resolved={slot: old[start : start + KEYS_PER_RECORD]}))
 
     def doubted_keys(self, slot: int) -> Collection[bytes]:
-        """The keys in doubt of a slot that this primary is migrating."""
-        is_migrating = self._core is not None and slot in self._core.migrating
-        return self.in_doubt.get(slot, ()) if is_migrating else ()
+        """The keys in doubt of a slot that is open on this primary."""
+        core = self._core
+        is_open = core is not None and (slot in core.migrating or slot in core.importing)
+        return self.in_doubt.get(slot, ()) if is_open else ()
 
     def pass_fence(self, slot: int, token: str) -> bool:
         """Whether a RESTORE with this token is still wanted. Raises ValueError for a malformed token."""

@@ -183,8 +183,8 @@ def cluster_getkeysinslot(ctx: Context, slot_word: bytes, count_word: bytes) -> 
     slot, count = integer(slot_word), integer(count_word)
     if not 0 <= slot < SLOTS or count < 0:
         raise CommandError("ERR Invalid slot or number of keys")
-    keys = ctx.server.databases[0].slot_keys(slot, count)
-    return [*keys, *islice(_deleted_in_doubt(ctx, slot), count - len(keys))]
+    deleted = list(islice(_deleted_in_doubt(ctx, slot), count))
+    return [*deleted, *ctx.server.databases[0].slot_keys(slot, count - len(deleted))]
 
 
 @command(

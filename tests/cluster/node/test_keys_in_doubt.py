@@ -171,3 +171,22 @@ def test_a_migrate_that_ends_during_a_manual_failover_loses_nothing():
     run.settle()
     assert run.call("DEL", KEY) == 1
     assert run.call("GET", KEY) is None
+
+
+@pytest.mark.parametrize("acks", [0, 1])
+def test_keys_are_not_blocked_by_a_migrate_to_a_target_that_has_failed(acks):
+    run = opened(acks)
+    run.target.world.pause()
+    run.cluster.send(run.source.host, "MIGRATE", run.target.host, str(PORT), KEY, "0", "60000")
+    run.until(lambda: is_primary(run.target_replica) and run.third.node.core.is_ok)
+    assert run.call("GET", KEY) == b"old"
+
+
+def test_doubt_ends_when_another_shard_has_served_the_slot():
+    run = timed_out(1)
+    assert run.target.call("CLUSTER", "SETSLOT", "0", "NODE", node_id(run.target)) == b"OK"
+    run.until(lambda: run.owners() == {node_id(run.target)})
+    assert run.call("SET", KEY, "new") == b"OK"
+    run.until(lambda: not run.source.node.server.slot_state.in_doubt)
+    assert copies(run.source) == 1, "with write acks, the keys of a slot that was taken away are kept"
+    assert b"BUSYKEY" in run.migrate(KEY)

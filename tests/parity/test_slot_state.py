@@ -1,0 +1,95 @@
+"""Replicated slot migrations on real processes: redis-cli drives them, and redis-server reads their
+records."""
+
+from __future__ import annotations
+
+import shutil
+
+import pytest
+
+from starling.tools.admin.form import view
+from starling.tools.admin.waiting import wait_until
+from starling.tools.up.local import HOST
+from tests.conftest import NO_SERVER, REQUIRED
+from tests.e2e.cluster import RunningCluster
+from tests.support.oracle import SERVER, Oracle
+
+pytestmark = [
+    pytest.mark.parity,
+    pytest.mark.xdist_group("open-slots"),
+    pytest.mark.skipif(SERVER is None and not REQUIRED, reason=NO_SERVER),
+]
+
+KEY, OTHER = "{06S}k", "{06S}other"
+
+
+def until(what, condition):
+    wait_until(what, lambda: "" if condition() else "not yet", 60)
+
+
+def half_move(cluster):
+    """Moves KEY, and leaves OTHER at the source with a stale copy at the target."""
+    source, target = cluster.client(cluster.port), cluster.client(cluster.port + 1)
+    source.call_all([("RPUSH", KEY, "one", "two"), ("SET", OTHER, "old")])
+    target.call("CLUSTER", "SETSLOT", 0, "IMPORTING", view(source)[0].id)
+    source.call("CLUSTER", "SETSLOT", 0, "MIGRATING", view(target)[0].id)
+    source.call("MIGRATE", HOST, cluster.port + 1, KEY, 0, 5000)
+    source.call("MIGRATE", HOST, cluster.port + 1, OTHER, 0, 5000, "COPY")
+    return source, target
+
+
+def test_redis_cli_finishes_a_migration_after_both_sides_have_failed_over(tmp_path):
+    cluster = RunningCluster(tmp_path, 3, 1, **{"cluster-write-acks": "1", "cluster-node-timeout": "5000"})
+    try:
+        half_move(cluster)
+        third = str(cluster.port + 2)
+        assert cluster.redis_cli("-c", "-p", third, "RPUSH", KEY, "three").split()[-1] == "3"
+        assert cluster.redis_cli("-c", "-p", third, "DEL", OTHER).split()[-1] == "1"
+        for port in (cluster.port, cluster.port + 1):
+            cluster.terminate(port)
+            cluster.restart(port)
+            until("a replica", lambda port=port: b"link_status:up" in cluster.client(port).call("INFO"))
+        until("the nodes to agree", lambda: cluster.health().agreed)
+        client = cluster.redis()
+        assert (client.lrange(KEY, 0, -1), client.get(OTHER)) == ([b"one", b"two", b"three"], None)
+        cluster.redis_cli("--cluster", "fix", cluster.address, "--cluster-yes")
+        until("the slot to close", lambda: cluster.health().agreed and not cluster.health().open_slots)
+        assert (client.lrange(KEY, 0, -1), client.get(OTHER)) == ([b"one", b"two", b"three"], None)
+        client.close()
+    finally:
+        cluster.stop()
+
+
+@pytest.mark.parametrize("preamble", ["yes", "no"])
+def test_redis_server_replicates_and_loads_data_with_open_slots(tmp_path, request, preamble):
+    options = {"appendonly": "yes", "aof-use-rdb-preamble": preamble, "cluster-node-timeout": "60000"}
+    cluster = RunningCluster(tmp_path / "cluster", 3, 0, **options)
+    request.addfinalizer(cluster.stop)
+
+    def oracle(name, *arguments):
+        (tmp_path / name).mkdir(exist_ok=True)
+        server = Oracle(tmp_path / name, *arguments)
+        request.addfinalizer(server.stop)
+        return server
+
+    def replica_of(port):
+        strict = "--propagation-error-behavior", "panic"
+        server = oracle(f"replica-{port}", "--replicaof", HOST, str(port), *strict)
+        until("the first sync", lambda: b"master_link_status:up" in server.raw("INFO"))
+        return server
+
+    replicas = replica_of(cluster.port), replica_of(cluster.port + 1)
+    source, _ = half_move(cluster)
+    source.call("BGREWRITEAOF")
+    until("the rewrite", lambda: b"aof_rewrite_in_progress:0" in source.call("INFO"))
+    source.call("MIGRATE", HOST, cluster.port + 1, OTHER, 0, 5000)
+    source.call_all([("SET", "b", "last"), ("SAVE",)])
+    until("the stream", lambda: replicas[0].raw("GET", "b") == b"$4\r\nlast\r\n")
+    until("the stream", lambda: replicas[1].raw("EXISTS", KEY, OTHER) == b":2\r\n")
+    assert replicas[0].raw("DBSIZE") == b":1\r\n"
+    for name, is_aof in (("from-aof", "yes"), ("from-rdb", "no")):
+        folder = cluster.place(cluster.port).folder
+        shutil.copytree(folder / "appendonlydir", tmp_path / name / "appendonlydir")
+        shutil.copy(folder / "dump.rdb", tmp_path / name)
+        server = oracle(name, "--appendonly", is_aof)
+        until("the load", lambda server=server: server.raw("KEYS", "*") == b"*1\r\n$1\r\nb\r\n")
