@@ -158,6 +158,9 @@ class Operator:
                 return
             member = self._random.choice(spare)
         self._remove(cluster, member)
+        if self._removed and "add-replica" in state.kinds and self._random.random() < 0.5:
+            # The others still have it on their blacklist.
+            self.add_replica()
 
     def _remove(self, cluster: Cluster, member: Member) -> None:
         state = self._state

@@ -13,27 +13,10 @@ from starling.tools.sim import history_operator
 from starling.tools.sim.history_kinds import DEFAULT, select
 from starling.tools.sim.history_run import Outcome, try_history
 
-PASSING = [
-    select(
-        [
-            "crash",
-            "quick-restart",
-            "power-cut",
-            "partition",
-            "pause",
-            "bad-network",
-            "failover",
-            "config-set",
-            "add-replica",
-        ]
-    ),
-    select(["operations"], without=["failover"]),
-]
 
-
-@pytest.mark.parametrize("kinds", PASSING, ids=lambda kinds: f"{len(kinds)} kinds")
-def test_no_acknowledged_write_is_lost(kinds):
-    outcomes = [try_history(seed, kinds=kinds) for seed in range(1, 6)]
+@pytest.mark.parametrize("first", [1, 6])
+def test_no_acknowledged_write_is_lost(first):
+    outcomes = [try_history(seed) for seed in range(first, first + 5)]
     assert [(each.seed, each.reason) for each in outcomes if each.is_broken] == []
     assert sum(each.appends.acknowledged for each in outcomes) > 50
 

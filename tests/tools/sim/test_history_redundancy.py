@@ -1,0 +1,34 @@
+"""Faults may destroy a node's data only while another node holds all acknowledged writes."""
+
+import pytest
+
+from starling.tools.sim.cluster import SimCluster
+from starling.tools.sim.history_redundancy import is_redundant
+from starling.tools.sim.history_state import RunState
+
+
+@pytest.fixture
+def state():
+    cluster = SimCluster(1, 6, cluster_node_timeout="1000", cluster_write_acks="1")
+    cluster.form(primaries=3)
+    state = RunState(cluster, frozenset(), [])
+    cluster.until(lambda: all(is_redundant(state, host) for host in cluster.hosts), 10_000)
+    return state
+
+
+@pytest.mark.parametrize(("victim", "survivor"), [(0, 3), (3, 0)])
+def test_the_last_holder_is_protected_until_the_other_is_back_in_sync(state, victim, survivor):
+    hosts = state.cluster.hosts
+    hosts[victim].crash()
+    assert not is_redundant(state, hosts[survivor])
+    assert is_redundant(state, hosts[1])
+    hosts[victim].start()
+    assert not is_redundant(state, hosts[survivor])
+    state.cluster.until(lambda: is_redundant(state, hosts[survivor]), 10_000)
+
+
+def test_a_node_that_may_exit_or_be_removed_is_no_holder(state):
+    hosts = state.cluster.hosts
+    state.failing.add(hosts[3].host)
+    state.leaving.add(hosts[4].host)
+    assert [is_redundant(state, host) for host in hosts[:3]] == [False, False, True]
