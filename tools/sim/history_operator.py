@@ -133,6 +133,8 @@ class Operator:
             )
 
     def _add(self, cluster: Cluster, primary: Member | None) -> str:
+        # A power cut can undo CLUSTER RESET. Such a node stays outside.
+        self._removed = [each for each in self._removed if len(core_of(each).peers) == 1]
         host = self._removed.pop() if self._removed else self._state.cluster.add_host()
         self._state.leaving.discard(host.host)
         self._note(f"add-node {host.host} as {f'replica of {primary.address[0]}' if primary else 'primary'}")
