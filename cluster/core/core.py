@@ -302,6 +302,9 @@ class Core(Views):
                 self._restart.receive_answer(peer, message)
             case bus.VoteRefused():
                 self._election.receive_refusal(peer, message)
+                self._in_sync.receive_refusal(message)
+            case bus.ElectionEnded():
+                self._records.withdraw(peer, message)
             case bus.Update():
                 self._merge(message.claim, peer)
             case bus.Ceded() | bus.StillMigrating() | bus.EpochRequest() | bus.EpochGrant():
@@ -541,7 +544,7 @@ class Core(Views):
             peer.assented_ms = self.now_ms
         if message.accused:
             self._suspicion.answer_accuser(peer, message.accused)
-        doubted = () if peer.is_replica else self._records.doubted()
+        doubted = self._records.doubts_primary_of(peer) if peer.is_replica else self._records.doubted()
         self._prober.receive_probe(peer, message, stale=stale, doubted=doubted)
         self._capabilities.probed_by(peer, message)
         self._compare(peer, message.view)
@@ -557,6 +560,7 @@ class Core(Views):
 
     def _answered(self, peer: Peer, message: bus.Ack) -> None:
         self._health.answered(peer.node_id, message.number, message.stale)
+        self._election.note_doubts(peer, message.doubted)
         self._capabilities.heard_from(peer)
         if message.accused:
             self._suspicion.answer_accuser(peer, message.accused)

@@ -15,6 +15,12 @@ so again. An election that is lost for another reason is tried again after twice
 repeated while the election lasts: a datagram may be lost, and a voter may not have heard of the FAIL yet. The
 vote is the same however often it is asked for.
 
+A candidate that gives up tells the voters (ElectionEnded), and they take back their votes. That matters most
+with cluster-write-acks, where a primary that was voted against no longer counts as a voter: elections against
+several live primaries at once block each other. So a candidate steps back when it needs the vote of a primary
+with a smaller id that is being voted against, and does not stand against a live primary while too few voters
+are reachable.
+
 Redis waits 500 ms and up to 500 more by chance before it asks. With a node-timeout below 2 s that would be
 much of the outage, so both are at most a quarter of node-timeout here.
 """
@@ -30,11 +36,20 @@ from starling.cluster.core.roles import Roles
 from starling.cluster.core.slots import Slots
 from starling.cluster.core.state import State
 from starling.cluster.core.sync_records import SyncRecords, settled, sound
-from starling.protocol.gossip.messages import Update, Vote, VoteRefused, VoteRequest
+from starling.protocol.gossip.capabilities import Capability
+from starling.protocol.gossip.messages import (
+    ElectionEnded,
+    SyncRecord,
+    Update,
+    Vote,
+    VoteRefused,
+    VoteRequest,
+)
 
 DELAY_MAX_MS = 500
 RANK_DELAY_MS = 1000
 REPEAT_MS = 100
+STEP_BACK_MS = 200
 VOTES_KEPT = 4096
 PRIMARY_PING_MS = 10_000
 """repl-ping-replica-period, part of how old a replica's data may be."""
@@ -57,6 +72,9 @@ class Election:
         self._epoch: int | None = None
         self._rank = 0
         self._votes: dict[str, tuple[str, ...]] = {}
+        self._voters_records: dict[str, tuple[SyncRecord, ...]] = {}
+        self._primary_id = ""
+        self._steps_back = 0
         self._refusals: set[str] = set()
         self._has_asked = False
         self._next_ask_ms = 0
@@ -70,9 +88,28 @@ class Election:
         self.by_hand_pending: Callable[[], bool] = lambda: False
 
     def abandon(self) -> None:
-        self._lose()
+        self._give_up()
         self._start_ms = None
+        self._steps_back = 0
         self._votes.clear()
+
+    def _give_up(self) -> None:
+        if self._epoch is not None:
+            for voter in self._state.primaries:
+                self._release(voter, self._primary_id, self._epoch)
+        self._lose()
+
+    def _release(self, voter: Peer, primary_id: str, epoch: int) -> None:
+        state = self._state
+        if voter is not state.me and voter.supports(Capability.EXTENSIBLE):
+            state.send(voter, ElectionEnded(state.me.node_id, state.current_epoch, primary_id, epoch))
+
+    def note_doubts(self, voter: Peer, doubted: tuple[str, ...]) -> None:
+        """Repeats ElectionEnded to a voter that still doubts our primary: it may have been lost, or we may
+        have restarted during the election."""
+        state = self._state
+        if state.me.is_replica and state.me.primary_id in doubted and self._epoch is None:
+            self._release(voter, state.me.primary_id, state.current_epoch)
 
     def _lose(self) -> None:
         if self._epoch is not None:
@@ -85,13 +122,13 @@ class Election:
     def deadline_ms(self) -> int | None:
         stands = self._may_stand() is not None
         if stands and self._refused():
-            # Even amid an election, when our data has grown too old: asking is due, but not for us to do.
-            return None
+            # Our data may grow too old in the middle of an election.
+            return None if self._epoch is None else self._state.now_ms
         if self._start_ms is None:
             return self._state.now_ms if stands else None
-        if self._epoch is not None and self._is_open():
+        if self._epoch is not None:
             return self._next_ask_ms
-        if self._epoch is None and self._is_open():
+        if self._is_open():
             return max(self._start_ms, self._state.now_ms)
         return self._start_ms + 2 * self._state.settings.election_ms
 
@@ -141,16 +178,34 @@ class Election:
                 self.abandon()
             return
         if self._refused():
+            self._give_up()
             return
         now_ms = self._state.now_ms
         if self._start_ms is None or now_ms - self._start_ms >= 2 * self._state.settings.election_ms:
             self._schedule(primary)
         if not self._is_open():
-            return
-        if self._epoch is None:
+            self._give_up()
+        elif self._is_hopeless(primary):
+            self._give_up()
+            self._start_ms = now_ms + REPEAT_MS
+        elif self._epoch is None:
             self._wait_our_turn(primary)
+        elif self._epoch <= primary.config_epoch:
+            self._lose()
+            self._take_epoch(primary)
         if self._epoch is not None and now_ms >= self._next_ask_ms:
             self._ask(primary)
+
+    def _is_hopeless(self, primary: Peer) -> bool:
+        """Whether asking could only take a live primary out of the voters, without replacing it."""
+        state = self._state
+        if not state.settings.write_acks or primary.failed:
+            return False
+        return len(state.primary_ids) - len(self._silent(primary)) < state.quorum()
+
+    def _unreachable(self) -> set[str]:
+        voters = (self._state.peers[node_id] for node_id in self._state.troubled_primaries)
+        return {voter.node_id for voter in voters if voter.suspected or voter.fail_holds()}
 
     def _is_open(self) -> bool:
         state = self._state
@@ -196,11 +251,13 @@ class Election:
         if state.now_ms >= self._start_ms:
             self._take_epoch(primary)
 
-    def _take_epoch(self, primary: Peer) -> None:
+    def _take_epoch(self, primary: Peer, *, skip: int = 0) -> None:
         state = self._state
         dead = (peer.node_id for peer in state.troubled.values() if peer.failed and peer.owned)
         state.current_epoch += 1 if self.by_hand() else 1 + sum(node_id < primary.node_id for node_id in dead)
-        self._epoch = state.current_epoch
+        state.current_epoch += skip
+        self._epoch, self._primary_id = state.current_epoch, primary.node_id
+        self._voters_records.clear()
         self._votes.clear()
         self._refusals.clear()
         self._has_asked = False
@@ -237,9 +294,15 @@ class Election:
         """One that lives and is to be replaced by hand votes as well: of two primaries it is half. Not where
         writes wait for replicas: it would have to doubt itself, and could acknowledge nothing if that
         election came to nothing. A restarted primary acknowledges nothing anyway, and votes if it must."""
-        if self._replaces_restarted() and self._state.needs_every_vote():
-            return True
-        return self.by_hand() and not self._state.settings.write_acks
+        return self._is_unanimous() or (self.by_hand() and not self._state.settings.write_acks)
+
+    def _is_unanimous(self) -> bool:
+        state = self._state
+        return (
+            self._replaces_restarted()
+            and state.needs_every_vote()
+            and state.me.primary_id in state.primary_ids
+        )
 
     def receive_vote(self, source: Peer, message: Vote) -> None:
         state = self._state
@@ -247,17 +310,32 @@ class Election:
             return
         # When every primary must vote, ours does so too and then doubts itself. No second majority exists
         # that the doubts would have to guard against.
-        is_unanimous = self._replaces_restarted() and state.needs_every_vote()
-        self._votes[source.node_id] = () if is_unanimous else message.doubted
-        self._records.learn(message.records)
+        self._votes[source.node_id] = () if self._is_unanimous() else message.doubted
+        self._voters_records[source.node_id] = message.records
         primary = self._may_stand()
         # A voter may have been replaced since it voted, and its place is one.
         votes = {voter: self._votes[voter] for voter in self._votes.keys() & {*state.primary_ids}}
-        if primary is not None and self._is_open() and sound(votes) >= state.quorum():
+        if primary is None or not self._is_open():
+            return
+        if sound(votes) >= state.quorum():
+            # Not earlier: the fences in them may belong to elections that are given up meanwhile.
+            for records in self._voters_records.values():
+                self._records.learn(records)
             text, epoch = "Failover election won: I'm the new master.", self._epoch
             state.emit(Event("warning", text, "election-won", state.me.node_id, primary.node_id, epoch))
             self._epoch = None
             self.take_over(primary, max(state.me.config_epoch, epoch))
+        elif len(votes) >= state.quorum() and self._must_step_back(primary, votes):
+            self._give_up()
+            wait_ms = STEP_BACK_MS << min(self._steps_back, 4)
+            self._start_ms = state.now_ms + wait_ms + state.rng.randint(0, wait_ms)
+            self._steps_back += 1
+
+    def _must_step_back(self, primary: Peer, votes: dict[str, tuple[str, ...]]) -> bool:
+        """Of elections against live primaries that block each other, the smallest id's goes first."""
+        blocked = {node_id for doubted in votes.values() for node_id in doubted} & votes.keys()
+        is_live = primary.node_id not in self._unreachable()
+        return is_live and any(node_id < primary.node_id for node_id in blocked)
 
     def receive_refusal(self, source: Peer, message: VoteRefused) -> None:
         state = self._state
@@ -265,10 +343,18 @@ class Election:
             return
         self._refusals.add(source.node_id)
         primary = self._may_stand()
-        out_of_reach = len(self._refusals) > len(state.primary_ids) - state.quorum()
+        lost = self._refusals | (self._silent(primary) - self._votes.keys())
+        out_of_reach = len(lost) > len(state.primary_ids) - state.quorum()
         if primary is not None and self._is_open() and out_of_reach:
             self._lose()
-            self._take_epoch(primary)
+            # Forced elections do not spread out by rank, and would collide again in the next epoch.
+            self._take_epoch(primary, skip=state.rng.randint(0, 2) if self.by_hand() else 0)
+
+    def _silent(self, primary: Peer | None) -> set[str]:
+        """The voters whose vote is not going to come."""
+        if primary is None or not primary.owned or self._asks_primary():
+            return self._unreachable()
+        return self._unreachable() | {primary.node_id}
 
     def take_over(self, primary: Peer, config_epoch: int) -> None:
         """Claims all that the primary owns."""
@@ -305,10 +391,11 @@ class Election:
             return
         primary = self._seat(source)
         assert primary is not None
-        if primary is not source:
-            primary.voted_ms = state.now_ms
-        primary.voted_epoch = epoch
-        self._records.fence(primary, epoch, message.slots)
+        if epoch <= max(primary.config_epoch, primary.voted_epoch):
+            # Votes about one primary go in rising epochs. The candidate can have ours in a later one.
+            state.answer(source, VoteRefused(state.me.node_id, state.current_epoch, epoch))
+            return
+        self._records.fence(primary, source, epoch, message.slots)
         state.last_vote_epoch = max(state.last_vote_epoch, epoch)
         self._voted[epoch] = source.node_id
         self._voted_last = state.last_vote_epoch
@@ -357,12 +444,7 @@ class Election:
             return "it may lack writes that its master has acknowledged"
         if not primary.failed and not message.force:
             return "its master is up"
-        newest = max(primary.config_epoch, primary.voted_epoch)
-        if message.election_epoch <= newest:
-            return f"reqEpoch ({message.election_epoch}) is not above its master's ({newest})"
-        wait_ms = 2 * state.settings.node_timeout_ms
-        again = self._voted.get(primary.voted_epoch) == source.node_id
-        if primary.voted_ms and state.now_ms - primary.voted_ms < wait_ms and not again:
+        if self._records.has_rival(primary, source.node_id):
             return "can't vote about this master before its time"
         if not message.slots:
             return self._why_not_slotless(source, primary, message)
@@ -388,5 +470,4 @@ class Election:
 
     def doubts(self, peer: Peer) -> bool:
         """Whether we have voted, not long ago, for someone to take over from this member."""
-        wait_ms = 2 * self._state.settings.node_timeout_ms
-        return bool(peer.voted_ms) and self._state.now_ms - peer.voted_ms < wait_ms and not peer.is_replica
+        return not peer.is_replica and self._records.has_rival(peer)

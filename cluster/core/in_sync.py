@@ -32,6 +32,7 @@ from starling.protocol.gossip.messages import (
     InSyncReceipt,
     SyncRecord,
     Vote,
+    VoteRefused,
     VoteRequest,
 )
 
@@ -211,6 +212,13 @@ class InSyncSets:
         if not self._renewal_epoch or message.election_epoch != self._renewal_epoch or not self._leads():
             return
         self._count_renewal(source.node_id)
+
+    def receive_refusal(self, message: VoteRefused) -> None:
+        """Another candidate has this epoch. A new one is tried soon, after a random delay."""
+        state = self._state
+        if message.election_epoch == self._renewal_epoch:
+            retry_ms = state.now_ms + state.rng.randint(REPEAT_MS, 4 * REPEAT_MS)
+            self._renewal_ends_ms = min(self._renewal_ends_ms, retry_ms)
 
     def _count_renewal(self, voter_id: str) -> None:
         state = self._state

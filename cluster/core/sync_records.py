@@ -29,9 +29,10 @@ from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
 from starling.cluster.core import shards
+from starling.cluster.core.granted_votes import GrantedVotes
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import State
-from starling.protocol.gossip.messages import InSync, InSyncReceipt, SyncRecord
+from starling.protocol.gossip.messages import ElectionEnded, InSync, InSyncReceipt, SyncRecord
 
 ID_LENGTH = 40
 _HEX = frozenset("0123456789abcdef")
@@ -44,8 +45,7 @@ class SyncRecords:
         self._state = state
         self._seated_ms: int | None = None
         self._began_ms = state.now_ms
-        self._voted_about: dict[int, int] = {}
-        """The slots about whose owner we have voted since the start, by the epoch of their last vote."""
+        self._votes = GrantedVotes()
 
     def seated(self) -> None:
         """This node has come to own slots that were another's, or its own in an earlier life."""
@@ -88,15 +88,35 @@ class SyncRecords:
             return False
         return candidate.node_id not in (record.primary_id, *record.members)
 
-    def fence(self, primary: Peer, epoch: int, slots: int) -> None:
-        """We vote, in this epoch, for someone to take these slots over from this primary. The caller
-        saves."""
-        others = {at: left for at, voted in self._voted_about.items() if (left := voted & ~slots)}
-        self._voted_about = others | {epoch: slots}
+    def fence(self, primary: Peer, candidate: Peer, epoch: int, slots: int) -> None:
+        """We vote, in this epoch, for the candidate to have these slots of this primary. The caller saves."""
+        if not self._votes.knows(primary.node_id):
+            self._votes.fix(primary.node_id, self._fence(primary))
+        self._votes.add(primary.node_id, candidate.node_id, epoch, slots, self._state.now_ms)
+        primary.voted_epoch = epoch
         known = self._state.sync_records
         if known or self._state.settings.write_acks:
             record = known.get(primary.node_id) or SyncRecord(primary.node_id, 0, 0, 0, ())
             known[primary.node_id] = replace(record, fence=max(record.fence, epoch))
+
+    def withdraw(self, candidate: Peer, message: ElectionEnded) -> None:
+        """The candidate has not won: lifts the fence that our vote for it put up."""
+        state = self._state
+        primary = state.peers.get(message.primary_id)
+        if primary is None or not self._votes.withdraw(
+            primary.node_id, candidate.node_id, message.election_epoch
+        ):
+            return
+        primary.voted_epoch = self._votes.last_epoch(primary.node_id)
+        record = state.sync_records.get(primary.node_id)
+        if record is not None:
+            state.sync_records[primary.node_id] = replace(record, fence=primary.voted_epoch)
+            state.save()
+
+    def has_rival(self, primary: Peer, candidate_id: str = "") -> bool:
+        """Whether we voted within two node timeouts for another replica that may yet replace the primary."""
+        since_ms = self._state.now_ms - 2 * self._state.settings.node_timeout_ms
+        return self._votes.has_rival(primary, candidate_id, since_ms)
 
     def doubted(self) -> tuple[str, ...]:
         """Those whom we have voted to replace, in an epoch that they have not come to, if somebody may count
@@ -107,12 +127,27 @@ class SyncRecords:
         suspects = (state.peers.get(node_id) for node_id in sorted({*state.primary_ids, *state.sync_records}))
         return tuple(peer.node_id for peer in suspects if peer is not None and self._is_doubted(peer))
 
+    def doubts_primary_of(self, replica: Peer) -> tuple[str, ...]:
+        """The part of doubted() that concerns a replica: it may be able to release our vote."""
+        state = self._state
+        primary = state.peers.get(replica.primary_id or "")
+        if primary is None or not state.sync_records or not self._is_doubted(primary):
+            return ()
+        return (primary.node_id,)
+
     def voted_against_myself(self) -> bool:
         """Whether this primary has voted for its own successor in its present term."""
-        return self._fence(self._state.me) > self._state.me.config_epoch
+        return self._is_voted_against(self._state.me)
 
     def _is_doubted(self, peer: Peer) -> bool:
-        return self._fence(peer) > peer.config_epoch and self._may_count(peer)
+        return self._is_voted_against(peer) and self._may_count(peer)
+
+    def _is_voted_against(self, peer: Peer) -> bool:
+        # A vote to re-elect a primary gives it no successor, so its word still counts. Otherwise a primary
+        # that dies during another's re-election could never be replaced.
+        if self._votes.knows(peer.node_id):
+            return self._votes.last_epoch_against(peer.node_id) > peer.config_epoch
+        return self._fence(peer) > peer.config_epoch
 
     def _may_count(self, peer: Peer) -> bool:
         """Whether somebody may hold it for an owner of slots, and count what it has said as such."""
@@ -129,8 +164,8 @@ class SyncRecords:
         claimants = [each for each in self._state.members if each.stale() and each.claims & owner.owned]
         if not owner.owned:
             claimants += [each for each in self._state.members if shards.supersedes(self._state, owner, each)]
-        votes = [epoch for epoch, slots in self._voted_about.items() if slots & owner.owned]
-        return max(*votes, *(self._fence(each) for each in (owner, *claimants)), 0)
+        fences = (self._fence(each) for each in (owner, *claimants))
+        return max(self._votes.last_epoch_for_slots(owner.owned), *fences)
 
     def has_voted_against(self, primary: Peer) -> bool:
         """Whether this node has voted to replace the primary in its current config epoch."""
@@ -148,6 +183,7 @@ class SyncRecords:
         for record in records:
             known = self._state.sync_records.get(record.primary_id)
             fence = max(record.fence, known.fence if known is not None else 0)
+            self._votes.fix(record.primary_id, record.fence)
             newest = record if known is None or _age(known) < _age(record) else known
             self._state.sync_records[record.primary_id] = replace(newest, fence=fence)
 

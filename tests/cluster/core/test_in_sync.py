@@ -270,6 +270,7 @@ def test_a_replica_takes_over_from_a_hollow_primary_if_it_has_the_data() -> None
         core = make_core(write_acks=1)
         introduce(core, 1, slots=range(100, 200), epoch=2)
         introduce(core, 4, slots=range(200, 300), epoch=4)
+        introduce(core, 5, slots=range(300, 400), epoch=5)
         core.me.is_replica, core.me.primary_id = True, node_id(1)
         core.order(core.now_ms, ReplicationStatus(10, synced, 0))
         effects = tell(core, 1, bus.Hollow(node_id(1), 2))

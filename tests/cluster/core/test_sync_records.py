@@ -272,7 +272,7 @@ def test_a_primary_may_hold_its_own_seat_anew_whoever_is_in_sync() -> None:
 def test_a_fence_alone_is_no_word_on_who_is_in_sync() -> None:
     core = voter()
     core.settings.write_acks = 1
-    core._records.fence(core.peers[node_id(1)], 9, core.peers[node_id(1)].owned)
+    core._records.fence(core.peers[node_id(1)], core.me, 9, core.peers[node_id(1)].owned)
     assert core.sync_records[node_id(1)].fence == 9
     assert core._records.about(core.peers[node_id(1)]) is None
 

@@ -130,7 +130,7 @@ def test_an_emptied_replica_does_not_speak_for_the_others(acks):
 
 
 @with_and_without_acks
-@pytest.mark.parametrize("shards", [1, 2])
+@pytest.mark.parametrize("shards", [1, 2, 3])
 def test_all_primaries_restart_at_once(acks, shards):
     shard = Shard(shards, cluster_write_acks=acks)
     keys = ["a", "b", "c"]  # one in each third of the slots
@@ -246,7 +246,7 @@ def test_a_replica_moved_from_another_shard_does_not_take_over_with_that_data():
     assert shard.held_by(mover) == shard.written
 
 
-@pytest.mark.parametrize("acks", ["0"])
+@with_and_without_acks
 @pytest.mark.parametrize("successor", ["new id", "reset", "standalone"])
 def test_replica_does_not_sync_from_another_node_at_its_primarys_address(acks, successor):
     shard = Shard(cluster_write_acks=acks)

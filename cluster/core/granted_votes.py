@@ -1,0 +1,75 @@
+"""The failover votes that this node has granted since its start, and that their candidates may still use.
+
+A vote against a primary has lasting effects: the voter refuses other candidates for a while, and with
+cluster-write-acks it no longer counts on that primary (sync_records.py). These effects guard against a winner
+that the voter has not heard of. If the candidate reports that it has not won, they can be undone.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+from starling.cluster.core.peers import Peer
+from starling.protocol.values import value
+
+
+@value
+class _Vote:
+    epoch: int
+    slots: int
+    at_ms: int
+
+
+class GrantedVotes:
+    """The latest vote for each pair of a primary and a candidate. A primary that asks to be re-elected is its
+    own candidate."""
+
+    def __init__(self) -> None:
+        self._votes: dict[str, dict[str, _Vote]] = {}
+        self._fixed: dict[str, int] = {}
+        """For each primary in `_votes`, the fence that stays whatever is withdrawn: we read it from
+        nodes.conf or learned it from other voters, so we do not know its candidate."""
+
+    def add(self, primary_id: str, candidate_id: str, epoch: int, slots: int, now_ms: int) -> None:
+        votes = self._votes.setdefault(primary_id, {})
+        earlier = votes[candidate_id].slots if candidate_id in votes else 0
+        votes[candidate_id] = _Vote(epoch, slots | earlier, now_ms)
+
+    def knows(self, primary_id: str) -> bool:
+        return primary_id in self._votes
+
+    def fix(self, primary_id: str, fence: int) -> None:
+        """Notes a fence that no withdrawal can lift."""
+        self._fixed[primary_id] = max(fence, self._fixed.get(primary_id, 0))
+
+    def withdraw(self, primary_id: str, candidate_id: str, up_to_epoch: int) -> bool:
+        """Forgets a vote that its candidate will not use; whether there was one."""
+        votes = self._votes.get(primary_id, {})
+        if candidate_id not in votes or votes[candidate_id].epoch > up_to_epoch:
+            return False
+        del votes[candidate_id]
+        return True
+
+    def last_epoch(self, primary_id: str) -> int:
+        """The latest epoch of any vote about this primary."""
+        return self._latest(primary_id, self._votes[primary_id].values())
+
+    def last_epoch_against(self, primary_id: str) -> int:
+        """The latest epoch in which we voted to replace this primary, as opposed to re-electing it."""
+        return self._latest(primary_id, self._except(primary_id, primary_id))
+
+    def last_epoch_for_slots(self, slots: int) -> int:
+        votes = (vote for each in self._votes.values() for vote in each.values())
+        return max((vote.epoch for vote in votes if vote.slots & slots), default=0)
+
+    def has_rival(self, primary: Peer, candidate_id: str, since_ms: int) -> bool:
+        """Whether another replica got our vote after `since_ms` and may still replace the primary with it.
+        It cannot if the primary has reached a later epoch since."""
+        votes = self._except(primary.node_id, primary.node_id, candidate_id)
+        return any(vote.at_ms > since_ms and vote.epoch > primary.config_epoch for vote in votes)
+
+    def _except(self, primary_id: str, *candidate_ids: str) -> Iterator[_Vote]:
+        return (vote for each, vote in self._votes.get(primary_id, {}).items() if each not in candidate_ids)
+
+    def _latest(self, primary_id: str, votes: Iterable[_Vote]) -> int:
+        return max(self._fixed.get(primary_id, 0), *(vote.epoch for vote in votes), 0)

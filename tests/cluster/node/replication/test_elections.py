@@ -1,0 +1,66 @@
+"""Elections that follow each other quickly, or compete, all come to an end."""
+
+from __future__ import annotations
+
+import random
+
+import pytest
+
+from starling.protocol.gossip.messages import Vote
+from tests.cluster.node.replication.shard import TIMEOUT_MS, Shard
+
+
+def fail_over(shard, host, *mode):
+    assert host.call("CLUSTER", "FAILOVER", *mode) == b"OK"
+    shard.until(lambda: shard.owner() is host, 2000)
+    shard.settle()
+
+
+@pytest.mark.parametrize("acks", ["0", "1"])
+def test_manual_failovers_in_quick_succession(acks):
+    shard = Shard(replicas=2, cluster_write_acks=acks, cluster_node_timeout="15000")
+    a, (b, c) = shard.primary, shard.replicas
+    for host in (b, a, c, a, b):
+        shard.write()
+        fail_over(shard, host)
+    shard.assert_nothing_lost()
+
+
+def test_simultaneous_manual_failovers_of_all_shards():
+    shard = Shard(cluster_write_acks="1")
+    shard.run(1000)
+    replicas = shard.hosts[3:]
+    for host in replicas:
+        shard.send(host.host, "CLUSTER", "FAILOVER")
+    shard.until(lambda: all(host.node.core.me.owned for host in replicas), 4000)
+
+
+@pytest.mark.parametrize("candidate_restarts", [False, True])
+def test_an_unfinished_election_does_not_block_the_failover_of_another_shard(monkeypatch, candidate_restarts):
+    shard = Shard(cluster_write_acks="1")
+    shard.run(1000)
+    shard.write()
+    candidate = shard.hosts[4]
+    core = candidate.node.core
+    receive = core.receive
+    monkeypatch.setattr(core, "receive", lambda *args: isinstance(args[-1], Vote) or receive(*args))
+    assert candidate.call("CLUSTER", "FAILOVER", "FORCE") == b"OK"
+    shard.run(50)
+    shard.primary.crash()
+    if candidate_restarts:
+        shard.restart(candidate)
+    shard.until(lambda: shard.replica.node.core.me.owned, 3 * TIMEOUT_MS)
+
+
+@pytest.mark.parametrize("seed", range(4))
+def test_all_primaries_restart_on_a_lossy_network(seed):
+    shard = Shard(seed=seed, cluster_write_acks="1", cluster_node_timeout="15000")
+    for key in "abc":
+        shard.set(key, key)
+    shard.network.conditions.loss = 0.1
+    epoch, rng = shard.replica.node.core.current_epoch, random.Random(seed)
+    for host in shard.hosts[:3]:
+        shard.restart(host)
+        shard.run(rng.choice((0, 0, 30)))
+    shard.until(lambda: all(host.node.core.me.owned for host in shard.hosts[3:]), 10_000)
+    assert shard.replica.node.core.current_epoch - epoch < 30
