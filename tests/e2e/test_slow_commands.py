@@ -53,14 +53,15 @@ def cluster(running):
     return running
 
 
-def client_of(node):
-    return redis.Redis(node.host, node.port, socket_timeout=60, retry=None)
+def call(node, *request):
+    with redis.Redis(node.host, node.port, socket_timeout=60, retry=None) as client:
+        return client.execute_command(*request)
 
 
 def spin(pool, node, folder, seconds):
     """Returns when the command has begun."""
     begun = folder / "begun"
-    reply = pool.submit(client_of(node).execute_command, "SPIN", "k", str(begun), seconds)
+    reply = pool.submit(call, node, "SPIN", "k", str(begun), seconds)
     wait_until("the command to begin", lambda: "" if begun.exists() else "it has not", 30)
     return reply
 
@@ -69,15 +70,15 @@ def test_a_busy_primary_stays_in_service_and_its_command_is_atomic(cluster, tmp_
     primary, (replica,) = cluster.primary_of("k"), cluster.replicas_of("k")
     with ThreadPoolExecutor() as pool:
         reply = spin(pool, primary, tmp_path, 4)
-        assert client_of(primary).get("k") == b"done"
+        assert call(primary, "GET", "k") == b"done"
         assert reply.result() == 0  # the clock stood still for it
-    assert client_of(primary).set("k", "next")
+    assert call(primary, "SET", "k", "next")
     assert cluster.replicas_of("k") == [replica]
 
 
 def test_a_write_that_a_takeover_overtakes_is_not_acknowledged(cluster, tmp_path):
     primary, (replica,) = cluster.primary_of("k"), cluster.replicas_of("k")
-    client_of(primary).set("k", "before")
+    call(primary, "SET", "k", "before")
     with ThreadPoolExecutor() as pool:
         reply = spin(pool, primary, tmp_path, 3)
         replica.admin.call("CLUSTER", "FAILOVER", "TAKEOVER")
@@ -85,19 +86,19 @@ def test_a_write_that_a_takeover_overtakes_is_not_acknowledged(cluster, tmp_path
             reply.result()
     cluster.wait_ok()
     assert cluster.primary_of("k") is replica
-    assert client_of(replica).get("k") == b"before"
+    assert call(replica, "GET", "k") == b"before"
 
 
 def test_a_sleeping_primary_is_still_failed_over(cluster):
     primary, (replica,) = cluster.primary_of("k"), cluster.replicas_of("k")
     with ThreadPoolExecutor() as pool:
-        pool.submit(client_of(primary).execute_command, "DEBUG", "SLEEP", 5)
+        pool.submit(call, primary, "DEBUG", "SLEEP", 5)
         wait_until("a failover", lambda: "" if replica.admin.call("ROLE")[0] == b"master" else "none", 30)
 
 
 def test_a_primary_that_is_stopped_in_a_slow_command_is_failed_over(cluster, tmp_path):
     primary, (replica,) = cluster.primary_of("k"), cluster.replicas_of("k")
-    process_id = client_of(primary).info()["process_id"]
+    process_id = call(primary, "INFO")["process_id"]
     with ThreadPoolExecutor() as pool:
         reply = spin(pool, primary, tmp_path, 2)
         os.kill(process_id, signal.SIGSTOP)
@@ -127,4 +128,4 @@ def test_probes_are_answered_over_tcp_where_udp_is_blocked(tmp_path):
         wait_until("probes to go over TCP", missing, 60)
         primary = cluster.primary_of("k")
         spin(pool, primary, tmp_path, 4).result()
-        assert client_of(primary).get("k") == b"done"
+        assert call(primary, "GET", "k") == b"done"
