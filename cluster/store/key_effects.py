@@ -30,6 +30,8 @@ _READS: Final = frozenset(
 )  # fmt: skip
 """Methods of collections that change nothing and return nothing through which they could be changed."""
 
+_ENTRY_METADATA: Final = frozenset(("expire_ms", "access_ms", "frequency"))
+
 _WRITES: Final[dict[tuple[bytes, str], Callable[..., list[bytes]]]] = {
     (b"hash", "set"): lambda field, value, limits=None: [b"HSET", field, value],
     (b"hash", "delete"): lambda field: [b"HDEL", field],
@@ -212,10 +214,14 @@ class EntryProxy:
         vars(self).update(_entry=entry, _effects=effects)
 
     def __getattr__(self, name: str) -> Any:
-        return self._effects.hand_out(self._entry.value) if name == "value" else getattr(self._entry, name)
+        if name == "value":
+            return self._effects.hand_out(self._entry.value)
+        if name not in _ENTRY_METADATA:
+            self._effects.expose()
+        return getattr(self._entry, name)
 
     def __setattr__(self, name: str, value: object) -> None:
-        if name == "value":
+        if name not in _ENTRY_METADATA:
             self._effects.expose()
         setattr(self._entry, name, unwrapped(value))
 

@@ -6,8 +6,10 @@ import pytest
 
 from starling.cluster.commands.blocking import wait_for
 from starling.cluster.spec.command import COMMANDS
+from starling.cluster.store.table import value_in
 from starling.cluster.store.values.stream import Stream
 from starling.extending import OK, CommandError, Hash, List, Set, SortedSet, command, run
+from starling.hot_path import IS_COMPILED
 from starling.protocol.resp.reader import Limits, RequestReader
 from starling.protocol.resp.types import NULL_ARRAY, ErrorReply, Push
 from tests.support.served import NOW_MS, Client, Served
@@ -132,7 +134,7 @@ WRITES = {
     "list replace": lambda ctx: ctx.db.get(b"l").replace(-2, b"v"),
     "list emptied": lambda ctx: ctx.db.get(b"l").keep(0, 0),
     "list refilled": empty_and_refill,
-    "stream append": lambda ctx: ctx.db.get(b"x").append(1000 << 64, [b"f", b"v"], ctx.server.options),
+    "stream append": lambda ctx: ctx.db.get(b"x").append(1000 << 64, (b"f", b"v"), ctx.server.options),
     "stream delete": lambda ctx: ctx.db.get(b"x").delete([1 << 64]),
     "rename": rename_then_change,
     "select": lambda ctx: (ctx.select(1), ctx.db.put(b"new", b"v"), ctx.select(0)),
@@ -230,6 +232,24 @@ def test_a_change_to_a_large_collection_is_propagated_alone():
     pair = Pair(WRITES["hash set"], size=140)
     pair.call("CUSTOM", "k")
     assert pair.replicate() == [[b"HSET", b"h", b"1", b"v"]]
+
+
+def test_built_in_handlers_can_be_reused():
+    def body(ctx):
+        for name, *arguments in ([b"incr", b"n"], [b"hset", b"h", b"f", b"v"], [b"rename", b"l", b"moved"]):
+            COMMANDS[name].handler(ctx, *arguments)
+
+    pair = Pair(body)
+    assert pair.call("CUSTOM", "k") == OK
+    pair.replicate()
+    assert pair.replica.call("EXISTS", "n", "moved") == 2
+
+
+@pytest.mark.skipif(IS_COMPILED, reason="compiled functions refuse the proxy of an entry")
+def test_a_large_value_that_is_taken_from_its_entry_is_still_watched():
+    pair = Pair(lambda ctx: value_in(ctx.db.target(b"h")).set(b"f", b"v"), size=140)
+    assert pair.call("CUSTOM", "k") == OK
+    assert pair.replicate()
 
 
 def test_two_keys_never_share_a_value():
