@@ -257,7 +257,7 @@ class Core(Views):
             self._membership.receive_meet(source, message)
         elif isinstance(message, bus.Welcome):
             self._membership.receive_welcome(source, message)
-        elif (peer := self.member(message.sender)) is not None:
+        elif (peer := self._membership.sender_of(message)) is not None:
             self.sees_epoch(message.epoch)
             if isinstance(message, bus.Sought):
                 self._addresses.receive(source, message)

@@ -1,8 +1,15 @@
 """Who is in the cluster: MEET, JOIN, ADDR, FORGET, RESET.
 
-A newcomer sends Meet, again and again until it is answered or node-timeout is over; the answer brings the
-other's id. The two then hand each other all they know, and each passes what is new to it on to the cluster
-that it knew before: so also two whole clusters become one. Everyone else hears of a member by rumor.
+A handshake has three steps, so that either both nodes become members of each other or neither does:
+
+1. The initiator repeats Meet until it is answered or the node timeout passes.
+2. The other node answers with Welcome, which brings its id. The initiator adds it, even if the handshake has
+   expired meanwhile, unless CLUSTER FORGET or RESET has cancelled it.
+3. The other node adds the initiator at its next message, which proves that the Welcome was accepted. The
+   initiator repeats Meet until it gets a message too, in case the other node restarted in between.
+
+The two then exchange their views, and each spreads what is new to it in the cluster that it knew before, so
+two whole clusters merge as well. Everyone else hears of a member by rumor.
 """
 
 from __future__ import annotations
@@ -10,6 +17,7 @@ from __future__ import annotations
 import ipaddress
 import random
 from collections.abc import Callable
+from dataclasses import dataclass
 
 from starling.cluster.core.addresses import Addresses
 from starling.cluster.core.announce import Announcer
@@ -21,11 +29,24 @@ from starling.cluster.core.peers import Peer
 from starling.cluster.core.roles import Roles
 from starling.cluster.core.slots import Slots
 from starling.cluster.core.state import State
-from starling.protocol.gossip.messages import Meet, MemberFact, Welcome, is_credible
+from starling.protocol.gossip.messages import Meet, MemberFact, Message, Welcome, is_credible
 
 FORGET_BAN_MS = 60_000
 HANDSHAKE_MIN_MS = 1000
 MEET_PERIOD_MS = 200
+CONFIRM_PERIOD_MS = 1000
+LATE_WELCOME_MS = 600_000
+"""How long the initiator remembers a handshake that has expired or is unconfirmed."""
+APPLICANTS_MAX = 4096
+
+
+@dataclass(slots=True)
+class _Handshake:
+    """One that CLUSTER NODES no longer lists."""
+
+    asked: Peer
+    until_ms: int
+    is_awaiting_welcome: bool = True
 
 
 def make_node_id(rng: random.Random) -> str:
@@ -50,6 +71,12 @@ class Membership:
         self._roles = roles
         self._banned: dict[str, int] = {}
         self._next_meet_ms: int | None = None
+        self._expired: dict[str, _Handshake] = {}
+        """By handshake id."""
+        self._unconfirmed: dict[str, _Handshake] = {}
+        """By member id: it has sent Welcome, and nothing since."""
+        self._applicants: dict[str, tuple[Address, Meet]] = {}
+        """By node id: it was sent Welcome, and has not confirmed. No timeout, as this node may be paused."""
         self.forgotten: Callable[[str], None] = lambda _: None
         self.member_changed: Callable[[Peer], None] = lambda _: None
         self.exchange_views: Callable[[Peer], None] = lambda _: None
@@ -88,33 +115,43 @@ class Membership:
             return
         self._next_meet_ms = None
         timeout_ms = max(self._state.settings.node_timeout_ms, HANDSHAKE_MIN_MS)
+        for table in (self._expired, self._unconfirmed):
+            for key in [key for key, each in table.items() if each.until_ms <= now_ms]:
+                del table[key]
+        for each in self._unconfirmed.values():
+            each.is_awaiting_welcome = True
+            self._send_meet(each.asked)
+            self._next_meet_ms = now_ms + CONFIRM_PERIOD_MS
         for peer in [peer for peer in self._state.peers.values() if peer.handshake]:
             if now_ms - peer.handshake_since_ms > timeout_ms:
                 self._state.remove(peer)
-                continue
-            me = self._state.me
-            hello = Meet(
-                me.node_id,
-                self._state.current_epoch,
-                me.member_fact(),
-                me.claim_fact(),
-                peer.host,
-                peer.node_id,
-            )
-            self._state.send(peer, hello, reliable=True)
-            self._next_meet_ms = now_ms + MEET_PERIOD_MS
+                self._expired[peer.node_id] = _Handshake(peer, now_ms + LATE_WELCOME_MS)
+            else:
+                self._send_meet(peer)
+                self._next_meet_ms = now_ms + MEET_PERIOD_MS
+
+    def _send_meet(self, asked: Peer) -> None:
+        state, me = self._state, self._state.me
+        meet = Meet(
+            me.node_id, state.current_epoch, me.member_fact(), me.claim_fact(), asked.host, asked.node_id
+        )
+        state.send(asked, meet, reliable=True)
 
     def receive_meet(self, source: Address, message: Meet) -> None:
-        """A stranger (or a member that does not know it is one) wants in."""
+        """Another node, or a member that does not know that it is one, asks to join."""
         if message.sender == self._state.me.node_id or not self._is_its_own_word(message):
             return
         if not self._state.me.host:
             self._addresses.learn(message.target_host)
-        self._banned.pop(message.sender, None)
-        self._take_in(source, message)
         peer = self._state.member(message.sender)
-        if peer is None:
-            return
+        if peer is not None:
+            self._take_in(source, message)
+            announced = peer.host, peer.bus_port
+        else:
+            self._applicants[message.sender] = source, message
+            if len(self._applicants) > APPLICANTS_MAX:
+                del self._applicants[next(iter(self._applicants))]
+            announced = message.member.host or source.host, message.member.bus_port
         me = self._state.me
         answer = Welcome(
             me.node_id,
@@ -126,26 +163,60 @@ class Membership:
         )
         # Where it says that it is may be where only its old neighbours reach it, and where it sends from the
         # near side of a translated address.
-        for address in dict.fromkeys(((source.host, source.port), (peer.host, peer.bus_port))):
+        for address in dict.fromkeys(((source.host, source.port), announced)):
             self._state.send(Address(*address), answer, reliable=True)
 
     def receive_welcome(self, source: Address, message: Welcome) -> None:
-        """The answer to a Meet of ours; from anyone else it is not listened to."""
-        asked = self._state.peers.get(message.handshake)
-        if asked is None or not asked.handshake or not self._is_its_own_word(message):
+        """Only the answer to a Meet of ours is accepted."""
+        state = self._state
+        asked = self._asked(message)
+        if asked is None or not self._is_its_own_word(message):
             return
-        self._state.remove(asked)
-        if message.sender == self._state.me.node_id:
+        if asked.node_id in state.peers:
+            state.remove(asked)
+        self._cancel_expired(asked)
+        if message.sender == state.me.node_id:
             return
-        if not self._state.me.host:
+        if not state.me.host:
             self._addresses.learn(message.seen_host)
-        self._banned.pop(message.sender, None)
         self._take_in(source, message)
-        member = self._state.member(message.sender)
-        if member is not None:
-            self.exchange_views(member)
-            if member.host != asked.host:
-                self._addresses.heard(member, asked.host)
+        member = state.member(message.sender)
+        if member is None:
+            return
+        handshake = _Handshake(asked, state.now_ms + LATE_WELCOME_MS)
+        # A node that was paused answers many Meets at once, and one view exchange is enough.
+        self._unconfirmed.setdefault(member.node_id, handshake).is_awaiting_welcome = False
+        if self._next_meet_ms is None:
+            self._next_meet_ms = state.now_ms + CONFIRM_PERIOD_MS
+        self.exchange_views(member)
+        if member.host != asked.host:
+            self._addresses.heard(member, asked.host)
+
+    def _asked(self, message: Welcome) -> Peer | None:
+        """The placeholder peer of the handshake that this answers, if the answer is still wanted."""
+        asked = self._state.peers.get(message.handshake)
+        if asked is not None:
+            return asked if asked.handshake else None
+        past = self._expired.get(message.handshake) or self._unconfirmed.get(message.sender)
+        if past is None or past.asked.node_id != message.handshake or past.until_ms <= self._state.now_ms:
+            return None
+        return past.asked if past.is_awaiting_welcome and not self._is_banned(message.sender) else None
+
+    def _cancel_expired(self, peer: Peer) -> None:
+        address = peer.host, peer.bus_port
+        self._expired = {
+            key: each
+            for key, each in self._expired.items()
+            if (each.asked.host, each.asked.bus_port) != address
+        }
+
+    def sender_of(self, message: Message) -> Peer | None:
+        """The member that sent this. Any message but Meet and Welcome completes a handshake with it."""
+        self._unconfirmed.pop(message.sender, None)
+        applicant = self._applicants.pop(message.sender, None)
+        if applicant is not None:
+            self._take_in(*applicant)
+        return self._state.member(message.sender)
 
     def _is_its_own_word(self, message: Meet | Welcome) -> bool:
         """Whether a stranger speaks of itself, and says nothing that the others would not believe."""
@@ -156,9 +227,10 @@ class Membership:
 
     def _take_in(self, source: Address, message: Meet | Welcome) -> None:
         fact = message.member
+        self._banned.pop(fact.node_id, None)
         self._state.sees_epoch(message.epoch)
         if self.merge(fact, source.host):
-            # Before the handshake completes: restarted without any member, a node would stay alone.
+            # Before the other node relies on it: restarted without any member, a node would stay alone.
             self._state.save(now=True)
             member = self._state.peers[fact.node_id]
             self._gossip.spread(member.member_fact(), (fact.node_id,))
@@ -232,6 +304,9 @@ class Membership:
         if state.me.is_replica and state.me.primary_id == node_id:
             raise OrderRefused("ERR Can't forget my master!")
         self._banned[node_id] = state.now_ms + FORGET_BAN_MS
+        self._cancel_expired(peer)
+        self._unconfirmed.pop(node_id, None)
+        self._applicants.pop(node_id, None)
         self._remove(peer)
         state.save(now=True)
 
@@ -260,6 +335,8 @@ class Membership:
         self._roles.abandon()
         self._slots.clear()
         self._gossip.clear()
+        for table in (self._expired, self._unconfirmed, self._applicants):
+            table.clear()
         for peer in [peer for peer in state.peers.values() if peer is not me]:
             state.remove(peer)
             self.forgotten(peer.node_id)

@@ -6,6 +6,7 @@ from typing import Any
 import pytest
 
 from starling.cluster.core.effects import Address, Persist, Trace
+from starling.cluster.core.membership import LATE_WELCOME_MS
 from starling.cluster.core.orders import Forget, Meet, OrderRefused, Replicate, Reset
 from starling.cluster.core.viewhash import PARTS_MAX
 from starling.protocol.gossip import messages as bus
@@ -201,6 +202,7 @@ def test_elections_go_on_where_a_lie_has_brought_the_epoch() -> None:
     liar = bus.MemberFact(node_id(9), 1, "10.0.0.9", 7109, 17109)
     meet = bus.Meet(node_id(9), bus.COUNTER_MAX, liar, bus.ClaimFact(node_id(9), 1, 0, "", 0), "", node_id(6))
     tell(cluster.core("n3"), 9, meet)
+    tell(cluster.core("n3"), 9, bus.ViewRequest(node_id(9), 0, (0,), True))
     cluster.order("n3", Forget(node_id(9)))
     cluster.run(3000)
     cluster.kill("n1")
@@ -221,3 +223,101 @@ def test_the_log_names_the_port_that_a_member_without_a_plain_one_has() -> None:
     moved = bus.MemberFact(node_id(1), 2, "10.0.0.1", 0, 17101, tls_port=7201)
     (line,) = [effect.text for effect in tell(core, 1, rumor(1, moved)) if isinstance(effect, Trace)]
     assert line == f"Address updated for node {node_id(1)}, now 10.0.0.1:7201"
+
+
+def expire_a_handshake(cluster):
+    """n4 meets n1, a paused member of a cluster of three, until the handshake expires."""
+    cluster.form(3)
+    cluster.add("n4")
+    cluster.run(100)
+    cluster.stop("n1")
+    cluster.meet("n4", "n1")
+    cluster.run(100)
+    cluster.run_until(lambda: len(cluster.core("n4").peers) == 1, 2000)
+
+
+def sizes(cluster):
+    """How many nodes each one knows, once everything has settled. Nobody may be suspected."""
+    cluster.run(10_000)
+    assert not any(node.core.troubled for node in cluster.running())
+    return [len(node.core.peers) for node in cluster.running()]
+
+
+def test_a_meet_that_is_answered_after_the_handshake_expired_joins_both_sides():
+    cluster = Cluster()
+    expire_a_handshake(cluster)
+    cluster.resume("n1")
+    cluster.sent.clear()
+    assert sizes(cluster) == [4, 4, 4, 4]
+    assert sum(message.kind == "view-req" and message.spread for *_, message in cluster.sent) == 1
+
+
+@pytest.mark.parametrize("change", ["soft reset", "hard reset", "restart", "long wait"])
+def test_a_late_answer_that_the_initiator_no_longer_expects_joins_neither_side(change):
+    cluster = Cluster()
+    expire_a_handshake(cluster)
+    if change == "restart":
+        cluster.restart("n4")
+    elif change == "long wait":
+        cluster.run(LATE_WELCOME_MS)
+    else:
+        cluster.order("n4", Reset(hard=change == "hard reset", keys=0))
+    cluster.resume("n1")
+    assert sizes(cluster) == [3, 3, 3, 1]
+
+
+def test_forgetting_a_handshake_cancels_it_on_both_sides():
+    cluster = Cluster()
+    for name in ("n1", "n2"):
+        cluster.add(name)
+    cluster.stop("n1")
+    cluster.meet("n2", "n1")
+    cluster.run(100)
+    (handshake,) = (peer for peer in cluster.core("n2").peers.values() if peer.handshake)
+    cluster.order("n2", Forget(handshake.node_id))
+    cluster.resume("n1")
+    assert sizes(cluster) == [1, 1]
+
+
+def test_a_late_answer_does_not_bring_back_a_forgotten_node():
+    cluster = Cluster()
+    expire_a_handshake(cluster)
+    cluster.meet("n4", "n2")
+    cluster.run_until(lambda: cluster.id("n1") in cluster.core("n4").peers, 1000)
+    cluster.order("n4", Forget(cluster.id("n1")))
+    cluster.resume("n1")
+    cluster.run(10_000)
+    assert cluster.id("n1") not in cluster.core("n4").peers
+
+
+def test_a_meet_whose_answers_are_all_lost_joins_neither_side():
+    cluster = Cluster()
+    for name in ("n1", "n2"):
+        cluster.add(name)
+    cluster.cut = lambda source, _: source.name == "n1"
+    cluster.meet("n2", "n1")
+    cluster.run(3000)
+    cluster.heal()
+    assert sizes(cluster) == [1, 1]
+
+
+def test_a_node_that_restarts_right_after_its_answer_is_met_again():
+    cluster = Cluster()
+    for name in ("n1", "n2"):
+        cluster.add(name)
+    cluster.meet("n2", "n1")
+    cluster.run_until(lambda: any(message.kind == "welcome" for *_, message in cluster.sent), 1000)
+    cluster.restart("n1")
+    assert sizes(cluster) == [2, 2]
+
+
+@pytest.mark.parametrize("order", ["reset", "forget"])
+def test_a_completed_handshake_is_not_repeated(order):
+    cluster = Cluster()
+    for name in ("n1", "n2"):
+        cluster.add(name)
+    cluster.meet("n2", "n1")
+    cluster.run(20)
+    cluster.order("n1", Reset(hard=False, keys=0) if order == "reset" else Forget(cluster.id("n2")))
+    cluster.run(120_000)
+    assert len(cluster.core("n1").peers) == 1
