@@ -52,7 +52,7 @@ class Engine:
         self._replication = server.replication
         self._core = server.core
         self._serving_slots = server.core.serving if server.core is not None else None
-        self._propagation = Propagation(server.replication, server.journal)
+        self._propagation = Propagation(server.replication, server.journal, self._exit_unpropagated)
         self._table = Table(
             server.statistics, server.options.rename_command, partial(record_effects, self._propagation)
         )
@@ -87,6 +87,14 @@ class Engine:
         server.tracking.served = self._served
         tell_of_ends(server, self._propagation)
         server.refresh()
+
+    def _exit_unpropagated(self) -> None:
+        """Memory now differs from the AOF and the replicas, which may also hold a MULTI without its EXEC.
+        Every later write would be acknowledged on top of that."""
+        try:
+            self._server.host.log("warning", "Out of memory propagating a write. Exiting.")
+        finally:
+            self._server.host.crash(1)
 
     # clients
 

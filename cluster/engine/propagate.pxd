@@ -9,10 +9,12 @@ from starling.protocol.resp.pieces cimport encode_command
 cdef class Propagation:
     cdef Journal _journal
     cdef Replication _replication
+    cdef object _out_of_memory
     cdef public list pending
     cdef public int targets
 
     @cython.locals(has_file=cython.bint, has_replicas=cython.bint)
     cpdef int wanted(self, int targets) except -1
     cpdef add(self, object database, list argv)
+    cdef _feed_all(self, list pending, bint together, bint to_replicas)
     cdef _feed(self, bytes data, int database, int targets)

@@ -10,6 +10,8 @@ Source: https://redis.io/docs/latest/operate/oss_and_stack/management/replicatio
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from starling.cluster.replication.replication import Replication
 from starling.cluster.server.journal import Journal
 from starling.protocol.resp.pieces import encode_command
@@ -28,9 +30,11 @@ class Propagation:
 
     `targets` says where what is written now goes: a script may leave out one or both (redis.set_repl)."""
 
-    __slots__ = ("_journal", "_replication", "pending", "targets")
+    __slots__ = ("_journal", "_out_of_memory", "_replication", "pending", "targets")
 
-    def __init__(self, replication: Replication, journal: Journal) -> None:
+    def __init__(self, replication: Replication, journal: Journal, out_of_memory: Callable[[], None]) -> None:
+        """`out_of_memory` is called when a write that has been executed cannot be fed."""
+        self._out_of_memory = out_of_memory
         self._replication = replication
         self._journal = journal
         self.pending: list[tuple[int, list[bytes], int]] = []
@@ -53,6 +57,15 @@ class Propagation:
         """Feeds what is pending; `together` says that it is one request's. Replicas that have it already get
         it not again."""
         pending, self.pending = self.pending, []
+        try:
+            self._feed_all(pending, together, to_replicas)
+        except MemoryError:
+            self._out_of_memory()
+            raise
+
+    def _feed_all(
+        self, pending: list[tuple[int, list[bytes], int]], together: bool, to_replicas: bool
+    ) -> None:
         allowed = ALL if to_replicas else APPEND_ONLY_FILE
         wraps = together and len(pending) > 1
         told = 0

@@ -141,14 +141,17 @@ class Following:
 
     def _end(self, reason: str, *, at_once: bool = False) -> None:
         self._over = True
-        self._abandon()
-        if self._stopped:
-            return
         world = self._host.world
-        self._machine.closed(world.unix_ms(), reason)
-        self._settle()
-        wait_ms = 0 if at_once else RETRY_MS
-        world.call_at(world.now_ms() + wait_ms, lambda: self._retry(is_resumed=at_once))
+        try:
+            self._abandon()
+            if not self._stopped:
+                self._machine.closed(world.unix_ms(), reason)
+                self._settle()
+        finally:
+            # Nothing else would ever reconnect.
+            if not self._stopped:
+                wait_ms = 0 if at_once else RETRY_MS
+                world.call_at(world.now_ms() + wait_ms, lambda: self._retry(is_resumed=at_once))
 
     def _retry(self, *, is_resumed: bool) -> None:
         if not self._stopped:

@@ -17,7 +17,7 @@ from typing import Protocol
 
 from starling.cluster.engine.engine import Engine
 from starling.cluster.node.clients.connections import ClientConnection
-from starling.cluster.node.errors import RESOURCE_ERRORS, error_text
+from starling.cluster.node.errors import RESOURCE_ERRORS, error_text, run_guarded
 from starling.cluster.node.log import Log
 from starling.cluster.node.persistence.accounts import RDB
 from starling.cluster.node.persistence.rdb import Disk
@@ -133,6 +133,10 @@ class FullCopies:
 
     def _begin(self) -> None:
         self._is_due = False
+        if not run_guarded(self._host.world, "the start of a full sync", self._begin_for_waiting):
+            self._waits_for_more = True  # tick() tries again
+
+    def _begin_for_waiting(self) -> None:
         waiting = [
             each
             for each in self._outlets.values()

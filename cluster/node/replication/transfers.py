@@ -22,6 +22,7 @@ from typing import Final, Protocol
 import hiredis
 
 from starling.cluster.engine.engine import Engine
+from starling.cluster.node.errors import run_guarded
 from starling.cluster.node.world import Link, Timer, World
 from starling.cluster.replication.replication import Replication
 from starling.cluster.server.context import Migration, Server
@@ -428,7 +429,7 @@ class Transfers:
         self._timer = None
         now_ms = self.host.world.now_ms()
         for transfer in [each for each in self.running if each.due_ms <= now_ms]:
-            transfer.time_out()
+            run_guarded(self.host.world, "a MIGRATE timeout", transfer.time_out)
         for target in [each for each in self._kept if each.idle_since_ms + IDLE_MS_MAX <= now_ms]:
             self._kept.remove(target)
             target.abort()

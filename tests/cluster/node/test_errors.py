@@ -7,7 +7,7 @@ import random
 import pytest
 
 from starling.cluster.node.errors import LOG_INTERVAL_MS
-from starling.tools.sim.cluster import SimCluster
+from starling.tools.sim.cluster import NoReplyError, SimCluster
 from starling.tools.sim.injection import injected
 from tests.cluster.node.single import Single
 
@@ -196,3 +196,40 @@ def test_a_shutdown_ends_even_if_its_handover_fails():
     primary.node.after_requests = broken
     primary.node.shutdown(save=False, now=False, force=False, failover=True)
     cluster.until(lambda: primary.world.exit_code == 0, 20_000)
+
+
+def test_a_replica_reconnects_even_if_the_end_of_its_link_raises():
+    cluster = SimCluster(1, 2)
+    cluster.form(1)
+    primary, replica = cluster.hosts
+    cluster.until(lambda: replica.node.replication.link_up, 10_000)
+    replica.node.primary_link_changed = broken
+    primary.call("CLIENT", "KILL", "TYPE", "replica")
+    cluster.until(lambda: replica.node.errors.count > 0, 1000)
+    del replica.node.primary_link_changed
+    cluster.until(lambda: replica.node.replication.link_up, 10_000)
+
+
+def test_a_full_sync_that_fails_to_start_is_started_again():
+    cluster = SimCluster(1, 2, cluster_enabled="no")
+    primary, replica = cluster.hosts
+    primary.node.replicas._copies._able = broken
+    replica.call("REPLICAOF", primary.host, "7000")
+    cluster.until(lambda: primary.node.errors.count > 0, 10_000)
+    del primary.node.replicas._copies._able
+    cluster.until(lambda: replica.node.replication.link_up, 10_000)
+
+
+def test_a_node_exits_if_it_has_no_memory_to_propagate_an_executed_write():
+    def no_memory():
+        raise injected(MemoryError())
+
+    cluster = SimCluster(1, 2, appendonly="yes")
+    cluster.form(1)
+    primary, replica = cluster.hosts
+    cluster.until(lambda: replica.node.replication.link_up, 10_000)
+    primary.node.replication.on_outgoing = no_memory
+    with pytest.raises(NoReplyError):
+        primary.call("SET", "key", "value")
+    assert primary.world.exit_code == 1
+    assert "Out of memory propagating a write" in primary.world.lines[-1]
