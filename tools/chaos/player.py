@@ -8,17 +8,25 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
+from itertools import chain
 from typing import Protocol
 
 from starling.tools.admin.client import AdminError
 from starling.tools.admin.story import WIDTH
-from starling.tools.chaos.scenario import SAY, Step
+from starling.tools.chaos.membership import Membership
+from starling.tools.chaos.resharding import Resharding
+from starling.tools.chaos.scenario import RESHARDS, SAY, Step, Target
 from starling.tools.testing.cluster import Cluster
 from starling.tools.testing.health import ask
 from starling.tools.testing.node import TIMEOUT_S, Node
 from starling.tools.testing.running import RunningCluster
 
 _POLL_S = 0.1
+_ONLY_OWN = (
+    "nodes can be added, removed, wiped or given new directives only in a cluster that was started for this"
+)
+_RESTARTS = ("restart-with", "lose-data", "lose-folder")
+_FAULTS = ("kill", "pause", "restart", "partition", "failover", "force-failover", *_RESTARTS)
 
 
 @dataclass(frozen=True)
@@ -40,11 +48,26 @@ class Load(Protocol):
 class Player:
     """`faults` has what was done, each with its time of day, as the nodes' logs have it."""
 
-    def __init__(self, cluster: RunningCluster, say: Callable[[str], None]) -> None:
+    def __init__(
+        self, cluster: RunningCluster, say: Callable[[str], None], *, heal_runs_fix: bool = True
+    ) -> None:
         self.faults: list[tuple[str, str]] = []
         self.failovers: list[Failover] = []
         self._cluster = cluster
         self._say = say
+        self._heal_runs_fix = heal_runs_fix
+        self.resharding = Resharding(cluster, self._note)
+        self._membership = Membership(cluster, self._note) if isinstance(cluster, Cluster) else None
+
+    def close(self) -> None:
+        """Ends the tools that still run."""
+        self.resharding.tool.kill()
+        if self._membership:
+            self._membership.close()
+
+    def _note(self, what: str) -> None:
+        self._cluster.journal.note(what)
+        self.tell(what)
 
     def tell(self, what: str) -> None:
         """Says it with the time."""
@@ -58,7 +81,7 @@ class Player:
         if step.verb == "wait":
             self._wait(step.number)
             return
-        sides = [[target.find(self._cluster) for target in side] for side in step.sides]
+        sides = [[self._find(target) for target in side] for side in step.sides]
         ports = " | ".join(" ".join(str(node.port) for node in side) for side in sides)
         self.faults.append((_time(), step.text))
         if not step.verb.startswith(("wait-", "no-")):
@@ -67,7 +90,17 @@ class Player:
             if load.longest_gap_s > step.number:
                 raise AdminError(f"a client got no write through for {load.longest_gap_s:.2f} s")
         else:
+            if step.verb in _FAULTS:
+                self.resharding.fault_begins()
             self._do(step, sides)
+
+    def _find(self, target: Target) -> Node:
+        if target.how != "migration":
+            return target.find(self._cluster)
+        node = self.resharding.end_of(target.name)
+        if node not in self._cluster.nodes:
+            raise AdminError(f"{node} is no longer a node of the cluster")
+        return node
 
     def _do(self, step: Step, sides: Sequence[Sequence[Node]]) -> None:
         cluster = self._cluster
@@ -97,14 +130,78 @@ class Player:
             case "no-failover":
                 self._see_no_failover(step.number)
             case "heal":
-                cluster.heal()
-            case verb:
-                getattr(sides[0][0], verb)()
+                self._heal()
+            case "kill" | "pause" | "resume" | "restart":
+                getattr(sides[0][0], step.verb)()
+            case _:
+                self._operate(step, [node for side in sides for node in side])
+
+    def _operate(self, step: Step, nodes: Sequence[Node]) -> None:
+        """The steps that stand for what an operator does."""
+        # A paused node would keep us waiting, and the faults in place, for the whole client timeout.
+        if step.verb not in ("restart-with", "lose-data") and not all(node.is_running for node in nodes):
+            raise AdminError("the node is not running")
+        match step.verb:
+            case verb if verb in RESHARDS:
+                target = nodes[1] if nodes[1:] else None
+                self.resharding.start(int(step.number), nodes[0], target, by_redis_cli=verb != "reshard")
+            case "wait-open":
+                self.resharding.wait_open()
+            case "interrupt":
+                self.resharding.tool.kill()
+            case "fix":
+                self.resharding.fix()
+            case "failover":
+                self._call(nodes[0], "CLUSTER", "FAILOVER")
+            case "force-failover":
+                self._call(nodes[0], "CLUSTER", "FAILOVER", "FORCE")
+            case "save":
+                self._call(nodes[0], "BGSAVE")
+            case "config-set":
+                self._call(nodes[0], "CONFIG", "SET", *chain(*step.settings.items()))
+            case "join":
+                self._members().join(nodes[0])
+            case "leave":
+                self._members().leave()
+            case "trim":
+                self._members().trim()
+            case "lose-folder":
+                self._members().wipe(nodes[0])
+            case _:
+                self._restart(step, nodes[0])
+
+    def _call(self, node: Node, *command: str) -> None:
+        self._cluster.journal.note(f"{' '.join(command)} at {node}")
+        node.admin.call(*command)
+
+    def _restart(self, step: Step, node: Node) -> None:
+        self._own().journal.note(f"{step.text} ({node})")
+        node.kill()
+        node.settings.update(step.settings)
+        if step.verb == "lose-data":
+            node.delete_data()
+        node.restart()
+
+    def _heal(self) -> None:
+        self.resharding.faults_end()
+        self._cluster.undo_faults()
+        if self._membership:
+            self._membership.settle()
+        self.resharding.tool.finish()
+        if self._heal_runs_fix:
+            self._cluster.heal()
+        else:
+            self._cluster.wait_ok()
 
     def _own(self) -> Cluster:
         if isinstance(self._cluster, Cluster):
             return self._cluster
-        raise AdminError("nodes can be added and removed only in a cluster that was started for this")
+        raise AdminError(_ONLY_OWN)
+
+    def _members(self) -> Membership:
+        if self._membership is None:
+            raise AdminError(_ONLY_OWN)
+        return self._membership
 
     def _poorest(self, source: Node) -> Node:
         """The other primary with the fewest slots; the source itself when no other runs."""

@@ -5,34 +5,87 @@ from __future__ import annotations
 from collections.abc import Iterator
 from random import Random
 
+from starling.tools.chaos.workload import MOVING_SLOTS, tag_of
+
 _KEYS = 1000
-_FATAL = ("kill primary-of {0}", "kill replica-of {0}", "restart primary-of {0}", "restart replica-of {0}")
-_GENTLE = (
-    "pause primary-of {0}",
-    "pause replica-of {0}",
-    "partition primary-of {0}",
-    "partition replica-of {0}",
-    "partition primary-of {0} replica-of {0}",
-)
+_FATAL = ("kill {}", "kill {}", "restart {}", "restart-with {settings} {}", "lose-data {}", "lose-folder {}")
+"""Each takes a node's memory. A round has one at most: with cluster-write-acks 1 a write is on two nodes."""
+_GENTLE = ("pause {}", "partition {}", "partition {} replica-of {key}")
 _NETWORK = ("delay 5", "delay 20", "drop 0.02", "drop 0.1")
+_SETTINGS = (
+    "appendonly=yes,appendfsync=always",
+    "appendonly=yes,appendfsync=everysec",
+    "appendonly=no",
+    "repl-diskless-sync=no",
+    "repl-diskless-sync=yes",
+    "repl-backlog-size=16384",
+    "repl-backlog-size=1048576",
+)
+_OPERATIONS = (
+    "failover replica-of {key}",
+    "force-failover replica-of {key}",
+    "config-set {settings} {}",
+    "save {}",
+)
 
 
-def random_rounds(random: Random) -> Iterator[list[str]]:
-    """Without end. A round harms the cluster, gives it time, and heals it. It kills one node at most: with
-    cluster-write-acks 1 a write is on two, and survives one."""
+def random_rounds(random: Random, nodes: int = 9) -> Iterator[list[str]]:
+    """Without end, for a cluster of so many nodes. A round starts operations, injects faults while they run,
+    and heals the cluster. Nodes that a round adds are gone two rounds later."""
     while True:
-        lines = []
-        if random.random() < 0.3:
-            lines.append(random.choice(_NETWORK))
-        harms = [random.choice(_FATAL + _GENTLE)]
-        if random.random() < 0.4:
-            harms.append(random.choice(_GENTLE))
-        if random.random() < 0.4:
-            harms.append(f"move-slots {random.randint(1, 50)} primary-of {{0}}")
-        random.shuffle(harms)
-        for harm in harms:
-            lines += [harm.format(_key(random)), f"wait {random.uniform(0, 4):.1f}"]
-        yield [*lines, "heal"]
+        chance = random.random()
+        if chance < 0.15:
+            yield _round(random, beside=f"join primary-of {_moving_key(random)}")
+            yield _round(random, beside="leave")
+        elif chance < 0.3:
+            new = f"node {nodes + 1}"
+            shard = ["add-node", f"add-node {new}", f"wait-replicas 1 {new}"]
+            yield [*shard, *_round(random, target=new)]
+            yield _round(random)
+        else:
+            yield _round(random)
+            continue
+        yield ["trim", *_round(random)]
+
+
+def _round(random: Random, *, target: str = "", beside: str = "") -> list[str]:
+    """`target` gets the slots that move. `beside` is an operation to start just before the faults."""
+    key = _moving_key(random)
+    tool = random.choice(("reshard", "redis-cli-reshard"))
+    reshard = f"{tool} {random.randint(4, 16)} primary-of {key} {target}".rstrip()
+    reshards_first = bool(target) or random.random() < 0.8
+    ends = ("migration source", "migration target") * 2 if reshards_first else ()
+    nodes = (*ends, f"primary-of {key}", f"replica-of {key}", f"primary-of {_key(random)}")
+
+    def draw(choices: tuple[str, ...]) -> str:
+        return random.choice(choices).format(random.choice(nodes), key=key, settings=random.choice(_SETTINGS))
+
+    # del-node takes away a copy of the data, so then nothing else may keep the other replicas out of sync.
+    is_single = beside == "leave"
+    lines = [draw(_NETWORK)] if random.random() < 0.3 and not is_single else []
+    lines += [draw(_OPERATIONS[2:])] if random.random() < 0.4 else []
+    lines += ["wait 1", *([reshard, "wait-open"] if reshards_first else [])]
+    lines += [beside, f"wait {random.uniform(0.2, 1):.1f}"] if beside else []
+    events = [draw(_FATAL + _GENTLE)]
+    if random.random() < 0.4 and not is_single:
+        events.append(draw(_GENTLE))
+    if random.random() < 0.4:
+        events.append(draw(_OPERATIONS))
+    random.shuffle(events)
+    if reshards_first and random.random() < 0.4:
+        # The interrupted reshard leaves its slots open, and fix may meet the faults.
+        at = random.randint(0, len(events))
+        events.insert(at, "interrupt")
+        events.insert(random.randint(at + 1, len(events)), "fix")
+    elif not reshards_first:
+        events.insert(random.randint(0, len(events)), reshard)
+    for event in events:
+        lines += [event, f"wait {random.choice((0, 0.3, random.uniform(0, 3))):.1f}"]
+    return [*lines, f"wait {random.uniform(0.5, 4):.1f}", "heal"]
+
+
+def _moving_key(random: Random) -> str:
+    return tag_of(random.choice(MOVING_SLOTS))
 
 
 def careful_rounds(random: Random) -> Iterator[list[str]]:

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
+from contextlib import nullcontext
 from dataclasses import asdict, dataclass, field
 from typing import Any
 
 from starling.tools.admin.client import AdminError
 from starling.tools.chaos.player import Failover, Player
-from starling.tools.chaos.scenario import HEAL, Step
+from starling.tools.chaos.scenario import HEAL, RESHARDS, Step
+from starling.tools.chaos.workload import Workload
 from starling.tools.testing.running import RunningCluster
 from starling.tools.testing.writes import Writes
 
@@ -27,11 +29,23 @@ class Report:
     longest_gap_s: float = 0.0
     failure: str = ""
     """Why the cluster did not heal, or a step could not be played."""
+    duplicated: list[str] = field(default_factory=list)
+    resurrected: list[str] = field(default_factory=list)
+    unreachable: list[str] = field(default_factory=list)
+    """Keys that a client could not read after the faults were undone, before any fix."""
+    slots_moved: int = 0
+    """Slots with keys of the workload that a reshard moved."""
+    slots_moved_during_faults: int = 0
+    """Those of them that were open between a round's first fault and its heal."""
+
+    @property
+    def has_anomalies(self) -> bool:
+        return bool(self.lost or self.duplicated or self.resurrected or self.unreachable)
 
     @property
     def is_good(self) -> bool:
         """Whether nothing was lost and the cluster healed."""
-        return not self.lost and not self.failure
+        return not self.has_anomalies and not self.failure
 
     def as_json(self) -> dict[str, Any]:
         """For machines."""
@@ -40,14 +54,20 @@ class Report:
 
 
 class Run:
-    """With `is_lenient`, a step that does not work now is told and passed over; else it ends the run."""
+    """With `is_lenient`, a step that does not work now is told and passed over; else it ends the run.
+
+    The mixed workload runs in every round of a lenient run, and else in the rounds that reshard.
+    """
 
     def __init__(self, cluster: RunningCluster, say: Callable[[str], None], *, is_lenient: bool) -> None:
-        self._player = Player(cluster, say)
+        self._player = Player(cluster, say, heal_runs_fix=False)
         self.report = Report(self._player.faults, self._player.failovers)
         self._cluster = cluster
         self._is_lenient = is_lenient
         self._written: list[Writes] = []
+        self._workload = Workload(cluster, self._player.resharding.moving_slots)
+        self.histories: dict[str, list[str]] = {}
+        """The operations on each key that has an anomaly."""
 
     def play(self, rounds: Iterable[Sequence[Step]]) -> None:
         """Ends with the first round after which something is lost or not healed: what the nodes have logged
@@ -55,7 +75,7 @@ class Run:
         try:
             for steps in rounds:
                 self._round(steps)
-                if self.report.lost:
+                if self.report.has_anomalies:
                     return
             for writes in self._written:
                 writes.check()
@@ -63,9 +83,12 @@ class Run:
         except AdminError as error:
             self.report.failure = str(error)
             self._player.tell(f"failed: {error}")
+        finally:
+            self._player.close()
 
     def clear(self) -> None:
         """Deletes what its clients have written."""
+        self._workload.clear()
         for writes in self._written:
             writes.clear()
 
@@ -73,19 +96,48 @@ class Run:
         report = self.report
         writes = self._cluster.writes()
         self._written.append(writes)
+        is_mixed = self._is_lenient or any(step.verb in RESHARDS for step in steps)
+        before = self._workload.acknowledged
         is_checked = False
         try:
             with writes:
-                for step in steps:
-                    self._play(step, writes)
+                with self._workload.running() if is_mixed else nullcontext():
+                    for step in steps:
+                        self._play(step, writes)
+                self._check_and_repair()
             is_checked = True
         finally:
-            report.acknowledged += writes.acknowledged
-            report.unchecked += 0 if is_checked else writes.acknowledged
+            acknowledged = writes.acknowledged + self._workload.acknowledged - before
+            report.acknowledged += acknowledged
+            report.unchecked += 0 if is_checked else acknowledged
             report.longest_gap_s = max(report.longest_gap_s, writes.longest_gap_s)
             report.lost += writes.lost
         if writes.lost:
             self._player.tell(f"{len(writes.lost)} acknowledged writes are lost")
+
+    def _check_and_repair(self) -> None:
+        """Every key must be right and reachable before fix closes the open slots, and again afterwards."""
+        was_open = self._cluster.has_open_slots()
+        self._check()
+        if was_open:
+            self._player.tell("fix closes the slots that are still open")
+        try:
+            self._cluster.heal()
+        finally:
+            resharding = self._player.resharding
+            resharding.round_ends()
+            self.report.slots_moved = resharding.moved
+            self.report.slots_moved_during_faults = resharding.moved_during_faults
+        if was_open and not self.report.has_anomalies:
+            self._check()
+
+    def _check(self) -> None:
+        found = self._workload.check()
+        for kind, key, detail in found:
+            getattr(self.report, kind).append(f"{key}: {detail}")
+            self.histories[key] = self._workload.history_of(key)
+        if found:
+            self._player.tell(f"{len(self.histories)} keys are wrong or unreachable")
 
     def _play(self, step: Step, writes: Writes) -> None:
         try:

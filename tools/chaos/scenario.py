@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from starling.tools.admin.client import AdminError
@@ -14,8 +14,10 @@ from starling.tools.testing.running import RunningCluster
 HEAL = "heal"
 SAY = "say"
 """The verb of a step whose text is only to be read; pages have them."""
-NODES = ("primary-of", "replica-of", "primary", "node")
-"""How a node is named: by a key, or by its number, counted from 1, among the primaries or all nodes."""
+NODES = ("primary-of", "replica-of", "primary", "node", "migration")
+"""How a node is named: by a key, by its number, counted from 1, among the primaries or all nodes, or as the
+`source` or `target` of the last reshard."""
+RESHARDS = ("reshard", "redis-cli-reshard")
 _FORMS = {
     "kill": "kill NODE",
     "pause": "pause NODE",
@@ -34,6 +36,21 @@ _FORMS = {
     "wait-ok": "wait-ok",
     "no-failover": "no-failover SECONDS",
     "no-gap": "no-gap SECONDS",
+    "reshard": "reshard COUNT NODE [NODE]",
+    "redis-cli-reshard": "redis-cli-reshard COUNT NODE [NODE]",
+    "wait-open": "wait-open",
+    "interrupt": "interrupt",
+    "fix": "fix",
+    "failover": "failover NODE",
+    "force-failover": "force-failover NODE",
+    "save": "save NODE",
+    "config-set": "config-set NAME=VALUE[,...] NODE",
+    "restart-with": "restart-with NAME=VALUE[,...] NODE",
+    "lose-data": "lose-data NODE",
+    "lose-folder": "lose-folder NODE",
+    "join": "join NODE",
+    "leave": "leave",
+    "trim": "trim",
     HEAL: HEAL,
 }
 _NUMBERS = ("MILLISECONDS", "PART", "COUNT", "SECONDS")
@@ -67,6 +84,7 @@ class Step:
     verb: str
     number: float
     sides: Sequence[Sequence[Target]]
+    settings: Mapping[str, str] = field(default_factory=dict)
 
 
 def read_scenario(lines: Iterable[str]) -> list[Step]:
@@ -92,6 +110,7 @@ def _step(words: Sequence[str]) -> Step:
         form = _FORMS[verb].split()
         if form[1:] and form[1].strip("[],") in _NUMBERS and (rest or "[" not in form[1]):
             number = _number(verb, rest.pop(0), is_whole=form[1] == "COUNT")
+        settings = _settings(rest.pop(0)) if "NAME=VALUE" in _FORMS[verb] else {}
         sides = _sides(rest)
         counts = [len(side) for side in sides]
         if not _fits(verb, counts):
@@ -100,8 +119,16 @@ def _step(words: Sequence[str]) -> Step:
         reason = f"'{' '.join(words)}' is not {_FORMS[verb]}"
         if "NODE" in _FORMS[verb]:
             reason += ", where NODE is primary-of KEY, replica-of KEY, primary NUMBER or node NUMBER"
+            reason += ", or migration source or migration target"
         raise ValueError(reason) from error
-    return Step(" ".join(words), verb, number, sides)
+    return Step(" ".join(words), verb, number, sides, settings)
+
+
+def _settings(text: str) -> dict[str, str]:
+    pairs = [each.partition("=") for each in text.split(",")]
+    if not all(name and equals for name, equals, _ in pairs):
+        raise ValueError
+    return {name: value for name, _, value in pairs}
 
 
 def _number(verb: str, word: str, *, is_whole: bool) -> float:
@@ -121,6 +148,8 @@ def _sides(words: Sequence[str]) -> list[list[Target]]:
         name = next(rest, "")
         if word not in NODES or not name or (word in ("primary", "node") and int(name) < 1):
             raise ValueError
+        if word == "migration" and name not in ("source", "target"):
+            raise ValueError
         sides[-1].append(Target(word, name))
     return sides
 
@@ -129,7 +158,7 @@ def _fits(verb: str, counts: Sequence[int]) -> bool:
     """Whether a step has so many nodes on each side."""
     if verb == "partition":
         return bool(counts) and all(counts)
-    if verb == "move-slots":
+    if verb in ("move-slots", *RESHARDS):
         return counts in ([1], [2])
     if verb == "add-node":
         return counts in ([], [1])

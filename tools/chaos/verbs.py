@@ -69,7 +69,7 @@ def chaos(
 ) -> None:
     """Makes faults in a cluster while clients write, and checks that nothing is lost.
 
-    The exit code is 0 when no acknowledged write was lost and the cluster healed each time, else 1.
+    Exit code 1 if a write was lost, duplicated or resurrected, or if the cluster did not heal.
     """
     if find_spec("redis") is None:
         raise AdminError("redis-py is missing: pip install 'PATH-TO-STARLING[testing]'")
@@ -93,8 +93,9 @@ def chaos(
     else:
         seed = SystemRandom().randrange(1_000_000) if seed is None else seed
         minutes = _RANDOM_MINUTES if minutes is None else minutes
-        draw = careful_rounds if found else random_rounds
-        rounds = (read_scenario(lines) for lines in draw(Random(seed)))
+        size = primaries * (replicas + 1)
+        drawn = careful_rounds(Random(seed)) if found else random_rounds(Random(seed), size)
+        rounds = (read_scenario(lines) for lines in drawn)
         tell(f"random faults of --seed {seed}")
     if minutes is not None:
         rounds = _until(rounds, 60 * minutes)
@@ -193,6 +194,9 @@ def _play(
         run.report.failure = str(error)
     if not run.report.is_good:
         (folder / "journal.txt").write_text(cluster.journal.text(sys.maxsize) + "\n")
+    if run.histories:
+        texts = ["\n".join(lines) for lines in run.histories.values()]
+        (folder / "histories.txt").write_text("\n\n".join(texts) + "\n")
     return run.report, is_stopped
 
 
@@ -202,6 +206,17 @@ def _show(report: Report, kept: str) -> None:
     say(f"writes lost:         {len(report.lost)}")
     for one in report.lost[:_SHOWN_MAX]:
         say(f"  {one}")
+    others = {
+        "writes duplicated:  ": report.duplicated,
+        "writes resurrected: ": report.resurrected,
+        "keys unreachable:   ": report.unreachable,
+    }
+    for title, found in others.items():
+        say(f"{title} {len(found)}")
+        for one in found[:_SHOWN_MAX]:
+            say(f"  {one}")
+    if report.slots_moved:
+        say(f"slots resharded:     {report.slots_moved}, {report.slots_moved_during_faults} during faults")
     say(f"longest gap:         {report.longest_gap_s:.2f} s without a write to one of the shards")
     took = sorted(one.took_s for one in report.failovers)
     times = f", after {took[0]:.2f} to {took[-1]:.2f} s" if took else ""

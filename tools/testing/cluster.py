@@ -120,19 +120,32 @@ class Cluster(RunningCluster):
         Raises ValueError when that is no primary that runs."""
         if primary:
             self._require_primary(primary)
-        node = self._node(free_port())
-        self.journal.note(f"add {node.port}" + (f", a replica of {primary.port}" if primary else ""))
+        node = self.start_node()
         try:
-            node.start()
-            node.wait_until_serving()
-            with self._topology() as cluster:
-                followed = cluster.find(show(primary.admin.address)) if primary else None
-                add_node(cluster, node.admin.address, followed, lambda _: None)
+            self.join(node, primary)
         except BaseException:
             node.end()
             raise
-        self.nodes.append(node)
         return node
+
+    def start_node(self) -> Node:
+        """Starts an empty node. The caller has it join, or ends it."""
+        node = self._node(free_port())
+        try:
+            node.start()
+            node.wait_until_serving()
+        except BaseException:
+            node.end()
+            raise
+        return node
+
+    def join(self, node: Node, primary: Node | None) -> None:
+        """Adds an empty node that runs: as a replica of `primary`, or as a primary without slots."""
+        self.journal.note(f"add {node.port}" + (f", a replica of {primary.port}" if primary else ""))
+        with self._topology() as cluster:
+            followed = cluster.find(show(primary.admin.address)) if primary else None
+            add_node(cluster, node.admin.address, followed, lambda _: None)
+        self.nodes.append(node)
 
     def remove_node(self, node: Node) -> None:
         """Takes a node out of the cluster, and ends it. A primary's slots go to the others first. Raises

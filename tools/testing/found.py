@@ -79,7 +79,7 @@ class FoundNode(Node):
 class FoundCluster(RunningCluster):
     """Its data are somebody's."""
 
-    def heal(self) -> None:
+    def undo_faults(self) -> None:
         """A dead primary is started only when it has been replaced, or can't be: with less on disk than it
         had in memory, it would have its replicas drop the rest."""
         for node in self.nodes:
@@ -89,7 +89,7 @@ class FoundCluster(RunningCluster):
                 node.loss = None
         with suppress(AdminError):
             self.wait_failover()
-        super().heal()
+        super().undo_faults()
 
 
 def find_cluster(where: Address, access: Access) -> RunningCluster:

@@ -42,6 +42,11 @@ def ask(client: Client) -> Opinion:
     return found if b"cluster_state:ok" in cluster else found._replace(lacks="cluster_state:fail")
 
 
+def closed_slots(me: Member) -> set[int]:
+    """The slots that a node owns and is not migrating: in the others it answers ASK for a new key."""
+    return me.slots - me.migrating.keys()
+
+
 def write(client: Client, key: str) -> None:
     """Tries whether a node takes writes; the key is gone afterwards. To delete one that is not there changes
     nothing, and would succeed without replicas. Raises ServerError and UnreachableError."""

@@ -15,7 +15,7 @@ from threading import Thread
 from starling.protocol.keyslot import key_slot
 from starling.tools.admin.client import Access, Address, AdminError, Client
 from starling.tools.admin.waiting import wait_until
-from starling.tools.testing.health import ask, unserved
+from starling.tools.testing.health import ask, closed_slots, unserved
 from starling.tools.testing.journal import Journal
 from starling.tools.up.fork_server import Process
 from starling.tools.up.local import HOST
@@ -68,6 +68,8 @@ class Node:
     ) -> None:
         self.address = address
         self.loss: Loss | None = None
+        self.settings: dict[str, str] = {}
+        """Directives for this node alone, from its next start on."""
         self._place = Place(folder, port)
         self._first_port = port
         self._command = command
@@ -147,7 +149,8 @@ class Node:
 
     def start(self) -> None:
         """Does not wait."""
-        self._process = start(self._place, self._directives(self.address, self.port), self._command)
+        directives = {**self._directives(self.address, self.port), **self.settings}
+        self._process = start(self._place, directives, self._command)
         self._journal.follow(self._place.log)
 
     def wait_until_serving(self) -> None:
@@ -170,10 +173,15 @@ class Node:
     def clear(self) -> None:
         """A dead node forgets its data and the cluster; the log stays."""
         self.loss = None
+        self.delete_data()
+        (self._place.folder / "nodes.conf").unlink(missing_ok=True)
+
+    def delete_data(self) -> None:
+        """A dead node loses all its files except nodes.conf and the log."""
         for path in self._place.folder.glob("*"):
             if path.is_dir():
                 shutil.rmtree(path)
-            elif path != self._place.log:
+            elif path != self._place.log and path.name != "nodes.conf":
                 path.unlink()
 
     def note_loss(self) -> None:
@@ -183,7 +191,7 @@ class Node:
                 members, me, _ = ask(self.admin)
                 if me.slots:
                     followers = [one for one in members.values() if one.primary_id == me.id]
-                    self.loss = Loss(key_in(me.slots), had_replicas=bool(followers))
+                    self.loss = Loss(key_in(closed_slots(me) or me.slots), had_replicas=bool(followers))
                     others = [one.address for one in members.values() if one is not me]
                     Thread(target=self._watch, args=(self.loss, others), daemon=True).start()
 

@@ -26,7 +26,7 @@ from starling.tools.admin.progress import LineProgress
 from starling.tools.admin.replicas import in_step, shortage
 from starling.tools.admin.story import Sighting
 from starling.tools.admin.waiting import wait_until
-from starling.tools.testing.health import Opinion, ailment, ask, refusal, unserved, write
+from starling.tools.testing.health import Opinion, ailment, ask, closed_slots, refusal, unserved, write
 from starling.tools.testing.journal import Journal
 from starling.tools.testing.network import Network, own_address
 from starling.tools.testing.node import TIMEOUT_S, MisuseError, Node, key_in
@@ -59,6 +59,15 @@ class RunningCluster:
         self._authority = authority
         self._cut_off: set[Node] = set()
         """Where the majority of the primaries is not."""
+
+    @property
+    def access(self) -> Access:
+        """How tools log in to the nodes."""
+        return self._access
+
+    def entry(self) -> Node:
+        """A node that runs and is not cut off."""
+        return self._reachable()[0]
 
     @property
     def url(self) -> str:
@@ -126,6 +135,13 @@ class RunningCluster:
         primary_id = ask(self.primary_of(key).admin).me.id
         return [node for node in self._running() if ask(node.admin).me.primary_id == primary_id]
 
+    def shard_of(self, node: Node) -> list[Node]:
+        """The primary and the replicas of a node's shard, running or not, as that node knows them."""
+        members = view(node.admin)
+        primary_id = members[0].primary_id or members[0].id
+        ports = {member.address[1] for member in members if primary_id in (member.id, member.primary_id)}
+        return [other for other in self.nodes if other.port in ports]
+
     def _served(self) -> list[tuple[Node, set[int]]]:
         """The primaries that run with their slots. Who has been replaced may not know it yet."""
         claims = [(ask(node.admin).me, node) for node in self._running()]
@@ -172,7 +188,8 @@ class RunningCluster:
         """With write_acks, a new primary takes no writes before it has a replica that is in step."""
         for node, slots in self._served():
             try:
-                write(node.admin, key_in(slots))
+                if closed := slots & closed_slots(view(node.admin)[0]):
+                    write(node.admin, key_in(closed))
             except ServerError as error:
                 return refusal(node.admin, error)
         return ""
@@ -326,6 +343,21 @@ class RunningCluster:
         """Undoes what was done to the cluster, and waits until it is well: paused nodes go on, dead ones are
         started, all have their first ports, and moves of slots that were interrupted are finished.
         """
+        self.undo_faults()
+        self.wait_ok()
+        if self.has_open_slots():
+            with self._topology() as cluster:
+                fix(cluster, _silent(), lambda _: None)
+            self.wait_ok()
+        for node in self.nodes:
+            node.loss = None
+
+    def has_open_slots(self) -> bool:
+        """Whether a node that can be reached migrates or imports a slot."""
+        return any(opinion.me.migrating or opinion.me.importing for opinion in self._opinions())
+
+    def undo_faults(self) -> None:
+        """The first part of heal(): restores the network and the nodes. It neither waits nor runs fix."""
         if self.faults != Faults():
             self._harm(**asdict(Faults()))
             self._cut_off.clear()
@@ -335,13 +367,6 @@ class RunningCluster:
         for node in self.nodes:
             if not (node.is_running and node.is_at_home):
                 node.restart()
-        self.wait_ok()
-        if any(opinion.me.migrating or opinion.me.importing for opinion in self._opinions()):
-            with self._topology() as cluster:
-                fix(cluster, _silent(), lambda _: None)
-            self.wait_ok()
-        for node in self.nodes:
-            node.loss = None
 
     def rebalance(self, leaving: Node | None = None) -> None:
         """Spreads the slots evenly over the primaries, while clients go on; `leaving` gets none. Raises

@@ -1,10 +1,16 @@
 from __future__ import annotations
 
-from itertools import islice
+from itertools import islice, product
 from random import Random
 
 from starling.tools.chaos.random_faults import random_rounds
 from starling.tools.chaos.scenario import read_scenario
+
+FATAL = ("kill", "restart", "restart-with", "lose-data", "lose-folder")
+OPERATIONS = (
+    *("reshard", "redis-cli-reshard", "interrupt", "fix", "add-node", "join", "leave"),
+    *("failover", "force-failover", "config-set", "save"),
+)
 
 
 def rounds(seed: int) -> list[list[str]]:
@@ -21,6 +27,14 @@ def test_every_round_is_a_scenario_that_kills_one_node_at_most() -> None:
     for lines in rounds(7):
         verbs = [step.verb for step in read_scenario(lines)]
         assert verbs[-1] == "heal"
-        assert sum(verb in ("kill", "restart") for verb in verbs) <= 1
+        assert sum(verb in FATAL for verb in verbs) <= 1
         seen.update(verbs)
-    assert seen == {"kill", "restart", "pause", "partition", "delay", "drop", "move-slots", "wait", "heal"}
+    assert seen >= {*FATAL, *OPERATIONS, "pause", "partition", "delay", "drop", "trim"}
+
+
+def test_every_operation_meets_every_fault() -> None:
+    met = set()
+    for lines in islice(random_rounds(Random(7)), 2000):
+        verbs = {line.split()[0] for line in lines}
+        met.update(product(verbs, verbs))
+    assert met >= set(product(OPERATIONS, (*FATAL, "pause", "partition")))

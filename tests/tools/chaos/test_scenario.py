@@ -55,6 +55,8 @@ def test_rounds_end_with_heal() -> None:
         ("partition node 1 |", "is not partition NODE"),
         ("move-slots 1.5 node 1", "is not move-slots COUNT NODE"),
         ("move-slots 1 node 1 | node 2", "is not move-slots COUNT NODE"),
+        ("kill migration both", "is not kill NODE"),
+        ("config-set appendonly node 1", "is not config-set NAME=VALUE"),
         ("wait", "'wait' is not wait SECONDS"),
         ("wait -1", "'wait -1' is not wait SECONDS"),
         ("wait nan", "'wait nan' is not wait SECONDS"),

@@ -1,0 +1,88 @@
+"""The mixed workload and the operator's steps, on real nodes."""
+
+from __future__ import annotations
+
+import pytest
+
+from starling.tools.admin.client import OPEN, AdminError
+from starling.tools.admin.form import view
+from starling.tools.admin.waiting import wait_until
+from starling.tools.chaos import workload
+from starling.tools.chaos.player import Player
+from starling.tools.chaos.run import Run
+from starling.tools.chaos.scenario import read_scenario
+from starling.tools.testing.found import FoundCluster
+
+pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("testing")]
+
+
+def play(cluster, *rounds):
+    said = []
+    run = Run(cluster, said.append, is_lenient=False)
+    run.play([read_scenario([*lines, "heal"]) for lines in rounds])
+    assert run.report.is_good, (run.report, said)
+    return run.report, "\n".join(said)
+
+
+def test_the_workload_notices_lost_and_unreachable_keys(starling_cluster, monkeypatch):
+    owner = starling_cluster.primary_of("{06S}")
+    other = next(node for node in starling_cluster.primaries() if node is not owner)
+    clients = workload.Workload(starling_cluster, lambda: [0])
+
+    def lists():
+        return [key for key in owner.admin.call("CLUSTER", "GETKEYSINSLOT", 0, 99) if key.endswith(b":list")]
+
+    with clients.running():
+        wait_until("a list", lambda: "" if lists() else "none yet", 30)
+    assert clients.acknowledged
+    assert clients.check() == []
+    key = lists()[0]
+    owner.admin.call("LPOP", key)
+    assert {(kind, name) for kind, name, _ in clients.check()} == {("lost", key.decode())}
+    # The target does not import the slot, so it sends clients back.
+    monkeypatch.setattr(workload, "_REACHABLE_S", 0)
+    owner.admin.call("DEL", key)
+    owner.admin.call("CLUSTER", "SETSLOT", 0, "MIGRATING", view(other.admin)[0].id)
+    assert ("unreachable", key.decode()) in {(kind, name) for kind, name, _ in clients.check()}
+
+
+def test_slots_that_move_during_a_fault_are_counted(starling_cluster):
+    report, said = play(
+        starling_cluster,
+        ["redis-cli-reshard 2 primary-of {06S}"],
+        ["restart replica-of {06S}", "wait-ok", "reshard 2 primary-of {06S}", "wait-open", "interrupt"],
+    )
+    assert "reshard finished" in said
+    assert report.slots_moved == 2 + report.slots_moved_during_faults
+    assert report.slots_moved_during_faults > 0
+
+
+def test_nodes_join_leave_and_lose_their_files(fresh_starling_cluster):
+    cluster = fresh_starling_cluster
+    replica = cluster.replicas_of("a")[0]
+    old_id = view(replica.admin)[0].id
+    _, said = play(
+        cluster,
+        ["join primary-of a"],
+        ["leave"],
+        ["lose-folder replica-of a", "restart-with appendonly=yes replica-of b"],
+    )
+    assert "add-node finished" in said
+    assert "del-node finished" in said
+    members = view(replica.admin)
+    assert len(members) == len(cluster.nodes) == 9
+    assert old_id not in {member.id for member in members}
+    assert replica in cluster.replicas_of("a")
+    assert cluster.replicas_of("b")[0].admin.call("CONFIG", "GET", "appendonly")[1] == b"yes"
+
+
+@pytest.mark.parametrize(
+    "line",
+    ["lose-data node 1", "lose-folder node 1", "restart-with dir=x node 1", "join node 1", "leave", "trim"],
+)
+def test_files_and_members_of_another_cluster_are_left_alone(starling_cluster, line):
+    borrowed = FoundCluster(OPEN)
+    borrowed.nodes = list(starling_cluster.nodes)
+    with pytest.raises(AdminError, match="only in a cluster that was started for this"):
+        Player(borrowed, print).play(read_scenario([line])[0], None)
+    assert all(node.is_running for node in starling_cluster.nodes)

@@ -1,0 +1,130 @@
+"""Adds, removes and wipes nodes during faults, in a cluster that chaos has started itself.
+
+A fault can leave a node known to only some of the others. settle() ends that, as an operator would.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+
+from starling.tools.admin.client import AdminError, ServerError, show
+from starling.tools.admin.form import view
+from starling.tools.admin.waiting import wait_until
+from starling.tools.chaos.background import STARLING, Background
+from starling.tools.testing.cluster import Cluster
+from starling.tools.testing.node import TIMEOUT_S, Node
+
+
+class Membership:
+    def __init__(self, cluster: Cluster, tell: Callable[[str], None]) -> None:
+        self.tool = Background(cluster.access, tell)
+        self._cluster = cluster
+        self._joining: list[Node] = []
+        self._leaving: list[Node] = []
+        self._wiped: dict[Node, tuple[str, list[Node]]] = {}
+        """For a node that has lost its folder: the id that it had, and the rest of its shard."""
+
+    def join(self, primary: Node) -> None:
+        """Starts a node and runs `starling add-node` to make it a replica."""
+        self.tool.require_idle()
+        primary_id = view(primary.admin)[0].id
+        node = self._cluster.start_node()
+        self._joining.append(node)
+        arguments = [show(node.admin.address), show(primary.admin.address), "--primary-id", primary_id]
+        self.tool.start("starling add-node", [*STARLING, "add-node", *arguments])
+
+    def leave(self) -> None:
+        """Runs `starling del-node` for a replica of a shard that has more than it started with."""
+        self.tool.require_idle()
+        node = self._spare_replica()
+        if node is None:
+            raise AdminError("no shard has a replica to spare")
+        arguments = [show(self._cluster.entry().admin.address), view(node.admin)[0].id]
+        self._cluster.journal.note(f"remove {node}")
+        # From here on it is no target of faults, and its health does not count.
+        self._cluster.nodes.remove(node)
+        self._leaving.append(node)
+        self.tool.start("starling del-node", [*STARLING, "del-node", *arguments])
+
+    def wipe(self, node: Node) -> None:
+        """Restarts a node with an empty folder, so with a new id at the old address."""
+        others = [other for other in self._cluster.shard_of(node) if other is not node]
+        if not others:
+            raise AdminError(f"{node} is the only node of its shard")
+        self._wiped[node] = (view(node.admin)[0].id, others)
+        node.kill()
+        node.clear()
+        self._cluster.nodes.remove(node)
+        node.restart()
+
+    def settle(self) -> None:
+        """Call when all nodes run and reach each other. Raises AdminError."""
+        self.tool.finish()
+        for node in [*self._joining, *self._leaving]:
+            self._keep_or_drop(node)
+        self._joining, self._leaving = [], []
+        for node, (old_id, shard) in list(self._wiped.items()):
+            wait_until(f"a replica to take over from {node}", partial(self._listed_owner, old_id), TIMEOUT_S)
+            self._forget(old_id)
+            self._cluster.wait_ok()
+            self._cluster.join(node, next(one for one in shard if view(one.admin)[0].is_primary))
+            del self._wiped[node]
+
+    def _keep_or_drop(self, node: Node) -> None:
+        """Keeps a node that has joined as a replica or has been promoted. Any other holds nothing unique."""
+        node.wait_until_serving()
+        me = view(node.admin)[0]
+        if me.slots or me.importing or (me.primary_id and node in self._joining):
+            for other in self._cluster.nodes:
+                other.admin.call("CLUSTER", "MEET", *node.admin.address)
+            self._cluster.nodes.append(node)
+        else:
+            node.end()
+            self._forget(me.id)
+
+    def _listed_owner(self, node_id: str) -> str:
+        for node in self._cluster.nodes:
+            if any(member.id == node_id and member.slots for member in view(node.admin)):
+                return f"{node} says that it still owns slots"
+        return ""
+
+    def _forget(self, node_id: str) -> None:
+        def refusal() -> str:
+            for node in self._cluster.nodes:
+                try:
+                    node.admin.call("CLUSTER", "FORGET", node_id)
+                except ServerError as error:
+                    if "Unknown node" not in error.reply:
+                        return str(error)
+            return ""
+
+        wait_until(f"all nodes to forget {node_id}", refusal, TIMEOUT_S)
+
+    def trim(self) -> None:
+        """Removes the smallest shards and spare replicas until the cluster has its first size."""
+        cluster = self._cluster
+        while len(cluster.nodes) > cluster.options.primaries * (cluster.options.replicas + 1):
+            cluster.wait_ok()
+            views = {node: view(node.admin)[0] for node in cluster.nodes}
+            primaries = [node for node, me in views.items() if me.is_primary]
+            if len(primaries) > cluster.options.primaries:
+                cluster.remove_node(min(primaries, key=lambda node: len(views[node].slots)))
+            elif node := self._spare_replica():
+                cluster.remove_node(node)
+            else:
+                return
+
+    def _spare_replica(self) -> Node | None:
+        cluster = self._cluster
+        for primary in cluster.primaries():
+            replicas = [node for node in cluster.shard_of(primary) if node is not primary and node.is_running]
+            if len(replicas) > cluster.options.replicas:
+                return replicas[-1]
+        return None
+
+    def close(self) -> None:
+        """Ends the tool, and the nodes that the cluster does not list."""
+        self.tool.kill()
+        for node in [*self._joining, *self._leaving, *self._wiped]:
+            node.end()

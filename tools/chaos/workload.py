@@ -1,0 +1,199 @@
+"""Clients that use lists, counters, locks and registers, and record a history for the linearizability check.
+
+An overwritten register hides a lost update; a list, a counter or a lock does not. Each round has new keys,
+which keeps the histories short. The keys of the last rounds stay, move with their slots, and are read again.
+"""
+
+from __future__ import annotations
+
+import secrets
+import threading
+import time
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import closing, contextmanager, suppress
+from functools import cache
+from itertools import count
+from random import Random
+
+from starling.protocol.keyslot import key_slot
+from starling.tools.admin.client import AdminError, Word
+from starling.tools.admin.slots import SLOT_COUNT
+from starling.tools.admin.waiting import InVainError, wait_until
+from starling.tools.chaos.anomalies import Anomaly, anomalies
+from starling.tools.chaos.router import RefusedError, Router
+from starling.tools.sim.history import (
+    ACQUIRE,
+    APPEND,
+    DELETE,
+    INCREMENT,
+    NEVER_US,
+    READ,
+    READ_LIST,
+    READS,
+    RELEASE,
+    WRITE,
+    Operation,
+)
+from starling.tools.testing.running import RunningCluster
+
+MOVING_SLOTS = range(32)
+"""Both reshard tools take a source's lowest slots, so these are the ones that move, whoever owns them."""
+_SLOTS = (*MOVING_SLOTS, *range(1024, SLOT_COUNT, 2048))
+_MIXES = {
+    "list": (APPEND, APPEND, APPEND, READ_LIST),
+    "counter": (INCREMENT, INCREMENT, INCREMENT, READ),
+    "lock": (ACQUIRE, ACQUIRE, RELEASE, RELEASE, READ),
+    "register": (WRITE, WRITE, DELETE, READ, READ),
+}
+_KEYS_PER_MIX = 3
+_ROUNDS_KEPT = 3
+_CLIENTS = 6
+_TIMEOUT_S = 1.5
+_PAUSE_S = 0.005
+_REACHABLE_S = 15.0
+_RELEASE = "if redis.call('GET', KEYS[1]) == ARGV[1] then return redis.call('DEL', KEYS[1]) end return 0"
+
+Histories = dict[str, list[Operation]]
+
+
+@cache
+def tag_of(slot: int) -> str:
+    """A hash tag, with its braces, that maps to the slot."""
+    return next(f"{{{number}}}" for number in count() if key_slot(b"%d" % number) == slot)
+
+
+class Workload:
+    """`focus` returns the slots that are moving now: they get half of the operations."""
+
+    def __init__(self, cluster: RunningCluster, focus: Callable[[], Sequence[int]]) -> None:
+        self.acknowledged = 0
+        """Writes, in all rounds that have ended."""
+        self._cluster = cluster
+        self._focus = focus
+        self._rounds: list[Histories] = []
+        self._prefix = ""
+        self._values = count(1)
+        self._last_seen: dict[str, str] = {}
+        self._begun_ns = time.monotonic_ns()
+
+    @contextmanager
+    def running(self) -> Iterator[None]:
+        """One round: the clients work for as long as this lasts."""
+        self._delete(self._rounds[: 1 - _ROUNDS_KEPT])
+        self._prefix = f"starling:chaos:{secrets.token_hex(4)}:"
+        self._last_seen.clear()
+        histories: Histories = {key: [] for slot in _SLOTS for key in self._keys(slot)}
+        self._rounds = [*self._rounds[1 - _ROUNDS_KEPT :], histories]
+        stop = threading.Event()
+        threads = [
+            threading.Thread(target=self._client, args=(number, histories, stop), daemon=True)
+            for number in range(1, _CLIENTS + 1)
+        ]
+        for thread in threads:
+            thread.start()
+        try:
+            yield
+        finally:
+            stop.set()
+            for thread in threads:
+                thread.join()
+            done = [each for history in histories.values() for each in history]
+            self.acknowledged += sum(each.kind not in READS and each.returned_us != NEVER_US for each in done)
+
+    def check(self) -> list[Anomaly]:
+        """Reads every key as a client would, and checks its history."""
+        histories = {key: history for each in self._rounds for key, history in each.items() if history}
+        unread = dict.fromkeys(histories, "")
+        with closing(self._router()) as router, suppress(InVainError):
+            wait_until("all keys", lambda: self._read(router, histories, unread), _REACHABLE_S)
+        found = [Anomaly("unreachable", key, reason) for key, reason in unread.items()]
+        return found + [
+            one for key, each in histories.items() if key not in unread for one in anomalies(each)
+        ]
+
+    def history_of(self, key: str) -> list[str]:
+        """The operations on a key, with their times in microseconds."""
+        history = next(each[key] for each in self._rounds if key in each)
+        return [str(each) for each in sorted(history, key=lambda each: each.called_us)]
+
+    def clear(self) -> None:
+        """Deletes all its keys, where that is possible."""
+        self._delete(self._rounds)
+
+    def _keys(self, slot: int) -> list[str]:
+        return [f"{self._prefix}{tag_of(slot)}:{at}:{mix}" for at in range(_KEYS_PER_MIX) for mix in _MIXES]
+
+    def _router(self) -> Router:
+        cluster = self._cluster
+        return Router(lambda: [(node.host, node.port) for node in cluster.nodes], cluster.access, _TIMEOUT_S)
+
+    def _client(self, number: int, histories: Histories, stop: threading.Event) -> None:
+        random = Random()
+        with closing(self._router()) as router:
+            while not stop.wait(_PAUSE_S):
+                slot = random.choice(random.choice((self._focus() or _SLOTS, _SLOTS)))
+                key = random.choice(self._keys(slot))
+                kind = random.choice(_MIXES[key.rpartition(":")[2]])
+                value = str(next(self._values)) if kind in (WRITE, ACQUIRE, APPEND) else None
+                if kind == RELEASE:
+                    value = self._last_seen.get(key, "0")
+                with suppress(AdminError):
+                    self._perform(router, Operation(number, kind, key, value, self._now_us()), histories[key])
+
+    def _perform(self, router: Router, operation: Operation, history: list[Operation]) -> None:
+        """Adds it to the history, unless it is known to have changed nothing. Raises AdminError."""
+        kind, key = operation.kind, operation.key
+        try:
+            reply = router.call(key_slot(key.encode()), *_command(operation))
+        except AdminError as error:
+            if kind not in READS and not isinstance(error, RefusedError):
+                operation.node = str(router.last[1])
+                history.append(operation)
+            raise
+        operation.returned_us, operation.node = self._now_us(), str(router.last[1])
+        if kind == READ_LIST:
+            operation.value = b" ".join(reply).decode()
+        elif kind == READ:
+            operation.value = None if reply is None else reply.decode()
+        elif kind != WRITE:
+            operation.result = int(reply is not None) if kind == ACQUIRE else reply
+        if operation.value and (kind == READ or (kind == ACQUIRE and operation.result)):
+            self._last_seen[key] = operation.value
+        history.append(operation)
+
+    def _read(self, router: Router, histories: Histories, unread: dict[str, str]) -> str:
+        for key in list(unread):
+            kind = READ_LIST if key.endswith(":list") else READ
+            try:
+                self._perform(router, Operation(0, kind, key, None, self._now_us()), histories[key])
+                del unread[key]
+            except AdminError as error:
+                unread[key] = str(error)
+        return next(iter(unread.values()), "")
+
+    def _delete(self, rounds: Sequence[Histories]) -> None:
+        by_slot: dict[int, list[str]] = {}
+        for key in (key for histories in rounds for key in histories):
+            by_slot.setdefault(key_slot(key.encode()), []).append(key)
+        with closing(self._router()) as router:
+            for slot, keys in by_slot.items():
+                with suppress(AdminError):
+                    router.call(slot, "DEL", *keys)
+
+    def _now_us(self) -> int:
+        return (time.monotonic_ns() - self._begun_ns) // 1000
+
+
+def _command(operation: Operation) -> tuple[Word, ...]:
+    key, value = operation.key, operation.value or ""
+    commands: dict[str, tuple[Word, ...]] = {
+        WRITE: ("SET", key, value),
+        READ: ("GET", key),
+        DELETE: ("DEL", key),
+        INCREMENT: ("INCR", key),
+        ACQUIRE: ("SET", key, value, "NX"),
+        RELEASE: ("EVAL", _RELEASE, 1, key, value),
+        APPEND: ("RPUSH", key, value),
+        READ_LIST: ("LRANGE", key, 0, -1),
+    }
+    return commands[operation.kind]
