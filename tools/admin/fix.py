@@ -144,7 +144,10 @@ class _Repair:
         return (owner.id, others[0]) if others else None
 
     def _accepts_writes(self, member: Member) -> bool:
-        return not shortage(self._cluster.client(member), len(self._cluster.replicas_of(member)))
+        """Replicas that are down count: one may return at any moment, and clients then write here."""
+        cluster = self._cluster
+        down = [one for one in cluster.absent.values() if one.primary_id == member.id]
+        return not shortage(cluster.client(member), len(cluster.replicas_of(member)) + len(down))
 
     def _target(self, slot: int, owner: Member) -> Member | None:
         """The current primary of the shard to which the owner is migrating the slot."""
@@ -184,15 +187,16 @@ class _Repair:
                 self._transfer.run(slots[start : start + SLOTS_AT_ONCE], source, target)
 
     def _close(self, slots: list[int]) -> None:
-        """Closes slots of which only the owner has keys. Importers are closed a round before the owner: only
-        then is it certain that they stay empty."""
+        """Closes slots of which only the owner has keys. The owner is closed a round before the importers,
+        or an interruption would leave clients in a circle of redirects. It migrates only to a node that takes
+        no writes here, so that one stays empty."""
         cluster = self._cluster
         # The nodes were read one after the other, so a move or a failover may have begun in between.
         self._require_unchanged()
-        imported = {slot for one in cluster.primaries for slot in one.importing if slot not in one.slots}
+        migrating = {slot for one in cluster.primaries for slot in one.migrating if slot in one.slots}
         for member in cluster.primaries:
             marked = [slot for slot in slots if slot in member.migrating or slot in member.importing]
-            if marked := [slot for slot in marked if slot not in member.slots or slot not in imported]:
+            if marked := [slot for slot in marked if slot in member.slots or slot not in migrating]:
                 # A target that has restarted without its data looks empty until its replica takes over.
                 for target in filter(None, (self._target(slot, member) for slot in marked)):
                     require_serving(cluster, target)

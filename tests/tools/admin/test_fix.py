@@ -54,7 +54,7 @@ def test_a_move_to_an_empty_target_that_takes_no_writes_is_undone() -> None:
     flock = opened(three(), migrating=2, importing=[2], holders=[])
     flock.nodes[2].write_acks = 1
     fixed(flock)
-    assert flock.sent("CLUSTER SETSLOT 0 STABLE") == [2, 1]
+    assert flock.sent("CLUSTER SETSLOT 0 STABLE") == [1, 2]
     assert 0 in flock.nodes[1].slots
 
 
