@@ -35,6 +35,8 @@ class Roles:
         self._state.importing.clear()
         self._state.accepted = 0
         self.abandon()
+        # After a power cut a replica must not come back as a primary, with its shard's keys.
+        self._state.save(durable=True)
         self._announcer.claim()
         self.tell_node()
 
