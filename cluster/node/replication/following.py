@@ -64,7 +64,7 @@ class Following:
         self._newline_ms = 0
         self._stopped = False
         self._over = False
-        self._was_up = self._was_comparing = False
+        self._was_up = self._was_comparing = self._was_behind = False
         self._session: Session | None = None
         begins = "Reconnecting" if is_resumed else "Connecting"
         host.log("notice", f"{begins} to MASTER {primary[0]}:{primary[1]}")
@@ -173,6 +173,9 @@ class Following:
             else:
                 self._leave_clients()
             self._host.primary_link_changed()
+        if self._was_behind and not self._host.replication.is_behind:
+            self._host.primary_link_changed()
+        self._was_behind = self._host.replication.is_behind
         if self._host.replication.link.is_comparing != self._was_comparing:
             self._was_comparing = not self._was_comparing
             self._host.primary_link_changed()
