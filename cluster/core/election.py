@@ -39,6 +39,7 @@ from starling.cluster.core.sync_records import SyncRecords, settled, sound
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import (
     ElectionEnded,
+    InSync,
     SyncRecord,
     Update,
     Vote,
@@ -288,7 +289,17 @@ class Election:
                     # It may have died before others heard what it had got last.
                     claim = primary.claim_fact()
                     state.send(voter, Update(state.me.node_id, state.current_epoch, claim))
+                    self._relay_record(voter, primary)
                 state.send(voter, request)
+
+    def _relay_record(self, voter: Peer, primary: Peer) -> None:
+        """A voter that missed the primary's last in-sync record would refuse us for ever. We pass on the
+        newest one that came with the other votes."""
+        known = (each for records in self._voters_records.values() for each in records)
+        own = [record for record in known if record.primary_id == primary.node_id and record.version]
+        if own and voter.node_id not in self._votes:
+            newest = max(own, key=lambda record: (record.term, record.version))
+            self._state.send(voter, InSync(self._state.me.node_id, self._state.current_epoch, newest))
 
     def _asks_primary(self) -> bool:
         """One that lives and is to be replaced by hand votes as well: of two primaries it is half. Not where

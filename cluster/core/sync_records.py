@@ -200,16 +200,19 @@ class SyncRecords:
         self._state.save(durable=True)
 
     def receive(self, source: Peer, message: InSync) -> None:
-        """A primary asks us to keep its record."""
+        """A primary asks us to keep its record. If its replica relays the record, the same rules apply."""
         state, record = self._state, message.record
-        if record.primary_id != source.node_id:
+        author = state.member(record.primary_id)
+        if author is None or record.primary_id not in (source.node_id, source.primary_id):
             return
-        fence = self._seat_fence(source)
-        known = state.sync_records.get(source.node_id)
+        fence = self._seat_fence(author)
+        known = state.sync_records.get(author.node_id)
         is_known = known is not None and _age(known) == _age(record)
-        taken = is_known or (fence <= record.term and self._may_take(source, record, known))
+        taken = is_known or (fence <= record.term and self._may_take(author, record, known))
         if taken and not is_known:
-            self.keep(replace(record, fence=self._fence(source)))
+            self.keep(replace(record, fence=self._fence(author)))
+        if author is not source:
+            return
         state.answer(
             source,
             InSyncReceipt(

@@ -7,7 +7,7 @@ import random
 import pytest
 
 from starling.protocol.gossip.messages import Vote
-from tests.cluster.node.replication.shard import TIMEOUT_MS, Shard
+from tests.cluster.node.replication.shard import AOF, TIMEOUT_MS, Shard
 
 
 def fail_over(shard, host, *mode):
@@ -64,3 +64,35 @@ def test_all_primaries_restart_on_a_lossy_network(seed):
         shard.run(rng.choice((0, 0, 30)))
     shard.until(lambda: all(host.node.core.me.owned for host in shard.hosts[3:]), 10_000)
     assert shard.replica.node.core.current_epoch - epoch < 30
+
+
+def test_a_voter_that_missed_the_last_in_sync_record_still_votes():
+    shard = Shard(cluster_write_acks="1")
+    voter, record = shard.hosts[1], shard.primary.node.core.me.node_id
+    shard.replica.crash()
+    shard.primary.call("RPUSH", "{06S}unacknowledged", "x")
+    shard.until(lambda: voter.node.core.sync_records[record].members == (record,), 30_000)
+    shard.network.cut([shard.primary.host], [voter.host])
+    shard.replica.start()
+    replica_id = shard.replica.node.core.me.node_id
+    shard.until(lambda: shard.primary.node.core.agreed_in_sync == (replica_id,), 30_000)
+    shard.primary.crash()
+    shard.until(lambda: shard.replica.node.core.me.owned != 0, 30_000)
+
+
+def test_a_replica_that_has_just_caught_up_is_elected():
+    shard = Shard()
+    shard.write()
+    shard.restart(shard.replica)
+    replication = shard.replica.node.replication
+    shard.until(lambda: replication.link_up and not replication.is_behind, 30_000)
+    shard.primary.crash()
+    shard.until(lambda: shard.replica.node.core.me.owned != 0, 30_000)
+
+
+def test_a_new_replica_is_still_one_after_a_power_cut():
+    shard = Shard(**AOF)
+    shard.replica.crash()
+    shard.replica.disk.cut_power(shard.simulation.random)
+    shard.replica.start()
+    assert shard.replica.node.core.me.is_replica
