@@ -245,11 +245,13 @@ def test_a_successors_word_waits_while_the_one_it_replaced_may_count_on_our_answ
     assert taken(say(core, 2, record(2, 3, term=9)))
 
 
-def test_nobodys_word_about_another_and_no_replicas_is_taken() -> None:
+def test_a_record_is_taken_only_from_its_primary_or_relayed_by_its_replica() -> None:
     core = voter()
-    assert not sent(say(core, 2, record(1, 2)), bus.InSyncReceipt)
+    assert not sent(say(core, 4, record(1, 2)), bus.InSyncReceipt)
     assert not taken(say(core, 2, record(2, 3)))
     assert not core.sync_records
+    assert not sent(say(core, 2, record(1, 2)), bus.InSyncReceipt)
+    assert core.sync_records == {node_id(1): record(1, 2)}
 
 
 def test_records_as_text_and_back() -> None:

@@ -68,10 +68,11 @@ def test_all_primaries_restart_on_a_lossy_network(seed):
 
 def test_a_voter_that_missed_the_last_in_sync_record_still_votes():
     shard = Shard(cluster_write_acks="1")
-    voter, record = shard.hosts[1], shard.primary.node.core.me.node_id
+    voter, primary_id = shard.hosts[1], shard.primary.node.core.me.node_id
     shard.replica.crash()
     shard.primary.call("RPUSH", "{06S}unacknowledged", "x")
-    shard.until(lambda: voter.node.core.sync_records[record].members == (record,), 30_000)
+    shard.until(lambda: shard.primary.node.core.agreed_in_sync == (primary_id,), 30_000)
+    shard.until(lambda: voter.node.core.sync_records[primary_id].members == (primary_id,), 30_000)
     shard.network.cut([shard.primary.host], [voter.host])
     shard.replica.start()
     replica_id = shard.replica.node.core.me.node_id
