@@ -73,7 +73,8 @@ class Pair:
         assert [each.process.poll() for each in self.processes] == [None, None]
         assert self.unwell() == ""
         assert {key: self.owner(key).get(key) for key in KEPT} == KEPT
-        assert [each.info("stats")["unexpected_error_replies"] for each in self.clients] == [0, 0]
+        for counter in ("unexpected_error_replies", "background_errors"):
+            assert [each.info("stats")[counter] for each in self.clients] == [0, 0]
 
     def send(self, data: bytes) -> bytes:
         """What the first node answers."""

@@ -7,6 +7,7 @@ import random
 import pytest
 
 from starling.cluster.node.errors import LOG_INTERVAL_MS
+from starling.protocol.gossip.messages import Vote
 from starling.tools.sim.cluster import NoReplyError, SimCluster
 from starling.tools.sim.injection import injected
 from tests.cluster.node.single import Single
@@ -158,6 +159,25 @@ def test_no_vote_leaves_until_it_is_saved_and_the_voter_stays_alive(error):
     assert b"cluster_config_save_status:ok" in voter.call("CLUSTER", "INFO")
     voter.disk.cut_power(random.Random(1))
     assert b"lastVoteEpoch %d " % voter.node.core.last_vote_epoch in voter.disk.contents["nodes.conf"]
+
+
+def test_a_vote_is_saved_before_it_is_sent_even_if_the_core_fails_right_after_casting_it():
+    cluster = SimCluster(1, 2)
+    cluster.form(1)
+    voter, replica = cluster.hosts
+    cluster.until(lambda: replica.node.replication.link_up, 10_000)
+    election, bus, saved = voter.node.core._election, voter.node.bus, []
+    vote, send = election.receive_request, bus.send
+
+    def watched(to, message, **how):
+        if isinstance(message, Vote):
+            saved.append(voter.disk.contents["nodes.conf"])
+        send(to, message, **how)
+
+    election.receive_request, bus.send = lambda *request: broken(vote(*request)), watched
+    replica.call("CLUSTER", "FAILOVER")
+    cluster.until(lambda: bool(saved), 5000)
+    assert b"lastVoteEpoch %d " % voter.node.core.last_vote_epoch in saved[0]
 
 
 def test_a_manifest_that_was_rejected_but_reached_the_disk_is_taken_back():
