@@ -10,7 +10,7 @@ from starling.protocol.resp.reader import ReplyReader
 from starling.tools.admin.client import AdminError
 from starling.tools.sim.history_faults import Faults
 from starling.tools.sim.history_operator import Operator
-from starling.tools.sim.history_state import ADMIN_HOST, RunState
+from starling.tools.sim.history_state import ADMIN_HOST, RunState, open_slots
 from starling.tools.sim.process import SimProcess
 
 _SHOWN_CHARACTERS = 200
@@ -29,7 +29,6 @@ class Admin:
         self._is_shown: dict[SimProcess, bool] = {}
         """Whether the timeline shows the reply that a tool waits for."""
         self._pause_s = self._random.choice((0.02, 0.1, 0.25))
-        self._needs_fix = False
         self._operations: dict[str, Callable[[], None]] = {
             "cli-reshard": partial(operator.reshard, "cli-reshard"),
             "reshard": partial(operator.reshard, "reshard"),
@@ -68,7 +67,6 @@ class Admin:
                 operation()
             except AdminError as error:
                 self._state.note("ADMIN", f"{name} failed: {error}")
-                self._needs_fix |= "are open" in str(error)
             except Exception as error:
                 self._state.failures.append(f"tool crashed: {name}: {error!r}")
                 self._state.note("ADMIN", traceback.format_exc())
@@ -83,14 +81,17 @@ class Admin:
         return self._random.choice(allowed) if allowed and not self._state.is_over else ""
 
     def _next_exclusive(self, previous: SimProcess | None = None) -> None:
-        if previous is None or not previous.alive:
-            kind = self._draw("fix") if self._needs_fix and self._random.random() < 0.7 else ""
-            kind = kind or self._draw(*["cli-reshard", "reshard"] * 3, "add-primary", "del-node", "fix")
-            if not kind:
-                return
-            self._needs_fix = False
+        if self._state.is_over:
+            return
+        if (previous is None or not previous.alive) and (kind := self._draw_exclusive()):
             previous = self.spawn(kind, self._operations[kind])
-        self._state.later(self._random.uniform(200, 1200), partial(self._next_exclusive, previous))
+        self._state.later(self._random.uniform(200, 1000), partial(self._next_exclusive, previous))
+
+    def _draw_exclusive(self) -> str:
+        """Only `fix` works on a cluster with an open slot, and loading the topology to be refused is slow."""
+        if open_slots(self._state):
+            return self._draw("fix") if self._random.random() < 0.6 else ""
+        return self._draw(*["cli-reshard", "reshard"] * 5, *["add-primary", "del-node"] * 3, "fix")
 
     def _next_concurrent(self) -> None:
         if kind := self._draw(*["failover", "config-set"] * 3, "add-replica"):

@@ -41,7 +41,7 @@ class Faults:
 
     def start(self) -> None:
         """Schedules the first faults."""
-        self._state.later(self._random.uniform(100, 2500), self._strike_repeatedly)
+        self._state.later(self._random.uniform(100, 2000), self._strike_repeatedly)
         self._state.later(self._random.uniform(100, 1000), self._save_repeatedly)
         self._supervise()
         if "bad-network" in self._state.kinds and self._random.random() < 0.4:
@@ -77,7 +77,7 @@ class Faults:
     def _strike_repeatedly(self) -> None:
         if not self._state.is_over:
             self.strike()
-            self._state.later(self._random.uniform(100, 2200), self._strike_repeatedly)
+            self._state.later(self._random.uniform(100, 1800), self._strike_repeatedly)
 
     # crashes and restarts
 

@@ -11,7 +11,7 @@ from starling.tools.sim.history import Operation
 from starling.tools.sim.history_admin import Admin
 from starling.tools.sim.history_clients import CLIENT_HOST, HistoryClient, keys_of
 from starling.tools.sim.history_operator import HOSTS_MAX
-from starling.tools.sim.history_state import RunState, core_of, id_of
+from starling.tools.sim.history_state import RunState, core_of, id_of, open_slots
 from starling.tools.sim.process import SimProcess
 
 RECOVERY_MS = 30_000
@@ -46,7 +46,7 @@ class Recovery:
         for _ in range(_FIX_ATTEMPTS):
             state.note("CHECK", "running fix")
             self._wait_for(self._admin.spawn("fix", self._fix))
-            if not (problem := self._open_slots()):
+            if not (problem := open_slots(state)):
                 break
             state.cluster.simulation.run_for(1000)
         if problem:
@@ -122,10 +122,3 @@ class Recovery:
             if core.me.owned and host.node.server.lacks_in_sync:
                 return f"too few replicas in sync at {host.host}"
         return "" if self._admin.is_idle else "add-node does not end"
-
-    def _open_slots(self) -> str:
-        for host in self._state.members():
-            me = core_of(host)
-            if not me.me.is_replica and (me.migrating or me.importing):
-                return f"slots {sorted({*me.migrating, *me.importing})} at {host.host}"
-        return ""

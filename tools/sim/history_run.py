@@ -31,7 +31,7 @@ from starling.tools.sim.history_state import NODE_TIMEOUT_MS, RunState, core_of,
 from starling.tools.sim.history_timeline import timeline
 from starling.tools.sim.process import SimProcess
 
-DURATION_MS = 6000
+DURATION_MS = 5000
 _SLOTS = tuple(key_slot(tag) for tag in (b"3", b"1", b"0"))
 """The slots under test: one in each third of the slot range."""
 _SETUP_MS = 60_000

@@ -89,3 +89,12 @@ class RunState:
     def replicas_of(self, primary: SimHost) -> list[SimHost]:
         """The members that replicate a node."""
         return [host for host in self.members() if core_of(host).me.primary_id == id_of(primary)]
+
+
+def open_slots(state: RunState) -> str:
+    """Names a primary that has slots in migrating or importing state; empty if there is none."""
+    for host in state.members():
+        core = core_of(host)
+        if not core.me.is_replica and (core.migrating or core.importing):
+            return f"slots {sorted({*core.migrating, *core.importing})} at {host.host}"
+    return ""
