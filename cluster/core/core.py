@@ -613,7 +613,8 @@ class Core(Views):
     def _take_status(self, order: ReplicationStatus) -> None:
         self.offset = self.me.replication_offset = order.offset
         self.link_up = order.link_up
-        self.link_down_since_ms = order.link_down_since_ms
+        silent_ms = self.now_ms - order.fresh_ms if order.fresh_ms else 0
+        self.data_age_ms = silent_ms - order.ping_period_ms
         self.syncing = order.syncing or order.void
         self.synced = (self.synced or order.link_up) and not order.void
         self.primary_is_comparing = order.primary_is_comparing

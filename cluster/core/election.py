@@ -52,8 +52,6 @@ RANK_DELAY_MS = 1000
 REPEAT_MS = 100
 STEP_BACK_MS = 200
 VOTES_KEPT = 4096
-PRIMARY_PING_MS = 10_000
-"""repl-ping-replica-period, part of how old a replica's data may be."""
 
 
 class Election:
@@ -155,12 +153,11 @@ class Election:
         if self.by_hand() and (state.synced or self._replaces_restarted() or not state.settings.write_acks):
             return False
         timeout_ms = state.settings.node_timeout_ms
-        age_ms = 0 if state.link_up else state.now_ms - state.link_down_since_ms
-        age_ms = max(0, age_ms - timeout_ms)
+        age_ms = state.data_age_ms - timeout_ms  # the time that it took to notice the failure
         factor = state.settings.replica_validity_factor
         # A node that was never in step with a primary, or is in the middle of a full copy, has nothing to
         # serve: it may have come back empty a moment ago.
-        too_old = not state.synced or age_ms > PRIMARY_PING_MS + timeout_ms * factor
+        too_old = not state.synced or age_ms > timeout_ms * factor
         lacks_data = not state.synced and bool(state.settings.write_acks)
         refused = (bool(factor) and too_old) or lacks_data or state.syncing
         reason = "Disconnected from master for longer than allowed." if refused else ""

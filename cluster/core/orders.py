@@ -138,17 +138,21 @@ class SaveConfig:
 
 @value
 class ReplicationStatus:
-    """Told by the node before each tick: our offset, whether our link to the primary is up, since when it is
-    down (ms, 0 when up or primary), whether a full copy is still being received, and whether the old data
-    has been thrown away for one that is not here yet. `primary_is_comparing`: our primary has restarted, and
-    refuses to sync until it has compared its data with its replicas'."""
+    """Sent by the node before each tick.
+
+    `fresh_ms`: when the last byte came from our primary (0: just now). `syncing`: a full sync is being
+    received. `void`: the old data has been thrown away for one that is not loaded yet.
+    `primary_is_comparing`: our primary has restarted, and refuses to sync until it has compared its data
+    with its replicas'. `ping_period_ms` is repl-ping-replica-period: an idle primary is silent that long.
+    """
 
     offset: int
     link_up: bool
-    link_down_since_ms: int
+    fresh_ms: int
     syncing: bool = False
     void: bool = False
     primary_is_comparing: bool = False
+    ping_period_ms: int = 10_000
 
 
 @value

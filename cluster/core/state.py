@@ -41,6 +41,7 @@ class State:
     `replicated_marks` are the open slots as of this node's replication offset, whatever its role.
     `waits_for_replicas` is set by a node that reports when its replicas have them (MarksReplicated).
     `incarnation_kept` is an incarnation that none was given above, as nodes.conf has it.
+    `data_age_ms` is for how long this replica has heard nothing from its primary, beyond the ping period.
     `synced` says that this replica has had a link to a primary since it became one.
     `sync_records` are what primaries have said of who is in sync, by their ids; `sync_kept` are
     the last replicas with whom this primary could acknowledge writes; `hollow` says that this
@@ -88,7 +89,7 @@ class State:
         self.hearsay = Hearsay()
         self.offset = 0
         self.link_up = False
-        self.link_down_since_ms = 0
+        self.data_age_ms = 0
         self.syncing = False
         self.synced = False
         self.sync_records: dict[str, SyncRecord] = {}

@@ -290,7 +290,8 @@ class Node:
             offset=replication.offset,
             # Who lacks what it has acknowledged must not take over.
             link_up=replication.link_up and not replication.is_behind,
-            link_down_since_ms=replication.link.down_since_ms,
+            fresh_ms=self.world.now_ms() - (self.world.unix_ms() - replication.link.fresh_ms),
+            ping_period_ms=self.options.repl_ping_replica_period * 1000,
             syncing=replication.syncing,
             void=replication.is_void,
             primary_is_comparing=replication.link.is_comparing,

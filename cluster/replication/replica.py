@@ -29,6 +29,10 @@ from starling.protocol.resp.pieces import encode_command
 from starling.protocol.values import value
 
 ACK_PERIOD_MS = 1000
+STALL_MS = 1000
+"""A gap this long between two inputs means that this process was stalled: ticks come ten times a second."""
+DRAIN_MS = 1000
+"""For this long after a stall, the bytes that we read may have waited in a socket buffer."""
 
 
 @value
@@ -129,6 +133,7 @@ class PrimaryLink:
         self._batch_bytes = 0
         self._transaction: tuple[list[list[bytes]], bytearray] | None = None
         self._acked_ms = 0
+        self._awake_ms = self._stalled_at_ms = self._drained_ms = now_ms
         self._is_asked = False
         self._knows_node_ids = True
         self._link = replication.link
@@ -157,6 +162,19 @@ class PrimaryLink:
             self._take(data)
         except PsyncError as error:
             self._fail(str(error))
+        self._note_fresh(now_ms)
+
+    def _note_fresh(self, now_ms: int) -> None:
+        """Data age counts from the last byte of the stream. Bytes read right after a stall may be as old as
+        the stall, so they count from its beginning."""
+        self._note_awake(now_ms)
+        if self._phase == _STREAM:
+            self._link.fresh_ms = now_ms if now_ms >= self._drained_ms else self._stalled_at_ms
+
+    def _note_awake(self, now_ms: int) -> None:
+        if now_ms - self._awake_ms > STALL_MS:
+            self._stalled_at_ms, self._drained_ms = self._awake_ms, now_ms + DRAIN_MS
+        self._awake_ms = now_ms
 
     def loaded(self, now_ms: int) -> None:
         """The snapshot of CopyEnds is our data now."""
@@ -189,6 +207,7 @@ class PrimaryLink:
 
     def tick(self, now_ms: int) -> None:
         """Acknowledges once a second, and gives up a silent primary after repl-timeout."""
+        self._note_awake(now_ms)
         if self._phase in (_LOADING, _OVER):
             return
         if now_ms - self._link.last_io_ms > self._options.repl_timeout * 1000:
@@ -385,6 +404,7 @@ class PrimaryLink:
                     self._is_asked = True
                 elif slot_records.is_record(argv):
                     self._batch.append(argv)
+                    self._batch_bytes = len(self._raw) + len(raw)
             elif word not in (b"ping", b""):
                 self._batch.append(argv)
                 self._batch_bytes = len(self._raw) + len(raw)

@@ -50,6 +50,7 @@ class LinkStatus:
     """The link to our primary, as ROLE and INFO tell of it. Times are unix milliseconds, 0 for never.
 
     `sync_total_bytes` is -1 before the snapshot begins, and 0 where its length is not told beforehand.
+    `fresh_ms` is when our data was last known to be current: see PrimaryLink._note_fresh().
     `was_up`: since we are a replica. `is_comparing`: the primary last answered with COMPARING_DATA.
     """
 
@@ -58,6 +59,7 @@ class LinkStatus:
     last_io_ms: int = 0
     sync_total_bytes: int = 0
     sync_read_bytes: int = 0
+    fresh_ms: int = 0
     was_up: bool = False
     is_comparing: bool = False
 
@@ -320,9 +322,11 @@ class Replication:
     def follow(self, host: str, port: int, now_ms: int) -> None:
         """Be a replica of that one. Our id and offset stay: they are what we ask it to continue from."""
         if self.primary is None:
-            self.written_offset = self.offset
+            self.written_offset, self.link.fresh_ms = self.offset, now_ms
         self.primary = (host, port)
-        self.link = LinkStatus(CONNECT, down_since_ms=now_ms, was_up=self.link.was_up)
+        self.link = LinkStatus(
+            CONNECT, down_since_ms=now_ms, fresh_ms=self.link.fresh_ms, was_up=self.link.was_up
+        )
         if self.backlog is None:
             # What was written without one has no offset, so that our id does not name what we hold.
             self.begin_anew()

@@ -97,3 +97,20 @@ def test_a_new_replica_is_still_one_after_a_power_cut():
     shard.replica.disk.cut_power(shard.simulation.random)
     shard.replica.start()
     assert shard.replica.node.core.me.is_replica
+
+
+@pytest.mark.parametrize("is_written_to", [False, True])
+@pytest.mark.parametrize(("stall_ms", "is_elected"), [(3000, True), (12_000, False)])
+def test_data_age_counts_from_the_last_byte_before_a_stall(is_written_to, stall_ms, is_elected):
+    shard = Shard(
+        cluster_node_timeout="1000", cluster_replica_validity_factor="5", repl_ping_replica_period="1"
+    )
+    shard.write()
+    shard.replica.world.pause()
+    if is_written_to:
+        shard.write()  # waits in the replica's socket buffer
+    shard.primary.crash()
+    shard.run(stall_ms)
+    shard.replica.world.resume()
+    shard.run(5000)
+    assert bool(shard.replica.node.core.me.owned) is is_elected
