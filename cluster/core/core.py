@@ -76,7 +76,7 @@ from starling.cluster.core.views import Views
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.capabilities import ALL_CAPABILITIES
-from starling.protocol.position import DataReport
+from starling.protocol.position import Content, DataReport
 
 __all__ = ["Core", "Settings"]
 
@@ -108,7 +108,7 @@ class Core(Views):
         if loaded is not None:
             me = loaded.me
             me.host = host or me.host
-            me.port, me.bus_port = port, bus_port
+            me.port, me.bus_port, me.is_loading = port, bus_port, me.is_replica
         else:
             me = Peer(make_node_id(rng), host, port, bus_port)
         me.suspected = me.failed = me.no_address = False
@@ -381,6 +381,7 @@ class Core(Views):
                 self._replicate(order)
             case DataLoaded():
                 self._restart.data_loaded(order.data)
+                self._roles.set_loading(order.data.content is not Content.KEYS)
             case ReplicaReported():
                 self._restart.replica_reported(order)
             case Failover(mode="TAKEOVER") if self.hollow and not self.me.is_replica:
@@ -619,6 +620,8 @@ class Core(Views):
         self.synced = (self.synced or order.link_up) and not order.void
         self.primary_is_comparing = order.primary_is_comparing
         self.status_number += 1
+        if order.link_up or order.void:
+            self._roles.set_loading(order.void)
 
     def slot_marks(self) -> dict[int, SlotMark]:
         """The open slots that this primary's replicas must know of."""

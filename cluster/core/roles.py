@@ -29,6 +29,9 @@ class Roles:
             self._state.synced = same_data and self._has_kept_its_promise()
         elif primary.node_id != me.primary_id and not same_data:
             self._state.synced = False
+        if not same_data and primary.node_id != me.primary_id:
+            me.is_loading = True
+        me.is_loading |= self._state.hollow
         self._state.follows(me, primary.node_id)
         me.claims, me.shard_id = 0, ""
         self._state.migrating.clear()
@@ -46,6 +49,13 @@ class Roles:
         self._state.trace("warning", text)
         self.follow(successor, same_data=True)
 
+    def set_loading(self, is_loading: bool) -> None:
+        """Tells everyone whether this replica lacks a usable copy, so that no client is sent here to read."""
+        me = self._state.me
+        if me.is_replica and is_loading != me.is_loading:
+            me.is_loading = is_loading
+            self._announcer.claim_less()
+
     def _has_kept_its_promise(self) -> bool:
         """Whether this primary has all that it ever acknowledged, by agreement with the voters. They know
         whether its successor has acknowledged anything since; until then no other node may have it all."""
@@ -58,6 +68,7 @@ class Roles:
         me = self._state.me
         me.shard_id = self._state.shard_id(me)
         self._state.follows(me, None)
+        me.is_loading = False
         me.claims = claims
         me.config_epoch = config_epoch
         self._announcer.claim()

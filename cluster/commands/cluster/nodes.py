@@ -182,7 +182,7 @@ def cluster_slots(ctx: Context) -> Reply:
     core = core_of(ctx)
     rows: list[Any] = []
     for primary, replicas in _shards(core):
-        alive = [primary, *(each for each in replicas if not each.failed)]
+        alive = [primary, *(each for each in replicas if not (each.failed or each.is_loading))]
         nodes = [Repeated(_slots_node(ctx, core, each)) for each in alive]
         rows += [[start, end, *nodes] for start, end in core.slot_ranges(primary.node_id)]
     rows.sort(key=itemgetter(0))
@@ -238,7 +238,7 @@ def _shard_node(ctx: Context, core: Core, peer: Peer) -> Reply:
     health = b"online"
     if peer.failed:
         health = b"fail"
-    elif is_me and replication.syncing:
+    elif peer.is_replica and (peer.is_loading or (is_me and replication.syncing)):
         health = b"loading"
     node: dict[bytes, Reply] = {
         b"id": peer.node_id.encode(),

@@ -59,7 +59,9 @@ def describe_data(server: Server) -> DataReport:
     is_live = primary is not None and core.synced and not server.replication.is_void
     if primary is not None and not is_live:
         # After CLUSTER REPLICATE, a replica holds another shard's keys until its first sync.
-        ours = sum(core.owners.id_of(slot) == primary.node_id for slot in slots)
+        ours = sum(
+            core.owners.id_of(slot) == primary.node_id or slot in core.replicated_marks for slot in slots
+        )
         if 2 * ours < len(slots):
             return DataReport(Position(), Content.NOTHING)
     content = Content.FUNCTIONS if any(server.scripting.libraries.codes()) else Content.NOTHING
