@@ -64,22 +64,26 @@ class Content(IntEnum):
 @value
 class DataReport:
     """One node's copy of a shard. `is_live`: a replica that has been in sync with the shard and has not
-    restarted since, as opposed to a node that only has what it loaded from disk."""
+    restarted since, as opposed to a node that only has what it loaded from disk.
+    `is_diverged`: it could not apply some of the writes up to its position."""
 
     position: Position
     content: Content
     is_live: bool = False
+    is_diverged: bool = False
 
     def encode(self) -> bytes:
-        return b"%s %d %d" % (self.position.encode(), self.content, self.is_live)
+        return b"%s %d %d %d" % (self.position.encode(), self.content, self.is_live, self.is_diverged)
 
 
 def parse_report(text: bytes) -> DataReport | None:
     """The inverse of DataReport.encode(). Further fields are ignored, so that later releases can add some."""
     fields = text.split(b" ")
-    if len(fields) < 3 or fields[1] not in (b"0", b"1", b"2"):
+    if len(fields) < 4 or fields[1] not in (b"0", b"1", b"2"):
         return None
-    return DataReport(parse_position(fields[0]), Content(int(fields[1])), fields[2] == b"1")
+    return DataReport(
+        parse_position(fields[0]), Content(int(fields[1])), fields[2] == b"1", fields[3] == b"1"
+    )
 
 
 class Relation(Enum):

@@ -620,8 +620,9 @@ class Core(Views):
         self.synced = (self.synced or order.link_up) and not order.void
         self.primary_is_comparing = order.primary_is_comparing
         self.status_number += 1
-        if order.link_up or order.void:
-            self._roles.set_loading(order.void)
+        self.diverged = order.diverged
+        if order.link_up or order.void or order.diverged:
+            self._roles.set_loading(order.void or order.diverged)
 
     def slot_marks(self) -> dict[int, SlotMark]:
         """The open slots that this primary's replicas must know of."""

@@ -161,6 +161,8 @@ class Election:
         lacks_data = not state.synced and bool(state.settings.write_acks)
         refused = (bool(factor) and too_old) or lacks_data or state.syncing
         reason = "Disconnected from master for longer than allowed." if refused else ""
+        if state.diverged:
+            reason = "A command from the master could not be applied."
         if reason and reason != self._refusal:
             state.trace("warning", f"Currently unable to failover: {reason}")
         self._refusal = reason

@@ -72,6 +72,10 @@ class ManualFailover:
             raise OrderRefused("ERR I'm a replica but my master is unknown to me")
         if not mode and (primary.failed or not primary.reachable):
             raise OrderRefused("ERR Master is down or failed, please use CLUSTER FAILOVER FORCE")
+        if not mode and state.diverged:
+            raise OrderRefused(
+                "ERR This replica could not apply a replicated command, please use CLUSTER FAILOVER FORCE"
+            )
         self.abandon()
         if mode == "TAKEOVER":
             state.trace("warning", "Taking over the master (user request).")
@@ -103,7 +107,7 @@ class ManualFailover:
         return follows and is_trusted and not (replica.failed or replica.suspected or replica.no_failover)
 
     def receive_take_over_request(self, source: Peer) -> None:
-        if source is not self._state.primary() or self.pending():
+        if source is not self._state.primary() or self.pending() or self._state.diverged:
             return
         self._begin()
         self._state.trace("warning", "Manual failover primary request accepted.")

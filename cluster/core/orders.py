@@ -144,6 +144,7 @@ class ReplicationStatus:
     received. `void`: the old data has been thrown away for one that is not loaded yet.
     `primary_is_comparing`: our primary has restarted, and refuses to sync until it has compared its data
     with its replicas'. `ping_period_ms` is repl-ping-replica-period: an idle primary is silent that long.
+    `diverged`: we could not apply a command from our primary.
     """
 
     offset: int
@@ -153,6 +154,7 @@ class ReplicationStatus:
     void: bool = False
     primary_is_comparing: bool = False
     ping_period_ms: int = 10_000
+    diverged: bool = False
 
 
 @value

@@ -121,18 +121,25 @@ class Restart:
             self._hold(False)
             self._log("notice", "No replica has reported newer data: serving the data loaded from disk.")
             return
-        eligible = [each for each in newer if not self._state.peers[each].no_failover]
+        eligible = [each for each in newer if not self._objection(each)]
         # An in-sync replica that has restarted may lack acknowledged writes that a newer one has.
         if not eligible or (
             self._is_strict() and not self._witnesses() and self._best(newer) not in eligible
         ):
+            best = self._best(newer)
             self._log(
                 "warning",
-                f"Replica {self._best(newer)} has newer data but cluster-replica-no-failover is set. Not "
+                f"Replica {best} has newer data but {self._objection(best)}. Not "
                 "serving until CLUSTER FAILOVER TAKEOVER is run on the node whose data is to be kept.",
             )
             return
         self._hand_over(self._state.peers[self._best(eligible)])
+
+    def _objection(self, node_id: str) -> str:
+        """Why this replica must not be promoted automatically; empty if it may."""
+        if self._state.peers[node_id].no_failover:
+            return "cluster-replica-no-failover is set"
+        return "could not apply all of it" if self._data(node_id).is_diverged else ""
 
     def _forget_silent(self, loaded: DataReport) -> None:
         """A refused replica reports again every second. If it has stopped, it will not take over either."""
@@ -236,6 +243,8 @@ class Restart:
         if state.can_be_failed_over() or not (source.owned or (follows and state.primary_imports())):
             # If it leads and we have not heard of it yet, we may have its data all the same. It asks again.
             return
+        if state.diverged:
+            return  # We may not take over, but neither may the primary conclude that we have nothing.
         if follows and state.synced and state.syncing:
             # A sync begun before its restart will not finish. Our old data is still here when the link ends.
             return

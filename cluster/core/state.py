@@ -42,6 +42,7 @@ class State:
     `waits_for_replicas` is set by a node that reports when its replicas have them (MarksReplicated).
     `incarnation_kept` is an incarnation that none was given above, as nodes.conf has it.
     `data_age_ms` is for how long this replica has heard nothing from its primary, beyond the ping period.
+    `diverged` says that it could not apply a command from its primary.
     `synced` says that this replica has had a link to a primary since it became one.
     `sync_records` are what primaries have said of who is in sync, by their ids; `sync_kept` are
     the last replicas with whom this primary could acknowledge writes; `hollow` says that this
@@ -90,6 +91,7 @@ class State:
         self.offset = 0
         self.link_up = False
         self.data_age_ms = 0
+        self.diverged = False
         self.syncing = False
         self.synced = False
         self.sync_records: dict[str, SyncRecord] = {}

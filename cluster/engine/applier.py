@@ -63,8 +63,18 @@ class Applier:
             database.hides_expired = True
             context.argv = []  # or the last value that was written would outlive its key
         if type(reply) is ErrorReply:
-            self._server.host.log(
-                "warning",
-                f"A command of the primary's stream or of a file was refused here: "
-                f"{argv[0][:64].decode(errors='replace')}: {reply.decode(errors='replace')}",
-            )
+            self._refused(argv, reply)
+
+    def _refused(self, argv: list[bytes], reply: ErrorReply) -> None:
+        server = self._server
+        error = f"{argv[0][:64].decode(errors='replace')}: {reply.decode(errors='replace')}"
+        server.host.log(
+            "warning", f"A command of the primary's stream or of a file was refused here: {error}"
+        )
+        if server.loading or server.replication.primary is None:
+            return
+        is_unknown = server.runner.lookup(argv) is None
+        # A writable replica differs from its primary on purpose. Redis before 7.0 can replicate a script
+        # that failed on the primary as well.
+        if is_unknown or (server.options.replica_read_only and argv[0].upper() != b"EVAL"):
+            server.replication.apply_failed(error, server.clock.now_ms, is_unknown_command=is_unknown)

@@ -286,8 +286,10 @@ class Node:
     def replication_status(self) -> ReplicationStatus:
         """What the core must know for an election."""
         replication = self.replication
+        divergence = replication.divergence
         return ReplicationStatus(
-            offset=replication.offset,
+            offset=divergence.good_offset if divergence.error else replication.offset,
+            diverged=bool(divergence.error),
             # Who lacks what it has acknowledged must not take over.
             link_up=replication.link_up and not replication.is_behind,
             fresh_ms=self.world.now_ms() - (self.world.unix_ms() - replication.link.fresh_ms),
@@ -520,6 +522,8 @@ class Node:
         follows = replication.primary is not None
         database = self.engine.applied_database if follows else replication.database
         position = {AUX_FIELD: replication.position().encode()} if self.core is not None else {}
+        if replication.divergence.error:
+            return position  # without repl-id, a restart from this file leads to a full sync
         return position | {
             b"repl-stream-db": b"%d" % database,
             b"repl-id": replication.id.encode(),

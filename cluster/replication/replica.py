@@ -212,6 +212,8 @@ class PrimaryLink:
             return
         if now_ms - self._link.last_io_ms > self._options.repl_timeout * 1000:
             self._fail(_TIMEOUTS.get(self._phase, "Timeout connecting to the MASTER..."))
+        elif self._phase == _STREAM and self._replication.divergence.wants_full_sync(now_ms):
+            self._fail("Reconnecting for a full resync: a command from MASTER could not be applied.")
         elif self._phase == _STREAM and now_ms - self._acked_ms >= ACK_PERIOD_MS:
             self._acknowledge(now_ms)
 
@@ -308,7 +310,10 @@ class PrimaryLink:
         if not self._questions:
             self._phase = _ANSWER
             known, offset = self._replication.id, self._replication.offset + 1
-            self._say("notice", f"Trying a partial resynchronization (request {known}:{offset}).")
+            if self._replication.divergence.wants_full_sync(self._link.last_io_ms):
+                known, offset = "?", -1
+            else:
+                self._say("notice", f"Trying a partial resynchronization (request {known}:{offset}).")
             asks = (b"FAILOVER",) if self._replication.failover_state == words.FAILING_OVER else ()
             self._write(b"PSYNC", known.encode(), b"%d" % offset, *asks)
 
@@ -435,6 +440,8 @@ class PrimaryLink:
 
     def _acknowledge(self, now_ms: int) -> None:
         self._acked_ms = now_ms
+        if self._replication.divergence.error:
+            return
         synced = self._replication.synced_offset
         fack = (b"FACK", b"%d" % synced) if synced >= 0 else ()
         self._write(b"REPLCONF", b"ACK", b"%d" % self._replication.offset, *fack)

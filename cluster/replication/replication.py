@@ -20,6 +20,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from starling.cluster.replication.backlog import Backlog
+from starling.cluster.replication.divergence import Divergence
 from starling.cluster.replication.primary import ONLINE, Replica, Replicas
 from starling.cluster.spec.options import Options
 from starling.protocol.position import ANCESTORS_MAX, UNCOUNTED, Ancestors, Position
@@ -102,6 +103,7 @@ class Replication:
         self.written_offset = 0
         self.pinned: Position | None = None
         self.data_generation = 0
+        self.divergence = Divergence()
         self.primary: tuple[str, int] | None = None
         self.link = LinkStatus()
         self.backlog: Backlog | None = None
@@ -150,6 +152,8 @@ class Replication:
         """Which writes our data includes."""
         if self.pinned is not None:
             return self.pinned
+        if self.divergence.error:
+            return Position(self.id, self.divergence.good_offset, self.ancestors)
         return Position(self.id, self.offset if self.primary is None else self.written_offset, self.ancestors)
 
     def _leave_id(self) -> None:
@@ -324,6 +328,7 @@ class Replication:
         if self.primary is None:
             self.written_offset, self.link.fresh_ms = self.offset, now_ms
         self.primary = (host, port)
+        self.divergence.primary_changed(now_ms)
         self.link = LinkStatus(
             CONNECT, down_since_ms=now_ms, fresh_ms=self.link.fresh_ms, was_up=self.link.was_up
         )
@@ -343,6 +348,10 @@ class Replication:
         self.link = LinkStatus()
         self.id2, self.offset2 = self.id, self.offset + 1
         self.id = new_id(self._rng)
+        if self.divergence.error:
+            # Our former siblings have other data at the same offset, so they must not continue from it.
+            self.id2, self.offset2 = NO_ID, -1
+            self.divergence.clear()
         self._database = NO_DATABASE
         self._alone_since_ms = now_ms
 
@@ -359,6 +368,11 @@ class Replication:
     def _data_replaced(self) -> None:
         self.ancestors, self.pinned, self.written_offset = (), None, self.offset
         self.data_generation += 1
+        self.divergence.clear()
+
+    def apply_failed(self, error: str, now_ms: int, *, is_unknown_command: bool = False) -> None:
+        """A command from our primary could not be applied."""
+        self.divergence.note(error, self.written_offset, now_ms, is_unknown_command=is_unknown_command)
 
     def inherit(self, position: Position, now_ms: int) -> None:
         """Our data was just loaded from a snapshot or an AOF that recorded this position."""
@@ -500,10 +514,11 @@ class Replication:
         if not self.link_up:
             down_s = (now_ms - link.down_since_ms) // 1000 if link.was_up else -1
             fields["master_link_down_since_seconds"] = down_s
-        fields["slave_priority"] = self._options.replica_priority
+        # Sentinel never promotes a replica of priority 0.
+        fields["slave_priority"] = 0 if self.divergence.error else self._options.replica_priority
         fields["slave_read_only"] = int(self._options.replica_read_only)
         fields["replica_announced"] = int(self._options.replica_announced)
-        return fields
+        return fields | self.divergence.info_fields()
 
 
 def new_id(rng: random.Random) -> str:

@@ -65,4 +65,9 @@ def describe_data(server: Server) -> DataReport:
         if 2 * ours < len(slots):
             return DataReport(Position(), Content.NOTHING)
     content = Content.FUNCTIONS if any(server.scripting.libraries.codes()) else Content.NOTHING
-    return DataReport(server.replication.position(), Content.KEYS if slots else content, is_live)
+    replication = server.replication
+    position, is_diverged = replication.position(), bool(replication.divergence.error)
+    if is_diverged:
+        # It has kept applying the stream, so it may well have more than a restarted primary.
+        position = Position(position.id, replication.written_offset, position.ancestors)
+    return DataReport(position, Content.KEYS if slots else content, is_live, is_diverged)

@@ -193,14 +193,7 @@ class Following:
     def _carry_out(self, effect: Effect) -> None:
         match effect:
             case Apply(commands):
-                if self._session is not None:
-                    self._session.context.expect(commands)
-                apply = self._host.engine.apply
-                for argv in commands:
-                    apply(argv)
-                self._host.replication.written_offset = effect.offset
-                # Not within them: the offset that the file is to have is already that behind the last one.
-                self._host.disk.settle_flush()
+                self._apply(commands, effect.offset)
             case FailoverAnswered(accepted):
                 self._host.failover.answered(accepted=accepted)
             case AckDue():
@@ -224,6 +217,31 @@ class Following:
                 self._drop_replicas()
             case Hangup():
                 self._hang_up()
+
+    def _apply(self, commands: list[list[bytes]], offset: int) -> None:
+        host, replication = self._host, self._host.replication
+        was_sound = not replication.divergence.error
+        try:
+            if self._session is not None:
+                self._session.context.expect(commands)
+            apply = host.engine.apply
+            for argv in commands:
+                apply(argv)
+        except Exception as error:
+            # The offset already counts the whole batch.
+            replication.apply_failed(repr(error), host.clock.now_ms)
+            raise
+        finally:
+            if was_sound and replication.divergence.error:
+                host.log(
+                    "warning",
+                    "This replica's data now differs from its MASTER's. It sends no acknowledgements and "
+                    "is not promoted without force until it has done a full resync.",
+                )
+                host.primary_link_changed()
+        replication.written_offset = offset
+        # Not within them: the offset that the file is to have is already that behind the last one.
+        host.disk.settle_flush()
 
     def _hang_up(self) -> None:
         if self._link is not None:

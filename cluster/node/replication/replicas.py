@@ -244,6 +244,8 @@ class ReplicaLinks:
             return b"NOMASTERLINK Can't SYNC while failing over"
         if replication.primary is not None and not replication.link_up:
             return b"NOMASTERLINK Can't SYNC while not connected with my master"
+        if replication.divergence.error:
+            return b"NOMASTERLINK Can't SYNC: I could not apply a command from my master"
         if replica.rdb_parts != RDB_PARTS and not replica.takes_eof:
             return b"ERR Filtered replica requires EOF capability"
         host = self._host

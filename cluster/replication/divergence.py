@@ -1,0 +1,59 @@
+"""What a replica does when it could not apply a command from its primary.
+
+Its data is no longer what its offset says, and only a full sync repairs that. Until then it keeps applying
+the stream, but it sends no acknowledgements, feeds no replicas, and is promoted only by force.
+
+A command that this release does not know will fail again, and the snapshot that holds its result may not even
+load. So the replica keeps the data that it has, until it is restarted or gets another primary. After any
+other error it asks for a full sync itself, with a delay that doubles each time.
+"""
+
+from __future__ import annotations
+
+FIRST_DELAY_MS = 5000
+DELAY_MAX_MS = 3_600_000
+_SHOWN_CHARACTERS = 200
+
+
+class Divergence:
+    """`error` describes the first command that failed, and is empty while the data is sound. `good_offset`
+    is an offset before that command. Times are unix milliseconds."""
+
+    def __init__(self) -> None:
+        self.error = ""
+        self.good_offset = 0
+        self.count = 0
+        self._resync_ms: int | None = None
+        self._delay_ms = FIRST_DELAY_MS
+        self._began_ms = 0
+
+    def note(self, error: str, good_offset: int, now_ms: int, *, is_unknown_command: bool) -> None:
+        self.count += 1
+        if self.error:
+            return
+        self.error = " ".join(error.split())[:_SHOWN_CHARACTERS]
+        self.good_offset = good_offset
+        if now_ms - self._began_ms > 2 * DELAY_MAX_MS:
+            self._delay_ms = FIRST_DELAY_MS
+        self._began_ms = now_ms
+        self._resync_ms = None if is_unknown_command else now_ms + self._delay_ms
+        self._delay_ms = min(2 * self._delay_ms, DELAY_MAX_MS)
+
+    def wants_full_sync(self, now_ms: int) -> bool:
+        return bool(self.error) and self._resync_ms is not None and now_ms >= self._resync_ms
+
+    def primary_changed(self, now_ms: int) -> None:
+        self._resync_ms = now_ms
+
+    def clear(self) -> None:
+        self.error = ""
+
+    def info_fields(self) -> dict[str, str | int]:
+        """For INFO replication. Absent until the first error, so that the section is otherwise Redis's."""
+        if not self.count:
+            return {}
+        fields: dict[str, str | int] = {
+            "slave_apply_status": "err" if self.error else "ok",
+            "slave_apply_errors": self.count,
+        }
+        return fields | {"slave_apply_error": self.error} if self.error else fields
