@@ -11,7 +11,7 @@ from functools import partial
 from starling.tools.admin.client import AdminError, ServerError, show
 from starling.tools.admin.form import view
 from starling.tools.admin.waiting import wait_until
-from starling.tools.chaos.background import STARLING, Background
+from starling.tools.chaos.background import Background
 from starling.tools.testing.cluster import Cluster
 from starling.tools.testing.node import TIMEOUT_S, Node
 
@@ -32,7 +32,7 @@ class Membership:
         node = self._cluster.start_node()
         self._joining.append(node)
         arguments = [show(node.admin.address), show(primary.admin.address), "--primary-id", primary_id]
-        self.tool.start("starling add-node", [*STARLING, "add-node", *arguments])
+        self.tool.start("starling add-node", ["add-node", *arguments])
 
     def leave(self) -> None:
         """Runs `starling del-node` for a replica of a shard that has more than it started with."""
@@ -45,7 +45,7 @@ class Membership:
         # From here on it is no target of faults, and its health does not count.
         self._cluster.nodes.remove(node)
         self._leaving.append(node)
-        self.tool.start("starling del-node", [*STARLING, "del-node", *arguments])
+        self.tool.start("starling del-node", ["del-node", *arguments])
 
     def wipe(self, node: Node) -> None:
         """Restarts a node with an empty folder, so with a new id at the old address."""
@@ -125,6 +125,6 @@ class Membership:
 
     def close(self) -> None:
         """Ends the tool, and the nodes that the cluster does not list."""
-        self.tool.kill()
+        self.tool.close()
         for node in [*self._joining, *self._leaving, *self._wiped]:
             node.end()

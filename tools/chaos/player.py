@@ -59,9 +59,15 @@ class Player:
         self.resharding = Resharding(cluster, self._note)
         self._membership = Membership(cluster, self._note) if isinstance(cluster, Cluster) else None
 
+    def prepare(self) -> None:
+        """Gets the background tools ready, so that they start working as soon as their step is played."""
+        self.resharding.tool.prepare()
+        if self._membership:
+            self._membership.tool.prepare()
+
     def close(self) -> None:
         """Ends the tools that still run."""
-        self.resharding.tool.kill()
+        self.resharding.tool.close()
         if self._membership:
             self._membership.close()
 

@@ -21,12 +21,8 @@ _SETTINGS = (
     "repl-backlog-size=16384",
     "repl-backlog-size=1048576",
 )
-_OPERATIONS = (
-    "failover replica-of {key}",
-    "force-failover replica-of {key}",
-    "config-set {settings} {}",
-    "save {}",
-)
+_PERSISTENCE = ("config-set {settings} {}", "save {}")
+_OPERATIONS = ("failover replica-of {key}", "force-failover replica-of {key}", *_PERSISTENCE)
 
 
 def random_rounds(random: Random, nodes: int = 9) -> Iterator[list[str]]:
@@ -36,7 +32,8 @@ def random_rounds(random: Random, nodes: int = 9) -> Iterator[list[str]]:
         chance = random.random()
         if chance < 0.15:
             yield _round(random, beside=f"join primary-of {_moving_key(random)}")
-            yield _round(random, beside="leave")
+            # A fault may have kept that node out, so another one is added for del-node to remove.
+            yield [f"add-node primary-of {_moving_key(random)}", "wait-ok", *_round(random, beside="leave")]
         elif chance < 0.3:
             new = f"node {nodes + 1}"
             shard = ["add-node", f"add-node {new}", f"wait-replicas 1 {new}"]
@@ -57,15 +54,16 @@ def _round(random: Random, *, target: str = "", beside: str = "") -> list[str]:
     ends = ("migration source", "migration target") * 2 if reshards_first else ()
     nodes = (*ends, f"primary-of {key}", f"replica-of {key}", f"primary-of {_key(random)}")
 
-    def draw(choices: tuple[str, ...]) -> str:
-        return random.choice(choices).format(random.choice(nodes), key=key, settings=random.choice(_SETTINGS))
+    def draw(choices: tuple[str, ...], node: str = "") -> str:
+        node = node or random.choice(nodes)
+        return random.choice(choices).format(node, key=key, settings=random.choice(_SETTINGS))
 
     # del-node takes away a copy of the data, so then nothing else may keep the other replicas out of sync.
     is_single = beside == "leave"
     lines = [draw(_NETWORK)] if random.random() < 0.3 and not is_single else []
-    lines += [draw(_OPERATIONS[2:])] if random.random() < 0.4 else []
+    lines += [draw(_PERSISTENCE, f"primary-of {key}")] if random.random() < 0.4 else []
     lines += ["wait 1", *([reshard, "wait-open"] if reshards_first else [])]
-    lines += [beside, f"wait {random.uniform(0.2, 1):.1f}"] if beside else []
+    lines += [beside, f"wait {random.uniform(0, 0.4):.1f}"] if beside else []
     events = [draw(_FATAL + _GENTLE)]
     if random.random() < 0.4 and not is_single:
         events.append(draw(_GENTLE))
@@ -81,7 +79,7 @@ def _round(random: Random, *, target: str = "", beside: str = "") -> list[str]:
         events.insert(random.randint(0, len(events)), reshard)
     for event in events:
         lines += [event, f"wait {random.choice((0, 0.3, random.uniform(0, 3))):.1f}"]
-    return [*lines, f"wait {random.uniform(0.5, 4):.1f}", "heal"]
+    return [*lines, f"wait {random.uniform(1, 5):.1f}", "heal"]
 
 
 def _moving_key(random: Random) -> str:

@@ -11,14 +11,14 @@ from starling.tools.admin.client import AdminError, show
 from starling.tools.admin.form import view
 from starling.tools.admin.replicas import missing
 from starling.tools.admin.waiting import wait_until
-from starling.tools.chaos.background import STARLING, Background
+from starling.tools.chaos.background import Background
 from starling.tools.chaos.workload import MOVING_SLOTS
 from starling.tools.testing.node import Node
 from starling.tools.testing.running import RunningCluster
 
 _KEYS_PER_MIGRATE = "1"
 """Keeps the slots open for long enough to be hit."""
-_OPEN_S = 10.0
+_OPEN_S = 20.0
 
 
 @dataclass
@@ -74,17 +74,18 @@ class Resharding:
         # Other slots stay where they are, or they would become some node's lowest.
         count = len(ours) or count
         where = show(source.admin.address)
-        if by_redis_cli and (program := shutil.which("redis-cli")):
+        program = shutil.which("redis-cli") if by_redis_cli else None
+        if program:
             name, prefix = "redis-cli --cluster reshard", "--cluster-"
-            command = [program, "--cluster", "reshard", where]
+            command = ["--cluster", "reshard", where]
         else:
             name, prefix = "starling reshard", "--"
-            command = [*STARLING, "reshard", where]
+            command = ["reshard", where]
         options = {"from": giver.id, "to": taker.id, "slots": str(count), "pipeline": _KEYS_PER_MIGRATE}
         command += [each for option, value in options.items() for each in (prefix + option, value)]
         shard = self._cluster.shard_of(target)
         self._cluster.journal.note(f"{name}: {count} slots from {source} to {target}")
-        self.tool.start(name, [*command, f"{prefix}yes"])
+        self.tool.start(name, [*command, f"{prefix}yes"], program)
         self._reshards.append(_Reshard(source, target, shard, ours, set(ours) if self._has_faults else None))
 
     def _poorest(self, source: Node) -> Node:
@@ -95,7 +96,7 @@ class Resharding:
         raise AdminError("no other primary takes writes")
 
     def fix(self) -> None:
-        self.tool.start("starling fix", [*STARLING, "fix", show(self._cluster.entry().admin.address)])
+        self.tool.start("starling fix", ["fix", show(self._cluster.entry().admin.address)])
 
     def wait_open(self) -> None:
         """Waits until the last reshard has moved a key. Raises AdminError if it ends without."""

@@ -97,6 +97,8 @@ class Run:
         writes = self._cluster.writes()
         self._written.append(writes)
         is_mixed = self._is_lenient or any(step.verb in RESHARDS for step in steps)
+        if any(step.verb in RESHARDS for step in steps):
+            self._player.prepare()
         before = self._workload.acknowledged
         is_checked = False
         try:

@@ -28,6 +28,8 @@ def test_every_round_is_a_scenario_that_kills_one_node_at_most() -> None:
         verbs = [step.verb for step in read_scenario(lines)]
         assert verbs[-1] == "heal"
         assert sum(verb in FATAL for verb in verbs) <= 1
+        reshard = next(at for at, verb in enumerate(verbs) if verb.endswith("reshard"))
+        assert not any("migration" in line for line in lines[:reshard])
         seen.update(verbs)
     assert seen >= {*FATAL, *OPERATIONS, "pause", "partition", "delay", "drop", "trim"}
 
