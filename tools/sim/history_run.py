@@ -110,6 +110,10 @@ def _run(seed: int, acks: int, kinds: frozenset[str], with_timeline: bool) -> Ou
     try:
         _form(state, shards, rng)
         recovery.use_every_key("unreachable at the start", writes=True)
+        for host in cluster.hosts:
+            # The cluster stands for one that was formed long ago, so a power cut cannot undo its setup.
+            for name in list(host.disk.unsynced):
+                host.disk.synced(name)
         for number in range(rng.choice((3, 4))):
             SimProcess(cluster, CLIENT_HOST, HistoryClient(number, state, operations).work)
         faults.start()
