@@ -162,4 +162,7 @@ def cluster_set_config_epoch(ctx: Context, epoch: bytes) -> Reply:
 @command("CLUSTER SAVECONFIG", group="cluster", since="3.0.0", flags=ADMIN)
 def cluster_saveconfig(ctx: Context) -> Reply:
     """Writes what is known of the cluster to disk."""
+    core_of(ctx)
+    if ctx.server.host.info_fields("cluster").get("cluster_config_save_status") == "err":
+        raise CommandError("ERR error saving the cluster node config: the last write has failed")
     return ordered(ctx, SaveConfig())

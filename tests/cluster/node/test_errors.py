@@ -154,6 +154,7 @@ def test_no_vote_leaves_until_it_is_saved_and_the_voter_stays_alive(error):
     assert voter.node.core.last_vote_epoch
     assert replica.node.core.me.is_replica
     assert b"cluster_config_save_status:err" in voter.call("CLUSTER", "INFO")
+    assert voter.call("CLUSTER", "SAVECONFIG").startswith(b"ERR error saving")
     voter.disk.errors.clear()
     cluster.until(lambda: not replica.node.core.me.is_replica, 1000)
     assert b"cluster_config_save_status:ok" in voter.call("CLUSTER", "INFO")
