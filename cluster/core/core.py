@@ -40,6 +40,7 @@ from starling.cluster.core.orders import (
     KeysLoaded,
     Located,
     MarksChanged,
+    MarksLoaded,
     MarksReplicated,
     Meet,
     Order,
@@ -373,6 +374,8 @@ class Core(Views):
                 self._migration.node(order)
             case KeysLoaded():
                 self._migration.keys_loaded(order)
+            case MarksLoaded():
+                self._slot_failover.marks_loaded()
             case MarksReplicated():
                 self._slot_claims.replicated(order.slots)
             case MarksChanged(claim) if claim is not None and (primary := self.primary()) is not None:

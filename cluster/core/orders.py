@@ -77,6 +77,11 @@ class MarksChanged:
 
 
 @value
+class MarksLoaded:
+    """`replicated_marks` have been loaded from the AOF at the node's start."""
+
+
+@value
 class MarksReplicated:
     """The in-sync replicas know that this node has accepted these slots (a slotset)."""
 
@@ -203,5 +208,5 @@ Order: TypeAlias = (
     Meet | Forget | AddSlots | DelSlots | FlushSlots | SetSlotMigrating | SetSlotImporting | SetSlotStable
     | SetSlotNode | KeysLoaded | Replicate | Failover | HandOver | Reset | BumpEpoch | SetConfigEpoch
     | SaveConfig | ReplicationStatus | ProposeInSync | Located | Publish | DataLoaded | ReplicaReported
-    | MarksChanged | MarksReplicated
+    | MarksChanged | MarksLoaded | MarksReplicated
 )  # fmt: skip

@@ -52,8 +52,23 @@ class SlotFailover:
 
     def _inherit(self) -> None:
         state = self._state
+        if count := self._open_marked_slots():
+            state.trace("notice", f"Took over {count} open slots from the previous primary")
+
+    def marks_loaded(self) -> None:
+        """A restarted primary's AOF may have marks that did not reach nodes.conf before a crash."""
+        state = self._state
+        if not state.me.is_replica and (count := self._open_marked_slots()):
+            state.trace("notice", f"Reopened {count} slots that are open in the append only file")
+        # The data may be old. The source will repeat that it has handed a slot over.
+        state.accepted = 0
+
+    def _open_marked_slots(self) -> int:
+        """Opens the slots of the replicated marks; how many were closed before."""
+        state = self._state
+        before = len(state.migrating) + len(state.importing)
         for slot, mark in state.replicated_marks.items():
-            if state.member(mark.node_id) is None:
+            if state.member(mark.node_id) is None or slot in state.migrating or slot in state.importing:
                 continue
             is_mine = slotset.contains(state.me.owned, slot)
             if mark.kind is MarkKind.MIGRATING and is_mine:
@@ -61,10 +76,10 @@ class SlotFailover:
             elif mark.kind is not MarkKind.MIGRATING and not is_mine:
                 state.importing[slot] = mark.node_id
                 state.accepted |= (mark.kind is MarkKind.ACCEPTED) << slot
-        if count := len(state.migrating) + len(state.importing):
-            state.trace("notice", f"Took over {count} open slots from the previous primary")
+        if count := len(state.migrating) + len(state.importing) - before:
             self._redirect_marks()
             state.save(durable=True)
+        return count
 
     def claim_changed(self, peer: Peer) -> None:
         """A member has announced a new role, config epoch or slots."""

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 from starling.cluster.core.core import Core
 from starling.cluster.core.effects import Address, Event
-from starling.cluster.core.orders import DataLoaded, KeysLoaded, ReplicationStatus, SaveConfig
+from starling.cluster.core.orders import DataLoaded, KeysLoaded, MarksLoaded, ReplicationStatus, SaveConfig
 from starling.cluster.core.settings import Settings
 from starling.cluster.engine.engine import Engine
 from starling.cluster.engine.write_acks import WriteAcks
@@ -207,6 +207,8 @@ class Node:
         self.is_loaded = True
         self._data_set.resume_history()
         if self.core is not None and self.driver is not None:
+            if self.options.appendonly:
+                self.core.order(self.world.now_ms(), MarksLoaded())
             self.core.order(self.world.now_ms(), KeysLoaded(self.server.databases[0].filled_slots()))
             self.core.order(self.world.now_ms(), DataLoaded(describe_data(self.server)))
             self._loaded_changes = self.server.dirty, self.disk.last_save_ms

@@ -242,3 +242,16 @@ def test_a_primary_that_loses_its_last_slot_keeps_the_keys_that_it_imports(acks)
     assert is_primary(run.target)
     assert run.target_replica.node.core.me.primary_id == node_id(run.target)
     assert_whole(run)
+
+
+def test_the_aof_reopens_a_slot_that_is_missing_in_nodes_conf():
+    """Without write acks, nodes.conf is fsynced a second later than an AOF with appendfsync always."""
+    run = half_moved(0, appendonly="yes", appendfsync="always")
+    run.source_replica.crash()
+    run.source.crash()
+    files, mark = run.source.disk.contents, f" [0->-{node_id(run.target)}]".encode()
+    assert mark in files["nodes.conf"]
+    files["nodes.conf"] = files["nodes.conf"].replace(mark, b"")
+    run.source.start()
+    run.settle()
+    assert_whole(run)
