@@ -179,7 +179,8 @@ def test_without_acks_an_unreachable_replica_is_awaited_for_one_node_timeout():
     shard.replica.crash()
     shard.restart(shard.primary)
     shard.run(TIMEOUT_MS - 500)
-    assert is_down(shard.primary.call("LLEN", KEY))
+    for request in (["LLEN", KEY], ["SCAN", "0"], ["FLUSHALL"]):
+        assert is_down(shard.primary.call(*request))
     assert shard.primary.call("SYNC").startswith(b"NOMASTERLINK")
     shard.until(lambda: shard.is_ok(shard.primary), 600)
 
