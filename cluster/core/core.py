@@ -201,7 +201,8 @@ class Core(Views):
         self._antientropy.merge = self._merge
         self._antientropy.spread = self._gossip.spread
         self._membership.exchange_views = self._antientropy.exchange
-        self._membership.member_changed = self._capabilities.member_changed
+        self._membership.member_changed = self._member_changed
+        self._membership.merge_claim = self._merge_claim
         self._membership.forgotten = self._forgotten
         self._prober.answered = self._answered
         self._prober.alive = self._suspicion.is_alive
@@ -510,7 +511,7 @@ class Core(Views):
             return False
         match fact:
             case bus.MemberFact():
-                return self._merge_member(fact)
+                return self._membership.merge(fact)
             case bus.ClaimFact():
                 return self._merge_claim(fact)
             case bus.DoubtFact():
@@ -529,13 +530,10 @@ class Core(Views):
         self.watch.duplicates += not news
         return news
 
-    def _merge_member(self, fact: bus.MemberFact) -> bool:
-        if not self._membership.merge(fact):
-            return False
-        peer = self.member(fact.node_id)
-        if peer is not None:
-            self._suspicion.came_back(peer)
-        return True
+    def _member_changed(self, peer: Peer) -> None:
+        """A member has a new incarnation, whether gossip or a MEET has brought it."""
+        self._capabilities.member_changed(peer)
+        self._suspicion.came_back(peer)
 
     def _receive_probe(self, peer: Peer, message: bus.Probe) -> None:
         successor = self._records.slotless_successor(peer)

@@ -63,6 +63,11 @@ class SlotsChanged:
 
 
 @value
+class DataDiscarded:
+    """CLUSTER RESET of a replica: it has no keys any more, and its files must not bring any back."""
+
+
+@value
 class ServingChanged:
     """Something that routing depends on has changed: role, slots, state, or what is paused. Parked requests
     are to be looked at again."""
@@ -137,6 +142,7 @@ Effect: TypeAlias = (
     | Persist
     | RoleChanged
     | SlotsChanged
+    | DataDiscarded
     | ServingChanged
     | PauseWrites
     | InSyncChanged

@@ -21,7 +21,7 @@ from dataclasses import dataclass
 
 from starling.cluster.core.addresses import Addresses
 from starling.cluster.core.announce import Announcer
-from starling.cluster.core.effects import Address, Event, ServingChanged
+from starling.cluster.core.effects import Address, DataDiscarded, Event, ServingChanged
 from starling.cluster.core.gossip import Gossip
 from starling.cluster.core.orders import Meet as MeetOrder
 from starling.cluster.core.orders import OrderRefused, Reset
@@ -29,7 +29,7 @@ from starling.cluster.core.peers import Peer
 from starling.cluster.core.roles import Roles
 from starling.cluster.core.slots import Slots
 from starling.cluster.core.state import State
-from starling.protocol.gossip.messages import Meet, MemberFact, Message, Welcome, is_credible
+from starling.protocol.gossip.messages import ClaimFact, Meet, MemberFact, Message, Welcome, is_credible
 
 FORGET_BAN_MS = 60_000
 HANDSHAKE_MIN_MS = 1000
@@ -78,6 +78,7 @@ class Membership:
         self._applicants: dict[str, tuple[Address, Meet]] = {}
         """By node id: it was sent Welcome, and has not confirmed. No timeout, as this node may be paused."""
         self.forgotten: Callable[[str], None] = lambda _: None
+        self.merge_claim: Callable[[ClaimFact], bool] = slots.merge
         self.member_changed: Callable[[Peer], None] = lambda _: None
         self.exchange_views: Callable[[Peer], None] = lambda _: None
 
@@ -234,7 +235,7 @@ class Membership:
             self._state.save(now=True)
             member = self._state.peers[fact.node_id]
             self._gossip.spread(member.member_fact(), (fact.node_id,))
-        if self._slots.merge(message.claim):
+        if self.merge_claim(message.claim):
             self._gossip.spread(message.claim, (fact.node_id,))
 
     # facts
@@ -331,7 +332,8 @@ class Membership:
         if me.is_replica:
             state.follows(me, None)
             self._roles.tell_node()
-            self._roles.discard_data()
+            state.emit(DataDiscarded())
+        state.save(durable=True)
         self._roles.abandon()
         self._slots.clear()
         self._gossip.clear()

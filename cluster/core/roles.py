@@ -5,10 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from starling.cluster.core.announce import Announcer
-from starling.cluster.core.effects import RoleChanged, ServingChanged, SlotsChanged
+from starling.cluster.core.effects import RoleChanged, ServingChanged
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import State
-from starling.protocol.gossip.slotset import SLOTS
 
 
 class Roles:
@@ -95,7 +94,3 @@ class Roles:
         once."""
         self._told = RoleChanged(None, None, None)
         self.tell_node()
-
-    def discard_data(self) -> None:
-        """A replica that is reset keeps nothing of its primary's data."""
-        self._state.emit(SlotsChanged((), tuple(range(SLOTS))))

@@ -11,6 +11,7 @@ from typing import Protocol
 from starling.cluster.core.core import Core
 from starling.cluster.core.effects import (
     Address,
+    DataDiscarded,
     Deliver,
     Effect,
     Event,
@@ -60,6 +61,8 @@ class CoreHost(Protocol):
 
     def slots_dropped(self, slots: tuple[int, ...]) -> None: ...
 
+    def data_discarded(self) -> None: ...
+
     def serving_changed(self) -> None: ...
 
     def pause_writes(self, until_ms: int) -> None: ...
@@ -104,6 +107,7 @@ class CoreDriver:
             Persist: self._persist,
             RoleChanged: self._role_changed,
             SlotsChanged: self._slots_changed,
+            DataDiscarded: self._data_discarded,
             ServingChanged: self._serving_changed,
             PauseWrites: self._pause_writes,
             InSyncChanged: self._in_sync_changed,
@@ -315,6 +319,9 @@ class CoreDriver:
     def _slots_changed(self, effect: SlotsChanged) -> None:
         if effect.dropped:
             self._host.slots_dropped(effect.dropped)
+
+    def _data_discarded(self, _effect: DataDiscarded) -> None:
+        self._host.data_discarded()
 
     def _serving_changed(self, _effect: ServingChanged) -> None:
         self._host.serving_changed()

@@ -311,6 +311,10 @@ class Node:
         """The keys of these slots are not ours any more."""
         self.engine.when_idle(lambda: self._stray_keys.drop(slots))
 
+    def data_discarded(self) -> None:
+        """After CLUSTER RESET a restart must not load the keys of the node's former shard."""
+        self.engine.when_idle(self._data_set.discard_files)
+
     def serving_changed(self) -> None:
         """Parked requests may go on now, or be sent elsewhere; so may those who listen to shard channels."""
         if self.is_loaded and self.core is not None and not (self.core.hollow or self.core.me.is_replica):

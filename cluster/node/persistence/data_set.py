@@ -120,6 +120,18 @@ class DataSet:
         for index, key in host.disk.expired_keys:
             host.engine.propagate(index, [b"DEL", key])
 
+    def discard_files(self) -> None:
+        """Makes the files as empty as the databases, unless a client has written since they were emptied."""
+        host = self._host
+        if host.server.loading or any(map(len, host.server.databases)):
+            return
+        host.engine.propagate(0, [b"FLUSHALL"])
+        host.aof.flush(force=True)
+        # A replica has an RDB file from its full sync even without save points.
+        if host.world.files.size_bytes(host.server.options.dbfilename) is not None:
+            host.disk.stop()
+            host.disk.write()
+
     def load_append_only_file(self) -> str | None:
         """DEBUG LOADAOF; the reason when it can't be loaded."""
         self._host.aof.flush(force=True)

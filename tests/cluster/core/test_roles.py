@@ -2,7 +2,7 @@ from __future__ import annotations
 
 import pytest
 
-from starling.cluster.core.effects import Persist, RoleChanged, SlotsChanged
+from starling.cluster.core.effects import DataDiscarded, Persist, RoleChanged, SlotsChanged
 from starling.cluster.core.orders import AddSlots, Failover, OrderRefused, Replicate, Reset, SaveConfig
 from starling.protocol.gossip import messages as bus
 from tests.cluster.core.alone import introduce, make_core, node_id, rumor, tell
@@ -84,7 +84,7 @@ def test_a_replica_that_is_reset_keeps_no_data() -> None:
     core.order(core.now_ms, Reset(False, 9))
     effects = core.take_effects()
     assert RoleChanged(None, None, None) in effects
-    assert SlotsChanged((), tuple(range(16384))) in effects
+    assert DataDiscarded() in effects
 
 
 def test_a_replica_of_a_replica_follows_that_ones_primary() -> None:

@@ -377,3 +377,14 @@ def test_who_is_heard_of_again_has_our_vote_no_more(sign: str) -> None:
     for _ in range(20):
         core.tick(core.now_ms + 50)
         assert not sent(core.take_effects(), bus.Ballots)
+
+
+def test_a_new_incarnation_that_arrives_in_a_meet_clears_fail() -> None:
+    core = make_core()
+    introduce(core, 1)
+    peer = core.peers[node_id(1)]
+    peer.failed, peer.failed_incarnation = True, peer.incarnation
+    core.judged(peer)
+    member = replace(peer.member_fact(), incarnation=peer.incarnation + 1)
+    tell(core, 1, bus.Meet(peer.node_id, 0, member, peer.claim_fact(), core.me.host, node_id(9)))
+    assert not peer.failed
