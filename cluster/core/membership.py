@@ -349,6 +349,7 @@ class Membership:
         # Said to nobody, for nobody is known; but whoever meets us next shall not believe what we claimed
         # before.
         self._announcer.claim()
+        state.save(durable=True)
         # Redis says it of a hard one only.
         level, how = ("notice", "hard") if order.hard else ("verbose", "soft")
         text = f"Node {how} reset, now I'm {me.node_id}"

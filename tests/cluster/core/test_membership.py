@@ -321,3 +321,10 @@ def test_a_completed_handshake_is_not_repeated(order):
     cluster.order("n1", Reset(hard=False, keys=0) if order == "reset" else Forget(cluster.id("n2")))
     cluster.run(120_000)
     assert len(cluster.core("n1").peers) == 1
+
+
+def test_a_reset_is_fsynced():
+    core = make_core()
+    introduce(core, 1)
+    core.order(core.now_ms, Reset(hard=False, keys=0))
+    assert [effect.durable for effect in core.take_effects() if isinstance(effect, Persist)] == [True]
