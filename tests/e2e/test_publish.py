@@ -1,0 +1,108 @@
+"""Published messages survive a paused node and may be larger than a bus frame."""
+
+from __future__ import annotations
+
+import random
+import signal
+from contextlib import contextmanager
+
+import pytest
+
+from starling.tools.admin.form import cluster_info
+from tests.e2e.cluster import RunningCluster
+
+pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
+
+CHANNEL = "{06S}news"
+"""In slot 0, which the first node owns."""
+WAYS = {"plain": {}, "secret": {"cluster-secret": "a-secret-of-16-characters"}, "tls": {"tls": True}}
+
+
+@pytest.fixture(scope="module", params=WAYS)
+def cluster(request, tmp_path_factory):
+    options = {"cluster-node-timeout": "30000", **WAYS[request.param]}
+    running = RunningCluster(tmp_path_factory.mktemp("publish"), **options)
+    yield running
+    running.stop()
+
+
+@pytest.fixture
+def ports(cluster):
+    """The primary of the channel's slot and its replica."""
+    primary = next(each for each in cluster.primaries() if 0 in each.slots)
+    return primary.address[1], cluster.replica_of(primary).address[1]
+
+
+@contextmanager
+def subscribed(cluster, port):
+    """Yields a function that returns the next messages, by type."""
+    with cluster.redis_to(port) as client, client.pubsub() as subscriber:
+
+        def receive(count):
+            found = {}
+            for _ in range(count):
+                message = subscriber.get_message(timeout=30)
+                assert message is not None, {kind: len(each) for kind, each in found.items()}
+                found.setdefault(message["type"], []).append(message["data"])
+            return found
+
+        subscriber.subscribe(CHANNEL)
+        subscriber.ssubscribe(CHANNEL)
+        receive(2)
+        yield receive
+
+
+@contextmanager
+def paused(cluster, port):
+    cluster.signal(port, signal.SIGSTOP)
+    try:
+        yield
+    finally:
+        cluster.signal(port, signal.SIGCONT)
+
+
+def publish(cluster, port, messages):
+    for message in messages:
+        for command in ("PUBLISH", "SPUBLISH"):
+            cluster.client(port).call(command, CHANNEL, message)
+
+
+def counter(cluster, port, name):
+    return int(cluster_info(cluster.client(port)).get(name, 0))
+
+
+def test_a_paused_node_gets_every_message(cluster, ports):
+    source, target = ports
+    messages = [(b"%d" % number).ljust(100_000) for number in range(100)]
+    with subscribed(cluster, target) as receive:
+        with paused(cluster, target):
+            publish(cluster, source, messages)
+            # Four retransmissions take longer than a stalled link lives.
+            due = counter(cluster, source, "cluster_stats_messages_publish_sent") + 4
+            cluster.until(
+                "retransmissions",
+                lambda: counter(cluster, source, "cluster_stats_messages_publish_sent") >= due,
+            )
+        assert receive(200) == {"message": messages, "smessage": messages}
+    assert counter(cluster, source, "cluster_stats_publish_dropped") == 0
+
+
+def test_a_message_of_9_mb_reaches_other_nodes(cluster, ports):
+    source, target = ports
+    messages = [random.Random(1).randbytes(9_000_000), b"after"]
+    with subscribed(cluster, target) as receive:
+        publish(cluster, source, messages)
+        assert receive(4) == {"message": messages, "smessage": messages}
+
+
+def test_exceeding_the_sendbuf_limit_is_counted(cluster, ports):
+    source, target = ports
+    cluster.client(source).call("CONFIG", "SET", "cluster-link-sendbuf-limit", "1mb")
+    try:
+        with paused(cluster, target):
+            publish(cluster, source, [bytes(100_000)] * 30)
+    finally:
+        cluster.client(source).call("CONFIG", "SET", "cluster-link-sendbuf-limit", "0")
+    for name in ("stats_publish_dropped", "stats_frames_dropped"):
+        assert counter(cluster, source, f"cluster_{name}") > 0
+    assert counter(cluster, source, "total_cluster_links_buffer_limit_exceeded") > 0
