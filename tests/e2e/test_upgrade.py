@@ -1,0 +1,174 @@
+"""A cluster of release 41037ec is upgraded node by node, as docs/upgrading.md describes."""
+
+from __future__ import annotations
+
+import itertools
+import time
+from collections import defaultdict
+from contextlib import contextmanager, nullcontext
+
+import pytest
+from redis.exceptions import RedisClusterException, RedisError
+
+from starling.tools.admin.form import cluster_info, view
+from starling.tools.up.processes import NODE_COMMAND
+from tests.e2e.cluster import RunningCluster
+from tests.e2e.load import Busy
+from tests.support import releases
+
+pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
+
+NODE_TIMEOUT_S = 5
+OPTIONS = {
+    "cluster-node-timeout": str(NODE_TIMEOUT_S * 1000),
+    "shutdown-on-sigterm": "failover",
+    "appendonly": "yes",
+}
+
+
+class Appender(Busy):
+    """Appends unique numbers to lists. Unlike with SET, a later write cannot hide a lost one."""
+
+    def __init__(self, cluster):
+        self.acknowledged = defaultdict(list)
+        self.count = 0
+        self.errors = []
+        self._cluster = cluster
+        super().__init__(cluster.redis, self._write)
+
+    def _write(self, client):
+        for number in itertools.count():
+            if self._stopping.wait(0.002):
+                break
+            key = f"list:{number % 200}"
+            try:
+                client.rpush(key, number)
+            except (RedisError, RedisClusterException, OSError) as error:
+                self.errors.append(f"{key}: {error}")
+            else:
+                self.acknowledged[key].append(number)
+                self.count += 1
+        client.close()
+
+    def wait_for_writes(self):
+        due = self.count + 50
+        self._cluster.until("more writes", lambda: self.count >= due)
+
+    def lost(self):
+        with self._cluster.redis() as client:
+            stored = {key: set(map(int, client.lrange(key, 0, -1))) for key in self.acknowledged}
+        return [each for key, numbers in self.acknowledged.items() for each in set(numbers) - stored[key]]
+
+
+class MixedCluster(RunningCluster):
+    """Three shards whose nodes all begin with the old release."""
+
+    def __init__(self, folder, old_command, **options):
+        super().__init__(folder, command=old_command, **OPTIONS, **options)
+        self._old_command = old_command
+        self.ports = self.local.layout.ports
+        self.upgraded = set()
+        self._failover_gap_s = NODE_TIMEOUT_S if "cluster-write-acks" in options else 0
+        self._next_failover_s = 0.0
+
+    @contextmanager
+    def _spaced_failover(self):
+        """With write acks a promoted node confirms no other shard's replicas for one node timeout."""
+        self.until("the last failover to settle", lambda: time.monotonic() >= self._next_failover_s)
+        yield
+        self._next_failover_s = time.monotonic() + self._failover_gap_s
+
+    def replace(self, port, *, upgrade):
+        """Stops a node, which hands over to its replica if it is a primary, and starts the other release."""
+        self.check_bus(port)
+        with self._spaced_failover() if self.myself(port).is_primary else nullcontext():
+            self.terminate(port)
+        self.local._command = NODE_COMMAND if upgrade else self._old_command
+        self.restart(port)
+        self.upgraded = self.upgraded | {port} if upgrade else self.upgraded - {port}
+        self.wait_until_ok()
+        self.until("the new nodes to count the old ones", self._are_old_nodes_counted)
+
+    def _are_old_nodes_counted(self):
+        counts = [self.info(port).get("cluster_nodes_without_capabilities") for port in self.ports]
+        old = str(len(self.ports) - len(self.upgraded))
+        return counts == [old if port in self.upgraded else None for port in self.ports]
+
+    def info(self, port):
+        return cluster_info(self.client(port))
+
+    def check_bus(self, port):
+        info = self.info(port)
+        assert info["cluster_stats_frames_malformed"] == "0"
+        assert "Bad frame" not in self.place(port).log.read_text()
+
+    def check_publish(self, *ports):
+        """Messages pass both ways between a new and an old node."""
+        for source, target in (ports, reversed(ports)):
+            with self.redis_to(target) as client, client.pubsub() as subscriber:
+                subscriber.subscribe("news")
+                assert subscriber.get_message(timeout=30)["type"] == "subscribe"
+                self.client(source).call("PUBLISH", "news", "hello")
+                assert subscriber.get_message(timeout=30)["data"] == b"hello"
+
+    def myself(self, port):
+        return view(self.client(port))[0]
+
+    def fail_over_to(self, port):
+        with self._spaced_failover():
+            self.client(port).call("CLUSTER", "FAILOVER")
+            self.until(f"port {port} to take over", lambda: bool(self.myself(port).slots))
+        self.wait_until_ok()
+
+    def reshard(self, source, target):
+        nodes = ("--from", self.myself(source).id, "--to", self.myself(target).id)
+        before = len(self.myself(target).slots)
+        self.starling("reshard", self.address, *nodes, "--slots", "150", "--yes")
+        assert len(self.myself(target).slots) == before + 150
+        self.wait_until_ok()
+
+
+@pytest.fixture(scope="module")
+def old_command(tmp_path_factory):
+    return releases.node_command(releases.FIRST_COMPATIBLE, tmp_path_factory.mktemp("release"))
+
+
+@pytest.fixture
+def cluster(request, tmp_path, old_command, by_tls):
+    running = MixedCluster(tmp_path, old_command, tls=by_tls, **request.param)
+    yield running
+    running.stop()
+
+
+# With write acks a shard refuses writes while it has no replica, so it needs a second one.
+WITH_WRITE_ACKS = {"replicas": 2, "cluster-write-acks": "1", "cluster-secret": "a-secret-of-16-characters"}
+
+
+@pytest.mark.parametrize("cluster", [{}, WITH_WRITE_ACKS], ids=["default", "write-acks"], indirect=True)
+def test_a_rolling_upgrade_causes_no_error_and_loses_no_write(cluster):
+    first, second, *_ = cluster.primaries()
+    promoted, new_replica = cluster.replica_of(first).address[1], cluster.replica_of(second).address[1]
+    with Appender(cluster) as writer:
+
+        def replace(port, *, upgrade=True):
+            cluster.replace(port, upgrade=upgrade)
+            writer.wait_for_writes()
+            assert writer.errors == [], f"after replacing port {port}"
+
+        writer.wait_for_writes()
+        replace(promoted)
+        replace(new_replica)
+        # Slots move between a new primary with an old replica and an old primary with a new replica.
+        cluster.fail_over_to(promoted)
+        cluster.reshard(promoted, second.address[1])
+        cluster.reshard(second.address[1], promoted)
+        cluster.check_publish(promoted, second.address[1])
+        replace(promoted, upgrade=False)
+        remaining = set(cluster.ports) - cluster.upgraded
+        for port in sorted(remaining, key=lambda port: cluster.myself(port).is_primary):
+            replace(port)
+    assert writer.errors == []
+    assert writer.lost() == []
+    for port in cluster.ports:
+        cluster.check_bus(port)
+        assert "as failing" not in cluster.place(port).log.read_text()

@@ -1,0 +1,36 @@
+"""Earlier releases, unpacked from the Git history, for tests of mixed clusters."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+FIRST_COMPATIBLE = "41037ec27eb253063982bff7f3e874ad92147d4a"
+"""The oldest release that can be upgraded node by node."""
+
+_ROOT = Path(__file__).parents[2]
+_PACKAGES = ("starling", "cluster", "protocol", "tools")
+
+
+def node_command(commit: str, folder: Path) -> tuple[str, ...]:
+    """Unpacks a release into the folder and returns the command that starts one of its nodes.
+
+    Skips the test in a checkout without that commit, or fails it if STARLING_REQUIRE_HISTORY=1.
+    """
+    try:
+        archive = subprocess.run(
+            ["git", "archive", commit, *_PACKAGES], cwd=_ROOT, capture_output=True, check=True
+        )
+    except (FileNotFoundError, subprocess.CalledProcessError):
+        reason = f"commit {commit[:7]} is not in this checkout (try git fetch --unshallow)"
+        if os.environ.get("STARLING_REQUIRE_HISTORY") == "1":
+            pytest.fail(f"STARLING_REQUIRE_HISTORY=1, but {reason}")
+        pytest.skip(reason)
+    subprocess.run(["tar", "-x", "-C", str(folder)], input=archive.stdout, check=True)
+    # Without cached bytecode every start would compile the whole package.
+    environment = ("env", "-u", "PYTHONDONTWRITEBYTECODE", f"PYTHONPATH={folder}")
+    return (*environment, sys.executable, "-m", "starling.tools.cli", "node")
