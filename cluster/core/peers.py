@@ -19,8 +19,8 @@ class Peer:
     `failed_since_ms`, held against the member at `failed_incarnation`: once it is heard of at a higher one it
     is known to live. `claims` is the slotset that the member says it owns, at `claim_version`; `owned` is
     what it owns when all claims are weighed against each other. A peer with `handshake` is no member yet and
-    has a made-up id. `ping_sent_ms` is when the first probe that is still unanswered was sent. `voted_ms` and
-    `voted_epoch` say when and in which epoch we last voted for someone to take over from it, `assented_ms`
+    has a made-up id. `ping_sent_ms` is when the first probe that is still unanswered was sent.
+    `voted_epoch` says in which epoch we last voted for someone to take over from it, `assented_ms`
     when we last answered its probe without calling its claim stale, `led_ms` when it was last known to be no
     replica, if it is one. `wants_replicas` says that it had, or should have, replicas: one of another
     primary may move to it. Times are in milliseconds of the World's clock; 0 is never. `port` and `tls_port`
@@ -60,7 +60,6 @@ class Peer:
     ping_sent_ms: int = 0
     pong_received_ms: int = 0
     reachable: bool = False
-    voted_ms: int = 0
     voted_epoch: int = 0
     granted_epoch: int = 0
     assented_ms: int = 0

@@ -59,6 +59,7 @@ class Suspicion:
         self._returning: dict[str, Peer] = {}
         self._roster: tuple[str, ...] = ()
         self._roster_hash = 0
+        self._is_voter = False
         self._looks = 0
         self._looks_since_ms = state.now_ms
         self._primaries: tuple[tuple[str, ...], tuple[str, ...], int] = ((), (), 0)
@@ -97,12 +98,20 @@ class Suspicion:
 
     def tick(self) -> None:
         now_ms = self._state.now_ms
+        self._report_after_promotion()
         for peer in self.silent(self._state.settings.node_timeout_ms):
             self._suspect(peer)
         for peer in list(self._returning.values()):
             self.clear_if_back(peer)
         if self._next_ms is not None and now_ms >= self._next_ms:
             self._exchange()
+
+    def _report_after_promotion(self) -> None:
+        """Reports the members that we began to suspect while our opinion did not count."""
+        was_voter, self._is_voter = self._is_voter, bool(self._state.me.owned)
+        if self._is_voter and not was_voter:
+            for peer in [each for each in self._state.troubled.values() if each.suspected]:
+                self._report(peer)
 
     def doubt(self, peer: Peer) -> None:
         """A member has not answered several tries: others should look as well."""
@@ -128,6 +137,9 @@ class Suspicion:
         self._state.emit(Event("debug", f"*** NODE {peer.node_id} possibly failing", "pfail", peer.node_id))
         self._state.emit(ServingChanged())
         self.probe(peer)
+        self._report(peer)
+
+    def _report(self, peer: Peer) -> None:
         if self._state.me.owned and not peer.fail_holds():
             self._follow_roster()
             self._votes.cast(peer.node_id, peer.incarnation, self._state.now_ms)

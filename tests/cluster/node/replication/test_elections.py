@@ -114,3 +114,13 @@ def test_data_age_counts_from_the_last_byte_before_a_stall(is_written_to, stall_
     shard.replica.world.resume()
     shard.run(5000)
     assert bool(shard.replica.node.core.me.owned) is is_elected
+
+
+def test_a_promoted_replica_reports_a_failure_that_it_noticed_before():
+    shard = Shard(cluster_node_timeout="1000")
+    dead, other, its_replica = shard.hosts[1], shard.hosts[2], shard.hosts[5]
+    other.crash()
+    dead.crash()
+    shard.run(3000)  # no majority is left to declare either of them failed
+    assert its_replica.call("CLUSTER", "FAILOVER", "TAKEOVER") == b"OK"
+    shard.until(lambda: shard.hosts[4].node.core.me.owned, 10_000)
