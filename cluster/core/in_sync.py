@@ -269,7 +269,7 @@ class InSyncSets:
             (sent_ms for each, (sent_ms, _) in answers.items() if each not in doubted), reverse=True
         )
         # Shorter than what the voters wait, as clocks do not run alike.
-        return sent[others - 1] + timeout_ms - timeout_ms // 8 if len(sent) >= others else 0
+        return sent[others - 1] + timeout_ms - timeout_ms // 8 if 0 < others <= len(sent) else 0
 
     # after a restart (restart.py)
 

@@ -184,3 +184,17 @@ def test_a_key_that_came_late_is_moved_before_the_source_lets_go() -> None:
     flock.fail_once[(1, "CLUSTER SETSLOT 0 NODE")] = "ERR Can't assign hashslot 0 ... while I still hold keys"
     move_slots(flock.cluster(1), moves(flock, 0), Counted())
     assert flock.sent("CLUSTER SETSLOT 0 NODE") == [2, 1, 2, 1, 3]
+
+
+def test_a_former_replica_that_is_a_primary_without_slots_is_no_successor():
+    flock = with_replicas()
+    flock.fail_once[(1, "MIGRATE")] = "IOERR error or timeout reading to target instance"
+
+    def detach(port, line):
+        if line.startswith("MIGRATE"):
+            flock.nodes[5].primary_id, flock.nodes[5].epoch = None, 99
+
+    flock.before = detach
+    move_slots(flock.cluster(1), moves(flock, 0), Counted())
+    assert len(flock.nodes[2].keys[0]) == 5
+    assert not flock.nodes[5].importing
