@@ -113,6 +113,9 @@ class _Mover:
         """The current primary of that node's shard, as it describes itself now."""
         cluster, shard = self._cluster, self._shards[planned_id]
         primaries = [member for member in cluster.primaries if member.id in shard]
+        if self._planned[planned_id].slots:
+            # A replica that was reset is a primary too, but it has not taken over.
+            primaries = [member for member in primaries if member.slots or member.id == planned_id]
         if not primaries:
             raise UnsettledError(f"the shard of {self._planned[planned_id].title} has no reachable primary")
         primary = max(primaries, key=lambda member: member.epoch)

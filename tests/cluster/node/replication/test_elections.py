@@ -124,3 +124,18 @@ def test_a_promoted_replica_reports_a_failure_that_it_noticed_before():
     shard.run(3000)  # no majority is left to declare either of them failed
     assert its_replica.call("CLUSTER", "FAILOVER", "TAKEOVER") == b"OK"
     shard.until(lambda: shard.hosts[4].node.core.me.owned, 10_000)
+
+
+@pytest.mark.parametrize("shards", [1, 2])
+def test_a_primary_that_voted_for_its_successor_serves_again_if_that_one_is_emptied(monkeypatch, shards):
+    shard = Shard(shards, cluster_write_acks="1")
+    shard.write()
+    core = shard.replica.node.core
+    receive = core.receive
+    monkeypatch.setattr(core, "receive", lambda *args: isinstance(args[-1], Vote) or receive(*args))
+    shard.restart(shard.primary)
+    shard.run(4000)
+    assert shard.primary.node.core.last_vote_epoch
+    shard.restart(shard.replica, files={})
+    shard.settle()
+    assert shard.primary.call("SET", "{06S}key", "x") == b"OK"
