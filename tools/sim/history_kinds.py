@@ -21,7 +21,8 @@ FAULTS = {
     "changed-settings": "a crashed node restarts with another appendonly or appendfsync",
     "lost-files": "a crashed node restarts with its RDB or AOF files missing, or with older ones",
     "wipe": "a crashed node restarts with an empty folder, and so with a new node id",
-    "partition": "some nodes are cut off from the others and from the admin tools",
+    "partition": "some nodes are cut off from the others",
+    "partition-admin": "admin tools reach both sides of a partition",
     "pause": "SIGSTOP and SIGCONT",
     "bad-network": "lost datagrams and long delays",
     "syscall-errors": "a node's system calls fail with EMFILE, ENOSPC, EIO or ENOMEM for a while",
@@ -29,11 +30,10 @@ FAULTS = {
     "migrate-timeout": "redis-cli gives MIGRATE a timeout of a few milliseconds",
 }
 NOT_PROMISED = {
-    "partition-admin": "admin tools reach both sides of a partition",
     "wipe-overlap": "a primary is wiped while other faults and failovers are under way",
 }
-"""Drawn only when named. cluster-write-acks does not cover SETSLOT NODE on a primary that is cut off. And if
-one of three primaries is gone for good while another must be elected, neither gets a majority."""
+"""Drawn only when named. If one of three primaries is gone for good while another must be elected, neither
+gets a majority."""
 
 GROUPS = {"all": (*OPERATIONS, *FAULTS), "operations": tuple(OPERATIONS), "faults": tuple(FAULTS)}
 NAMES = (*GROUPS, *OPERATIONS, *FAULTS, *NOT_PROMISED)

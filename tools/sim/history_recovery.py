@@ -6,6 +6,7 @@ import itertools
 from collections.abc import Callable
 from functools import partial
 
+from starling.cluster.core.membership import FORGET_BAN_MS
 from starling.tools.sim.cluster import SimHost
 from starling.tools.sim.history import Operation
 from starling.tools.sim.history_admin import Admin
@@ -41,7 +42,8 @@ class Recovery:
         self._until("tool hangs", lambda: "" if self._admin.is_idle else "it does not end", _TOOLS_MS)
         state.later(1500, self._replace_lost_replicas)
         self.use_every_key("unreachable without fix", writes=True)
-        self._until("did not recover", self._unhealthy, RECOVERY_MS)
+        # A removed node that was added again during a partition is ignored until its ban ends.
+        self._until("did not recover", self._unhealthy, RECOVERY_MS + FORGET_BAN_MS)
         problem = ""
         for _ in range(_FIX_ATTEMPTS):
             state.note("CHECK", "running fix")
