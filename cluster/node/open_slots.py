@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 from starling.cluster.core.core import Core
 from starling.cluster.core.orders import MarksReplicated
 from starling.cluster.engine.write_acks import WriteAcks
+from starling.cluster.node.clients.setslot_batch import Setslot, SetslotBatch
 from starling.cluster.node.world import World
 from starling.cluster.server.context import Server
 from starling.cluster.session.session import Session
@@ -29,17 +28,6 @@ UNCONFIRMED = ErrorReply(
 )
 
 
-@dataclass(eq=False, slots=True)
-class _Request:
-    """A SETSLOT that waits for its reply."""
-
-    session: Session
-    slot: int
-    offset: int
-    is_claim: bool
-    until_ms: int
-
-
 class OpenSlots:
     def __init__(self, world: World, server: Server, core: Core, write_acks: WriteAcks) -> None:
         self._world = world
@@ -47,7 +35,7 @@ class OpenSlots:
         self._core = core
         self._state = server.slot_state
         self._write_acks = write_acks
-        self._requests: list[_Request] = []
+        self._batches: list[SetslotBatch] = []
         self._is_new_term = True
         self._offset = 0
         """Where the replication stream was after the last change of marks."""
@@ -104,21 +92,25 @@ class OpenSlots:
     def setslot_done(self, session: Session, slot: int, *, may_wait: bool) -> Reply:
         """The reply to a SETSLOT that the core has carried out: OK, or LATER."""
         core, before = self._core, self._offset
-        self.update()
-        if self._offset != before:
-            self._state.written()
-            self._write_acks.tick(self._world.now_ms())
-        options = self._server.options
-        consent_ms = max(CONSENT_WAIT_MS, options.cluster_write_acks_timeout_ms)
-        until_ms = self._world.now_ms() + (consent_ms if self._write_acks.is_on else REPLICA_WAIT_MS)
-        request = _Request(session, slot, self._offset, slotset.contains(self._core.accepted, slot), until_ms)
+        if self._may_write():
+            self._publish()
         # The source of a finished migration keeps its mark, and a third node has none: nothing to wait for.
-        is_unchanged = self._offset == before and not (slot in core.migrating or slot in core.importing)
-        if not may_wait or is_unchanged or self._is_done(request):
+        if self._offset == before and not (slot in core.migrating or slot in core.importing):
             return OK
-        session.waiting = request
-        self._requests.append(request)
-        self._server.replication.ask_for_acks()
+        if self._offset != before or not self._is_replicated(self._offset):
+            # Like a write: a replica that does not acknowledge it leaves the in-sync set.
+            self._state.written()
+            self._write_acks.look(self._world.now_ms())
+        consent_ms = max(CONSENT_WAIT_MS, self._server.options.cluster_write_acks_timeout_ms)
+        until_ms = self._world.now_ms() + (consent_ms if self._write_acks.is_on else REPLICA_WAIT_MS)
+        request = Setslot(slot, self._offset, slotset.contains(core.accepted, slot), until_ms)
+        if not may_wait or self._is_done(request):
+            return OK
+        if not isinstance(batch := session.waiting, SetslotBatch):
+            batch = session.waiting = SetslotBatch(session)
+            self._batches.append(batch)
+            self._world.call_at(self._world.now_ms(), self._server.replication.ask_for_acks)
+        batch.commands.append(request)
         return LATER
 
     def check(self) -> None:
@@ -131,15 +123,17 @@ class OpenSlots:
         if is_published and core.accepted != self._reported and self._is_replicated(self._offset):
             self._reported = core.accepted
             core.order(self._world.now_ms(), MarksReplicated(core.accepted))
-        for request in list(self._requests):
-            reply = self._reply(request)
-            if reply is not None and request in self._requests:
-                self._requests.remove(request)
-                if isinstance(reply, ErrorReply):
-                    self._server.statistics.count_error(reply)
-                request.session.finish(reply)
+        for batch in list(self._batches):
+            for request in batch.commands:
+                if request.reply is None:
+                    request.reply = self._reply(request)
+                    if request.reply is UNCONFIRMED:
+                        self._server.statistics.count_error(UNCONFIRMED)
+            if batch.is_complete and batch in self._batches:
+                self._batches.remove(batch)
+                batch.finish()
 
-    def _reply(self, request: _Request) -> Reply:
+    def _reply(self, request: Setslot) -> Reply:
         """None while the request has to wait."""
         if not self._core.me.is_replica:
             if self._is_done(request):
@@ -148,7 +142,7 @@ class OpenSlots:
                 return None
         return UNCONFIRMED if self._write_acks.is_on else OK
 
-    def _is_done(self, request: _Request) -> bool:
+    def _is_done(self, request: Setslot) -> bool:
         if request.is_claim:
             return slotset.contains(self._core.me.claims, request.slot)
         return self._is_replicated(request.offset)

@@ -116,6 +116,10 @@ class RequestReader:
             return self._ready.pop()
         return self._next_carefully() if self._buffer else None
 
+    def peek(self) -> list[bytes] | None:
+        """What next() is going to return, if that has been parsed already."""
+        return self._ready[-1] if self._ready else None
+
     def _read_plain(self, data: bytes | bytearray, start: int) -> int:
         """Makes requests of what is plain from `start` on; where the careful reader's part begins."""
         if not self.authenticated or len(data) - start > self.limits.bulk_bytes:

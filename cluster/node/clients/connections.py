@@ -15,6 +15,7 @@ from starling.cluster.engine.held_replies import HeldReplies
 from starling.cluster.engine.write_acks import WriteAcks
 from starling.cluster.node.clients.addresses import PROTECTED, is_local, shown_address
 from starling.cluster.node.clients.memory import ClientMemory
+from starling.cluster.node.clients.setslot_batch import SetslotBatch
 from starling.cluster.node.clients.traffic import Traffic
 from starling.cluster.node.log import Log, Throttle
 from starling.cluster.node.world import Link, PortKind, World
@@ -487,7 +488,7 @@ class ClientConnection:
             reply = engine.serve(session, argv)
             if reply is LATER:
                 if not self._resumed:
-                    self._waiting = True
+                    self._wait()
                     return
                 self._resumed = False
             elif reply is not NO_REPLY:
@@ -512,7 +513,7 @@ class ClientConnection:
             reply = self._engine.serve(session, argv)
             if reply is LATER:
                 if not self._resumed:
-                    self._waiting = True
+                    self._wait()
                     return
                 self._resumed = False
             elif reply is not NO_REPLY:
@@ -524,6 +525,20 @@ class ClientConnection:
             if self._engine.ended_ns > self._turn_ends_ns:
                 self._give_way()
                 return
+
+    def _wait(self) -> None:
+        """The request's reply comes later, and the next request waits for it."""
+        self._waiting = True
+        batch = self.session.waiting
+        if not isinstance(batch, SetslotBatch):
+            return
+        batch.is_filling = True
+        try:
+            while batch.accepts(self._reader.peek()) and (argv := self._reader.next()) is not None:
+                if (reply := self._engine.serve(self.session, argv)) is not LATER:
+                    batch.add_reply(reply)
+        finally:
+            batch.is_filling = False
 
     def _reply(self, reply: Reply, argv: list[bytes], out: bytearray) -> None:
         """Into `out`, or among what waits."""

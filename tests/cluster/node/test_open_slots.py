@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from starling.protocol.resp.pieces import encode_command
 from starling.protocol.resp.types import ErrorReply
 from starling.tools.sim.cluster import PORT
 from tests.cluster.node.migrating import KEY, OTHER, Migrating, is_primary, node_id
@@ -255,3 +256,34 @@ def test_the_aof_reopens_a_slot_that_is_missing_in_nodes_conf():
     run.source.start()
     run.settle()
     assert_whole(run)
+
+
+def pipeline(run, host, *commands):
+    """Sends the commands at once; their replies, and how long they took."""
+    client, began_ms = run.cluster.client(host.host), run.cluster.simulation.now_ms
+    run.until(lambda: client._link is not None)
+    client._link.write(b"".join(encode_command(each.encode().split()) for each in commands))
+    run.until(lambda: len(client._replies) == len(commands))
+    return list(client._replies), run.cluster.simulation.now_ms - began_ms
+
+
+@with_and_without_acks
+def test_pipelined_setslots_share_one_wait_and_keep_their_order(acks):
+    run = Migrating(acks)
+    run.cluster.network.conditions.latency_us = 10_000
+    source, target = node_id(run.source), node_id(run.target)
+    slots = [*range(10), 6000, *range(10, 20)]
+    replies, took_ms = pipeline(run, run.target, *(f"CLUSTER SETSLOT {n} IMPORTING {source}" for n in slots))
+    assert replies == [b"OK"] * 10 + [b"ERR I'm already the owner of hash slot 6000"] + [b"OK"] * 10
+    assert took_ms < 100, "one simulated round trip to the replica, not twenty"
+    claims = [f"CLUSTER SETSLOT {slot} NODE {target}" for slot in range(20)]
+    replies, took_ms = pipeline(run, run.target, *claims, f"SET {KEY} 1", f"GET {KEY}")
+    assert replies == [b"OK"] * 21 + [b"1"]
+    assert took_ms < 200
+
+
+def test_a_dead_replica_does_not_block_setslot_for_ever():
+    run = half_moved(1, replicas=2)
+    run.source_replica.crash()
+    run.fail_over(run.target, run.target_replica, "manual")
+    assert run.source.call("CLUSTER", "SETSLOT", "0", "MIGRATING", node_id(run.target_replica)) == b"OK"

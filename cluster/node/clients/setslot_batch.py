@@ -1,0 +1,49 @@
+"""Pipelined CLUSTER SETSLOT commands share one wait for the replicas, and one write of nodes.conf."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from starling.cluster.session.session import Session
+from starling.protocol.resp.types import Reply
+
+
+@dataclass(eq=False, slots=True)
+class Setslot:
+    """One command that has been carried out. `reply` is None while it has to wait."""
+
+    slot: int
+    offset: int
+    is_claim: bool
+    until_ms: int
+    reply: Reply = None
+
+
+class SetslotBatch:
+    """What a client waits for (`Session.waiting`). The connection adds commands while it `is_filling`."""
+
+    def __init__(self, session: Session) -> None:
+        self.session = session
+        self.commands: list[Setslot] = []
+        self.is_filling = False
+        self._first: list[bytes] = session.context.argv
+
+    def accepts(self, argv: list[bytes] | None) -> bool:
+        """Whether this next request is the same command for another slot. Any other may depend on what the
+        batch has yet to complete."""
+        if argv is None or self.session.skips_late or len(argv) != len(self._first):
+            return False
+        return argv[:2] == self._first[:2] and argv[3:] == self._first[3:]
+
+    def add_reply(self, reply: Reply) -> None:
+        """Queues the reply of a command that did not have to wait."""
+        self.commands.append(Setslot(0, 0, False, 0, reply))
+
+    @property
+    def is_complete(self) -> bool:
+        return not self.is_filling and all(each.reply is not None for each in self.commands)
+
+    def finish(self) -> None:
+        for command in self.commands[:-1]:
+            self.session.deliver(command.reply)
+        self.session.finish(self.commands[-1].reply)
