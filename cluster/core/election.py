@@ -391,8 +391,7 @@ class Election:
         if self._voted.get(epoch) == source.node_id:
             self._send_vote(source, epoch)
             return
-        seat = self._seat(source)
-        if self._has_voted(epoch) or (seat is not None and epoch <= seat.granted_epoch):
+        if self._has_voted(epoch):
             state.answer(source, VoteRefused(state.me.node_id, state.current_epoch, epoch))
             return
         why = self._why_not(source, message)
@@ -401,8 +400,7 @@ class Election:
             return
         primary = self._seat(source)
         assert primary is not None
-        if epoch <= max(primary.config_epoch, primary.voted_epoch):
-            # Votes about one primary go in rising epochs. The candidate can have ours in a later one.
+        if self._is_outdated(primary, epoch):
             state.answer(source, VoteRefused(state.me.node_id, state.current_epoch, epoch))
             return
         self._records.fence(primary, source, epoch, message.slots)
@@ -413,6 +411,12 @@ class Election:
         text = f"Failover auth granted to {source.node_id} for epoch {epoch}"
         state.emit(Event("warning", text, "vote", source.node_id, primary.node_id, epoch))
         self._send_vote(source, epoch)
+
+    @staticmethod
+    def _is_outdated(primary: Peer, epoch: int) -> bool:
+        """Votes and grants about one primary go in rising epochs. The candidate can have ours in a later
+        one."""
+        return epoch <= max(primary.config_epoch, primary.voted_epoch, primary.granted_epoch)
 
     def _remember_votes(self) -> None:
         """Keeps the votes since the start; of those before only how far they went, as nodes.conf has it."""

@@ -46,7 +46,8 @@ def test_a_core_that_votes_twice_is_found_with_a_short_script_that_shows_it_agai
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(Election, "_has_voted", lambda *_: False)
-    monkeypatch.setattr(Election, "_why_not", lambda *_: "")
+    monkeypatch.setattr(Election, "_is_outdated", lambda *_: False)
+    monkeypatch.setattr(Election, "_why_not", lambda self, source, _: "" if self._seat(source) else "no seat")
     broken = next(found for found in map(try_seed, range(100)) if found is not None)
     assert "votes in epoch" in broken.reason or "win epoch" in broken.reason
     assert len(broken.script) < len(Plan(broken.seed).script())
