@@ -97,7 +97,7 @@ class OpenSlots:
         # The source of a finished migration keeps its mark, and a third node has none: nothing to wait for.
         if self._offset == before and not (slot in core.migrating or slot in core.importing):
             return OK
-        if self._offset != before or not self._is_replicated(self._offset):
+        if self._write_acks.is_on and (self._offset != before or not self._is_replicated(self._offset)):
             # Like a write: a replica that does not acknowledge it leaves the in-sync set.
             self._state.written()
             self._write_acks.look(self._world.now_ms())

@@ -149,10 +149,12 @@ def test_a_target_that_missed_the_mark_is_told_by_the_source():
 def test_setslot_is_answered_when_the_replica_has_it(acks):
     run = Migrating(acks)
     run.cluster.network.conditions.latency_us = 20_000
+    before = run.target.node.replication.offset
     assert run.target.call("CLUSTER", "SETSLOT", "0", "IMPORTING", node_id(run.source)) == b"OK"
     (replica,) = run.target.node.replication.replicas
-    assert replica.ack_offset >= run.target.node.server.slot_state.write_offset > 0
+    assert replica.ack_offset >= before + len(b"slot-state:")
     assert 0 in run.target_replica.node.core.replicated_marks
+    assert bool(run.third.node.core.sync_records) == bool(acks), "only write acks restrict elections"
 
 
 @pytest.mark.parametrize(("acks", "reply"), [(0, b"OK"), (1, b"NOREPLICAS")])
