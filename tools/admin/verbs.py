@@ -257,7 +257,8 @@ def rebalance(
         owned = {member.id: member.slots for member in taking}
         weights = dict.fromkeys(owned, 1.0) | _weights(cluster, weight or [])
         moves = plan.balance(owned, weights)
-        if 100 * len(moves) <= threshold * sum(len(slots) for slots in owned.values()) / len(owned):
+        drains = any(not weights[move.source_id] for move in moves)
+        if not drains and 100 * len(moves) <= threshold * sum(map(len, owned.values())) / len(owned):
             say(f"[OK] Nothing to do: no primary is more than {threshold:g} percent off")
             return
         _move(cluster, moves, yes, BATCH_KEYS)

@@ -141,6 +141,11 @@ def test_rebalance(flock: Flock, capsys: pytest.CaptureFixture[str]) -> None:
     assert "Nothing to do" in capsys.readouterr().out
 
 
+def test_weight_0_drains_a_primary_below_the_threshold(flock: Flock) -> None:
+    assert main(["rebalance", "127.0.0.1:1", "--weight", f"{HOST}:1=0", "--threshold", "500", "--yes"]) == 0
+    assert not flock.nodes[1].slots
+
+
 @pytest.mark.parametrize("weight", ["", "x", "-1", "nan", "inf", "1e308"])
 def test_rebalance_refuses_weights(flock: Flock, weight: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["rebalance", "127.0.0.1:1", "--weight", f"{HOST}:1={weight}", "--yes"]) == 1
