@@ -62,6 +62,20 @@ class LibraryContext(Context):
         self._reported.add((self.db.index, key))
         self._outer.noted(key, event, count)
 
+    def exchanged(self, database: Keyspace) -> None:
+        """Propagates a whole database that the handler has flushed or swapped through `ctx.server`."""
+        real = self.server.databases[database.index]
+        self._outer.exchanged(real)
+        if database is not real:
+            return
+        for key in self._recorder(real.index).keys.values():
+            key.reset()
+        self._propagate(real.index, [b"FLUSHDB"])
+        for slot in real.filled_slots():
+            for name in real.slot_keys(slot, real.slot_count(slot)):
+                self._recorder(real.index).track(name).replaced()
+                self._reported.add((real.index, name))
+
     def around_command(self, call: Callable[[], _T]) -> _T:
         """Runs a redis.call(). That propagates itself, so it must come after the handler's earlier writes and
         must not be taken for one of them."""

@@ -64,7 +64,7 @@ END_OF_TIME_MS = (1 << 63) - 1
 
 def type_name(value: Value) -> bytes:
     """The value's type as TYPE tells it."""
-    return _TYPE_NAMES[type(value)]
+    return _TYPE_NAMES[value.__class__]  # not type(): a library command may have a proxy
 
 
 _NOTHING = Slot()

@@ -6,6 +6,7 @@ import pytest
 
 from starling.cluster.commands.blocking import wait_for
 from starling.cluster.spec.command import COMMANDS
+from starling.cluster.store.keyspace import type_name
 from starling.cluster.store.table import value_in
 from starling.cluster.store.values.stream import Stream
 from starling.extending import OK, CommandError, Hash, List, Set, SortedSet, command, run
@@ -303,3 +304,34 @@ def test_a_blocked_command_propagates_its_effects_when_it_is_served():
     pair.call("RPUSH", "q", "first", "second")
     assert blocked.got == [b"first"]
     assert b"BTAKE" not in [argv[0] for argv in pair.replicate()]
+
+
+def flush_all(ctx):
+    for database in ctx.server.databases:
+        count = len(database)
+        database.take_out()
+        ctx.flushed(database, count)
+
+
+def swap_two(ctx):
+    one, other = ctx.server.databases[:2]
+    ctx.db.typed_target(b"l", List).push([b"pushed"], True)
+    one.swap(other)
+    ctx.exchanged(one)
+    ctx.exchanged(other)
+
+
+@pytest.mark.parametrize("size", [3, 200])
+@pytest.mark.parametrize("body", [flush_all, swap_two])
+def test_whole_databases_that_are_changed_through_the_server_are_replicated(body, size):
+    pair = Pair(body, size=size)
+    assert pair.call("CUSTOM", "s") == OK
+    pair.replicate()
+    assert not pair.replica.server.databases[0]
+
+
+def test_a_large_collection_has_its_type_name():
+    names = []
+    pair = Pair(lambda ctx: names.append(type_name(ctx.db.get(b"l"))), size=200)
+    pair.call("CUSTOM", "s")
+    assert names == [b"list"]
