@@ -28,6 +28,8 @@ from starling.protocol.slot_records import SlotRecord
 
 FENCE = b"FENCE"
 """The option of RESTORE-ASKING that carries the token. Only nodes with SLOT_FAILOVER are sent it."""
+RETURNING = b"returning"
+"""In place of a token: the target of a migration sends this key back to the source."""
 KEYS_PER_RECORD = 1000
 _KINDS = {kind.value: kind for kind in MarkKind}
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from starling.cluster.commands.arguments import integer
 from starling.cluster.commands.expirations import is_over
 from starling.cluster.server.context import Context
-from starling.cluster.server.slot_state import FENCE
+from starling.cluster.server.slot_state import FENCE, RETURNING
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import SYNTAX, CommandError
 from starling.cluster.store.dump import dump, restore
@@ -98,7 +98,10 @@ def restore_(ctx: Context, key: bytes, ttl_text: bytes, payload: bytes, *words: 
 def restore_asking(ctx: Context, key: bytes, ttl_text: bytes, payload: bytes, *words: bytes) -> Reply:
     """Takes in a key that another node moves here."""
     if len(words) >= 2 and words[-2] == FENCE:
-        _pass_fence(ctx, key, words[-1])
+        if words[-1] != RETURNING:
+            _pass_fence(ctx, key, words[-1])
+        elif key in ctx.server.slot_state.in_doubt.get(key_slot(key), ()):
+            return OK  # it is a stale copy, which the sender may now delete
         words = words[:-2]
         del ctx.argv[-2:]  # replicas and the AOF get a command that Redis understands
     return restore_(ctx, key, ttl_text, payload, *words)

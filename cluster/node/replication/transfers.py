@@ -26,7 +26,7 @@ from starling.cluster.node.errors import run_guarded
 from starling.cluster.node.world import Link, Timer, World
 from starling.cluster.replication.replication import Replication
 from starling.cluster.server.context import Migration, Server
-from starling.cluster.server.slot_state import FENCE, fence_token
+from starling.cluster.server.slot_state import FENCE, RETURNING, fence_token
 from starling.cluster.session.session import Session
 from starling.cluster.spec.options import Options
 from starling.cluster.store import dump
@@ -281,13 +281,13 @@ class Transfer:
     def _doubt_unclear(self) -> None:
         """Remembers the keys of which the target may now have a copy, though ours stay."""
         unclear = self._unclear + [key for key in self._awaited if key is not None]
-        if self._was_demoted or (self._request.copy and self._fence):
+        if self._was_demoted or (self._request.copy and self._fence and self._target_id):
             unclear += self._moved
         self._unclear, self._awaited = [], []
         core = self._host.server.core
         if core is None or core.me.is_replica:
             return
-        if unclear and (self._fence or self._slot in core.migrating):
+        if unclear and (self._target_id or self._slot in core.migrating):
             self._transfers.failed += 1
             self._host.server.slot_state.doubt(self._slot, unclear)
 
@@ -372,15 +372,19 @@ class Transfers:
         self.begun.append(transfer)
 
     def fence(self, slot: int, request: Migration) -> list[bytes]:
-        """The FENCE option for RESTORE-ASKING, if this request goes to the slot's target and that knows
-        it."""
+        """The FENCE option for RESTORE-ASKING, if this request goes to the other side of an open slot and
+        that node knows the option."""
         core = self.host.server.core
-        target = core.member(core.migrating.get(slot, "")) if core is not None else None
-        if core is None or target is None or not target.supports(Capability.SLOT_FAILOVER):
+        if core is None:
             return []
-        if request.port not in (target.port, target.tls_port) or _are_different(request.host, target.host):
+        peer = core.member(core.migrating.get(slot) or core.importing.get(slot, ""))
+        if peer is None or not peer.supports(Capability.SLOT_FAILOVER):
             return []
-        return [FENCE, fence_token(core, self._incarnation, self.failed)]
+        if request.port not in (peer.port, peer.tls_port) or _are_different(request.host, peer.host):
+            return []
+        if slot in core.migrating:
+            return [FENCE, fence_token(core, self._incarnation, self.failed)]
+        return [FENCE, RETURNING]
 
     def tick(self) -> None:
         """Ends transfers to a lost target. Their keys would be blocked until the timeout, often a minute."""

@@ -190,3 +190,14 @@ def test_doubt_ends_when_another_shard_has_served_the_slot():
     run.until(lambda: not run.source.node.server.slot_state.in_doubt)
     assert copies(run.source) == 1, "with write acks, the keys of a slot that was taken away are kept"
     assert b"BUSYKEY" in run.migrate(KEY)
+
+
+def test_a_stale_copy_that_is_moved_back_is_discarded():
+    """`redis-cli --cluster fix` does that if the source has more keys than the target."""
+    run = timed_out(0)
+    assert run.call("SET", OTHER, "only at the target") == b"OK"
+    assert run.call("DEL", KEY) == 1
+    assert run.source.call("CLUSTER", "SETSLOT", "0", "STABLE") == b"OK"
+    assert run.migrate(KEY, OTHER, source=run.target, target=run.source) == b"OK"
+    assert (run.call("GET", KEY), run.call("GET", OTHER)) == (None, b"only at the target")
+    assert copies(run.target) == 0
