@@ -11,6 +11,7 @@ from typing import Final
 from starling.cluster.core.routing import DOWN
 from starling.cluster.engine.entries import NO_KEYS, SEVERAL_SLOTS, Entry, common_slot
 from starling.cluster.engine.touched import keys_of
+from starling.cluster.engine.write_acks import is_unused
 from starling.cluster.server.context import Server
 from starling.cluster.server.denied import denied
 from starling.cluster.server.scripting import busy
@@ -200,7 +201,7 @@ def savable(server: Server, request: Request) -> Reply:
 
 def enough_replicas(server: Server, request: Request) -> Reply:
     options = server.options
-    if server.lacks_in_sync and request.any("write"):
+    if server.lacks_in_sync and request.any("write") and not is_unused(server):
         if server.awaits_in_sync:
             return LATER
         return ErrorReply(b"NOREPLICAS Not enough good replicas to write.")

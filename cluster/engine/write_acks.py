@@ -37,6 +37,13 @@ DATA_FLAGS = frozenset(("readonly", "write", "may_replicate"))
 KEY_LISTINGS = frozenset(("cluster|getkeysinslot", "cluster|countkeysinslot"))
 
 
+def is_unused(server: Server) -> bool:
+    """Whether this is a new primary without slots or replicas. It has no keys to promise anything about, and
+    `redis-cli --cluster add-node` loads the cluster's functions into it."""
+    core = server.core
+    return core is not None and not (core.me.owned or core.importing or server.replication.replicas)
+
+
 class Waiting(Protocol):
     """A connection with held replies."""
 
@@ -73,6 +80,8 @@ class WriteAcks:
         if session.kind is not Kind.NORMAL or self._replication.primary is not None:
             return None
         self._note_slots(now_ms)
+        if is_unused(self._server) and self._was_without_slots():
+            return None
         until_ms = now_ms + self._server.options.cluster_write_acks_timeout_ms
         if session.write_offset != before:
             self._written = max(self._written, session.write_offset)

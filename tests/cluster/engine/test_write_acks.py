@@ -298,3 +298,15 @@ def test_the_first_slots_of_a_new_shard_bring_their_keys() -> None:
     cluster.until(lambda: core is not None and not core.me.is_replica, 20_000)
     cluster.simulation.run_for(3000)
     assert Raw(cluster, replica).send("GET b") == b"$1\r\n4\r\n"
+
+
+def test_a_new_node_without_slots_or_replicas_serves_commands_without_keys():
+    """redis-cli --cluster add-node loads the cluster's functions into it."""
+    cluster = SimCluster(5, 1, cluster_write_acks="1")
+    cluster.simulation.run_for(2000)
+    (host,) = cluster.hosts
+    assert host.call("DBSIZE") == 0
+    assert host.call("FUNCTION", "RESTORE", host.call("FUNCTION", "DUMP")) == b"OK"
+    assert host.call("CLUSTER", "ADDSLOTSRANGE", "0", "16383") == b"OK"
+    cluster.until(lambda: cluster.is_ok(host), 10_000)
+    assert host.call("SET", "k", "v").startswith(b"NOREPLICAS")
