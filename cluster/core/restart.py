@@ -84,6 +84,8 @@ class Restart:
         state = self._state
         if self.loaded is None or state.me.is_replica or state.member(report.node_id) is None:
             return
+        if not state.hollow and report.node_id in self._reports:
+            return  # its data has been compared, and it has synced from us since
         self._reports[report.node_id] = state.now_ms, report
         self._hold(state.hollow or bool(self._newer_replicas(self.loaded)))
         if state.hollow:
@@ -120,6 +122,8 @@ class Restart:
         if not newer:
             self._hold(False)
             self._log("notice", "No replica has reported newer data: serving the data loaded from disk.")
+            if self._is_strict() and self._witnesses():
+                self._end()  # no other replica can have an acknowledged write that we lack
             return
         eligible = [each for each in newer if not self._objection(each)]
         # An in-sync replica that has restarted may lack acknowledged writes that a newer one has.

@@ -313,6 +313,7 @@ class Node:
 
     def data_discarded(self) -> None:
         """After CLUSTER RESET a restart must not load the keys of the node's former shard."""
+        self.engine.when_idle(self.replication.forget_history)
         self.engine.when_idle(self._data_set.discard_files)
 
     def serving_changed(self) -> None:

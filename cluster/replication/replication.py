@@ -424,6 +424,12 @@ class Replication:
         self._leave_id()
         self.id, self.id2, self.offset2 = new_id(self._rng), NO_ID, -1
 
+    def forget_history(self) -> None:
+        """The data was discarded outside the stream. Our position must not pass for a later one of the old
+        history, or a restarted primary would hand over to an empty replica."""
+        self.begin_anew()
+        self.ancestors = ()
+
     def rename(self, history_id: str) -> bool:
         """Our primary continues our history under this id. Whether it is a new one: then replicas of ours
         have to be disconnected, so that they hear of it."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from starling.tools.sim.cluster import PORT
 from tests.cluster.node.replication.shard import AOF, Shard
 
 
@@ -19,3 +20,25 @@ def test_a_replica_that_was_reset_does_not_load_its_old_keys(settings):
     host.start()
     assert host.call("DBSIZE") == 0
     assert len(host.node.core.peers) == 1
+
+
+@pytest.mark.parametrize("acks", ["0", "1"])
+@pytest.mark.parametrize("restarts", ["before the reset", "after the reset"])
+def test_a_replica_that_was_reset_is_not_taken_for_newer_than_a_restarted_primary(acks, restarts):
+    shard = Shard(replicas=2, cluster_write_acks=acks, **AOF)
+    shard.write()
+    primary, host = shard.primary, shard.replica
+    if restarts == "before the reset":
+        shard.restart(primary)
+        shard.settle()
+    assert host.call("CLUSTER", "RESET") == b"OK"
+    if restarts == "after the reset":
+        shard.replicas[1].world.pause()
+        shard.restart(primary)
+    assert host.call("CLUSTER", "MEET", primary.host, str(PORT)) == b"OK"
+    primary_id = primary.node.core.me.node_id
+    shard.until(lambda: host.node.core.member(primary_id) is not None, 10_000)
+    assert host.call("CLUSTER", "REPLICATE", primary_id) == b"OK"
+    shard.run(1500)
+    shard.replicas[1].world.resume()
+    shard.assert_nothing_lost()
