@@ -77,7 +77,7 @@ class Shutdown:
         node.log("warning", "User requested shutdown...")
         timeout_ms = 0 if now else node.options.shutdown_timeout * 1000
         self._deadline_ms = node.world.now_ms() + timeout_ms
-        if failover and node.core is not None and node.core.me.owned:
+        if failover and node.core is not None and node.core.can_be_failed_over():
             # The replica needs a moment, whatever little time the others are given.
             deadline_ms = max(self._deadline_ms, node.world.now_ms() + TIMEOUT_MS)
             self._is_waiting = True

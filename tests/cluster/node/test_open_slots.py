@@ -289,3 +289,12 @@ def test_a_dead_replica_does_not_block_setslot_for_ever():
     run.source_replica.crash()
     run.fail_over(run.target, run.target_replica, "manual")
     assert run.source.call("CLUSTER", "SETSLOT", "0", "MIGRATING", node_id(run.target_replica)) == b"OK"
+
+
+@with_and_without_acks
+def test_shutdown_failover_hands_over_a_first_slot_that_is_being_imported(acks):
+    run = half_moved(acks, new_shard=True)
+    run.target.node.shutdown(save=None, now=False, force=False, failover=True)
+    run.until(lambda: not run.target.world.alive)
+    assert is_primary(run.target_replica)
+    assert_whole(run)
