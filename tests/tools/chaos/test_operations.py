@@ -46,9 +46,9 @@ def test_the_workload_notices_lost_and_unreachable_keys(starling_cluster, monkey
     assert ("unreachable", key.decode()) in {(kind, name) for kind, name, _ in clients.check()}
 
 
-def test_slots_that_move_during_a_fault_are_counted(starling_cluster):
+def test_slots_that_move_during_a_fault_are_counted(fresh_starling_cluster):
     report, said = play(
-        starling_cluster,
+        fresh_starling_cluster,
         ["redis-cli-reshard 2 primary-of {06S}"],
         ["restart replica-of {06S}", "wait-ok", "reshard 2 primary-of {06S}", "wait-open", "interrupt"],
     )
