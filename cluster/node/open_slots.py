@@ -45,6 +45,7 @@ class OpenSlots:
 
     def role_changed(self) -> None:
         self._is_new_term = True
+        self._state.failed_here.clear()
         self._offset = self._reported = 0
         self.update()
 

@@ -43,6 +43,8 @@ class SlotState:
         self._journal = journal
         self.marks: dict[int, SlotMark] = core.replicated_marks if core is not None else {}
         self.in_doubt: dict[int, dict[bytes, None]] = {}
+        self.failed_here: set[bytes] = set()
+        """The keys that are in doubt only because of a MIGRATE that this node ran in its current term."""
         self._fences: dict[int, str] = {}
         self.write_offset = 0
 
@@ -72,6 +74,11 @@ class SlotState:
         old = [key for key in keys if key in known]
         for start in range(0, len(old), KEYS_PER_RECORD):
             self._write(SlotRecord(resolved={slot: old[start : start + KEYS_PER_RECORD]}))
+
+    def may_replace(self, key: bytes) -> bool:
+        """Whether our value of a key in doubt is certain to be the newer one. Without write acks, a successor
+        may have missed that the key moved, and clients may have changed it at the target."""
+        return key in self.failed_here or (self._core is not None and self._core.settings.write_acks > 0)
 
     def doubted_keys(self, slot: int) -> Collection[bytes]:
         """The keys in doubt of a slot that is open on this primary."""
@@ -156,6 +163,7 @@ class SlotState:
             known = self.in_doubt.get(slot, {})
             for key in keys:
                 known.pop(key, None)
+                self.failed_here.discard(key)
             if not known:
                 self.in_doubt.pop(slot, None)
         self._fences.update(record.fences)

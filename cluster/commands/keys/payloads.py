@@ -100,11 +100,17 @@ def restore_asking(ctx: Context, key: bytes, ttl_text: bytes, payload: bytes, *w
     if len(words) >= 2 and words[-2] == FENCE:
         if words[-1] != RETURNING:
             _pass_fence(ctx, key, words[-1])
-        elif key in ctx.server.slot_state.in_doubt.get(key_slot(key), ()):
-            return OK  # it is a stale copy, which the sender may now delete
+        elif _is_stale_copy(ctx, key):
+            return OK  # the sender may now delete it
         words = words[:-2]
         del ctx.argv[-2:]  # replicas and the AOF get a command that Redis understands
     return restore_(ctx, key, ttl_text, payload, *words)
+
+
+def _is_stale_copy(ctx: Context, key: bytes) -> bool:
+    state = ctx.server.slot_state
+    is_in_doubt = key in state.in_doubt.get(key_slot(key), ())
+    return is_in_doubt and (ctx.db.peek(key) is None or state.may_replace(key))
 
 
 def _pass_fence(ctx: Context, key: bytes, token: bytes) -> None:

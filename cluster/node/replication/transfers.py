@@ -208,7 +208,8 @@ class Transfer:
         ttl_ms = max(1, entry.expire_ms - self._host.world.unix_ms()) if entry.expire_ms else 0
         payload = dump.dump(entry.value, compress=self._host.options.rdbcompression)
         name = b"RESTORE-ASKING" if self._host.options.cluster_enabled else b"RESTORE"
-        replace = [b"REPLACE"] if self._request.replace or is_in_doubt else []
+        is_newer = is_in_doubt and self._host.server.slot_state.may_replace(key)
+        replace = [b"REPLACE"] if self._request.replace or is_newer else []
         return encode_command([name, key, b"%d" % ttl_ms, payload, *replace, *self._fence])
 
     # what comes back
@@ -289,7 +290,10 @@ class Transfer:
             return
         if unclear and (self._target_id or self._slot in core.migrating):
             self._transfers.failed += 1
-            self._host.server.slot_state.doubt(self._slot, unclear)
+            state = self._host.server.slot_state
+            known = state.in_doubt.get(self._slot, ())
+            state.failed_here.update([key for key in unclear if key not in known])
+            state.doubt(self._slot, unclear)
 
     def _end(self, *, keeps_link: bool) -> None:
         if self._is_over:

@@ -201,3 +201,19 @@ def test_a_stale_copy_that_is_moved_back_is_discarded():
     assert run.migrate(KEY, OTHER, source=run.target, target=run.source) == b"OK"
     assert (run.call("GET", KEY), run.call("GET", OTHER)) == (None, b"only at the target")
     assert copies(run.target) == 0
+
+
+def test_without_write_acks_a_successor_that_missed_the_move_keeps_the_targets_copy():
+    run = opened(0)
+    run.cluster.network.cut([run.source.host], [run.source_replica.host])
+    assert run.migrate(KEY) == b"OK"
+    assert run.call("SET", KEY, "new") == b"OK"
+    run.fail_over(run.source, run.source_replica)
+    assert b"BUSYKEY" in run.migrate(KEY, source=run.source_replica)
+
+
+def test_without_write_acks_the_source_replaces_the_copy_of_its_own_failed_migrate():
+    run = timed_out(0)
+    assert run.call("SET", KEY, "new") == b"OK"
+    run.finish()
+    assert run.call("GET", KEY) == b"new"
