@@ -15,6 +15,7 @@ written since the restart.
 
 from __future__ import annotations
 
+from starling.cluster.core import shards
 from starling.cluster.core.effects import ServingChanged
 from starling.cluster.core.in_sync import InSyncSets
 from starling.cluster.core.manual_failover import ManualFailover
@@ -78,7 +79,16 @@ class Restart:
         return {*self._state.followers.of(self._state.me.node_id), *self._in_sync_ids()}
 
     def _in_sync_ids(self) -> set[str]:
-        return {each for each in self._in_sync.holders() if self._state.member(each) is not None}
+        members = (self._state.member(each) for each in self._in_sync.holders())
+        return {peer.node_id for peer in members if peer is not None and not self._has_left(peer)}
+
+    def _has_left(self, peer: Peer) -> bool:
+        """Whether an in-sync replica was reset or moved to another shard, and so will never report. Our view
+        of its role may be old, so it must be up and have had the time to reconnect."""
+        state = self._state
+        is_up = peer.pong_received_ms > self._started_ms and not peer.troubled
+        had_time = state.now_ms - self._started_ms > self._timeout_ms() + STUCK_CONNECT_MS
+        return is_up and had_time and not shards.same_shard(state, peer, state.me)
 
     def replica_reported(self, report: ReplicaReported) -> None:
         state = self._state

@@ -42,3 +42,13 @@ def test_a_replica_that_was_reset_is_not_taken_for_newer_than_a_restarted_primar
     shard.run(1500)
     shard.replicas[1].world.resume()
     shard.assert_nothing_lost()
+
+
+def test_a_restarted_primary_does_not_wait_for_ever_for_an_in_sync_replica_that_was_reset():
+    shard = Shard(cluster_write_acks="1", **AOF)
+    shard.write()
+    assert shard.replica.call("CLUSTER", "RESET") == b"OK"
+    assert shard.replica.call("CLUSTER", "MEET", shard.hosts[1].host, str(PORT)) == b"OK"
+    shard.restart(shard.primary)
+    shard.until(lambda: shard.is_ok(shard.primary), 30_000)
+    assert shard.held_by(shard.primary) == shard.written
