@@ -138,3 +138,13 @@ def test_the_image_has_every_package_and_starts_a_node() -> None:
     assert 'ENTRYPOINT ["starling"]' in text
     assert 'CMD ["node", ' in text
     assert "\nUSER starling\n" in text
+
+
+def test_the_build_context_has_everything_that_the_dockerfile_copies():
+    allowed = (ROOT / ".dockerignore").read_text().split()
+    copies = [
+        line.split() for line in (ROOT / "Dockerfile").read_text().splitlines() if line.startswith("COPY ")
+    ]
+    sources = [name for words in copies for name in words[1:-1]]
+    assert "setup.py" in sources
+    assert [name for name in sources if f"!{name}" not in allowed] == []

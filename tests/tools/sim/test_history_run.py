@@ -9,6 +9,8 @@ import sys
 
 import pytest
 
+from starling.cluster.core.restart import Restart
+from starling.cluster.core.slot_failover import SlotFailover
 from starling.tools.sim import history_operator
 from starling.tools.sim.history_kinds import DEFAULT, select
 from starling.tools.sim.history_run import Outcome, try_history
@@ -24,6 +26,15 @@ def test_no_acknowledged_write_is_lost(first):
 def test_without_write_acks_some_are():
     kinds = select(["partition", "failover"])
     assert any(try_history(seed, 0, kinds).appends.lost for seed in range(1, 20))
+
+
+@pytest.mark.parametrize(
+    ("component", "safeguard"), [(SlotFailover, "_open_marked_slots"), (Restart, "data_loaded")]
+)
+def test_the_loss_is_found_when_a_safeguard_is_removed(monkeypatch, component, safeguard):
+    """A successor forgets the open slots; a restarted primary serves whatever it has loaded."""
+    monkeypatch.setattr(component, safeguard, lambda *_: 0)
+    assert any(outcome.appends.lost or outcome.wrong for outcome in map(try_history, range(1, 41)))
 
 
 def test_a_tool_that_drops_keys_is_found_and_shown(monkeypatch):
@@ -67,7 +78,7 @@ def test_a_seed_has_the_same_history_in_another_process_and_with_a_timeline():
 def test_kinds_are_selected_by_name_and_by_group():
     assert select() == DEFAULT
     assert select(["fix", "pause"]) == {"fix", "pause"}
-    assert select(["all", "partition-admin"], ["wipe"]) == DEFAULT - {"wipe"} | {"partition-admin"}
+    assert select(["all", "wipe-overlap"], ["wipe"]) == DEFAULT - {"wipe"} | {"wipe-overlap"}
     assert select(without=["faults"]) == select(["operations"])
 
 
