@@ -60,7 +60,8 @@ class Recovery:
         state = self._state
         client = HistoryClient(next(self._client_numbers), state, self._operations)
         simulation = state.cluster.simulation
-        end_ms = simulation.now_ms + RECOVERY_MS
+        # A removed node that was added again during a partition blocks add-node until its ban ends.
+        end_ms = simulation.now_ms + RECOVERY_MS + (0 if self._all_know_each_other() else FORGET_BAN_MS)
         state.detail("CHECK", f"reading {'and writing ' if writes else ''}every key")
 
         def body(process: SimProcess) -> None:
@@ -75,6 +76,10 @@ class Recovery:
         self._wait_for(SimProcess(state.cluster, CLIENT_HOST, body))
         if self.keys:
             raise NotRecovered(f"{failure}: {self.keys[0]}: {client.error}")
+
+    def _all_know_each_other(self) -> bool:
+        members = self._state.members()
+        return all(id_of(other) in core_of(host).peers for host in members for other in members)
 
     def _fix(self) -> None:
         self._admin.operator.forget_absent()
