@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
+from typing import TypeVar
 
 from starling.tools.admin.client import AdminError, ServerError, show
 from starling.tools.admin.form import view
@@ -14,6 +15,20 @@ from starling.tools.admin.waiting import wait_until
 from starling.tools.chaos.background import Background
 from starling.tools.testing.cluster import Cluster
 from starling.tools.testing.node import TIMEOUT_S, Node
+
+_T = TypeVar("_T")
+
+
+def _when_loaded(call: Callable[[], _T]) -> _T:
+    """Repeats a call while its node answers LOADING: after a fault, a replica may start a full sync."""
+    results: list[_T] = []
+
+    def attempt() -> str:
+        results.append(call())
+        return ""
+
+    wait_until("a node to load its data", attempt, TIMEOUT_S)
+    return results[0]
 
 
 class Membership:
@@ -74,10 +89,10 @@ class Membership:
     def _keep_or_drop(self, node: Node) -> None:
         """Keeps a node that has joined as a replica or has been promoted. Any other holds nothing unique."""
         node.wait_until_serving()
-        me = view(node.admin)[0]
+        me = _when_loaded(partial(view, node.admin))[0]
         if me.slots or me.importing or (me.primary_id and node in self._joining):
             for other in self._cluster.nodes:
-                other.admin.call("CLUSTER", "MEET", *node.admin.address)
+                _when_loaded(partial(other.admin.call, "CLUSTER", "MEET", *node.admin.address))
             self._cluster.nodes.append(node)
         else:
             node.end()
