@@ -19,6 +19,7 @@ import random
 from collections.abc import Callable
 from dataclasses import dataclass
 
+from starling.cluster.core import shards
 from starling.cluster.core.addresses import Addresses
 from starling.cluster.core.announce import Announcer
 from starling.cluster.core.effects import Address, DataDiscarded, Event, ServingChanged
@@ -312,16 +313,32 @@ class Membership:
         state.save(now=True)
 
     def _remove(self, peer: Peer) -> None:
+        self._pass_on_open_slots(peer)
         self._state.remove(peer)
         self._gossip.forget(peer.node_id)
         self.forgotten(peer.node_id)
         self._slots.drop_peer(peer)
-        for table in (self._state.migrating, self._state.importing):
-            for slot in [slot for slot, node_id in table.items() if node_id == peer.node_id]:
-                del table[slot]
         text = f"Node {peer.node_id} is forgotten"
         self._state.emit(Event("verbose", text, "forgotten", peer.node_id, address=peer.client_address))
         self._state.emit(ServingChanged())
+
+    def _pass_on_open_slots(self, peer: Peer) -> None:
+        """Slots that are open with a forgotten node stay open while its shard has another member, which may
+        have the keys. del-node can forget a replica just as that is promoted."""
+        state = self._state
+        for table in (state.migrating, state.importing):
+            if slots := [slot for slot, node_id in table.items() if node_id == peer.node_id]:
+                rest = [
+                    each
+                    for each in state.members
+                    if each is not peer and shards.same_shard(state, each, peer)
+                ]
+                other = min(rest, key=lambda each: (each.failed, each.is_replica), default=None)
+                for slot in slots:
+                    if other is None:
+                        del table[slot]
+                    else:
+                        table[slot] = other.node_id
 
     def reset(self, order: Reset) -> None:
         """CLUSTER RESET. Raises OrderRefused."""

@@ -298,3 +298,15 @@ def test_shutdown_failover_hands_over_a_first_slot_that_is_being_imported(acks):
     run.until(lambda: not run.target.world.alive)
     assert is_primary(run.target_replica)
     assert_whole(run)
+
+
+@with_and_without_acks
+@pytest.mark.parametrize(("side", "other"), [("source", "target"), ("target", "source")])
+def test_a_slot_stays_open_when_the_other_sides_new_primary_is_forgotten_and_met_again(acks, side, other):
+    run = half_moved(acks)
+    promoted, forgetful = getattr(run, f"{side}_replica"), getattr(run, other)
+    run.fail_over(getattr(run, side), promoted, "manual")
+    assert forgetful.call("CLUSTER", "FORGET", node_id(promoted)) == b"OK"
+    assert forgetful.call("CLUSTER", "MEET", promoted.host, str(PORT)) == b"OK"
+    run.settle()
+    assert_whole(run)
