@@ -31,6 +31,13 @@ def _when_loaded(call: Callable[[], _T]) -> _T:
     return results[0]
 
 
+def _primary_among(shard: list[Node]) -> Node:
+    for node in shard:
+        if view(node.admin)[0].is_primary:
+            return node
+    raise AdminError(f"none of {', '.join(map(str, shard))} has become a primary")
+
+
 class Membership:
     def __init__(self, cluster: Cluster, tell: Callable[[str], None]) -> None:
         self.tool = Background(cluster.access, tell)
@@ -80,10 +87,13 @@ class Membership:
             self._keep_or_drop(node)
         self._joining, self._leaving = [], []
         for node, (old_id, shard) in list(self._wiped.items()):
-            wait_until(f"a replica to take over from {node}", partial(self._listed_owner, old_id), TIMEOUT_S)
+            what = f"a replica to take over from {node}"
+            wait_until(what, partial(self._listed_owner, old_id), TIMEOUT_S)
             self._forget(old_id)
-            self._cluster.wait_ok()
-            self._cluster.join(node, next(one for one in shard if view(one.admin)[0].is_primary))
+            # The wiped node may have been its shard's only replica, so writes may fail until it has rejoined.
+            self._cluster.wait_agreed()
+            primary = _when_loaded(partial(_primary_among, shard))
+            self._cluster.join(node, primary)
             del self._wiped[node]
 
     def _keep_or_drop(self, node: Node) -> None:

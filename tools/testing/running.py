@@ -178,9 +178,13 @@ class RunningCluster:
         """
         self._wait("the cluster to be well", self._ailment, timeout_s)
 
-    def _ailment(self) -> str:
+    def wait_agreed(self) -> None:
+        """As wait_ok(), but a primary may still lack the replicas that it needs to take writes."""
+        self._wait("the nodes to agree", partial(self._ailment, with_writes=False), TIMEOUT_S)
+
+    def _ailment(self, *, with_writes: bool = True) -> str:
         try:
-            return ailment(self._opinions()) or self._refusal()
+            return ailment(self._opinions()) or (self._refusal() if with_writes else "")
         except UnreachableError as error:
             return str(error)
 

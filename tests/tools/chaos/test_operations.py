@@ -86,3 +86,9 @@ def test_files_and_members_of_another_cluster_are_left_alone(starling_cluster, l
     with pytest.raises(AdminError, match="only in a cluster that was started for this"):
         Player(borrowed, print).play(read_scenario([line])[0], None)
     assert all(node.is_running for node in starling_cluster.nodes)
+
+
+@pytest.mark.starling(replicas=1, write_acks=1)
+def test_the_only_replica_of_a_shard_with_write_acks_may_lose_its_folder(fresh_starling_cluster):
+    play(fresh_starling_cluster, ["lose-folder replica-of a"])
+    assert len(fresh_starling_cluster.replicas_of("a")) == 1

@@ -16,6 +16,7 @@ pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("testing")]
 
 FOR_THE_CLUSTER = {"start", "wait_until_serving", "end", "clear", "note_loss", "awaited", "close"}
 FOR_THE_CLUSTER |= {"entry", "shard_of", "has_open_slots", "undo_faults", "start_node", "join", "delete_data"}
+FOR_THE_CLUSTER |= {"wait_agreed"}
 """Methods that tests need not know."""
 
 TESTS = """
