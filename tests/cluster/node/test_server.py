@@ -128,4 +128,5 @@ def test_new_connections_are_kept_alive_as_config_set_says() -> None:
 
 def test_write_acks_hold_from_the_first_moment() -> None:
     raw = Single(cluster_enabled="yes", cluster_write_acks="1").connect()
-    assert raw.send(b"FLUSHALL\r\n", wait_ms=3000).startswith(b"-NOREPLICAS")
+    replies = raw.send(b"CLUSTER ADDSLOTS 0\r\nFLUSHALL\r\n", wait_ms=3000)
+    assert replies.startswith(b"+OK\r\n-NOREPLICAS")
