@@ -71,6 +71,10 @@ class EpochGrants:
             return True
         if self._epoch and state.now_ms < self._next_ms:
             return False
+        if self._epoch and state.now_ms >= self._expires_ms and state.is_ok:
+            # Reachable voters refuse only if they voted in a later epoch about our slots. An election ends
+            # that.
+            self._in_sync.renew_soon()
         # Start over if the epoch is no longer the greatest, or if the grants are too old to count.
         if not self._epoch or self._epoch < state.current_epoch or state.now_ms >= self._expires_ms:
             state.current_epoch += 1

@@ -16,7 +16,8 @@ from starling.protocol.values import value
 @value
 class _Vote:
     epoch: int
-    slots: int
+    slots_by_epoch: tuple[tuple[int, int], ...]
+    """The slots of this vote, and those that only earlier votes for the same candidate were about."""
     at_ms: int
 
 
@@ -32,8 +33,10 @@ class GrantedVotes:
 
     def add(self, primary_id: str, candidate_id: str, epoch: int, slots: int, now_ms: int) -> None:
         votes = self._votes.setdefault(primary_id, {})
-        earlier = votes[candidate_id].slots if candidate_id in votes else 0
-        votes[candidate_id] = _Vote(epoch, slots | earlier, now_ms)
+        # Slots that have left the shard since keep their earlier epoch, or their new owner would be fenced.
+        earlier = votes[candidate_id].slots_by_epoch if candidate_id in votes else ()
+        kept = [(at, left) for at, voted in earlier if (left := voted & ~slots)]
+        votes[candidate_id] = _Vote(epoch, (*kept, (epoch, slots)), now_ms)
 
     def knows(self, primary_id: str) -> bool:
         return primary_id in self._votes
@@ -60,7 +63,7 @@ class GrantedVotes:
 
     def last_epoch_for_slots(self, slots: int) -> int:
         votes = (vote for each in self._votes.values() for vote in each.values())
-        return max((vote.epoch for vote in votes if vote.slots & slots), default=0)
+        return max((at for vote in votes for at, voted in vote.slots_by_epoch if voted & slots), default=0)
 
     def has_rival(self, primary: Peer, candidate_id: str, since_ms: int) -> bool:
         """Whether another replica got our vote after `since_ms` and may still replace the primary with it.

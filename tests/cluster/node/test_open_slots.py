@@ -310,3 +310,27 @@ def test_a_slot_stays_open_when_the_other_sides_new_primary_is_forgotten_and_met
     assert forgetful.call("CLUSTER", "MEET", promoted.host, str(PORT)) == b"OK"
     run.settle()
     assert_whole(run)
+
+
+def test_votes_about_slots_that_have_left_a_shard_do_not_block_their_new_owner():
+    run = half_moved(1)
+    run.fail_over(run.source, run.source_replica, "manual")
+    run.fail_over(run.source_replica, run.source, "manual")
+    run.finish()
+    run.fail_over(run.source, run.source_replica, "manual")
+    assert run.target.call("CLUSTER", "SETSLOT", "1", "IMPORTING", node_id(run.source_replica)) == b"OK"
+    assert run.target.call("CLUSTER", "SETSLOT", "1", "NODE", node_id(run.target)) == b"OK"
+
+
+def test_a_target_that_is_refused_an_epoch_has_itself_elected():
+    run = half_moved(1)
+    for voter in (run.source, run.third):
+        core = voter.node.core
+        slots = core.peers[node_id(run.target)].owned
+        core._records._votes.add("0" * 40, "1" * 40, core.current_epoch + 1, slots, 0)
+    assert run.migrate(OTHER) == b"OK"
+    assert run.third.call("CLUSTER", "BUMPEPOCH").startswith((b"BUMPED", b"STILL"))
+    run.settle()
+    run.target.call("CLUSTER", "SETSLOT", "0", "NODE", node_id(run.target))
+    run.until(lambda: run.owners() == {node_id(run.target)})
+    assert_whole(run)
