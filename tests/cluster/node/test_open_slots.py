@@ -318,6 +318,8 @@ def test_votes_about_slots_that_have_left_a_shard_do_not_block_their_new_owner()
     run.fail_over(run.source_replica, run.source, "manual")
     run.finish()
     run.fail_over(run.source, run.source_replica, "manual")
+    voter = run.third.node.core
+    assert not voter._records.has_voted_against(voter.peers[node_id(run.target)])
     assert run.target.call("CLUSTER", "SETSLOT", "1", "IMPORTING", node_id(run.source_replica)) == b"OK"
     assert run.target.call("CLUSTER", "SETSLOT", "1", "NODE", node_id(run.target)) == b"OK"
 
