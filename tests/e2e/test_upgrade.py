@@ -116,7 +116,9 @@ class MixedCluster(RunningCluster):
 
     def fail_over_to(self, port):
         with self._spaced_failover():
-            self.client(port).call("CLUSTER", "FAILOVER")
+            # A replica that has just restarted refuses until its primary has answered on the cluster bus.
+            request = [("CLUSTER", "FAILOVER")]
+            self.until("the failover to start", lambda: self.client(port).pipeline(request) == [b"OK"])
             self.until(f"port {port} to take over", lambda: bool(self.myself(port).slots))
         self.wait_until_ok()
 
