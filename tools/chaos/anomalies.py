@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Literal, NamedTuple
 
-from starling.tools.sim.history import (
+from starling.tools.sim.linearizability import (
     ACQUIRE,
     DELETE,
     INCREMENT,

@@ -21,7 +21,7 @@ from starling.tools.admin.slots import SLOT_COUNT
 from starling.tools.admin.waiting import InVainError, wait_until
 from starling.tools.chaos.anomalies import Anomaly, anomalies
 from starling.tools.chaos.router import RefusedError, Router
-from starling.tools.sim.history import (
+from starling.tools.sim.linearizability import (
     ACQUIRE,
     APPEND,
     DELETE,

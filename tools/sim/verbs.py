@@ -16,11 +16,11 @@ from rich.table import Table
 
 from starling.tools.drawing import require_matplotlib
 from starling.tools.output import complain, out, say
-from starling.tools.sim import history_kinds
 from starling.tools.sim.faults import Broken, try_seed
 from starling.tools.sim.figures import Answer, answers, rows_at, sizes
-from starling.tools.sim.history_run import Outcome as HistoryOutcome
-from starling.tools.sim.history_run import try_history
+from starling.tools.sim.history import kinds as history_kinds
+from starling.tools.sim.history.run import Outcome as HistoryOutcome
+from starling.tools.sim.history.run import try_history
 from starling.tools.sim.measure import Case, Outcome, with_seed
 from starling.tools.sim.plot import save as save_plot
 from starling.tools.sim.power import POLICIES, try_power_cuts

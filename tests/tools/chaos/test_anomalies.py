@@ -3,7 +3,7 @@ from __future__ import annotations
 import pytest
 
 from starling.tools.chaos.anomalies import anomalies
-from starling.tools.sim.history import NEVER_US, Operation
+from starling.tools.sim.linearizability import NEVER_US, Operation
 
 
 def kinds(*steps):

@@ -11,9 +11,9 @@ import pytest
 
 from starling.cluster.core.restart import Restart
 from starling.cluster.core.slot_failover import SlotFailover
-from starling.tools.sim import history_operator
-from starling.tools.sim.history_kinds import DEFAULT, select
-from starling.tools.sim.history_run import Outcome, try_history
+from starling.tools.sim.history import operator
+from starling.tools.sim.history.kinds import DEFAULT, select
+from starling.tools.sim.history.run import Outcome, try_history
 
 
 @pytest.mark.parametrize("first", [1, 6])
@@ -43,7 +43,7 @@ def test_a_tool_that_drops_keys_is_found_and_shown(monkeypatch):
             [("CLUSTER", "SETSLOT", slot, "NODE", target.id), ("CLUSTER", "BUMPEPOCH")]
         )
 
-    monkeypatch.setattr(history_operator.redis_cli, "move_slot", move_without_keys)
+    monkeypatch.setattr(operator.redis_cli, "move_slot", move_without_keys)
     outcome = try_history(1, kinds=select(["cli-reshard"]), with_timeline=True)
     assert outcome.appends.lost
     assert {"counter", "list"} <= {key.partition("}")[2] for key in outcome.wrong}
@@ -54,8 +54,8 @@ def test_a_fix_that_leaves_a_slot_open_is_found(monkeypatch):
     def only_open(cluster, slot, source, target, *_options):
         cluster.client(target).call("CLUSTER", "SETSLOT", slot, "IMPORTING", source.id)
 
-    monkeypatch.setattr(history_operator.redis_cli, "move_slot", only_open)
-    monkeypatch.setattr(history_operator, "fix", lambda *_arguments: None)
+    monkeypatch.setattr(operator.redis_cli, "move_slot", only_open)
+    monkeypatch.setattr(operator, "fix", lambda *_arguments: None)
     assert try_history(1, kinds=select(["cli-reshard"])).reason.startswith("open after fix")
 
 
@@ -63,13 +63,13 @@ def test_keys_that_only_fix_makes_reachable_are_found(monkeypatch):
     def unassign(cluster, slot, source, *_options):
         cluster.client(source).call("CLUSTER", "DELSLOTS", slot)
 
-    monkeypatch.setattr(history_operator.redis_cli, "move_slot", unassign)
-    monkeypatch.setattr("starling.tools.sim.history_recovery.RECOVERY_MS", 1000)
+    monkeypatch.setattr(operator.redis_cli, "move_slot", unassign)
+    monkeypatch.setattr("starling.tools.sim.history.recovery.RECOVERY_MS", 1000)
     assert "unreachable without fix" in try_history(1, kinds=select(["cli-reshard"])).reason
 
 
 def test_a_seed_has_the_same_history_in_another_process_and_with_a_timeline():
-    code = "from starling.tools.sim.history_run import try_history; print(try_history(3).trace_hash)"
+    code = "from starling.tools.sim.history.run import try_history; print(try_history(3).trace_hash)"
     environment = os.environ | {"PYTHONHASHSEED": "1", "PYTHONPATH": os.pathsep.join(sys.path)}
     printed = subprocess.check_output([sys.executable, "-c", code], env=environment, text=True)
     assert try_history(3, with_timeline=True).trace_hash == printed.strip()

@@ -10,8 +10,8 @@ from typer.testing import CliRunner
 
 from starling.tools.admin.client import AdminError
 from starling.tools.sim.faults import Broken
-from starling.tools.sim.history import Appends
-from starling.tools.sim.history_run import Outcome
+from starling.tools.sim.history.run import Outcome
+from starling.tools.sim.linearizability import Appends
 from starling.tools.sim.verbs import app, shown
 
 

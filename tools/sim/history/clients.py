@@ -11,7 +11,8 @@ from typing import Any
 from starling.protocol.keyslot import key_slot
 from starling.tools.admin.client import Client, ServerError, UnreachableError, Word
 from starling.tools.sim.cluster import PORT
-from starling.tools.sim.history import (
+from starling.tools.sim.history.state import RunState
+from starling.tools.sim.linearizability import (
     ACQUIRE,
     APPEND,
     DELETE,
@@ -23,7 +24,6 @@ from starling.tools.sim.history import (
     WRITE,
     Operation,
 )
-from starling.tools.sim.history_state import RunState
 from starling.tools.sim.process import SimProcess
 
 CLIENT_HOST = "10.9.9.9"

@@ -3,8 +3,8 @@
 import pytest
 
 from starling.tools.sim.cluster import SimCluster
-from starling.tools.sim.history_redundancy import is_redundant
-from starling.tools.sim.history_state import RunState
+from starling.tools.sim.history.redundancy import is_redundant
+from starling.tools.sim.history.state import RunState
 
 
 @pytest.fixture

@@ -13,7 +13,14 @@ from dataclasses import dataclass, field, replace
 
 from starling.protocol.keyslot import key_slot
 from starling.tools.sim.cluster import PORT, NoReplyError, SimCluster
-from starling.tools.sim.history import (
+from starling.tools.sim.history.admin import Admin
+from starling.tools.sim.history.clients import CLIENT_HOST, HistoryClient
+from starling.tools.sim.history.faults import Faults
+from starling.tools.sim.history.kinds import DEFAULT
+from starling.tools.sim.history.recovery import NotRecovered, Recovery
+from starling.tools.sim.history.state import NODE_TIMEOUT_MS, RunState, core_of, id_of
+from starling.tools.sim.history.timeline import timeline
+from starling.tools.sim.linearizability import (
     NEVER_US,
     READ_LIST,
     Appends,
@@ -22,13 +29,6 @@ from starling.tools.sim.history import (
     first_violation,
     wrong_keys,
 )
-from starling.tools.sim.history_admin import Admin
-from starling.tools.sim.history_clients import CLIENT_HOST, HistoryClient
-from starling.tools.sim.history_faults import Faults
-from starling.tools.sim.history_kinds import DEFAULT
-from starling.tools.sim.history_recovery import NotRecovered, Recovery
-from starling.tools.sim.history_state import NODE_TIMEOUT_MS, RunState, core_of, id_of
-from starling.tools.sim.history_timeline import timeline
 from starling.tools.sim.process import SimProcess
 
 DURATION_MS = 5000

@@ -6,8 +6,8 @@ import re
 from collections.abc import Collection, Iterable
 
 from starling.tools.sim.clock import START_US
-from starling.tools.sim.history import NEVER_US, Operation
-from starling.tools.sim.history_state import RunState, id_of
+from starling.tools.sim.history.state import RunState, id_of
+from starling.tools.sim.linearizability import NEVER_US, Operation
 
 _LOG_LINE = re.compile(r"(\d+) (\S+) \d+:(\w) \d+ \w+ \d+ [\d:.]+ (.*)")
 _NODE_ID = re.compile(r"\b[0-9a-f]{40}\b")

@@ -7,8 +7,8 @@ from functools import partial
 
 from starling.cluster.node.clients.ports import StartError
 from starling.tools.sim.cluster import SimHost
-from starling.tools.sim.history_redundancy import is_redundant, is_replaceable
-from starling.tools.sim.history_state import ADMIN_HOST, RunState, core_of, id_of
+from starling.tools.sim.history.redundancy import is_redundant, is_replaceable
+from starling.tools.sim.history.state import ADMIN_HOST, RunState, core_of, id_of
 from starling.tools.sim.network import Conditions
 
 _NODES_CONF = "nodes.conf"

@@ -7,7 +7,7 @@ import random
 
 import pytest
 
-from starling.tools.sim.history import (
+from starling.tools.sim.linearizability import (
     ACQUIRE,
     APPEND,
     DELETE,

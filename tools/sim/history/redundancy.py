@@ -6,7 +6,7 @@ cluster-write-acks promises nothing when all holders of a write fail at once, so
 from __future__ import annotations
 
 from starling.tools.sim.cluster import SimHost
-from starling.tools.sim.history_state import RunState, core_of, id_of
+from starling.tools.sim.history.state import RunState, core_of, id_of
 
 
 def is_redundant(state: RunState, host: SimHost) -> bool:

@@ -8,9 +8,9 @@ from functools import partial
 
 from starling.protocol.resp.reader import ReplyReader
 from starling.tools.admin.client import AdminError
-from starling.tools.sim.history_faults import Faults
-from starling.tools.sim.history_operator import Operator
-from starling.tools.sim.history_state import ADMIN_HOST, RunState, open_slots
+from starling.tools.sim.history.faults import Faults
+from starling.tools.sim.history.operator import Operator
+from starling.tools.sim.history.state import ADMIN_HOST, RunState, open_slots
 from starling.tools.sim.process import SimProcess
 
 _SHOWN_CHARACTERS = 200
