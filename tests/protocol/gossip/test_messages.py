@@ -3,6 +3,8 @@ from __future__ import annotations
 from starling.protocol.gossip import codec
 from starling.protocol.gossip import messages as bus
 
+SENDER, SUBJECT = "ab" * 20, "cd" * 20
+
 
 def test_a_fact_is_known_by_its_kind_and_its_subject() -> None:
     assert bus.fact_key(bus.DoubtFact("a" * 40, 1)) == (5, "a" * 40)
@@ -13,3 +15,64 @@ def test_each_kind_of_message_has_its_own_name() -> None:
     names = [layout.kind.kind for layout in codec._LAYOUTS.values() if layout.kind is not bus.ShardBatch]
     assert len(set(names)) == len(names)
     assert "" not in names
+
+
+def test_wire_numbers_and_kind_names_are_stable() -> None:
+    """The numbers are on the wire, and CLUSTER INFO, the metrics and scenario files use the names."""
+    assert {number: layout.kind.kind for number, layout in codec._LAYOUTS.items()} == {
+        3: "ping",
+        4: "pong",
+        5: "ping-req",
+        6: "vouch",
+        7: "rumor",
+        8: "receipt",
+        9: "auth-req",
+        10: "auth-ack",
+        11: "update",
+        14: "mfstart",
+        15: "mfoffset",
+        17: "publishshard",
+        18: "ballots",
+        19: "publish",
+        20: "publish-ack",
+        21: "view-req",
+        22: "view",
+        23: "auth-nack",
+        24: "insync",
+        25: "insync-ack",
+        26: "hollow",
+        27: "hollow-ack",
+        29: "meet",
+        30: "welcome",
+        31: "sought",
+        32: "mfask",
+        33: "ceded",
+        40: "migrating",
+        41: "epoch-req",
+        42: "epoch-ack",
+        43: "auth-end",
+        45: "publishshard",
+    }
+    assert bus.UnknownMessage.kind == "unknown"
+
+
+def test_field_order_on_the_wire_is_stable() -> None:
+    for message, body in (
+        (bus.Hollow(SENDER, 5), ""),
+        (bus.HollowAnswer(SENDER, 5, True), "01"),
+        (bus.Vouch(SENDER, 5, SUBJECT), SUBJECT),
+        (bus.Sought(SENDER, 5, SUBJECT, "h"), f"{SUBJECT} 01 68"),
+        (bus.Ceded(SENDER, 5, 0b110), "0001 0001 0002"),
+        (bus.PublishReceipt(SENDER, 5, 1, 2), f"{1:016x} {2:016x}"),
+        (bus.InSyncReceipt(SENDER, 5, 1, 2, True, 3, ()), f"{1:016x} {2:016x} 01 {3:016x} 00000000"),
+        (bus.Receipts(SENDER, 5, 1, 2, (bus.Receipt(True, 3),)), f"00000001 00000002 00000001 01 {3:016x}"),
+        (
+            bus.Rumors(SENDER, 5, 1, (bus.Rumor(bus.FailFact(SUBJECT, 2, 3, 4, 5), 6, 7),)),
+            f"00000001 00000001 04 {SUBJECT} {2:016x} 00000003 {4:016x} 0001 05 00000006 {7:016x} 00",
+        ),
+        (
+            bus.Ballots(SENDER, 5, 1, 2, (bus.Cut(3, (bus.Ballot(SUBJECT, 4, 5, 6),)),)),
+            f"{1:016x} 00000002 00000001 0001 03 00000001 {SUBJECT} {4:016x} 00000005 00000006",
+        ),
+    ):
+        assert codec.encode(message)[54:] == bytes.fromhex(body)
