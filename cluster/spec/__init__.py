@@ -1,1 +1,3 @@
-"""What is declared once: commands, options, errors, metrics."""
+"""Declarations that the other layers share: commands, configuration directives, error replies and version
+numbers.
+"""

@@ -7,6 +7,6 @@ cdef long long SHORT_USEC
 cdef class CommandStats:
     cdef public long long calls, rejected_calls, failed_calls, spent_ns
     cdef dict _durations
-    cdef long long[32] _latest  # SHORT_USEC
+    cdef long long[32] _latest  # The length must equal SHORT_USEC.
 
     cpdef count(self, long long usec)

@@ -1,12 +1,14 @@
-"""A command is declared once, here; everything that is said of it elsewhere is derived from the declaration.
+"""The `@command` decorator and the command table.
+
+Arity, key positions, ACL categories and the output of COMMAND are all derived from one declaration:
 
     @command("HSET", "key {field value}+", group="hash", since="2.0.0",
              flags="WRITE DENYOOM FAST", keys="RW UPDATE", complexity="O(1) per field")
     def hset(ctx: Context, key: bytes, *pairs: bytes) -> Reply:
-        '''Creates or modifies the value of a field in a hash.'''
+        '''Sets fields of a hash.'''
 
-A handler gets the context and the arguments after the command's own words. `CLUSTER MEET` declares a
-subcommand.
+A handler receives the context and the arguments that follow the command name. A name with a space, such as
+`CLUSTER MEET`, declares a subcommand.
 
 Source: https://redis.io/docs/latest/commands/command/ and the key specifications page beside it.
 """
@@ -44,11 +46,10 @@ _CATEGORY_OF_GROUP = {
 
 @dataclass(frozen=True, slots=True)
 class KeySpec:
-    """Where some of a command's keys stand, and what is done to them.
+    """A Redis key specification: where some of a command's keys are, and how the command uses them.
 
-    `begin` is ("index", position) or ("keyword", word, start from); `find` is ("range", last key, step,
-    limit) or ("keynum", keynum index, first key, step), as Redis's key specifications have them; None is
-    "unknown".
+    `begin` is ("index", position) or ("keyword", keyword, start from). `find` is ("range", last key, step,
+    limit) or ("keynum", keynum index, first key, step). None means "unknown".
     """
 
     flags: tuple[str, ...]
@@ -58,11 +59,11 @@ class KeySpec:
 
     @property
     def is_range(self) -> bool:
-        """Whether the keys are always at the same places."""
+        """Whether the keys form a range that starts at a fixed index."""
         return bool(self.begin and self.begin[0] == "index" and self.find and self.find[0] == "range")
 
     def positions(self, argv: list[bytes]) -> list[int]:
-        """The indexes of this spec's keys in a request; empty where the request has none."""
+        """Returns the indexes of this specification's keys in a request, or an empty list if it has none."""
         start = self._start(argv)
         if start is None or start >= len(argv) or self.find is None:
             return []
@@ -83,10 +84,10 @@ class KeySpec:
             return None
         if self.begin[0] == "index":
             return int(self.begin[1])
-        word, start_from = str(self.begin[1]).encode().lower(), int(self.begin[2])
-        places = range(start_from, len(argv)) if start_from > 0 else range(len(argv) + start_from, 0, -1)
-        for index in places:
-            if argv[index].lower() == word:
+        token, start_from = str(self.begin[1]).encode().lower(), int(self.begin[2])
+        indexes = range(start_from, len(argv)) if start_from > 0 else range(len(argv) + start_from, 0, -1)
+        for index in indexes:
+            if argv[index].lower() == token:
                 return index + 1
         return None
 
@@ -103,11 +104,11 @@ class KeySpec:
 
 
 SHORT_USEC = 32
-"""Most calls take less, and are first counted in an array: to look into a dict for each takes time."""
+"""Durations below this are counted in an array, because most calls are short and a dict lookup is slower."""
 
 
 class CommandStats:
-    """What INFO commandstats counts for one command."""
+    """One command's counters for INFO commandstats and latencystats."""
 
     __slots__ = ("_durations", "_latest", "calls", "failed_calls", "rejected_calls", "spent_ns")
 
@@ -120,7 +121,7 @@ class CommandStats:
         self._latest = list(bytes(SHORT_USEC))
 
     def count(self, usec: int) -> None:
-        """A call took so many whole microseconds."""
+        """Records the duration of one call, in whole microseconds."""
         if usec < SHORT_USEC:
             self._latest[usec] += 1
         else:
@@ -128,12 +129,12 @@ class CommandStats:
 
     @property
     def usec(self) -> float:
-        """What all calls have taken."""
+        """The total duration of all calls, in microseconds."""
         return self.spent_ns / 1000
 
     @property
     def durations(self) -> dict[int, int]:
-        """How many calls took so many whole microseconds."""
+        """The latency histogram: the number of calls for each duration in whole microseconds."""
         for usec in range(SHORT_USEC):
             if self._latest[usec]:
                 self._durations[usec] = self._durations.get(usec, 0) + self._latest[usec]
@@ -157,7 +158,7 @@ class CommandSpec:
     acl_text: str = ""
     tips: tuple[str, ...] = ()
     history: tuple[tuple[str, str], ...] = ()
-    arity_given: int | None = None
+    declared_arity: int | None = None
     doc_flags: tuple[str, ...] = ()
     replaced_by: str = ""
     deprecated_since: str = ""
@@ -168,35 +169,38 @@ class CommandSpec:
 
     @cached_property
     def arguments(self) -> tuple[Argument, ...]:
-        """The parsed syntax."""
+        """The arguments parsed from the declared syntax."""
         return syntax.parse(self.syntax_text)
 
     @cached_property
     def arity(self) -> int:
-        """As COMMAND INFO has it: negative for a minimum."""
-        if self.arity_given is not None:
-            return self.arity_given
+        """The arity that COMMAND INFO reports. A negative value is a minimum."""
+        if self.declared_arity is not None:
+            return self.declared_arity
         if self.subcommands:
             return -2
         return syntax.arity(self.arguments, self.name.count("|") + 1)
 
     @cached_property
     def key_specs(self) -> tuple[KeySpec, ...]:
-        """The key specifications: from the syntax where the keys' places follow from it."""
+        """The key specifications. Positions come from the syntax unless the declaration gives them."""
         parts = [part.strip() for part in self.key_text.split(";") if part.strip()]
         return tuple(self._key_spec(index, part) for index, part in enumerate(parts))
 
     @cached_property
     def writes(self) -> bool:
-        """Whether it may change data."""
+        """Whether the command has the WRITE flag."""
         return "write" in self.flags
 
     @cached_property
     def categories(self) -> tuple[str, ...]:
-        """ACL categories without the @, sorted: those that follow from group and flags, and those of the
-        declaration, where `-KEYSPACE` says that one does not hold."""
-        declared = {word.lower() for word in self.acl_text.split()}
-        found = {word for word in declared if not word.startswith("-")}
+        """The sorted ACL categories, without the @.
+
+        They are those implied by the group and flags, plus the declared ones. A declared `-KEYSPACE` removes
+        that category.
+        """
+        declared = {token.lower() for token in self.acl_text.split()}
+        found = {token for token in declared if not token.startswith("-")}
         own = _CATEGORY_OF_GROUP.get(self.group)
         names_its_own = found.intersection(_CATEGORY_OF_GROUP.values())
         if own and self.handler is not None and not names_its_own:
@@ -210,32 +214,32 @@ class CommandSpec:
         if "readonly" in self.flags and "scripting" not in found:
             found.add("read")
         found.add("fast" if "fast" in self.flags else "slow")
-        return tuple(sorted(word for word in found if f"-{word}" not in declared))
+        return tuple(sorted(token for token in found if f"-{token}" not in declared))
 
     @property
     def words_min(self) -> int:
-        """The words of its shortest request."""
+        """The minimum length of a request, including the command name."""
         return abs(self.arity)
 
     @property
     def words_exact(self) -> bool:
-        """Whether a request may have no more than `words_min`."""
+        """Whether a request must have exactly `argc_min` arguments."""
         return self.arity > 0
 
-    def takes(self, words: int) -> bool:
-        """Whether a request of so many words has a right arity."""
-        return words == self.words_min or (words > self.words_min and not self.words_exact)
+    def takes(self, argc: int) -> bool:
+        """Returns whether a request of this length satisfies the arity."""
+        return argc == self.words_min or (argc > self.words_min and not self.words_exact)
 
     @property
     def is_movable(self) -> bool:
-        """Whether `key_range` cannot say where all keys are."""
+        """Whether the command has Redis's `movablekeys` flag: `key_range` does not cover all its keys."""
         return self.key_finder is not None or not all(spec.is_range for spec in self.key_specs)
 
     @cached_property
     def key_range(self) -> tuple[int, int, int]:
-        """First key, last key (negative: from the end) and step: as much as clients of old can understand.
+        """The legacy key range of COMMAND INFO: first key, last key (negative counts from the end) and step.
 
-        Several specifications make one range when each begins right behind the one before.
+        Adjacent key specifications are merged into one range.
         """
         first = last = 0
         step = 1
@@ -252,7 +256,7 @@ class CommandSpec:
 
     @cached_property
     def single_key(self) -> int:
-        """The index of the one key that this command always has; 0 where that cannot be said beforehand."""
+        """The index of the key if the command always has exactly one at a fixed position, otherwise 0."""
         if self.key_finder is None and len(self.key_specs) == 1:
             spec = self.key_specs[0]
             if spec.begin is not None and spec.begin[0] == "index" and spec.find == ("range", 0, 1, 0):
@@ -260,32 +264,35 @@ class CommandSpec:
         return 0
 
     def keys(self, argv: list[bytes]) -> list[bytes]:
-        """The keys that a request names, in order."""
+        """Returns the keys of a request, in order."""
         return [argv[index] for index in self.key_positions(argv)]
 
     def key_positions(self, argv: list[bytes]) -> list[int]:
-        """The indexes of the keys that a request names, in order."""
+        """Returns the indexes of a request's keys, in order."""
         if self.key_finder is not None:
             return self.key_finder(argv)
         found: list[int] = []
         for spec in self.key_specs:
             positions = spec.positions(argv)
             if not positions and spec.find is not None and spec.find[0] == "keynum":
-                return []  # a wrong number of keys: the command will say so, wherever it is sent
+                return []  # Invalid numkeys: any node can run the command and reply with the error.
             found += positions
         return found
 
     def flagged_keys(self, argv: list[bytes]) -> list[tuple[int, tuple[str, ...]]]:
-        """As key_positions(), each with what this very request does to the key. One that only
-        `key_finder` finds stands behind an option, and has the flags of the last specification."""
-        flags = {place: each.flags for each in self.key_specs for place in each.positions(argv)}
-        places = self.key_positions(argv)
+        """Returns each key's index with its access flags for this request.
+
+        A key that only `key_finder` finds follows an option such as STORE, and gets the flags of the last key
+        specification.
+        """
+        flags = {index: each.flags for each in self.key_specs for index in each.positions(argv)}
+        indexes = self.key_positions(argv)
         if self.key_flags is not None:
-            flags = dict.fromkeys(places, _key_flags(self.key_flags(argv)))
-        return [(place, flags.get(place) or self.key_specs[-1].flags) for place in places]
+            flags = dict.fromkeys(indexes, _key_flags(self.key_flags(argv)))
+        return [(index, flags.get(index) or self.key_specs[-1].flags) for index in indexes]
 
     def _key_spec(self, index: int, text: str) -> KeySpec:
-        """Reads "RW ACCESS", "RO ACCESS @ index:2 keynum:0,1,1", "OW @ keyword:STORE,6 range:0,1,0"."""
+        """Parses "RW ACCESS", "RO ACCESS @ index:2 keynum:0,1,1" or "OW @ keyword:STORE,6 range:0,1,0"."""
         head, _, notes = text.partition("#")
         flag_text, _, where = head.partition("@")
         flags = _key_flags(flag_text)
@@ -313,7 +320,7 @@ class CommandSpec:
 
 
 def _key_flags(text: str) -> tuple[str, ...]:
-    return tuple(word if word in ("RO", "RW", "OW", "RM") else word.lower() for word in text.split())
+    return tuple(token if token in ("RO", "RW", "OW", "RM") else token.lower() for token in text.split())
 
 
 def _begin(text: str) -> tuple[Any, ...] | None:
@@ -322,8 +329,8 @@ def _begin(text: str) -> tuple[Any, ...] | None:
         return None
     if kind == "index":
         return ("index", int(rest))
-    word, _, start = rest.partition(",")
-    return ("keyword", word, int(start))
+    token, _, start = rest.partition(",")
+    return ("keyword", token, int(start))
 
 
 def _find(text: str) -> tuple[int | str, ...] | None:
@@ -334,13 +341,13 @@ def _find(text: str) -> tuple[int | str, ...] | None:
 
 
 HIDDEN_FLAGS = frozenset(("may_replicate", "protected", "runs_scripts"))
-"""Flags that steer the engine and that COMMAND does not show."""
+"""Flags that only the engine uses. COMMAND does not show them."""
 
 
 def _flags(text: str) -> tuple[frozenset[str], frozenset[str]]:
-    """Those shown, those hidden."""
-    words = frozenset(text.lower().split())
-    return words - HIDDEN_FLAGS, words & HIDDEN_FLAGS
+    """Splits declared flags into those that COMMAND shows and the hidden ones."""
+    flags = frozenset(text.lower().split())
+    return flags - HIDDEN_FLAGS, flags & HIDDEN_FLAGS
 
 
 COMMANDS: dict[bytes, CommandSpec] = {}
@@ -366,9 +373,10 @@ def command(
     key_finder: Callable[[list[bytes]], list[int]] | None = None,
     key_flags: Callable[[list[bytes]], str] | None = None,
 ) -> Callable[[_H], _H]:
-    """Declares the decorated function as a command's handler; its docstring's first line is the summary.
+    """Declares the decorated function as a command's handler. Its docstring's first line is the summary.
 
-    `key_flags` is for a key (the last one, where there are more) to which not every request does the same.
+    `key_flags` computes the access flags of the keys from the request, for commands such as SET whose access
+    depends on an option.
     """
 
     def declare(handler: _H) -> _H:
@@ -404,7 +412,7 @@ def command(
 def container(
     name: str, summary: str, *, group: str, since: str, flags: str = "", doc_flags: tuple[str, ...] = ()
 ) -> None:
-    """Declares a command that has subcommands and does nothing by itself, such as CLUSTER. Before them."""
+    """Declares a command that only has subcommands, such as CLUSTER. Call it before declaring them."""
     shown, hidden = _flags(flags)
     spec = CommandSpec(
         name.lower(),
@@ -415,7 +423,7 @@ def container(
         shown,
         "Depends on subcommand.",
         summary,
-        arity_given=-2,
+        declared_arity=-2,
         doc_flags=doc_flags,
         hidden_flags=hidden,
     )
@@ -423,7 +431,7 @@ def container(
 
 
 def add(spec: CommandSpec) -> None:
-    """Puts a command in the table; a second one of the same name is a mistake of ours."""
+    """Adds a command to the command table. Raises ValueError if the name is already declared."""
     parent, _, child = spec.name.encode().partition(b"|")
     table = COMMANDS[parent].subcommands if child else COMMANDS
     key = child or parent

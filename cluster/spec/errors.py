@@ -1,4 +1,4 @@
-"""Every error text that a client can see, as Redis 7.0 words it."""
+"""Error replies that several commands share, worded as in Redis 7.0, and helpers to build them."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from starling.protocol.resp.types import ErrorReply
 
 
 class CommandError(Exception):
-    """Raised by a handler or a gate; the engine replies with `reply` and nothing has changed."""
+    """Raised by a handler or a pre-execution check. The engine sends `reply` to the client."""
 
     def __init__(self, reply: str | bytes) -> None:
         super().__init__(reply)
@@ -20,3 +20,11 @@ NOT_A_FLOAT = "ERR value is not a valid float"
 NO_SUCH_KEY = "ERR no such key"
 OUT_OF_RANGE = "ERR index out of range"
 LOADING = "LOADING Redis is loading the dataset in memory"
+
+SHOWN_BYTES = 128
+"""An error reply quotes at most this many bytes of an argument or a request."""
+
+
+def printed(argument: bytes, bytes_max: int | None = None) -> bytes:
+    """Cuts an argument at its first NUL or at `bytes_max`, as C's printf does in Redis's errors."""
+    return argument.partition(b"\0")[0][:bytes_max]

@@ -1,7 +1,7 @@
-"""The kinds of directives: how a value is read from words, checked, and shown again.
+"""The value types of configuration directives: how each is parsed, validated and formatted.
 
-Source: https://redis.io/docs/latest/operate/oss_and_stack/management/config-file/ ; error texts as Redis 7.0
-gives them.
+Source: https://redis.io/docs/latest/operate/oss_and_stack/management/config-file/. Error messages match Redis
+7.0.
 """
 
 from __future__ import annotations
@@ -21,11 +21,11 @@ _INTEGER = re.compile(r"-?\d{1,20}")
 
 
 class OptionError(Exception):
-    """A value that a directive does not take; str() is Redis's reason."""
+    """An invalid value for a directive. The message is the reason that Redis gives."""
 
 
 def parse_memory(text: str) -> int | None:
-    """Bytes of "100mb", "1k" (1000), "1kb" (1024), 0 of ""; None where it is no such thing."""
+    """Returns the bytes in "100mb", "1k" (1000), "1kb" (1024) or "" (0). Returns None for invalid text."""
     match = _MEMORY.fullmatch(text.lower())
     if match is None or match[2] not in _UNITS:
         return None
@@ -33,12 +33,17 @@ def parse_memory(text: str) -> int | None:
 
 
 class Option(Generic[T]):
-    """One directive. The attribute's name is the directive's, unless `name` says otherwise.
+    """A configuration directive, named after its attribute unless `name` is given.
 
-    `immutable`: only at the start. `protected`: CONFIG SET needs enable-protected-configs. `while_loading`:
-    CONFIG SET takes it while data is being loaded as well. `hidden`: CONFIG GET shows it by its very name
-    only. `several`: takes more than one word. `alias`: its older name. Values live in the instance's own
-    dict, which comes before a descriptor that only reads: reading one costs what a plain attribute does.
+    - `immutable`: can be set only at startup.
+    - `protected`: CONFIG SET requires enable-protected-configs.
+    - `while_loading`: CONFIG SET accepts it while the dataset is loading.
+    - `hidden`: CONFIG GET shows it for its exact name, but not for a pattern.
+    - `several`: the value can have more than one argument.
+    - `alias`: an older name that still works.
+
+    Values are stored in the instance's __dict__, which takes precedence over this non-data descriptor, so
+    reading one costs no more than a plain attribute.
     """
 
     several = False
@@ -78,53 +83,53 @@ class Option(Generic[T]):
     def __get__(self, instance: object | None, owner: type) -> Option[T] | T:
         return self if instance is None else self.default
 
-    def parse(self, words: list[str]) -> T:
-        """The value that these words say. Raises OptionError."""
+    def parse(self, args: list[str]) -> T:
+        """Converts the directive's arguments to its value. Raises OptionError."""
         raise NotImplementedError
 
-    def add(self, present: T | None, words: list[str]) -> T:
-        """A further line in the same file, after `present`; most directives go by the last line."""
+    def add(self, present: T | None, args: list[str]) -> T:
+        """Applies another config file line to the `present` value. By default the last line wins."""
         del present
-        return self.parse(words)
+        return self.parse(args)
 
     def show(self, value: T) -> str:
-        """As CONFIG GET has it."""
+        """Formats a value for CONFIG GET."""
         return str(value)
 
     def lines(self, value: T) -> list[str]:
-        """The lines that say this value in a file, without the directive's name."""
+        """Formats a value as config file lines, without the directive's name."""
         return [quote(self.show(value))]
 
 
 def quote(text: str) -> str:
-    """A word as a config file needs it."""
+    """Quotes an argument for a config file, if it needs quoting."""
     if text and not re.search(r"[^!#-&(-\[\]-~]", text):
         return text
     escaped = text.replace("\\", "\\\\").replace('"', '\\"').replace("\n", "\\n").replace("\r", "\\r")
     return f'"{escaped}"'
 
 
-def _one(words: list[str]) -> str:
-    if len(words) != 1:
+def _single(args: list[str]) -> str:
+    if len(args) != 1:
         raise OptionError("wrong number of arguments")
-    return words[0]
+    return args[0]
 
 
 class Boolean(Option[bool]):
-    """yes or no."""
+    """A directive whose value is yes or no."""
 
-    def parse(self, words: list[str]) -> bool:
-        word = _one(words).lower()
-        if word not in ("yes", "no"):
+    def parse(self, args: list[str]) -> bool:
+        arg = _single(args).lower()
+        if arg not in ("yes", "no"):
             raise OptionError("argument must be 'yes' or 'no'")
-        return word == "yes"
+        return arg == "yes"
 
     def show(self, value: bool) -> str:
         return "yes" if value else "no"
 
 
 class Integer(Option[int]):
-    """A whole number within bounds. What is taken but beyond `least` or `most` means these."""
+    """An integer from `low` to `high`. An accepted value is then clamped to `least` and `most`."""
 
     def __init__(
         self,
@@ -142,11 +147,11 @@ class Integer(Option[int]):
         self.least = low if least is None else least
         self.most = high if most is None else most
 
-    def parse(self, words: list[str]) -> int:
-        word = _one(words)
-        if not _INTEGER.fullmatch(word) or not -LONG_MAX - 1 <= int(word) <= LONG_MAX:
+    def parse(self, args: list[str]) -> int:
+        arg = _single(args)
+        if not _INTEGER.fullmatch(arg) or not -LONG_MAX - 1 <= int(arg) <= LONG_MAX:
             raise OptionError("argument couldn't be parsed into an integer")
-        return self.bounded(int(word))
+        return self.bounded(int(arg))
 
     def bounded(self, value: int) -> int:
         if not self.low <= value <= self.high:
@@ -154,8 +159,8 @@ class Integer(Option[int]):
         return min(max(value, self.least), self.most)
 
 
-class OffOrLong(Integer):
-    """A duration: 0 is none, and a short one counts as `least`."""
+class OptionalDuration(Integer):
+    """A duration where 0 means off and any other value is raised to at least `least`."""
 
     def __init__(self, least: int, **rest: Any) -> None:
         super().__init__(0, least=least, **rest)
@@ -165,13 +170,13 @@ class OffOrLong(Integer):
 
 
 class Octal(Integer):
-    """A file mode."""
+    """An octal file mode."""
 
-    def parse(self, words: list[str]) -> int:
-        word = _one(words)
-        if not re.fullmatch(r"[0-7]{1,8}", word):
+    def parse(self, args: list[str]) -> int:
+        arg = _single(args)
+        if not re.fullmatch(r"[0-7]{1,8}", arg):
             raise OptionError("argument couldn't be parsed as an octal number")
-        value = int(word, 8)
+        value = int(arg, 8)
         if value > self.high:
             raise OptionError(f"argument must be between {self.low:o} and {self.high:o} inclusive")
         return value
@@ -181,30 +186,30 @@ class Octal(Integer):
 
 
 class Memory(Integer):
-    """Bytes, with an optional unit."""
+    """A size in bytes, with an optional unit such as mb."""
 
     def __init__(self, default: int, low: int = 0, high: int = LONG_MAX, **rest: Any) -> None:
         super().__init__(default, low, high, **rest)
 
-    def parse(self, words: list[str]) -> int:
-        value = parse_memory(_one(words))
+    def parse(self, args: list[str]) -> int:
+        value = parse_memory(_single(args))
         if value is None:
             raise OptionError("argument must be a memory value")
         return self.bounded(value)
 
 
 class MemoryOrPercent(Option[int]):
-    """Bytes, or a negative number: that many percent of maxmemory."""
+    """A size in bytes or a percentage of maxmemory. A percentage is stored as a negative number."""
 
-    def parse(self, words: list[str]) -> int:
-        word = _one(words)
-        if word.endswith("%"):
-            if not re.fullmatch(r"\d{1,18}%", word):
+    def parse(self, args: list[str]) -> int:
+        arg = _single(args)
+        if arg.endswith("%"):
+            if not re.fullmatch(r"\d{1,18}%", arg):
                 raise OptionError("argument must be a memory or percent value")
-            if int(word[:-1]) > 100:
+            if int(arg[:-1]) > 100:
                 raise OptionError("percentage argument must be less or equal to 100")
-            return -int(word[:-1])
-        value = parse_memory(word)
+            return -int(arg[:-1])
+        value = parse_memory(arg)
         if value is None:
             raise OptionError("argument must be a memory or percent value")
         return min(value, LONG_MAX)
@@ -214,8 +219,10 @@ class MemoryOrPercent(Option[int]):
 
 
 class Choice(Option[str]):
-    """One of some words; several of them, in any order, when `combines`. `check` gives the reason why they
-    will not do together, or None."""
+    """One of a fixed set of keywords, or several in any order if `combines` is set.
+
+    `check` returns an error message for an invalid combination, or None.
+    """
 
     def __init__(
         self,
@@ -231,11 +238,11 @@ class Choice(Option[str]):
         self.check = check
         self.several = combines
 
-    def parse(self, words: list[str]) -> str:
-        lowered = [word.lower() for word in words]
+    def parse(self, args: list[str]) -> str:
+        lowered = [arg.lower() for arg in args]
         if not self.several:
-            _one(words)
-        if not lowered or any(word not in self.choices for word in lowered):
+            _single(args)
+        if not lowered or any(arg not in self.choices for arg in lowered):
             raise OptionError(f"argument(s) must be one of the following: {', '.join(self.choices)}")
         reason = self.check(lowered) if self.check else None
         if reason:
@@ -247,7 +254,7 @@ class Choice(Option[str]):
 
 
 class Text(Option[str]):
-    """Any word; `check` gives the reason why one will not do, or None."""
+    """A string. `check` returns an error message for an invalid one, or None."""
 
     def __init__(
         self, default: str = "", *, check: Callable[[str], str | None] | None = None, **rest: Any
@@ -255,22 +262,22 @@ class Text(Option[str]):
         super().__init__(default, **rest)
         self.check = check
 
-    def parse(self, words: list[str]) -> str:
-        word = _one(words)
-        reason = self.check(word) if self.check else None
+    def parse(self, args: list[str]) -> str:
+        arg = _single(args)
+        reason = self.check(arg) if self.check else None
         if reason:
             raise OptionError(reason)
-        return word
+        return arg
 
 
 class File(Text):
-    """A file's name, or a folder's. To set the same again has an effect: what is there may be new."""
+    """A file or directory path. Setting the same path again counts as a change, so that it is reloaded."""
 
     is_reference = True
 
 
-class Words(Option[tuple[str, ...]]):
-    """A list of words, such as bind's addresses. `check` looks at the whole list."""
+class TextList(Option[tuple[str, ...]]):
+    """A list of strings, such as the addresses of `bind`. `check` validates the whole list."""
 
     several = True
 
@@ -284,8 +291,8 @@ class Words(Option[tuple[str, ...]]):
         super().__init__(default, **rest)
         self.check = check
 
-    def parse(self, words: list[str]) -> tuple[str, ...]:
-        value = () if words == [""] else tuple(words)
+    def parse(self, args: list[str]) -> tuple[str, ...]:
+        value = () if args == [""] else tuple(args)
         reason = self.check(value) if self.check else None
         if reason:
             raise OptionError(reason)
@@ -295,31 +302,31 @@ class Words(Option[tuple[str, ...]]):
         return " ".join(value)
 
     def lines(self, value: tuple[str, ...]) -> list[str]:
-        return [" ".join(quote(word) for word in value) or '""']
+        return [" ".join(quote(arg) for arg in value) or '""']
 
 
 class SavePoints(Option[tuple[tuple[int, int], ...]]):
-    """Pairs of seconds and changes; a file's lines add up."""
+    """The (seconds, changes) pairs of `save`. Several lines in a config file accumulate."""
 
     several = True
 
-    def parse(self, words: list[str]) -> tuple[tuple[int, int], ...]:
-        if words in ([], [""]):
+    def parse(self, args: list[str]) -> tuple[tuple[int, int], ...]:
+        if args in ([], [""]):
             return ()
-        if len(words) % 2 or not all(_INTEGER.fullmatch(word) for word in words):
+        if len(args) % 2 or not all(_INTEGER.fullmatch(arg) for arg in args):
             raise OptionError("Invalid save parameters")
-        pairs = tuple((int(words[at]), int(words[at + 1])) for at in range(0, len(words), 2))
+        pairs = tuple((int(args[at]), int(args[at + 1])) for at in range(0, len(args), 2))
         if any(seconds < 1 or changes < 0 for seconds, changes in pairs):
             raise OptionError("Invalid save parameters")
         return pairs
 
     def add(
-        self, present: tuple[tuple[int, int], ...] | None, words: list[str]
+        self, present: tuple[tuple[int, int], ...] | None, args: list[str]
     ) -> tuple[tuple[int, int], ...]:
-        if not words:
-            return present or ()  # a bare `save` only takes the default's place
-        further = self.parse(words)
-        return (present or ()) + further if further else ()
+        if not args:
+            return present or ()  # A bare `save` only removes the default save points.
+        added = self.parse(args)
+        return (present or ()) + added if added else ()
 
     def show(self, value: tuple[tuple[int, int], ...]) -> str:
         return " ".join(f"{seconds} {changes}" for seconds, changes in value)
@@ -329,7 +336,7 @@ class SavePoints(Option[tuple[tuple[int, int], ...]]):
 
 
 class BufferLimit(NamedTuple):
-    """A client class's limits on output that it has not read: at once, or for so many seconds; 0 is none."""
+    """The output buffer limits of a client class: hard, and soft for a duration. 0 means no limit."""
 
     hard_bytes: int
     soft_bytes: int
@@ -340,29 +347,28 @@ Limits = dict[str, BufferLimit]
 
 
 class BufferLimits(Option[Limits]):
-    """Per client class: hard limit, soft limit (bytes), soft seconds. Each setting changes the classes it
-    names."""
+    """The value of client-output-buffer-limit. Each setting changes only the client classes that it names."""
 
     several = True
     _classes = {"normal": "normal", "slave": "slave", "replica": "slave", "pubsub": "pubsub"}
 
-    def parse(self, words: list[str]) -> Limits:
-        return self.add(None, words)
+    def parse(self, args: list[str]) -> Limits:
+        return self.add(None, args)
 
-    def add(self, present: Limits | None, words: list[str]) -> Limits:
-        if len(words) % 4:
+    def add(self, present: Limits | None, args: list[str]) -> Limits:
+        if len(args) % 4:
             raise OptionError("Wrong number of arguments in buffer limit configuration.")
         limits = dict(self.default if present is None else present)
-        for at in range(0, len(words), 4):
-            kind = self._classes.get(words[at].lower())
+        for at in range(0, len(args), 4):
+            kind = self._classes.get(args[at].lower())
             if kind is None:
                 raise OptionError("Invalid client class specified in buffer limit configuration.")
-            hard, soft = parse_memory(words[at + 1]), parse_memory(words[at + 2])
-            if hard is None or soft is None or not re.fullmatch(r"\d{1,18}", words[at + 3]):
+            hard, soft = parse_memory(args[at + 1]), parse_memory(args[at + 2])
+            if hard is None or soft is None or not re.fullmatch(r"\d{1,18}", args[at + 3]):
                 raise OptionError(
                     "Error in hard, soft or soft_seconds setting in buffer limit configuration."
                 )
-            limits[kind] = BufferLimit(hard, soft, int(words[at + 3]))
+            limits[kind] = BufferLimit(hard, soft, int(args[at + 3]))
         return limits
 
     def show(self, value: Limits) -> str:
@@ -373,32 +379,32 @@ class BufferLimits(Option[Limits]):
 
 
 class Events(Option[str]):
-    """Classes of keyspace events, kept in Redis's canonical order."""
+    """The event classes of notify-keyspace-events, kept in Redis's canonical order."""
 
     _all = "g$lshzxetd"
 
-    def parse(self, words: list[str]) -> str:
-        word = _one(words)
-        if any(letter not in "Ag$lshzxeKEtmdn" for letter in word):
+    def parse(self, args: list[str]) -> str:
+        arg = _single(args)
+        if any(letter not in "Ag$lshzxeKEtmdn" for letter in arg):
             raise OptionError("Invalid event class character. Use 'Ag$lshzxeKEtmdn'.")
-        given = set(word) | (set(self._all) if "A" in word else set())
+        given = set(arg) | (set(self._all) if "A" in arg else set())
         classes = "A" if given >= set(self._all) else "".join(x for x in self._all if x in given)
         return classes + "".join(x for x in "KEmn" if x in given)
 
 
-class Followed(Option[tuple[str, int] | None]):
-    """The primary to follow: host and port, or "no one"."""
+class PrimaryAddress(Option[tuple[str, int] | None]):
+    """The value of replicaof: the primary's host and port, or "no one"."""
 
     several = True
 
-    def parse(self, words: list[str]) -> tuple[str, int] | None:
-        if len(words) != 2:
+    def parse(self, args: list[str]) -> tuple[str, int] | None:
+        if len(args) != 2:
             raise OptionError("wrong number of arguments")
-        if [word.lower() for word in words] == ["no", "one"]:
+        if [arg.lower() for arg in args] == ["no", "one"]:
             return None
-        if not re.fullmatch(r"\d{1,5}", words[1]) or not 0 < int(words[1]) <= 65535:
+        if not re.fullmatch(r"\d{1,5}", args[1]) or not 0 < int(args[1]) <= 65535:
             raise OptionError("Invalid master port")
-        return words[0], int(words[1])
+        return args[0], int(args[1])
 
     def show(self, value: tuple[str, int] | None) -> str:
         return "" if value is None else f"{value[0]} {value[1]}"
@@ -408,29 +414,32 @@ class Followed(Option[tuple[str, int] | None]):
 
 
 class Lines(Option[tuple[tuple[str, ...], ...]]):
-    """A directive that may stand many times in a file, is no CONFIG parameter, and takes so many words.
-    `refusal` says why there is nothing that it could do here: a node must not run as if it had done it."""
+    """A repeatable directive, such as `include`, that is not visible to CONFIG GET or CONFIG SET.
+
+    If `refusal` is set, the directive is unsupported and fails with that message, because ignoring it would
+    mislead the operator.
+    """
 
     several = True
     shown = False
 
-    def __init__(self, words_min: int, words_max: int | None = None, *, refusal: str = "") -> None:
+    def __init__(self, args_min: int, args_max: int | None = None, *, refusal: str = "") -> None:
         super().__init__((), immutable=True)
         self.refusal = refusal
-        self.words_min = words_min
-        self.words_max = words_max
+        self.args_min = args_min
+        self.args_max = args_max
 
-    def parse(self, words: list[str]) -> tuple[tuple[str, ...], ...]:
-        return self.add((), words)
+    def parse(self, args: list[str]) -> tuple[tuple[str, ...], ...]:
+        return self.add((), args)
 
     def add(
-        self, present: tuple[tuple[str, ...], ...] | None, words: list[str]
+        self, present: tuple[tuple[str, ...], ...] | None, args: list[str]
     ) -> tuple[tuple[str, ...], ...]:
-        if len(words) < self.words_min or (self.words_max is not None and len(words) > self.words_max):
+        if len(args) < self.args_min or (self.args_max is not None and len(args) > self.args_max):
             raise OptionError("Bad directive or wrong number of arguments")
         if self.refusal:
             raise OptionError(self.refusal)
-        return (*(present or ()), tuple(words))
+        return (*(present or ()), tuple(args))
 
     def lines(self, value: tuple[tuple[str, ...], ...]) -> list[str]:
-        return [" ".join(quote(word) for word in words) for words in value]
+        return [" ".join(quote(arg) for arg in args) for args in value]

@@ -1,15 +1,16 @@
-"""The little language in which a command declares its arguments.
+"""The syntax in which a command declares its arguments.
 
     key value [NX | XX] [GET] [expiration={EX seconds:integer | KEEPTTL}]
 
-A lowercase word is an argument (`name:type`; "key" and names ending in key are keys, all else a string unless
-it says otherwise). An UPPERCASE word, or a 'quoted' one, is a literal token; before an argument or a group it
-belongs to it. `{...}` groups, `(...)` makes a block even of one argument, `[...]` is optional, `|` inside a
-group separates alternatives, a trailing `+` repeats (the token too when it is written `TOKEN+`), and `name=`
-before a group names it.
+- A lowercase name is an argument, optionally typed as `name:type`. Names that end in "key" default to keys,
+  and all others to strings.
+- An UPPERCASE or 'quoted' name is a literal token. It belongs to the argument or group that follows it.
+- `{...}` groups, `(...)` makes a block even of one argument, and `[...]` is optional.
+- `|` separates the alternatives of a group, and `name=` before a group names it.
+- A trailing `+` repeats an argument. `TOKEN+` repeats the token with it.
 
-Keys belong to key specifications in their order, one each; `name:type@2` says that an argument belongs to
-another: LCS has two keys of one specification, SORT patterns that lead to keys.
+Keys map to the command's key specifications in order, one each. `name:type@2` selects a specification
+explicitly: LCS has two keys in one specification, and SORT has patterns that lead to keys.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ _LEXEME = re.compile(r"\s*(?:([\w-]+)=(?=[\[{(A-Z'])|('[^']*'|[\w:.\-/#*@]+)|([\
 
 
 KINDS = frozenset(("string", "integer", "double", "key", "pattern", "unix-time"))
-"""The types of an argument that is one word."""
+"""The types of a simple argument, which has no children."""
 
 
 @dataclass(slots=True)
@@ -43,20 +44,20 @@ class Argument:
     key_spec: int | None = None
 
     def words_min(self) -> int:
-        """The least number of words this takes up."""
+        """Returns the minimum number of request arguments that this one consumes."""
         if self.optional:
             return 0
-        return self._words(min)
+        return self._argc(min)
 
     def is_fixed(self) -> bool:
-        """Whether it always takes up the same number of words."""
+        """Returns whether it always consumes the same number of request arguments."""
         if self.optional or self.multiple:
             return False
-        if self.kind == "oneof" and self._words(min) != self._words(max):
+        if self.kind == "oneof" and self._argc(min) != self._argc(max):
             return False
         return all(child.is_fixed() for child in self.children)
 
-    def _words(self, choose: object) -> int:
+    def _argc(self, choose: object) -> int:
         inner = [child.words_min() for child in self.children]
         own = 0
         if self.kind == "oneof":
@@ -69,7 +70,7 @@ class Argument:
 
 
 class SyntaxMistake(Exception):
-    """A declaration that does not parse: a mistake of ours, found at import."""
+    """A command's declared syntax is invalid. This is a bug in the declaration."""
 
 
 class _Parser:
@@ -102,7 +103,7 @@ class _Parser:
         return False
 
     def sequence(self, ends: str) -> list[list[Argument]]:
-        """Alternatives up to one of `ends` ("" for the end of the text), each a list of arguments."""
+        """Parses alternatives, each a list of arguments, up to one of `ends` or the end of the text."""
         alternatives: list[list[Argument]] = [[]]
         while True:
             kind, text = self.peek()
@@ -119,40 +120,40 @@ class _Parser:
             name = self.take()[1]
         kind, text = self.take()
         if kind == "word" and _is_token(text):
-            made = self.after_token(text.strip("'"))
+            parsed = self.after_token(text.strip("'"))
         elif kind == "word":
-            made = _word(text)
+            parsed = _simple_argument(text)
         elif text == "{":
-            made = _fold(self.sequence("}"))
+            parsed = _fold(self.sequence("}"))
             self.close("}")
         elif text == "(":
-            made = _block(self.sequence(")")[0])
+            parsed = _block(self.sequence(")")[0])
             self.close(")")
         elif text == "[":
-            made = _fold(self.sequence("]"))
+            parsed = _fold(self.sequence("]"))
             self.close("]")
-            made.optional = True
+            parsed.optional = True
         else:
             raise SyntaxMistake(f"{text!r} in {self.text!r}")
         if self.accept("+"):
-            made.multiple = True
+            parsed.multiple = True
         if name:
-            made.name = name
-        return made
+            parsed.name = name
+        return parsed
 
     def after_token(self, token: str) -> Argument:
         repeats_token = self.accept("+")
         kind, text = self.peek()
         if (kind == "word" and not _is_token(text)) or (kind == "mark" and text in "{("):
-            made = self.argument()
-            if made.token is None:
-                if made.kind in ("block", "oneof") and made.name == made.children[0].name:
-                    made.name = token.lower()
-                made.token = token
-                made.multiple_token = repeats_token
-                made.multiple = made.multiple or repeats_token
-                return made
-            return Argument(token.lower(), "block", token, children=(made,))
+            parsed = self.argument()
+            if parsed.token is None:
+                if parsed.kind in ("block", "oneof") and parsed.name == parsed.children[0].name:
+                    parsed.name = token.lower()
+                parsed.token = token
+                parsed.multiple_token = repeats_token
+                parsed.multiple = parsed.multiple or repeats_token
+                return parsed
+            return Argument(token.lower(), "block", token, children=(parsed,))
         return Argument(token.lower(), "pure-token", token, multiple=repeats_token)
 
     def close(self, mark: str) -> None:
@@ -164,7 +165,7 @@ def _is_token(text: str) -> bool:
     return text.startswith("'") or (text.upper() == text and not text.islower())
 
 
-def _word(text: str) -> Argument:
+def _simple_argument(text: str) -> Argument:
     text, _, key_spec = text.partition("@")
     name, _, kind = text.rpartition(":")
     if kind not in KINDS or not name:
@@ -178,8 +179,7 @@ def _block(row: list[Argument]) -> Argument:
 
 
 def _fold(alternatives: list[list[Argument]]) -> Argument:
-    """A group as one argument: itself when it holds one, a block of several, a oneof where there are
-    choices."""
+    """Folds a group into one argument: its only member, a block of several, or a oneof of alternatives."""
     choices = [row[0] if len(row) == 1 else _block(row) for row in alternatives]
     if len(choices) == 1:
         return choices[0]
@@ -187,7 +187,7 @@ def _fold(alternatives: list[list[Argument]]) -> Argument:
 
 
 def parse(text: str) -> tuple[Argument, ...]:
-    """The arguments that a syntax text declares. Raises SyntaxMistake."""
+    """Parses a syntax declaration into its arguments. Raises InvalidSyntax."""
     parser = _Parser(text)
     alternatives = parser.sequence("")
     if parser.peek()[0] != "end":
@@ -197,7 +197,7 @@ def parse(text: str) -> tuple[Argument, ...]:
     return (_fold(alternatives),)
 
 
-def arity(arguments: tuple[Argument, ...], words_before: int) -> int:
-    """Redis's arity: the number of words with the command's own, negative when it is a minimum."""
-    count = words_before + sum(argument.words_min() for argument in arguments)
+def arity(arguments: tuple[Argument, ...], name_length: int) -> int:
+    """Returns Redis's arity: the request length including the command name, negative for a minimum."""
+    count = name_length + sum(argument.words_min() for argument in arguments)
     return count if all(argument.is_fixed() for argument in arguments) else -count

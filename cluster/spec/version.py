@@ -1,8 +1,8 @@
-"""Which Starling this is, and which Redis clients may take it for."""
+"""Starling's version, and the Redis version that it reports to clients."""
 
 from __future__ import annotations
 
 STARLING_VERSION = "0.1.0"
 REDIS_VERSION = "7.0.15"
 REDIS_VERSION_NUMBER = 0x0007000F
-"""The same as scripts compare it: a byte for each part."""
+"""REDIS_VERSION as scripts see it in redis.REDIS_VERSION_NUM, with one byte for each part."""

@@ -1,4 +1,4 @@
-"""The twin of cluster/spec/command.py."""
+"""Tests the arity, key positions and ACL categories that are derived from a command's declaration."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def _spec(name: bytes) -> CommandSpec:
     ],
 )
 def test_keys_follow_from_the_declaration(line: bytes, keys: list[bytes]) -> None:
-    argv = [b"" if word == b'""' else word for word in line.split()]
+    argv = [b"" if arg == b'""' else arg for arg in line.split()]
     assert _spec(argv[0]).keys(argv) == keys
 
 
@@ -35,7 +35,7 @@ def test_keys_follow_from_the_declaration(line: bytes, keys: list[bytes]) -> Non
     ("name", "arity", "single_key"),
     [(b"get", 2, 1), (b"set", -3, 1), (b"mset", -3, 0), (b"ping", -1, 0), (b"config", -2, 0)],
 )
-def test_arity_and_the_one_key(name: bytes, arity: int, single_key: int) -> None:
+def test_arity_and_single_key_index(name: bytes, arity: int, single_key: int) -> None:
     spec = _spec(name)
     assert (spec.arity, spec.single_key) == (arity, single_key)
     assert spec.takes(abs(arity))
@@ -49,14 +49,14 @@ def test_categories_follow_from_group_and_flags() -> None:
     assert _spec(b"blpop").categories == ("blocking", "list", "slow", "write")
 
 
-def test_a_keyword_is_searched_from_the_end_where_the_spec_says_so() -> None:
+def test_a_negative_start_searches_the_keyword_from_the_end() -> None:
     spec = KeySpec(("RO",), ("keyword", "KEYS", -2), ("range", -1, 1, 0))
     argv = b"x keys keys a b".split()
     assert spec.positions(argv) == [3, 4]
     assert spec.positions(b"x a b".split()) == []
 
 
-def test_every_command_is_told_of_in_our_own_words() -> None:
+def test_every_command_has_a_summary_and_a_handler_or_subcommands() -> None:
     specs = [each for spec in COMMANDS.values() for each in (spec, *spec.subcommands.values())]
     assert not [each.name for each in specs if not each.summary or each.summary.endswith(".")]
     assert not [each.name for each in specs if each.handler is None and not each.subcommands]

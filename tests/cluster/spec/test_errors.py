@@ -1,26 +1,31 @@
-"""The twin of cluster/spec/errors.py."""
+"""Tests the shared error replies and their helpers."""
 
 from __future__ import annotations
 
 import pytest
 
 from starling.cluster.spec import errors
-from starling.cluster.spec.errors import CommandError
+from starling.cluster.spec.errors import CommandError, printed
 from starling.protocol.resp.types import ErrorReply
 
-TEXTS = [text for name, text in vars(errors).items() if name.isupper()]
+TEXTS = [text for name, text in vars(errors).items() if name.isupper() and isinstance(text, str)]
 
 
 @pytest.mark.parametrize("given", ["ERR caf\u00e9", "ERR caf\u00e9".encode()])
-def test_a_refusal_is_its_reply(given: str | bytes) -> None:
+def test_command_error_encodes_its_reply(given: str | bytes) -> None:
     reply = CommandError(given).reply
     assert type(reply) is ErrorReply
     assert reply == "ERR caf\u00e9".encode()
 
 
 @pytest.mark.parametrize("text", TEXTS)
-def test_a_text_begins_with_its_code_and_is_one_line(text: str) -> None:
+def test_error_replies_start_with_a_code_and_have_one_line(text: str) -> None:
     code, _, rest = text.partition(" ")
     assert code.isupper()
     assert rest
     assert "\n" not in text
+
+
+def test_a_quoted_argument_ends_at_nul_or_the_limit() -> None:
+    assert printed(b"a\0b") == b"a"
+    assert printed(b"abc\0d", 2) == b"ab"

@@ -1,4 +1,4 @@
-"""The twin of cluster/spec/option_kinds.py."""
+"""Tests how directive values are parsed, validated and formatted."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from starling.cluster.spec.option_kinds import (
     Memory,
     MemoryOrPercent,
     Octal,
-    OffOrLong,
+    OptionalDuration,
     OptionError,
     parse_memory,
     quote,
@@ -39,7 +39,7 @@ def test_memory_units(text: str, size: int) -> None:
 
 
 @pytest.mark.parametrize("text", ["x", "1x", "1 k", "1.5g"])
-def test_what_is_no_amount_of_memory(text: str) -> None:
+def test_invalid_memory_values(text: str) -> None:
     assert parse_memory(text) is None
 
 
@@ -49,14 +49,14 @@ def test_what_is_no_amount_of_memory(text: str) -> None:
         (Boolean(False), "YES", True, "yes"),
         (Integer(0, -1, 9), "-1", -1, "-1"),
         (Octal(0, 0, 0o777), "700", 0o700, "700"),
-        (OffOrLong(200), "5", 200, "200"),
-        (OffOrLong(200), "0", 0, "0"),
+        (OptionalDuration(200), "5", 200, "200"),
+        (OptionalDuration(200), "0", 0, "0"),
         (Memory(0), "1kb", 1024, "1024"),
         (MemoryOrPercent(0), "25%", -25, "25%"),
         (MemoryOrPercent(0), "1k", 1000, "1000"),
     ],
 )
-def test_values_and_how_they_are_shown(
+def test_values_are_parsed_and_formatted(
     option: Boolean | Integer | MemoryOrPercent, word: str, value: int, shown: str
 ) -> None:
     assert (option.parse([word]), option.show(value)) == (value, shown)  # type: ignore[arg-type]
@@ -75,12 +75,14 @@ def test_values_and_how_they_are_shown(
         (MemoryOrPercent(0), ["101%"], "percentage argument must be less or equal to 100"),
     ],
 )
-def test_refusals(option: Boolean | Integer | MemoryOrPercent, words: list[str], reason: str) -> None:
+def test_invalid_values_give_the_reason(
+    option: Boolean | Integer | MemoryOrPercent, words: list[str], reason: str
+) -> None:
     with pytest.raises(OptionError) as refusal:
         option.parse(words)
     assert str(refusal.value) == reason
 
 
 @given(st.text(st.characters(min_codepoint=32, max_codepoint=126), max_size=20))
-def test_a_quoted_word_is_read_as_it_was(text: str) -> None:
+def test_quoting_round_trips(text: str) -> None:
     assert split_words(quote(text).encode()) == [text.encode()]

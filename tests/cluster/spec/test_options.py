@@ -2,21 +2,16 @@ from __future__ import annotations
 
 import pytest
 
+from starling.cluster.spec.directives import STARLING_ONLY
 from starling.cluster.spec.option_kinds import Lines, OptionError, Text
 from starling.cluster.spec.options import BY_NAME, DIRECTIVES, ChangeRefused, Options, UnknownOption
 from tests.support.oracle import Oracle
 
 OWN_CHOICE = b", failover"
-"""Of shutdown-on-sigterm and -sigint, as in Valkey."""
+"""The value that Starling, like Valkey, adds to shutdown-on-sigterm and shutdown-on-sigint."""
 
 REDIS_8_6 = {"stream-idmp-duration", "stream-idmp-maxsize"}
-OWN = {
-    "cluster-gossip-fanout",
-    "cluster-secret",
-    "cluster-write-acks",
-    "cluster-write-acks-timeout-ms",
-    "metrics-port",
-} | REDIS_8_6
+OWN = STARLING_ONLY - {"load-library"} | REDIS_8_6
 OTHER_DEFAULT = {"repl-diskless-sync-delay"}
 GIVEN_TO_THE_ORACLE = {"port", "bind", "dir", "save", "enable-debug-command", "pidfile", "daemonize"}
 
@@ -39,7 +34,7 @@ def test_names_and_defaults_are_those_of_redis(oracle: Oracle) -> None:
 @pytest.mark.parametrize(
     "value", ["x y", "99999999999999999999999", "-5000000000", "maybe", "save nosave now"]
 )
-def test_refusals_are_those_of_redis(oracle: Oracle, value: str) -> None:
+def test_config_set_errors_match_redis(oracle: Oracle, value: str) -> None:
     unsigned = {"maxmemory-clients", "maxmemory", "cluster-link-sendbuf-limit"}
     for name, option in BY_NAME.items():
         if name in OWN | unsigned | {"bind", "port", "tls-port"} or isinstance(option, Text | Lines):
@@ -60,7 +55,7 @@ def test_an_option_is_a_typed_attribute() -> None:
     assert (options.port, Options().port) == (7000, 6379)
 
 
-def test_lines_of_a_file_add_up_where_redis_adds_them_up() -> None:
+def test_save_and_buffer_limit_lines_accumulate() -> None:
     options = Options()
     options.set("save", ["900", "1"])
     options.set("SAVE", ["60", "10", "30", "5"])
@@ -89,7 +84,7 @@ def test_lines_of_a_file_add_up_where_redis_adds_them_up() -> None:
         ("cluster-secret", ["a" * 16] * 9, "At most 8 cluster-secrets"),
     ],
 )
-def test_bad_lines_are_refused_with_redis_words(name: str, values: list[str], reason: str) -> None:
+def test_invalid_lines_get_the_redis_error(name: str, values: list[str], reason: str) -> None:
     options = Options()
     with pytest.raises(OptionError, match=reason) as caught:
         options.set(name, values)
@@ -107,14 +102,14 @@ def test_change_is_all_or_nothing() -> None:
     assert options.change({"maxmemory": "1024mb", "hz": "11"}) == ["hz"]
 
 
-def test_a_file_of_the_same_name_may_have_become_another() -> None:
+def test_setting_the_same_file_path_counts_as_a_change() -> None:
     options = Options()
     settings = {"tls-cert-file": "node.crt", "maxclients": "7"}
     assert options.change(settings) == ["tls-cert-file", "maxclients"]
     assert options.change(settings) == ["tls-cert-file"]
 
 
-def test_what_may_not_change_while_running() -> None:
+def test_immutable_and_protected_directives_are_refused() -> None:
     options = Options()
     with pytest.raises(ChangeRefused, match="can't set immutable config"):
         options.change({"cluster-enabled": "yes"})
@@ -160,7 +155,7 @@ def test_events_come_in_canonical_order() -> None:
 
 
 @pytest.mark.parametrize("word", ["my host", "a" * 256, "caf\xe9", "a\nb"])
-def test_what_no_frame_can_carry_is_not_announced(word: str) -> None:
+def test_invalid_announced_addresses_are_refused(word: str) -> None:
     for name in ("cluster-announce-ip", "cluster-announce-hostname"):
         with pytest.raises(ChangeRefused):
             Options().change({name: word})

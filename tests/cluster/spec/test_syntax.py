@@ -1,4 +1,4 @@
-"""The little language in which commands declare their arguments."""
+"""Tests the syntax in which commands declare their arguments."""
 
 from __future__ import annotations
 
@@ -7,12 +7,12 @@ import pytest
 from starling.cluster.spec.syntax import Argument, SyntaxMistake, arity, parse
 
 
-def test_plain_words() -> None:
+def test_simple_arguments() -> None:
     key, count, value = parse("key count:integer value")
     assert (key.kind, count.kind, value.kind) == ("key", "integer", "string")
 
 
-def test_tokens_belong_to_what_follows() -> None:
+def test_a_token_belongs_to_the_next_argument() -> None:
     (expiration,) = parse("expiration=[EX seconds:integer | KEEPTTL]")
     assert (expiration.name, expiration.kind, expiration.optional) == ("expiration", "oneof", True)
     seconds, keep = expiration.children
@@ -31,7 +31,7 @@ def test_a_token_repeats_with_its_argument() -> None:
     assert (get.token, get.multiple, get.multiple_token, get.optional) == ("GET", True, True, True)
 
 
-def test_a_key_specification_is_named_where_order_does_not_tell() -> None:
+def test_an_argument_can_select_its_key_specification() -> None:
     first, second, by = parse("key1:key key2:key@0 [BY pattern:pattern@1]")
     assert [first.key_spec, second.key_spec, by.key_spec] == [None, 0, 1]
     assert (by.name, by.kind) == ("pattern", "pattern")
@@ -53,6 +53,6 @@ def test_arity(text: str, count: int) -> None:
 
 
 @pytest.mark.parametrize("text", ["[key", "{a | b", "key]", "?"])
-def test_mistakes_are_told(text: str) -> None:
+def test_invalid_syntax_raises(text: str) -> None:
     with pytest.raises(SyntaxMistake):
         parse(text)

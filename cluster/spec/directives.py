@@ -1,0 +1,507 @@
+"""Declares every configuration directive with its type, default and bounds.
+
+These are the directives of redis.conf 7.0 and Starling's own. `make docs` generates docs/configuration.md
+from the declarations and their docstrings. A directive without a docstring is listed in no_effect.py.
+
+Source: https://redis.io/docs/latest/operate/oss_and_stack/management/config-file/
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+
+from starling.cluster.spec.option_kinds import (
+    INT_MAX,
+    LONG_MAX,
+    Boolean,
+    BufferLimit,
+    BufferLimits,
+    Choice,
+    Events,
+    File,
+    Integer,
+    Lines,
+    Memory,
+    MemoryOrPercent,
+    Octal,
+    OptionalDuration,
+    PrimaryAddress,
+    SavePoints,
+    Text,
+    TextList,
+)
+
+STARLING_ONLY = frozenset(
+    (
+        "cluster-gossip-fanout",
+        "cluster-secret",
+        "cluster-write-acks",
+        "cluster-write-acks-timeout-ms",
+        "load-library",
+        "metrics-port",
+    )
+)
+"""The directives that Redis does not have."""
+
+
+def _file_name(directive: str, kind: str, *, may_be_empty: bool = False) -> Callable[[str], str | None]:
+    def check(arg: str) -> str | None:
+        if not arg and not may_be_empty:
+            return f"{directive} can't be empty"
+        return f"{directive} can't be a path, just a {kind}" if set(arg) & set("/\\") else None
+
+    return check
+
+
+_SAVE_AND_NOSAVE = "shutdown options SAVE and NOSAVE can't be used simultaneously"
+_SHUTDOWN_MODES = ("default", "default save nosave now force failover")
+
+
+def _shutdown_modes(args: list[str]) -> str | None:
+    return _SAVE_AND_NOSAVE if {"save", "nosave"} <= set(args) else None
+
+
+def _hostname(arg: str) -> str | None:
+    if len(arg) >= 256:
+        return "Hostnames must be less than 256 characters"
+    if not re.fullmatch(r"[A-Za-z0-9.\-]*", arg):
+        return "Hostnames may only contain alphanumeric characters, hyphens or dots"
+    return None
+
+
+def _announced_ip(arg: str) -> str | None:
+    # The address goes into bus messages and a nodes.conf line, which limit its length and characters.
+    if not re.fullmatch(r"[A-Za-z0-9.:_%\-]{0,255}", arg):
+        return "An announced address is at most 255 alphanumeric characters, dots, colons, hyphens, _ or %"
+    return None
+
+
+def _percentiles(args: tuple[str, ...]) -> str | None:
+    for arg in args:
+        if not re.fullmatch(r"-?\d{1,40}(\.\d{1,40})?", arg):
+            return "Invalid latency-tracking-info-percentiles parameters"
+        if not 0 <= float(arg) <= 100:
+            return "latency-tracking-info-percentiles parameters should sit between [0.0,100.0]"
+    return None
+
+
+def _oom_scores(args: tuple[str, ...]) -> str | None:
+    if len(args) != 3:
+        return "wrong number of arguments"
+    if not all(re.fullmatch(r"-?\d{1,5}", arg) and -2000 <= int(arg) <= 2000 for arg in args):
+        return "Invalid oom-score-adj-values, elements must be between -2000 and 2000."
+    return None
+
+
+_TITLE_MAYBE_EMPTY = r"\{(title|server-mode|unixsocket)\}"
+"""Template variables that can expand to nothing. A title needs more than these."""
+_TITLE_NEVER_EMPTY = r"\{(listen-addr|port|tls-port|config-file)\}|\{\{"
+
+
+def _title(arg: str) -> str | None:
+    shown = re.sub(_TITLE_NEVER_EMPTY, "x", re.sub(_TITLE_MAYBE_EMPTY, "", arg)).strip(" ")
+    if not shown or "{" in shown:
+        return "template format is invalid or contains unknown variables"
+    return None
+
+
+def _addresses(args: tuple[str, ...]) -> str | None:
+    return "Too many bind addresses specified." if len(args) > 16 else None
+
+
+def _bus_secrets(args: tuple[str, ...]) -> str | None:
+    # Recorded bus traffic allows an offline dictionary attack on a short secret.
+    if any(len(arg) < 16 for arg in args):
+        return "Each cluster-secret needs at least 16 characters; use random ones"
+    return "At most 8 cluster-secrets can be set at a time" if len(args) > 8 else None
+
+
+class Directives:
+    """The directive declarations. Each `#` comment starts a section of docs/configuration.md."""
+
+    # Network
+    bind = TextList(("*", "-::*"), check=_addresses)
+    """Addresses to listen on. A leading `-` makes an address optional."""
+    bind_source_addr = Text()
+    """Source address of outgoing connections, such as those to a primary or on the cluster bus."""
+    port = Integer(6379, 0, 65535)
+    """TCP port for plaintext clients. 0 disables it."""
+    metrics_port = Integer(0, 0, 65535)
+    """HTTP port for Prometheus metrics and health probes. 0 disables it. See docs/monitoring.md."""
+    tcp_backlog = Integer(511, immutable=True)
+    """Length of the queue of connections that wait to be accepted."""
+    unixsocket = Text(immutable=True)
+    """Path of a Unix socket to listen on."""
+    unixsocketperm = Octal(0, 0, 0o777, immutable=True)
+    """File mode of the Unix socket."""
+    timeout = Integer(0)
+    """Seconds after which an idle client is disconnected. 0 means never."""
+    tcp_keepalive = Integer(300)
+    """Seconds between TCP keepalive probes. 0 disables them."""
+    protected_mode = Boolean(True)
+    """Accept only local clients while the default user has no password."""
+    maxclients = Integer(10000, 1, 2**32 - 1)
+    """Maximum number of connected clients."""
+    socket_mark_id = Integer(0, 0, 2**32 - 1, immutable=True)
+    enable_protected_configs = Choice("no", "no yes local", immutable=True)
+    """Allow CONFIG SET to change `dir` and `dbfilename`."""
+    enable_debug_command = Choice("no", "no yes local", immutable=True)
+    """Allow the DEBUG command. `local` allows it for local clients only."""
+    enable_module_command = Choice("no", "no yes local", immutable=True)
+    """Allow the MODULE command. Starling cannot load modules."""
+
+    # TLS
+    tls_port = Integer(0, 0, 65535)
+    """TCP port for TLS clients. 0 disables it."""
+    tls_cert_file = File()
+    """The node's certificate, in PEM format."""
+    tls_key_file = File()
+    """The private key of `tls-cert-file`."""
+    tls_key_file_pass = Text(secret=True)
+    """The passphrase of `tls-key-file`."""
+    tls_client_cert_file = File()
+    """The certificate for outgoing connections, if it differs from `tls-cert-file`."""
+    tls_client_key_file = File()
+    """The private key of `tls-client-cert-file`."""
+    tls_client_key_file_pass = Text(secret=True)
+    """The passphrase of `tls-client-key-file`."""
+    tls_dh_params_file = File()
+    """Diffie-Hellman parameters for key exchange."""
+    tls_ca_cert_file = File()
+    """The CA certificates that verify clients and peers."""
+    tls_ca_cert_dir = File()
+    """A directory of CA certificates that verify clients and peers."""
+    tls_auth_clients = Choice("yes", "no yes optional")
+    """Whether TLS clients must present a certificate."""
+    tls_replication = Boolean(False)
+    """Use TLS to connect to the primary."""
+    tls_cluster = Boolean(False)
+    """Use TLS on the cluster bus."""
+    tls_protocols = Text()
+    """Allowed TLS versions, such as "TLSv1.2 TLSv1.3"."""
+    tls_ciphers = Text()
+    """Allowed ciphers for TLS 1.2 and older."""
+    tls_ciphersuites = Text()
+    """Allowed cipher suites for TLS 1.3."""
+    tls_prefer_server_ciphers = Boolean(False)
+    """Choose the cipher by the node's order of preference instead of the client's."""
+    tls_session_caching = Boolean(True)
+    """Let clients resume TLS sessions."""
+    tls_session_cache_size = Integer(20480)
+    tls_session_cache_timeout = Integer(300)
+
+    # Process
+    daemonize = Boolean(False, immutable=True)
+    """Run in the background."""
+    supervised = Choice("no", "upstart systemd auto no", immutable=True)
+    pidfile = Text(immutable=True)
+    """File to write the process id to."""
+    loglevel = Choice("notice", "debug verbose notice warning")
+    """The least severe kind of message that is logged."""
+    logfile = Text(immutable=True)
+    """File to log to. An empty value logs to standard output."""
+    syslog_enabled = Boolean(False, immutable=True)
+    syslog_ident = Text("redis", immutable=True)
+    syslog_facility = Choice(
+        "local0", "user local0 local1 local2 local3 local4 local5 local6 local7", immutable=True
+    )
+    crash_log_enabled = Boolean(True)
+    crash_memcheck_enabled = Boolean(True)
+    databases = Integer(16, 1, immutable=True)
+    """Number of databases. A cluster node uses only database 0."""
+    always_show_logo = Boolean(False, immutable=True)
+    """Log the startup banner even if the log is not a terminal."""
+    set_proc_title = Boolean(True, immutable=True)
+    proc_title_template = Text("{title} {listen-addr} {server-mode}", check=_title)
+    ignore_warnings = Text()
+    shutdown_timeout = Integer(10)
+    """Seconds that a shutdown waits for replicas to catch up or take over."""
+    shutdown_on_sigint = Choice(*_SHUTDOWN_MODES, combines=True, check=_shutdown_modes)
+    """SHUTDOWN options to use on SIGINT. See `shutdown-on-sigterm`."""
+    shutdown_on_sigterm = Choice(*_SHUTDOWN_MODES, combines=True, check=_shutdown_modes)
+    """SHUTDOWN options to use on SIGTERM. With `failover`, as in Valkey, a primary first hands over to a
+    replica."""
+    hz = Integer(10, least=1, most=500)
+    dynamic_hz = Boolean(True)
+    disable_thp = Boolean(True, immutable=True)
+    oom_score_adj = Choice("no", "no yes relative absolute")
+    """Whether and how to adjust the process's score for the Linux OOM killer."""
+    oom_score_adj_values = TextList(("0", "200", "800"), check=_oom_scores)
+    """OOM score adjustments for a primary, a replica and a forked child."""
+    io_threads = Integer(1, 1, 128, immutable=True)
+    io_threads_do_reads = Boolean(False, immutable=True)
+    jemalloc_bg_thread = Boolean(True)
+    server_cpulist = Text(name="server_cpulist", immutable=True)
+    bio_cpulist = Text(name="bio_cpulist", immutable=True)
+    aof_rewrite_cpulist = Text(name="aof_rewrite_cpulist", immutable=True)
+    bgsave_cpulist = Text(name="bgsave_cpulist", immutable=True)
+    include = Lines(1, 1)
+    """Read another config file at this point."""
+    loadmodule = Lines(1, refusal="Modules are not supported")
+    """Not supported: the node refuses to start. Use `load-library` instead."""
+    load_library = Lines(1, 1)
+    """A Python file with custom commands and functions. See docs/extending.md."""
+    rename_command = Lines(2, 2)
+    """Rename a command. An empty new name disables it."""
+
+    # Testing
+    use_exit_on_panic = Boolean(False, hidden=True)
+    """Exit with status 1 when DEBUG simulates a crash."""
+    watchdog_period = OptionalDuration(200, hidden=True)
+    """Log a stack trace when the event loop stalls for this many milliseconds. 0 disables it."""
+    key_load_delay = Integer(0, -INT_MAX - 1, hidden=True)
+    """Microseconds to sleep after loading each key."""
+    rdb_key_save_delay = Integer(0, -INT_MAX - 1, hidden=True)
+    """Microseconds to sleep after saving each key."""
+    loading_process_events_interval_bytes = Integer(2 << 20, 1024, hidden=True)
+    lua_enable_deprecated_api = Boolean(False, hidden=True, immutable=True)
+
+    # Snapshots
+    save = SavePoints(((3600, 1), (300, 100), (60, 10000)))
+    """Pairs of seconds and changes: take a snapshot once both have been reached. "" disables snapshots."""
+    stop_writes_on_bgsave_error = Boolean(True)
+    """Refuse writes while the last background save has failed."""
+    rdbcompression = Boolean(True)
+    """Compress strings in RDB files with LZF."""
+    rdbchecksum = Boolean(True, immutable=True)
+    """Write and verify the CRC64 checksum of RDB files."""
+    sanitize_dump_payload = Choice("no", "no yes clients")
+    dbfilename = Text(
+        "dump.rdb", check=_file_name("dbfilename", "filename", may_be_empty=True), protected=True
+    )
+    """Name of the RDB file."""
+    rdb_del_sync_files = Boolean(False)
+    """Delete the RDB file of a full sync afterwards, if persistence is off."""
+    rdb_save_incremental_fsync = Boolean(True)
+    dir = Text(".", protected=True, while_loading=False)
+    """Directory for the RDB file, the AOF and nodes.conf."""
+
+    # Append-only file
+    appendonly = Boolean(False, while_loading=False)
+    """Log every write to the append-only file (AOF)."""
+    appendfilename = Text("appendonly.aof", check=_file_name("appendfilename", "filename"), immutable=True)
+    """Base name of the AOF's files."""
+    appenddirname = Text("appendonlydir", check=_file_name("appenddirname", "dirname"), immutable=True)
+    """Name of the directory that holds the AOF's files."""
+    appendfsync = Choice("everysec", "everysec always no")
+    """When the AOF is fsynced. See docs/durability.md."""
+    no_appendfsync_on_rewrite = Boolean(False)
+    """Skip AOF fsyncs while a background save or rewrite runs."""
+    auto_aof_rewrite_percentage = Integer(100)
+    """Rewrite the AOF when it has grown by this percentage. 0 disables automatic rewrites."""
+    auto_aof_rewrite_min_size = Memory(64 << 20)
+    """Minimum AOF size for an automatic rewrite."""
+    aof_load_truncated = Boolean(True)
+    """Load an AOF whose last command is incomplete, instead of refusing to start."""
+    aof_use_rdb_preamble = Boolean(True)
+    """Write the AOF's base file in RDB format."""
+    aof_timestamp_enabled = Boolean(False)
+    """Write timestamp annotations to the AOF."""
+    aof_rewrite_incremental_fsync = Boolean(True)
+    aof_disable_auto_gc = Boolean(False)
+    """Keep the old AOF files after a rewrite."""
+
+    # Replication
+    replicaof = PrimaryAddress(None, alias="slaveof", immutable=True)
+    """Host and port of the primary to replicate, outside cluster mode."""
+    masteruser = Text(secret=True)
+    """The ACL user that a replica authenticates as."""
+    masterauth = Text(secret=True)
+    """The password that a replica authenticates with."""
+    replica_serve_stale_data = Boolean(True, alias="slave-serve-stale-data")
+    """Serve reads while the link to the primary is down."""
+    replica_read_only = Boolean(True, alias="slave-read-only")
+    """Refuse client writes on a replica."""
+    repl_diskless_sync = Boolean(True)
+    """Stream a full sync to the replicas instead of writing an RDB file first."""
+    repl_diskless_sync_delay = Integer(0)
+    """Seconds to wait for more replicas before a diskless full sync. Redis defaults to 5, but most replicas
+    arrive alone, so waiting would only delay them."""
+    repl_diskless_sync_max_replicas = Integer(0)
+    """End that wait once this many replicas are waiting. 0 means no limit."""
+    repl_diskless_load = Choice("disabled", "disabled on-empty-db swapdb", while_loading=False)
+    """Whether a replica loads a full sync straight from the socket."""
+    repl_ping_replica_period = Integer(10, 1, alias="repl-ping-slave-period")
+    """Seconds between a primary's PINGs to its replicas."""
+    repl_timeout = Integer(60, 1)
+    """Seconds of silence after which a replication link is closed."""
+    repl_disable_tcp_nodelay = Boolean(False)
+    repl_backlog_size = Memory(1 << 20, 1, least=16 << 10)
+    """Size of the replication backlog. A larger one allows a partial resync after a longer outage."""
+    repl_backlog_ttl = Integer(3600, 0, LONG_MAX)
+    """Seconds without replicas after which the backlog is freed. 0 means never."""
+    replica_priority = Integer(100, alias="slave-priority")
+    """The replica's priority, reported in INFO for Sentinel."""
+    propagation_error_behavior = Choice("ignore", "ignore panic panic-on-replicas")
+    replica_ignore_disk_write_errors = Boolean(False)
+    replica_announced = Boolean(True)
+    """Reported in INFO, where it tells Sentinel whether to list the replica."""
+    min_replicas_to_write = Integer(0, alias="min-slaves-to-write")
+    """Refuse writes unless this many replicas are within `min-replicas-max-lag`."""
+    min_replicas_max_lag = Integer(10, alias="min-slaves-max-lag")
+    """Maximum age in seconds of a replica's last ack for `min-replicas-to-write`."""
+    replica_announce_ip = Text(alias="slave-announce-ip")
+    """The address that a replica reports to its primary."""
+    replica_announce_port = Integer(0, 0, 65535, alias="slave-announce-port")
+    """The port that a replica reports to its primary."""
+    replica_lazy_flush = Boolean(False, alias="slave-lazy-flush")
+    replica_ignore_maxmemory = Boolean(True, alias="slave-ignore-maxmemory")
+    """Do not evict keys on a replica; apply only the primary's evictions."""
+
+    # Security
+    requirepass = Text(secret=True)
+    """The password of the default user."""
+    aclfile = Text(immutable=True)
+    """File that holds the ACL users."""
+    acllog_max_len = Integer(128, 0, LONG_MAX)
+    """Maximum number of entries in ACL LOG."""
+    acl_pubsub_default = Choice("resetchannels", "allchannels resetchannels")
+    """The channel permissions of a new user."""
+    user = Lines(1)
+    """An ACL user and its rules, as for ACL SETUSER."""
+
+    # Memory
+    maxmemory = Memory(0, 0, 2**64 - 1)
+    """Memory limit, above which keys are evicted or writes refused. 0 means no limit."""
+    maxmemory_policy = Choice(
+        "noeviction",
+        "volatile-lru volatile-lfu volatile-random volatile-ttl "
+        "allkeys-lru allkeys-lfu allkeys-random noeviction",
+    )
+    """Which keys are evicted at `maxmemory`."""
+    maxmemory_samples = Integer(5, 1)
+    """Keys sampled for each eviction. More samples are more accurate and cost more CPU."""
+    maxmemory_eviction_tenacity = Integer(10, 0, 100)
+    """How much eviction one request may wait for. 100 means no limit."""
+    maxmemory_clients = MemoryOrPercent(0)
+    """Memory limit for all client buffers, above which the largest clients are disconnected."""
+    active_expire_effort = Integer(1, 1, 10)
+    lazyfree_lazy_eviction = Boolean(False)
+    """Propagate evictions as UNLINK instead of DEL."""
+    lazyfree_lazy_expire = Boolean(False)
+    """Propagate expirations as UNLINK instead of DEL."""
+    lazyfree_lazy_server_del = Boolean(False)
+    lazyfree_lazy_user_del = Boolean(False)
+    lazyfree_lazy_user_flush = Boolean(False)
+    """Make FLUSHALL and FLUSHDB asynchronous by default."""
+    lfu_log_factor = Integer(10)
+    """How slowly the LFU counter grows. A higher value distinguishes hotter keys."""
+    lfu_decay_time = Integer(1)
+    """Idle minutes after which a key's LFU counter is decremented."""
+    activedefrag = Boolean(False)
+    active_defrag_ignore_bytes = Memory(100 << 20, 1)
+    active_defrag_threshold_lower = Integer(10, 0, 1000)
+    active_defrag_threshold_upper = Integer(100, 0, 1000)
+    active_defrag_cycle_min = Integer(1, 1, 99)
+    active_defrag_cycle_max = Integer(25, 1, 99)
+    active_defrag_max_scan_fields = Integer(1000, 1, LONG_MAX)
+
+    # Cluster
+    cluster_enabled = Boolean(False, immutable=True)
+    """Run as a cluster node."""
+    cluster_config_file = Text("nodes.conf", immutable=True)
+    """File in which the node stores its view of the cluster."""
+    cluster_node_timeout = Integer(15000, 0, LONG_MAX)
+    """Milliseconds that a node may be unreachable before it counts as failing. A higher value tolerates
+    longer pauses and delays failover."""
+    cluster_port = Integer(0, 0, 65535, immutable=True)
+    """Port of the cluster bus, for both TCP and UDP. 0 means the client port plus 10000."""
+    cluster_gossip_fanout = Integer(3, 1, 64)
+    """How many members a node probes each period and relays each rumor to. A higher value spreads news in
+    fewer hops and sends more messages per node."""
+    cluster_secret = TextList(check=_bus_secrets, secret=True)
+    """Shared secret that authenticates and encrypts the cluster bus, of at least 16 characters. Up to 8 can
+    be set, for rotation. See docs/security.md."""
+    cluster_replica_validity_factor = Integer(10, alias="cluster-slave-validity-factor")
+    """A replica that has been disconnected for more than about this many node timeouts does not fail over. 0
+    means no limit."""
+    cluster_migration_barrier = Integer(1)
+    """How many replicas a primary keeps when one migrates to a primary without replicas."""
+    cluster_allow_replica_migration = Boolean(True)
+    """Let replicas migrate to other primaries automatically."""
+    cluster_require_full_coverage = Boolean(True)
+    """Refuse all keys while any slot is not served."""
+    cluster_replica_no_failover = Boolean(False, alias="cluster-slave-no-failover")
+    """Do not promote this replica automatically."""
+    cluster_allow_reads_when_down = Boolean(False)
+    """Serve reads while the cluster is down."""
+    cluster_write_acks = Integer(0, 0, 1000)
+    """Minimum number of in-sync replicas that must have a write before the client gets its reply. 0 means
+    asynchronous replication, as in Redis. See docs/durability.md."""
+    cluster_write_acks_timeout_ms = Integer(1000, 1, LONG_MAX)
+    """Milliseconds that a reply waits for `cluster-write-acks` before the client gets an error."""
+    cluster_allow_pubsubshard_when_down = Boolean(True)
+    """Serve sharded Pub/Sub while the cluster is down."""
+    cluster_link_sendbuf_limit = Memory(0, 0, 2**64 - 1)
+    """Maximum bytes queued for one peer on the cluster bus. 0 means no limit."""
+    cluster_announce_hostname = Text(check=_hostname)
+    """The hostname that the node announces. Peers also resolve it to find a node whose IP address has
+    changed."""
+    cluster_preferred_endpoint_type = Choice("ip", "ip hostname unknown-endpoint")
+    """The kind of address in MOVED, ASK, CLUSTER SLOTS and CLUSTER SHARDS."""
+    cluster_announce_ip = Text(check=_announced_ip)
+    """The IP address that the node announces, for use behind NAT."""
+    cluster_announce_port = Integer(0, 0, 65535)
+    """The client port that the node announces. 0 means the real one."""
+    cluster_announce_tls_port = Integer(0, 0, 65535)
+    """The TLS port that the node announces. 0 means the real one."""
+    cluster_announce_bus_port = Integer(0, 0, 65535)
+    """The cluster bus port that the node announces. 0 means the real one."""
+
+    # Monitoring
+    slowlog_log_slower_than = Integer(10000, -1, LONG_MAX)
+    """Microseconds above which a command enters SLOWLOG. -1 disables the log."""
+    slowlog_max_len = Integer(128, 0, LONG_MAX)
+    """Maximum number of entries in SLOWLOG."""
+    latency_monitor_threshold = Integer(0, 0, LONG_MAX)
+    """Milliseconds above which LATENCY records an event. 0 disables it."""
+    latency_tracking = Boolean(True)
+    """Keep a latency histogram for each command."""
+    latency_tracking_info_percentiles = TextList(("50", "99", "99.9"), check=_percentiles)
+    """The percentiles in INFO latencystats."""
+    notify_keyspace_events = Events("")
+    """The classes of keyspace notifications to publish."""
+    busy_reply_threshold = Integer(5000, 0, LONG_MAX, alias="lua-time-limit")
+    """Milliseconds that a script runs before other clients get BUSY and can kill it."""
+
+    # Encodings and clients
+    hash_max_listpack_entries = Integer(512, 0, LONG_MAX, alias="hash-max-ziplist-entries")
+    """Maximum fields of a hash whose encoding is reported as listpack."""
+    hash_max_listpack_value = Memory(64, alias="hash-max-ziplist-value")
+    """Maximum field or value size in a hash whose encoding is reported as listpack."""
+    list_max_listpack_size = Integer(-2, -INT_MAX - 1, alias="list-max-ziplist-size")
+    """Size of a quicklist node, as reported and saved. Positive values count elements; -1 to -5
+    mean 4 to 64 kB."""
+    list_compress_depth = Integer(0)
+    set_max_intset_entries = Integer(512, 0, LONG_MAX)
+    """Maximum members of an integer set whose encoding is reported as intset."""
+    zset_max_listpack_entries = Integer(128, 0, LONG_MAX, alias="zset-max-ziplist-entries")
+    """Maximum members of a sorted set whose encoding is reported as listpack."""
+    zset_max_listpack_value = Memory(64, alias="zset-max-ziplist-value")
+    """Maximum member size in a sorted set whose encoding is reported as listpack."""
+    hll_sparse_max_bytes = Memory(3000)
+    """Size above which a HyperLogLog switches to the dense encoding."""
+    stream_node_max_bytes = Memory(4096)
+    """Maximum size of a stream node."""
+    stream_node_max_entries = Integer(100, 0, LONG_MAX)
+    """Maximum entries in a stream node."""
+    stream_idmp_duration = Integer(100, 1, 86_400)
+    """Default seconds for which a stream remembers the ids of XADD IDMP, as in Redis 8.6."""
+    stream_idmp_maxsize = Integer(100, 1, 10_000)
+    """Default number of XADD IDMP ids that a stream remembers for each producer."""
+    activerehashing = Boolean(True)
+    client_output_buffer_limit = BufferLimits(
+        {
+            "normal": BufferLimit(0, 0, 0),
+            "slave": BufferLimit(256 << 20, 64 << 20, 60),
+            "pubsub": BufferLimit(32 << 20, 8 << 20, 60),
+        }
+    )
+    """Hard limit, soft limit and soft seconds for the unsent replies of each client class."""
+    client_query_buffer_limit = Memory(1 << 30, 1 << 20)
+    """Maximum unprocessed input of one client."""
+    proto_max_bulk_len = Memory(512 << 20, 1 << 20)
+    """Maximum size of one request argument or string value."""
+    tracking_table_max_keys = Integer(1000000, 0, LONG_MAX)
+    """Maximum number of keys tracked for client-side caching. 0 means no limit."""
