@@ -1,4 +1,4 @@
-# This image has a C compiler, for the hot path.
+# The full Python image has the C compiler that the compiled build needs.
 FROM python:3.12 AS build
 WORKDIR /src
 COPY pyproject.toml setup.py README.md LICENSE ./
@@ -18,5 +18,5 @@ WORKDIR /data
 VOLUME /data
 EXPOSE 7000 17000/tcp 17000/udp
 ENTRYPOINT ["starling"]
-# Without a password only the container itself is served: to reach a published port, add --requirepass to this.
+# Protected mode refuses clients outside the container: add --requirepass to use a published port.
 CMD ["node", "--port", "7000", "--cluster-enabled", "yes", "--dir", "/data", "--shutdown-on-sigterm", "failover"]

@@ -1,15 +1,15 @@
-# Six nodes and a one-shot that makes them a cluster:
+# Six nodes, and a one-shot service that forms them into a cluster:
 #
 #   export STARLING_PASSWORD=...
 #   docker compose up --build --detach
 #   docker compose logs create
 #
-# Nodes find each other by the addresses of their containers; the first `create` gives these to all of them. Containers that
-# are made anew have others: then the nodes find each other by name. A node that is stopped has its replica take over first,
-# within stop_grace_period: `docker compose restart node1`, and the others in turn, is not noticed by clients.
+# The first run of `create` introduces the nodes by container IP address. When recreated containers get new addresses, the
+# nodes find each other by hostname. A primary that is stopped first fails over to its replica, within stop_grace_period,
+# so restarting the nodes one at a time (`docker compose restart node1`) does not disturb clients.
 #
-# Ports are published to this machine only. To serve others, leave "127.0.0.1:" out, and have the nodes announce an address at
-# which clients reach them (cluster-announce-ip).
+# Ports are published to this machine only. To serve other machines, remove "127.0.0.1:" and set cluster-announce-ip to an
+# address that the clients can reach.
 
 x-node: &node
   build: .

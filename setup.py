@@ -1,6 +1,7 @@
-"""Compiles the hot path (see starling/hot_path.py) where there is a C compiler; else it is interpreted.
+"""Builds the compiled modules (see starling/hot_path.py). Without a C compiler, the pure-Python build is
+used.
 
-All else that setuptools must know is in pyproject.toml.
+All other packaging settings are in pyproject.toml.
 """
 
 from __future__ import annotations
@@ -108,7 +109,7 @@ PYTHON = [
     "starling.cluster.node.os.turns",
     "starling.cluster.node.replication.transfers",
 ]
-"""Compiled from the .py file, with the .pxd file beside it."""
+"""Modules that Cython compiles from their .py file, using the .pxd file beside it if there is one."""
 
 CYTHON = [
     "starling.protocol.checksum",
@@ -132,10 +133,10 @@ CYTHON = [
     "starling.cluster.node.os.tally",
     "starling.cluster.node.os.transmit",
 ]
-"""Written in Cython: mechanism, no command. A .py file of that name does the same in the interpreted form."""
+"""Low-level modules written in Cython. The pure-Python build uses the .py file of the same name instead."""
 
 DIRECTIVES = {
-    "annotation_typing": False,  # bytes may be one of its subclasses, and int is of any size
+    "annotation_typing": False,  # Annotated bytes may be a subclass, and an int may exceed 64 bits.
     "binding": False,
     "always_allow_keywords": False,
     "initializedcheck": False,
@@ -144,7 +145,7 @@ DIRECTIVES = {
 
 
 class Compile(build_ext):
-    """Puts all that it makes into starling/compiled/, and says there what it was made from."""
+    """Builds the extensions into starling/compiled/, with a manifest of their sources."""
 
     def run(self) -> None:
         if os.environ.get(VARIABLE) == "interpreted":
@@ -156,7 +157,7 @@ class Compile(build_ext):
                 copy(made, self._folder)
             return
         (self._folder / MANIFEST).unlink(missing_ok=True)
-        made_from = digest(sources())
+        source_digest = digest(sources())
         self.inplace = False
         self.parallel = os.cpu_count()
         try:
@@ -164,10 +165,10 @@ class Compile(build_ext):
             super().run()
         except (ImportError, BaseError, CCompilerError) as error:
             reason = shorten(str(error), 100, placeholder=" ...")
-            print(f"The hot path is not compiled, and will be interpreted: {reason}", file=sys.stderr)
+            print(f"Compilation failed; using the pure-Python build: {reason}", file=sys.stderr)
             self.extensions = []
             return
-        made = {"modules": [*PYTHON, *CYTHON], "sources": sources(), "digest": made_from}
+        made = {"modules": [*PYTHON, *CYTHON], "sources": sources(), "digest": source_digest}
         (self._folder / MANIFEST).write_text(json.dumps(made, indent=1))
 
     def _to_c(self) -> list[Extension]:
@@ -185,7 +186,7 @@ class Compile(build_ext):
             compiler_directives=DIRECTIVES,
         )
         for extension in made:
-            extension._needs_stub = False  # setuptools sets it in those that it has known from the start
+            extension._needs_stub = False  # setuptools sets this only on extensions passed to setup().
         return made
 
     def get_ext_fullpath(self, ext_name: str) -> str:
@@ -196,12 +197,12 @@ class Compile(build_ext):
 
 
 def path_of(name: str, suffix: str) -> str:
-    """Where a module's source lies."""
+    """Returns the path of a module's source file."""
     return str(ROOT / (name.replace(".", "/") + suffix))
 
 
 def sources() -> list[str]:
-    """All that the compiled form is made from, named from the package's folder."""
+    """Returns the source files of the compiled build, relative to the package."""
     return sorted(
         str(path.relative_to(ROOT / "starling"))
         for name in (*PYTHON, *CYTHON)
@@ -210,7 +211,7 @@ def sources() -> list[str]:
     )
 
 
-# Cython's processes read this file too, where Python does not fork them.
+# Cython's worker processes import this file on platforms where Python does not fork them.
 if __name__ == "__main__":
-    # That there are any is all that setuptools must know before they are made.
+    # A placeholder extension makes setuptools run build_ext and tag the wheel as binary.
     setup(ext_modules=[Extension("starling.compiled", [])], cmdclass={"build_ext": Compile})

@@ -1,4 +1,4 @@
-"""What a file for `load-library` is written with: see docs/extending.md."""
+"""The public API for custom commands and functions loaded with `load-library`. See docs/extending.md."""
 
 from starling.cluster.commands.arguments import integer
 from starling.cluster.commands.scripting.python_calls import run

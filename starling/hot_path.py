@@ -1,10 +1,8 @@
-"""Which form of the hot path runs: compiled, or interpreted as any Python.
+"""Selects the compiled build or the pure-Python build of the request path.
 
-What serves a request can be compiled with Cython: the same .py files, a .pxd file beside each that says what
-C types they have, and a few .pyx files for what is pure mechanism (setup.py has the list). The compiled
-modules lie in `starling/compiled/` and are taken in place of the .py files of the same names, all or none:
-they know each other's layout in memory. They are taken only when they were made from the very files that are
-here, so whoever changes a Python file sees the change at once.
+Cython compiles the modules listed in setup.py into `starling/compiled/`. An import hook loads either all of
+them or none, because they depend on each other's memory layout. They are used only if they were built from
+the current sources, so an edit to a Python file takes effect immediately.
 """
 
 from __future__ import annotations
@@ -23,14 +21,14 @@ from types import ModuleType
 PACKAGE = Path(__file__).parent
 COMPILED = PACKAGE / "compiled"
 MANIFEST = f"sources{EXTENSION_SUFFIXES[0]}.json"
-"""What each compiled module was made from; one for each version of Python."""
+"""Lists the compiled modules and the digest of their sources. Each Python version has its own."""
 
 VARIABLE = "STARLING_HOT_PATH"
-"""In the environment: `interpreted` leaves the compiled form aside."""
+"""Setting this environment variable to `interpreted` selects the pure-Python build."""
 
 
 class CompiledFinder(MetaPathFinder):
-    """Finds compiled modules before their .py files are looked for."""
+    """Import hook that prefers a compiled module to its .py file."""
 
     def __init__(self, names: Sequence[str]) -> None:
         self._files = {name: str(COMPILED / (name + EXTENSION_SUFFIXES[0])) for name in names}
@@ -45,29 +43,29 @@ class CompiledFinder(MetaPathFinder):
 
 
 def digest(sources: Sequence[str]) -> str:
-    """Of files, named from the package's folder."""
-    found = sha256()
+    """Returns the SHA-256 of the files, whose paths are relative to the package."""
+    checksum = sha256()
     for name in sources:
-        found.update((PACKAGE / name).read_bytes())
-    return found.hexdigest()
+        checksum.update((PACKAGE / name).read_bytes())
+    return checksum.hexdigest()
 
 
 def use_compiled() -> bool:
-    """Has the compiled form imported from now on; whether there is one, and it may be used."""
+    """Installs the import hook if an up-to-date compiled build is enabled. Returns whether it did."""
     if os.environ.get(VARIABLE) == "interpreted":
         return False
     try:
-        made = json.loads((COMPILED / MANIFEST).read_text())
-        is_current: bool = digest(made["sources"]) == made["digest"]
+        manifest = json.loads((COMPILED / MANIFEST).read_text())
+        is_current: bool = digest(manifest["sources"]) == manifest["digest"]
     except OSError:
         return False
     if is_current:
-        sys.meta_path.insert(0, CompiledFinder(made["modules"]))
+        sys.meta_path.insert(0, CompiledFinder(manifest["modules"]))
     return is_current
 
 
 def is_outdated() -> bool:
-    """Whether there is a compiled form that is not used only because it was made from other sources."""
+    """Returns whether a compiled build exists but is unused because its sources have changed."""
     return not IS_COMPILED and os.environ.get(VARIABLE) != "interpreted" and (COMPILED / MANIFEST).exists()
 
 

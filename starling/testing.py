@@ -1,4 +1,4 @@
-"""What tests import: see docs/testing.md."""
+"""The public API for tests that start and break Starling clusters. See docs/testing.md."""
 
 from starling.tools.admin.client import AdminError
 from starling.tools.testing.cluster import Cluster

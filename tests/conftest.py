@@ -1,5 +1,6 @@
-"""What tests of several rooms share: real processes of our own, and the real redis-server that parity tests
-compare with, with a word at the end when there was none.
+"""Fixtures shared by all tests: Starling processes, TLS certificates, and a real redis-server as the oracle.
+
+The summary of a run also reports tests that were skipped because a program was missing.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ from tests.support.process import Process, Start
 settings.register_profile("starling", deadline=None, derandomize=True, database=None)
 settings.load_profile("starling")
 
-# Hundreds of nodes are started: each would be compiled anew.
+# The tests start hundreds of nodes, which would each recompile the sources without a bytecode cache.
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
 
 REQUIRED = os.environ.get("STARLING_REQUIRE_REDIS") == "1"
@@ -29,12 +30,12 @@ NO_BROWSER = "no Chromium is installed here"
 
 
 def pytest_collection_finish() -> None:
-    """Thousands of tests, with all that they import, need not be looked through again and again."""
+    """Freezes the objects created during collection, so that garbage collections do not rescan them."""
     gc.freeze()
 
 
 def real_server() -> str:
-    """The program redis-server. Without it a test is skipped, or fails where it is required."""
+    """Returns the path of redis-server. If it is missing, skips the test, or fails it when it is required."""
     if SERVER is None:
         if REQUIRED:
             pytest.fail(f"STARLING_REQUIRE_REDIS=1, but {NO_SERVER}")
@@ -44,7 +45,7 @@ def real_server() -> str:
 
 @pytest.fixture(scope="session")
 def oracle(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Oracle]:
-    """A redis-server for this run."""
+    """A real redis-server shared by the session's tests."""
     real_server()
     server = Oracle(tmp_path_factory.mktemp("oracle"))
     yield server
@@ -53,7 +54,7 @@ def oracle(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Oracle]:
 
 @pytest.fixture(scope="session")
 def certificates(tmp_path_factory: pytest.TempPathFactory) -> Certificates:
-    """For TLS."""
+    """A test CA and the TLS certificates that it has signed."""
     return Certificates(tmp_path_factory.mktemp("certificates"))
 
 
@@ -65,7 +66,7 @@ def pytest_runtest_teardown(item: pytest.Item) -> None:
 
 @pytest.fixture
 def start(tmp_path: Path) -> Iterator[Start]:
-    """Starts a node in a process of its own; it is killed at the end."""
+    """Returns a function that starts a node process. The processes are killed after the test."""
     started: list[Process] = []
 
     def run(*arguments: str, folder: Path = tmp_path, stdin: str = "") -> Process:

@@ -1,4 +1,4 @@
-"""Which form of the hot path runs, and that both do the same."""
+"""Tests how the compiled or pure-Python build is selected, and that both behave identically."""
 
 from __future__ import annotations
 
@@ -17,8 +17,8 @@ RUNS = int(os.environ.get("STARLING_REPLAYED_RUNS", "150"))
 
 
 @pytest.fixture
-def made(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """A package with a module that is compiled, as far as one can see."""
+def package(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """A temporary package whose manifest lists one module as compiled."""
     monkeypatch.setattr(hot_path, "PACKAGE", tmp_path)
     monkeypatch.setattr(hot_path, "COMPILED", tmp_path)
     monkeypatch.setattr(sys, "meta_path", [])
@@ -29,61 +29,61 @@ def made(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return tmp_path
 
 
-def test_what_is_compiled_is_found_before_its_source(made: Path) -> None:
+def test_a_compiled_module_is_preferred_to_its_source(package: Path) -> None:
     assert hot_path.use_compiled()
     (finder,) = sys.meta_path
     spec = finder.find_spec("it.module", None)
     assert spec is not None
-    assert spec.origin == str(made / f"it.module{EXTENSION_SUFFIXES[0]}")
+    assert spec.origin == str(package / f"it.module{EXTENSION_SUFFIXES[0]}")
     assert finder.find_spec("it.other", None) is None
 
 
-def test_a_changed_source_runs_as_it_is(made: Path) -> None:
-    (made / "module.py").write_text("VALUE = 2")
+def test_a_changed_source_disables_the_compiled_build(package: Path) -> None:
+    (package / "module.py").write_text("VALUE = 2")
     assert not hot_path.use_compiled()
     assert not sys.meta_path
 
 
-def test_the_environment_can_ask_for_the_interpreted_form(
-    made: Path, monkeypatch: pytest.MonkeyPatch
+def test_the_environment_can_select_the_pure_python_build(
+    package: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv(hot_path.VARIABLE, "interpreted")
     assert not hot_path.use_compiled()
 
 
-def test_only_a_form_that_is_there_can_be_outdated(made: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    (made / "module.py").write_text("VALUE = 2")
+def test_a_missing_compiled_build_is_not_outdated(package: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (package / "module.py").write_text("VALUE = 2")
     monkeypatch.setattr(hot_path, "IS_COMPILED", hot_path.use_compiled())
     assert hot_path.is_outdated()
-    (made / hot_path.MANIFEST).unlink()
+    (package / hot_path.MANIFEST).unlink()
     assert not hot_path.is_outdated()
 
 
-def test_nothing_compiled_is_no_mistake(made: Path) -> None:
-    (made / hot_path.MANIFEST).unlink()
+def test_a_missing_manifest_selects_the_pure_python_build(package: Path) -> None:
+    (package / hot_path.MANIFEST).unlink()
     assert not hot_path.use_compiled()
 
 
-def test_processes_that_help_to_compile_can_be_started() -> None:
-    """Where Python does not fork them (from 3.14 on), each first reads setup.py by this name."""
+def test_cython_workers_can_import_setup_py() -> None:
+    """From Python 3.14 on, worker processes are not forked, and each imports setup.py as __mp_main__."""
     read = "import runpy; runpy.run_path('setup.py', run_name='__mp_main__')"
     subprocess.run([sys.executable, "-c", read], cwd=Path(__file__).parent.parent, check=True)
 
 
-@pytest.mark.skipif(not hot_path.IS_COMPILED, reason="there is only one form here")
+@pytest.mark.skipif(not hot_path.IS_COMPILED, reason="the compiled build is not available")
 @pytest.mark.parametrize("seed", [1, 2])
-def test_both_forms_do_the_same(seed: int) -> None:
-    """The same bytes, cut anywhere: the same replies, data, counters and files."""
+def test_both_builds_behave_identically(seed: int) -> None:
+    """The same requests, split at random points, must give the same replies, data, counters and files."""
     command = (sys.executable, "-m", "tests.support.replay", str(seed), str(RUNS))
-    forms = {"compiled": os.environ, "interpreted": os.environ | {hot_path.VARIABLE: "interpreted"}}
+    builds = {"compiled": os.environ, "interpreted": os.environ | {hot_path.VARIABLE: "interpreted"}}
     started = {
         name: subprocess.Popen(
             command, env=environment, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True
         )
-        for name, environment in forms.items()
+        for name, environment in builds.items()
     }
     printed = {name: process.communicate() for name, process in started.items()}
-    assert {name: told.splitlines()[-1:] for name, (_, told) in printed.items()} == {
+    assert {name: stderr.splitlines()[-1:] for name, (_, stderr) in printed.items()} == {
         "compiled": ["True"],
         "interpreted": ["False"],
     }

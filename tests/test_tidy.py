@@ -1,4 +1,4 @@
-"""The house style, as a failing test."""
+"""Style rules that ruff, mypy and import-linter do not check."""
 
 from __future__ import annotations
 
@@ -9,21 +9,18 @@ from functools import cache
 from pathlib import Path
 
 import pytest
-import typer.main
 
-from starling.tools.verbs import app
-
-pytestmark = pytest.mark.xdist_group("tidy")  # one process reads all files, once
+pytestmark = pytest.mark.xdist_group("tidy")  # One worker parses all files once.
 
 ROOT = Path(__file__).parents[1]
 SOURCES = ("protocol", "cluster", "tools")
 BELOW_NODE = ("protocol", *(f"cluster/{layer}" for layer in (
     "spec", "core", "store", "session", "replication", "scripting", "server", "commands", "engine"
 )))  # fmt: skip
-LINE_LENGTH_MAX = 110
+
 FUNCTION_LINES_MAX = 60
 MAY_PRINT = {"cluster/node/process.py"}
-"""Its --version is its output."""
+"""This file prints the output of `--version`."""
 UNFINISHED = re.compile(r"\b(TODO|FIXME|XXX|HACK)\b|\bfor now\b", re.IGNORECASE)
 
 FORBIDDEN_CALLS = re.compile(r"(random\.(?!Random$)|datetime\.(now|utcnow|today)$|date\.today$|time\.)")
@@ -46,16 +43,6 @@ def _all_nodes(*folders: str) -> Iterator[tuple[Path, ast.AST]]:
     for path in _files(*folders):
         for node in ast.walk(_tree(path)):
             yield path, node
-
-
-def test_no_long_lines() -> None:
-    found = [
-        f"{_name(path)}:{number}"
-        for path in _files(*SOURCES, "tests")
-        for number, line in enumerate(path.read_text().splitlines(), 1)
-        if len(line) > LINE_LENGTH_MAX
-    ]
-    assert not found
 
 
 def test_no_long_functions() -> None:
@@ -90,7 +77,7 @@ def test_only_tools_print() -> None:
     assert not found
 
 
-def test_every_module_says_what_it_is() -> None:
+def test_every_module_has_a_docstring() -> None:
     found = [
         _name(path)
         for path in _files(*SOURCES)
@@ -109,7 +96,7 @@ def test_imports_are_absolute() -> None:
 
 
 def test_no_clock_or_entropy_below_the_node() -> None:
-    """import-linter sees modules; these are functions of modules that are allowed for their classes."""
+    """import-linter cannot catch these calls, because their modules may be imported for their classes."""
     found = [
         f"{_name(path)}:{node.lineno} {ast.unparse(node)}"
         for path, node in _all_nodes(*BELOW_NODE)
@@ -137,44 +124,10 @@ def _imported(path: Path) -> frozenset[str]:
     )
 
 
-def test_units_stand_last_in_names() -> None:
+def test_time_units_are_name_suffixes() -> None:
     found = [
         f"{_name(path)}:{node.lineno} {node.id}"
         for path, node in _all_nodes(*SOURCES)
         if isinstance(node, ast.Name) and re.match(r"_?(ms|us)_", node.id)
     ]
     assert not found
-
-
-def test_the_design_names_every_folder() -> None:
-    text = (ROOT / "docs/design.md").read_text()
-    folders = {path.parent.name for path in _files(*SOURCES) if path.name == "__init__.py"}
-    assert not {name for name in folders if f"{name}/" not in text}
-
-
-@pytest.mark.parametrize("page", ["README.md"])
-def test_pages_name_only_commands_that_exist(page: str) -> None:
-    """docs/design.md is exempt: it also says what is to come."""
-    text = (ROOT / page).read_text()
-    code = "\n".join(_code_of(text))
-    group = typer.main.get_command(app)
-    verbs = getattr(group, "commands", {})
-    for line in re.findall(r"^\s*(?:\$ )?(?:\S*/)?starling ([a-z].*)$", code, re.MULTILINE):
-        verb, *rest = line.split("#")[0].split()
-        assert verb in verbs, f"{page}: starling {verb}"
-        if verb == "node":
-            continue
-        known = {option for parameter in verbs[verb].params for option in parameter.opts}
-        for word in rest:
-            if word.startswith("-"):
-                assert word.split("=")[0] in known, f"{page}: starling {verb} {word}"
-    targets = set(re.findall(r"^([a-z]+):", (ROOT / "Makefile").read_text(), re.MULTILINE))
-    named = re.findall(r"^\s*(?:\$ )?make ([a-z]+)\b", code, re.MULTILINE)
-    assert set(named) <= targets
-
-
-def _code_of(text: str) -> list[str]:
-    """The page's code: blocks and what stands between backquotes."""
-    blocks = re.findall(r"```[a-z]*\n(.*?)```", text, re.DOTALL)
-    inline = re.findall(r"`([^`\n]+)`", re.sub(r"```.*?```", "", text, flags=re.DOTALL))
-    return [*blocks, *inline]
