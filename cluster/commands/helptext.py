@@ -4,15 +4,14 @@ from __future__ import annotations
 
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import COMMANDS
-from starling.cluster.spec.errors import CommandError
-from starling.cluster.spec.printed import SHOWN_BYTES, printed
+from starling.cluster.spec.errors import QUOTED_BYTES_MAX, CommandError, c_string
 from starling.cluster.spec.syntax import Argument
 from starling.protocol.resp.types import Reply, Status
 
 
 def wrong_subcommand(ctx: Context) -> CommandError:
     """For a subcommand that is not there, or has more words than it can have."""
-    name, subcommand = ctx.argv[0].upper(), printed(ctx.argv[1], SHOWN_BYTES)
+    name, subcommand = ctx.argv[0].upper(), c_string(ctx.argv[1], QUOTED_BYTES_MAX)
     return CommandError(
         b"ERR unknown subcommand or wrong number of arguments for '%b'. Try %b HELP." % (subcommand, name)
     )

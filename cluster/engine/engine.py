@@ -168,7 +168,7 @@ class Engine:
         ):
             return self._serve_gated(session, argv)
         words = len(argv)
-        if words != entry.words_min and (words < entry.words_min or entry.words_exact):
+        if words != entry.argc_min and (words < entry.argc_min or entry.has_fixed_arity):
             return self._serve_gated(session, argv)
         rights = session.rights
         if rights is not None and not rights.allows(entry.spec, argv):
@@ -412,7 +412,7 @@ class Engine:
         if found is None:
             return self._refuse(session, None, unknown_subcommand(argv))
         session.last_command = found.name
-        if not found.spec.takes(len(argv)):
+        if not found.spec.accepts_argc(len(argv)):
             return self._refuse(
                 session,
                 found,

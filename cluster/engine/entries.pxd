@@ -11,8 +11,8 @@ cdef class Entry:
     cdef public str name
     cdef public frozenset flags
     cdef public dict subcommands
-    cdef public int words_min, first, targets, first_key, last_key, key_step
-    cdef public bint words_exact, is_keyed, writes, may_replicate, may_script, runs_scripts, asks, only_reads
+    cdef public int argc_min, first, targets, first_key, last_key, key_step
+    cdef public bint has_fixed_arity, is_keyed, writes, may_replicate, may_script, runs_scripts, asks, only_reads
     cdef public bint grows, is_container
 
     cpdef bint can_run(self, Py_ssize_t words) except -1

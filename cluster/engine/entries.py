@@ -42,12 +42,14 @@ class Entry:
     """A command or subcommand, with what each request of it needs at hand."""
 
     __slots__ = (
+        "argc_min",
         "asks",
         "first",
         "first_key",
         "flags",
         "grows",
         "handler",
+        "has_fixed_arity",
         "is_container",
         "is_keyed",
         "key_step",
@@ -61,8 +63,6 @@ class Entry:
         "stats",
         "subcommands",
         "targets",
-        "words_exact",
-        "words_min",
         "writes",
     )
 
@@ -73,8 +73,8 @@ class Entry:
         self.stats = stats
         self.name = spec.name
         self.flags = spec.flags | spec.hidden_flags
-        self.words_min = spec.words_min
-        self.words_exact = spec.words_exact
+        self.argc_min = spec.argc_min
+        self.has_fixed_arity = spec.has_fixed_arity
         self.first_key, self.last_key, self.key_step = (0, 0, 0) if spec.is_movable else spec.key_range
         self.is_keyed = bool(spec.key_specs) or spec.key_finder is not None
         self.writes = spec.writes
@@ -95,7 +95,7 @@ class Entry:
 
     def can_run(self, words: int) -> bool:
         """Whether it does something with a request of so many words."""
-        fits = words == self.words_min or (words > self.words_min and not self.words_exact)
+        fits = words == self.argc_min or (words > self.argc_min and not self.has_fixed_arity)
         return fits and not self.is_container
 
     def slot(self, argv: list[bytes]) -> int:

@@ -230,7 +230,7 @@ class ScriptCalls:
     def _refusal(self, entry: Entry, argv: list[bytes]) -> bytes | None:
         """Why a command may not run here."""
         words = len(argv)
-        if words != entry.words_min and (words < entry.words_min or entry.words_exact):
+        if words != entry.argc_min and (words < entry.argc_min or entry.has_fixed_arity):
             return b"ERR Wrong number of args calling Redis command from script"
         if not entry.may_script:
             return b"ERR This Redis command is not allowed from script"

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from starling.cluster.server.context import Server
 from starling.cluster.session.session import Session
-from starling.cluster.spec.printed import SHOWN_BYTES, printed
+from starling.cluster.spec.errors import QUOTED_BYTES_MAX, c_string
 from starling.protocol.resp.types import ErrorReply
 
 WEB_REQUEST = frozenset((b"post", b"host:"))
@@ -24,15 +24,15 @@ def unknown_command(server: Server, session: Session, argv: Sequence[bytes]) -> 
         session.close_after_reply = True
     shown = b""
     for word in argv[1:]:
-        if len(shown) >= SHOWN_BYTES:
+        if len(shown) >= QUOTED_BYTES_MAX:
             break
-        shown += b"'%b' " % printed(word, SHOWN_BYTES - len(shown))
-    name = printed(argv[0], SHOWN_BYTES)
+        shown += b"'%b' " % c_string(word, QUOTED_BYTES_MAX - len(shown))
+    name = c_string(argv[0], QUOTED_BYTES_MAX)
     return ErrorReply(b"ERR unknown command '%b', with args beginning with: %b" % (name, shown))
 
 
 def unknown_subcommand(argv: Sequence[bytes]) -> ErrorReply:
     """The command is known."""
     return ErrorReply(
-        b"ERR unknown subcommand '%b'. Try %b HELP." % (printed(argv[1], SHOWN_BYTES), argv[0].upper())
+        b"ERR unknown subcommand '%b'. Try %b HELP." % (c_string(argv[1], QUOTED_BYTES_MAX), argv[0].upper())
     )

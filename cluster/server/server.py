@@ -30,8 +30,8 @@ from starling.cluster.session.tracking import TrackingTable
 from starling.cluster.session.waiters import Waiter, Waiters
 from starling.cluster.session.watches import Watches
 from starling.cluster.spec.command import CommandSpec
+from starling.cluster.spec.errors import QUOTED_BYTES_MAX
 from starling.cluster.spec.options import Options
-from starling.cluster.spec.printed import SHOWN_BYTES
 from starling.cluster.store.clock import Clock
 from starling.cluster.store.frequency import count_uses
 from starling.cluster.store.keyspace import Keyspace
@@ -222,7 +222,7 @@ class Server:
         """The error for an exception that must not be, which is being handled: our mistake costs one request,
         never the node. `where` it was, such as a command's name."""
         self.statistics.unexpected_errors += 1
-        name = where[:SHOWN_BYTES].decode(errors="replace")
+        name = where[:QUOTED_BYTES_MAX].decode(errors="replace")
         self.host.log("warning", f"Internal error in {name}:\n{traceback.format_exc()}")
         return ErrorReply(b"ERR internal error")
 

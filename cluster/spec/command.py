@@ -217,18 +217,18 @@ class CommandSpec:
         return tuple(sorted(token for token in found if f"-{token}" not in declared))
 
     @property
-    def words_min(self) -> int:
+    def argc_min(self) -> int:
         """The minimum length of a request, including the command name."""
         return abs(self.arity)
 
     @property
-    def words_exact(self) -> bool:
+    def has_fixed_arity(self) -> bool:
         """Whether a request must have exactly `argc_min` arguments."""
         return self.arity > 0
 
-    def takes(self, argc: int) -> bool:
+    def accepts_argc(self, argc: int) -> bool:
         """Returns whether a request of this length satisfies the arity."""
-        return argc == self.words_min or (argc > self.words_min and not self.words_exact)
+        return argc == self.argc_min or (argc > self.argc_min and not self.has_fixed_arity)
 
     @property
     def is_movable(self) -> bool:
@@ -306,7 +306,7 @@ class CommandSpec:
         position = self.name.count("|") + 1
         seen = 0
         for at, argument in enumerate(self.arguments):
-            after = sum(later.words_min() for later in self.arguments[at + 1 :])
+            after = sum(later.argc_min() for later in self.arguments[at + 1 :])
             for offset, leaf in enumerate(argument.children or (argument,)):
                 if leaf.kind != "key":
                     continue
@@ -315,8 +315,8 @@ class CommandSpec:
                     last = -1 - after if argument.multiple else 0
                     return ("index", position + offset), ("range", last, step, 0)
                 seen += 1
-            position += argument.words_min()
-        raise syntax.SyntaxMistake(f"{self.name}: the syntax has no key number {nth}")
+            position += argument.argc_min()
+        raise syntax.InvalidSyntax(f"{self.name}: the syntax has no key number {nth}")
 
 
 def _key_flags(text: str) -> tuple[str, ...]:

@@ -21,10 +21,10 @@ NO_SUCH_KEY = "ERR no such key"
 OUT_OF_RANGE = "ERR index out of range"
 LOADING = "LOADING Redis is loading the dataset in memory"
 
-SHOWN_BYTES = 128
+QUOTED_BYTES_MAX = 128
 """An error reply quotes at most this many bytes of an argument or a request."""
 
 
-def printed(argument: bytes, bytes_max: int | None = None) -> bytes:
+def c_string(argument: bytes, bytes_max: int | None = None) -> bytes:
     """Cuts an argument at its first NUL or at `bytes_max`, as C's printf does in Redis's errors."""
     return argument.partition(b"\0")[0][:bytes_max]

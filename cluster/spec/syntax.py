@@ -43,7 +43,7 @@ class Argument:
     children: tuple[Argument, ...] = ()
     key_spec: int | None = None
 
-    def words_min(self) -> int:
+    def argc_min(self) -> int:
         """Returns the minimum number of request arguments that this one consumes."""
         if self.optional:
             return 0
@@ -58,7 +58,7 @@ class Argument:
         return all(child.is_fixed() for child in self.children)
 
     def _argc(self, choose: object) -> int:
-        inner = [child.words_min() for child in self.children]
+        inner = [child.argc_min() for child in self.children]
         own = 0
         if self.kind == "oneof":
             own = min(inner) if choose is min else max(inner)
@@ -69,7 +69,7 @@ class Argument:
         return own + (1 if self.token is not None else 0)
 
 
-class SyntaxMistake(Exception):
+class InvalidSyntax(Exception):
     """A command's declared syntax is invalid. This is a bug in the declaration."""
 
 
@@ -82,7 +82,7 @@ class _Parser:
         while position < len(stripped):
             match = _LEXEME.match(stripped, position)
             if match is None:
-                raise SyntaxMistake(f"{text!r} at {position}")
+                raise InvalidSyntax(f"{text!r} at {position}")
             kind = ("name", "word", "mark")[(match.lastindex or 1) - 1]
             self.lexemes.append((kind, match.group(match.lastindex or 1)))
             position = match.end()
@@ -134,7 +134,7 @@ class _Parser:
             self.close("]")
             parsed.optional = True
         else:
-            raise SyntaxMistake(f"{text!r} in {self.text!r}")
+            raise InvalidSyntax(f"{text!r} in {self.text!r}")
         if self.accept("+"):
             parsed.multiple = True
         if name:
@@ -158,7 +158,7 @@ class _Parser:
 
     def close(self, mark: str) -> None:
         if not self.accept(mark):
-            raise SyntaxMistake(f"no {mark!r} in {self.text!r}")
+            raise InvalidSyntax(f"no {mark!r} in {self.text!r}")
 
 
 def _is_token(text: str) -> bool:
@@ -191,7 +191,7 @@ def parse(text: str) -> tuple[Argument, ...]:
     parser = _Parser(text)
     alternatives = parser.sequence("")
     if parser.peek()[0] != "end":
-        raise SyntaxMistake(text)
+        raise InvalidSyntax(text)
     if len(alternatives) == 1:
         return tuple(alternatives[0])
     return (_fold(alternatives),)
@@ -199,5 +199,5 @@ def parse(text: str) -> tuple[Argument, ...]:
 
 def arity(arguments: tuple[Argument, ...], name_length: int) -> int:
     """Returns Redis's arity: the request length including the command name, negative for a minimum."""
-    count = name_length + sum(argument.words_min() for argument in arguments)
+    count = name_length + sum(argument.argc_min() for argument in arguments)
     return count if all(argument.is_fixed() for argument in arguments) else -count

@@ -25,8 +25,7 @@ from starling.cluster.commands.keys.databases import chosen
 from starling.cluster.core.core import Core
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import command
-from starling.cluster.spec.errors import CommandError
-from starling.cluster.spec.printed import printed
+from starling.cluster.spec.errors import CommandError, c_string
 from starling.cluster.store.keyspace import SLOT_BITS, SLOTS, TYPE_NAMES
 from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.types import Reply
@@ -65,7 +64,7 @@ def clusterscan(ctx: Context, cursor: bytes, *words: bytes) -> Reply:
     others, only = _without_slot(words)
     options = scan_options(others, takes_type=True)
     if options.kind is not None and options.kind not in TYPE_NAMES:
-        raise CommandError(b"ERR unknown type name '%b'" % printed(options.kind))
+        raise CommandError(b"ERR unknown type name '%b'" % c_string(options.kind))
     matched = _slot_of_pattern(options.pattern)
     if only is not None and matched is not None and matched != only:
         return [END, []]

@@ -16,8 +16,7 @@ from starling.cluster.commands.hashes.expiry import EACH, FIELDS, end_of_field, 
 from starling.cluster.commands.hashes.fields import end_of
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import command
-from starling.cluster.spec.errors import CommandError
-from starling.cluster.spec.printed import printed
+from starling.cluster.spec.errors import CommandError, c_string
 from starling.cluster.store.values.expiring_hash import ExpiringHash
 from starling.cluster.store.values.hash import Hash
 from starling.cluster.store.values.string import INT64_MAX
@@ -132,7 +131,7 @@ def _options(ctx: Context, words: Sequence[bytes]) -> _Options:
                     raise CommandError("ERR missing expire time")
                 options.at_ms = _end(ctx, name, words[at], "hsetex")
         else:
-            raise CommandError(b"ERR unknown argument: " + printed(words[at]))
+            raise CommandError(b"ERR unknown argument: " + c_string(words[at]))
         at += 1
         if at == len(words):
             raise CommandError("ERR missing FIELDS argument")

@@ -59,7 +59,7 @@ def run_body(
 def _call_from_command(ctx: LibraryContext, argv: list[bytes]) -> Reply:
     """A redis.call() of a handler, which may use ctx.db as well."""
     spec = ctx.server.runner.lookup(argv)
-    if spec is not None and spec.writes and spec.takes(len(argv)):
+    if spec is not None and spec.writes and spec.accepts_argc(len(argv)):
         for key in spec.keys(argv) or [b""]:
             if (error := ctx.refusal(key)) is not None:
                 return error.reply

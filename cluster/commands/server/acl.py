@@ -150,7 +150,7 @@ def acl_dryrun(ctx: Context, name: bytes, *argv: bytes) -> Reply:
     spec = ctx.server.runner.lookup(argv)
     if spec is None:
         raise CommandError(b"ERR Command '%b' not found" % argv[0])
-    if not spec.takes(len(argv)):
+    if not spec.accepts_argc(len(argv)):
         raise CommandError(f"ERR wrong number of arguments for '{spec.name}' command")
     denial = user.denial(spec, list(argv))
     if denial is None:

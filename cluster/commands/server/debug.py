@@ -45,8 +45,8 @@ _ANY = 1 << 20
 )
 def debug(ctx: Context, name: bytes, *words: bytes) -> Reply:
     """Looks into a node and upsets it, for tests."""
-    handler, words_min, words_max = _SUBCOMMANDS.get(name.upper(), (_unknown, 0, -1))
-    if not words_min <= len(words) <= words_max:
+    handler, argc_min, words_max = _SUBCOMMANDS.get(name.upper(), (_unknown, 0, -1))
+    if not argc_min <= len(words) <= words_max:
         raise wrong_subcommand(ctx)
     return handler(ctx, words)
 

@@ -115,7 +115,7 @@ def _keyed(ctx: Context, argv: list[bytes]) -> CommandSpec:
     names_keys = any("not_key" not in each.flags for each in spec.key_specs)
     if not names_keys and spec.key_finder is None:
         raise CommandError("ERR The command has no key arguments")
-    if not spec.takes(len(argv)):
+    if not spec.accepts_argc(len(argv)):
         raise CommandError("ERR Invalid number of arguments specified for command")
     return spec
 

@@ -5,8 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from starling.cluster.commands.arguments import integer, integer_between
-from starling.cluster.spec.errors import SYNTAX, CommandError
-from starling.cluster.spec.printed import printed
+from starling.cluster.spec.errors import SYNTAX, CommandError, c_string
 from starling.cluster.store.values.stream import Stream
 from starling.cluster.store.values.stream_groups import Group
 from starling.cluster.store.values.string import INT64_MAX
@@ -94,6 +93,6 @@ def group_of(stream: Stream | None, key: bytes, name: bytes, where: str = "") ->
     if stream is None or group is None:
         raise CommandError(
             b"NOGROUP No such key '%b' or consumer group '%b'%b"
-            % (printed(key), printed(name), where.encode())
+            % (c_string(key), c_string(name), where.encode())
         )
     return Named(key, name, stream, group)

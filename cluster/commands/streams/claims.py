@@ -20,8 +20,7 @@ from starling.cluster.commands.streams.groups import add_consumer, claim_command
 from starling.cluster.server.context import Context
 from starling.cluster.session.session import Kind
 from starling.cluster.spec.command import command
-from starling.cluster.spec.errors import SYNTAX, WRONG_TYPE, CommandError
-from starling.cluster.spec.printed import printed
+from starling.cluster.spec.errors import SYNTAX, WRONG_TYPE, CommandError, c_string
 from starling.cluster.store.values.stream import Items, Stream
 from starling.cluster.store.values.stream_groups import Consumer, Pending
 from starling.cluster.store.values.string import INT64_MAX
@@ -200,7 +199,7 @@ def _claim(ctx: Context, idle: bytes, words: tuple[bytes, ...]) -> _Claim:
 def _claim_option(ctx: Context, claim: _Claim, word: bytes, value: bytes | None) -> None:
     name = word.upper()
     if value is None or name not in (b"IDLE", b"TIME", b"RETRYCOUNT", b"LASTID"):
-        raise CommandError(b"ERR Unrecognized XCLAIM option '%b'" % printed(word))
+        raise CommandError(b"ERR Unrecognized XCLAIM option '%b'" % c_string(word))
     if name == b"LASTID":
         claim.last_id = stream_id(value)
         return

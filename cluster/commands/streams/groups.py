@@ -17,8 +17,7 @@ from starling.cluster.commands.streams.producers import NOTE, take_note
 from starling.cluster.server.context import Context
 from starling.cluster.session.session import Kind
 from starling.cluster.spec.command import command, container
-from starling.cluster.spec.errors import CommandError
-from starling.cluster.spec.printed import printed
+from starling.cluster.spec.errors import CommandError, c_string
 from starling.cluster.store.values.integers import integer_text
 from starling.cluster.store.values.stream import Stream
 from starling.cluster.store.values.stream_groups import Consumer, Group, Pending
@@ -195,5 +194,5 @@ def _group(ctx: Context, key: bytes, name: bytes) -> tuple[Stream, Group]:
 def no_group(key: bytes, name: bytes) -> CommandError:
     """For a stream that has no such group."""
     return CommandError(
-        b"NOGROUP No such consumer group '%b' for key name '%b'" % (printed(name), printed(key))
+        b"NOGROUP No such consumer group '%b' for key name '%b'" % (c_string(name), c_string(key))
     )

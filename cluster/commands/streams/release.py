@@ -13,8 +13,7 @@ from starling.cluster.commands.streams.arguments import counted_ids, group_of, s
 from starling.cluster.commands.streams.groups import claim_command
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import command
-from starling.cluster.spec.errors import CommandError
-from starling.cluster.spec.printed import printed
+from starling.cluster.spec.errors import CommandError, c_string
 from starling.cluster.store.values.stream import Stream
 from starling.cluster.store.values.string import INT64_MAX
 from starling.protocol.resp.types import Reply
@@ -91,7 +90,7 @@ def _release(mode: bytes, words: tuple[bytes, ...]) -> _Release:
             if found.count < 0:
                 raise CommandError("ERR Invalid RETRYCOUNT value, must be >= 0")
         else:
-            raise CommandError(b"ERR Unrecognized XNACK option '%b'" % printed(words[at]))
+            raise CommandError(b"ERR Unrecognized XNACK option '%b'" % c_string(words[at]))
         at += 1
     if not texts:
         raise CommandError(_NO_IDS)

@@ -194,7 +194,7 @@ class AofLoader:
             raise LoadError(
                 f"Unknown command '{shown}' reading the append only file {file.name} at offset {start}"
             )
-        if not spec.takes(len(argv)):
+        if not spec.accepts_argc(len(argv)):
             raise LoadError(
                 f"Wrong number of arguments for '{shown}' reading the append only file {file.name} at offset "
                 f"{start}"

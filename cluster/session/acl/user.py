@@ -149,10 +149,10 @@ class User:
         root, place = self.selectors[0], spec.single_key
         if not place or not root.permits(spec.name):
             return _Known(0, [], 0)
-        without_options = argv[: spec.words_min]
+        without_options = argv[: spec.argc_min]
         access = access_of(spec.flagged_keys(without_options)[0][1])
         patterns = None if root.all_keys else root.key_patterns(access)
-        return _Known(place, patterns, 0 if spec.key_flags is None else spec.words_min)
+        return _Known(place, patterns, 0 if spec.key_flags is None else spec.argc_min)
 
     def denial(self, spec: CommandSpec, argv: list[bytes]) -> Denial | None:
         """Why a request is not allowed: by the set of rights that comes closest to allowing it."""

@@ -75,7 +75,7 @@ def test_the_slot_is_that_of_the_keys_which_the_declaration_names(table: Table) 
             named = [name, *([one.name.split("|")[1].encode()] if one is not spec else [])]
             found = table.find(named)
             for _ in range(50 if found is not None and found.is_keyed else 0):
-                count = one.words_min - len(named) + (0 if one.words_exact else rng.randrange(5))
+                count = one.argc_min - len(named) + (0 if one.has_fixed_arity else rng.randrange(5))
                 argv = named + rng.choices(words, k=count)
                 assert found is not None
                 assert found.slot(argv) == common_slot(one.keys(argv)), argv

@@ -38,9 +38,9 @@ def test_keys_follow_from_the_declaration(line: bytes, keys: list[bytes]) -> Non
 def test_arity_and_single_key_index(name: bytes, arity: int, single_key: int) -> None:
     spec = _spec(name)
     assert (spec.arity, spec.single_key) == (arity, single_key)
-    assert spec.takes(abs(arity))
-    assert spec.takes(abs(arity) + 1) == (arity < 0)
-    assert not spec.takes(abs(arity) - 1)
+    assert spec.accepts_argc(abs(arity))
+    assert spec.accepts_argc(abs(arity) + 1) == (arity < 0)
+    assert not spec.accepts_argc(abs(arity) - 1)
 
 
 def test_categories_follow_from_group_and_flags() -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from starling.cluster.spec import errors
-from starling.cluster.spec.errors import CommandError, printed
+from starling.cluster.spec.errors import CommandError, c_string
 from starling.protocol.resp.types import ErrorReply
 
 TEXTS = [text for name, text in vars(errors).items() if name.isupper() and isinstance(text, str)]
@@ -27,5 +27,5 @@ def test_error_replies_start_with_a_code_and_have_one_line(text: str) -> None:
 
 
 def test_a_quoted_argument_ends_at_nul_or_the_limit() -> None:
-    assert printed(b"a\0b") == b"a"
-    assert printed(b"abc\0d", 2) == b"ab"
+    assert c_string(b"a\0b") == b"a"
+    assert c_string(b"abc\0d", 2) == b"ab"

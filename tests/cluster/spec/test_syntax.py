@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from starling.cluster.spec.syntax import Argument, SyntaxMistake, arity, parse
+from starling.cluster.spec.syntax import Argument, InvalidSyntax, arity, parse
 
 
 def test_simple_arguments() -> None:
@@ -54,5 +54,5 @@ def test_arity(text: str, count: int) -> None:
 
 @pytest.mark.parametrize("text", ["[key", "{a | b", "key]", "?"])
 def test_invalid_syntax_raises(text: str) -> None:
-    with pytest.raises(SyntaxMistake):
+    with pytest.raises(InvalidSyntax):
         parse(text)
