@@ -158,7 +158,7 @@ class Receipt:
     """The acknowledgement of a rumor: whether the receiver has the fact now, and those whom it has told it or
     will tell. `told` is 0 when it will tell nobody, and else counts only for a list of members."""
 
-    has: bool
+    has: bool  # rumor
     told: int
 
 
