@@ -1,0 +1,1 @@
+"""Carries PUBLISH and SPUBLISH messages between nodes."""

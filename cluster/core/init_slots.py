@@ -1,0 +1,1 @@
+"""Slot ownership, slot migration and request routing."""
