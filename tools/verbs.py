@@ -9,7 +9,7 @@ import typer
 from starling.tools.admin.client import AdminError
 from starling.tools.admin.verbs import app as admin_app
 from starling.tools.bench.verbs import app as bench_app
-from starling.tools.chaos.verbs import app as chaos_app
+from starling.tools.chaos.subcommands import app as chaos_app
 from starling.tools.check_files import app as check_files_app
 from starling.tools.dashboard.verbs import app as dashboard_app
 from starling.tools.output import complain
@@ -46,7 +46,7 @@ def run(words: list[str]) -> int:
     """Runs one verb; a failure is one line on stderr."""
     if words[:1] == ["sim"]:
         # It loads the whole server, for which the other verbs need not wait.
-        from starling.tools.sim.verbs import app as sim_app
+        from starling.tools.sim.subcommands import app as sim_app
 
         app.add_typer(sim_app, name="sim", help=_SIM)
     # redis-py's clients log each attempt that fails, dozens a second: the terminal is for what a verb says.

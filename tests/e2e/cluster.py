@@ -24,14 +24,14 @@ from starling.tools.admin.waiting import wait_until
 from starling.tools.up.local import HOST, Layout, LocalCluster
 from starling.tools.up.ports import free_port
 from starling.tools.up.processes import NODE_COMMAND, Place
-from tests.support.connecting import BY_TLS, for_redis_py
+from tests.support.connecting import USES_TLS, for_redis_py
 
 REDIS_CLI = shutil.which("redis-cli")
 NODE_TIMEOUT_MS = 1000
 SERVER_VARIABLE = "STARLING_E2E_SERVER"
 """A program to run in place of `starling node`: with redis-server these tests test themselves."""
 
-WAYS = ("tls",) if BY_TLS else ("plain", "tls")
+WAYS = ("tls",) if USES_TLS else ("plain", "tls")
 """How the tests marked `both_ways` run; the others on the fixture `by_tls` run in the first way."""
 
 

@@ -18,8 +18,8 @@ from starling.tools.admin.form import cluster_info, view
 from starling.tools.admin.waiting import wait_until
 from starling.tools.testing.network import Network
 from starling.tools.up.local import HOST
-from tests.support.connecting import BY_TLS
-from tests.support.recorder import Said, saved
+from tests.support.connecting import USES_TLS
+from tests.support.recorder import Recording, saved
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
 
@@ -58,17 +58,17 @@ def refused(cluster: Cluster, kind: str) -> int:
     return sum(int(cluster_info(node.admin)[f"cluster_stats_frames_{kind}"]) for node in cluster.nodes)
 
 
-def recorded(cluster: Cluster, folder: Path) -> tuple[Said, Said]:
+def recorded(cluster: Cluster, folder: Path) -> tuple[Recording, Recording]:
     """Datagrams, and what was said on links."""
     assert cluster.network is not None
-    cluster.network.tell("save", str(folder / "said"))
+    cluster.network.call("save", str(folder / "said"))
     return saved(folder / "said")
 
 
 @pytest.mark.parametrize(
     ("options", "kind"),
     [
-        ({}, "unauthenticated" if BY_TLS else "malformed"),
+        ({}, "unauthenticated" if USES_TLS else "malformed"),
         ({"cluster-secret": "0123456789abcdef"}, "unauthenticated"),
     ],
 )
@@ -78,7 +78,7 @@ def test_bad_frames_change_no_view_and_stop_no_node(
 ) -> None:
     monkeypatch.setattr(Network, "program", "tests.support.recorder")
     # A node that is slow on a busy machine is not to be replaced: that changes views as well.
-    given = Options(replicas=1, node_timeout_ms=15_000, tls=BY_TLS, directives=options)
+    given = Options(replicas=1, node_timeout_ms=15_000, tls=USES_TLS, directives=options)
     with Cluster(tmp_path, given) as cluster:
         replica = cluster.nodes[-1].admin
         replica.call("CLUSTER", "FAILOVER")

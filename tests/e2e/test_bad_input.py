@@ -38,7 +38,7 @@ class Pair:
         for port in self.ports:
             place = folder / str(port)
             place.mkdir()
-            words = [*connecting.words(port), "--bind", HOST, "--cluster-enabled", "yes", "--save", ""]
+            words = [*connecting.server_args(port), "--bind", HOST, "--cluster-enabled", "yes", "--save", ""]
             self.processes.append(Process(place, words))
         self.clients = [client_of(port) for port in self.ports]
 

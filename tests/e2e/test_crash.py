@@ -41,7 +41,7 @@ class Crashing:
     def __init__(self, folder: Path, policy: str) -> None:
         self.port = free_port()
         self._words = [
-            *(*server_command(), *connecting.words(self.port), "--dir", str(folder), "--save", ""),
+            *(*server_command(), *connecting.server_args(self.port), "--dir", str(folder), "--save", ""),
             *("--appendonly", "yes", "--appendfsync", policy, "--auto-aof-rewrite-min-size", "64kb"),
         ]
         self._folder = folder

@@ -46,7 +46,7 @@ class Server:
 
     def start(self, *words: str) -> redis.Redis:
         port = free_port()
-        given = [*connecting.words(port), "--dir", str(self.data), "--rdbcompression", "no", *words]
+        given = [*connecting.server_args(port), "--dir", str(self.data), "--rdbcompression", "no", *words]
         # Python ignores SIGXFSZ; what it starts is to do so as well, and get an error instead.
         with (self.folder / "log").open("wb") as log:
             self._process = subprocess.Popen(

@@ -9,7 +9,7 @@ import pytest
 from starling.testing import Cluster, Node, Options
 from starling.tools.admin.client import ServerError
 from starling.tools.admin.waiting import wait_until
-from tests.support.connecting import BY_TLS
+from tests.support.connecting import USES_TLS
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
 
@@ -26,7 +26,7 @@ def refusal(node: Node) -> str:
 
 
 def test_a_primary_that_is_cut_off_refuses_writes_and_comes_back_as_a_replica(tmp_path: Path) -> None:
-    with Cluster(tmp_path, Options(replicas=1, write_acks=0, tls=BY_TLS)) as cluster:
+    with Cluster(tmp_path, Options(replicas=1, write_acks=0, tls=USES_TLS)) as cluster:
         first = cluster.primary_of(KEY)
         assert refusal(first) == ""
         cluster.partition([first])

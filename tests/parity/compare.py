@@ -21,7 +21,7 @@ from starling.protocol.rdb.records import (
     StreamRecord,
 )
 from tests.parity import draws as st
-from tests.support.frames import Frame, whole
+from tests.support.frames import Frame, parse_reply
 from tests.support.local import Local
 from tests.support.oracle import Oracle
 
@@ -131,7 +131,7 @@ def play(oracle: Oracle, script: Sequence[Command], protocol: int = 2, same: Sam
         local.now_ms = time.time_ns() // 1_000_000
         theirs = oracle.raw(*command, protocol=protocol)
         ours = local.raw(*command)
-        if ours != theirs and not same(command, whole(ours), whole(theirs)):
+        if ours != theirs and not same(command, parse_reply(ours), parse_reply(theirs)):
             raise AssertionError(difference(script[: at + 1], protocol, ours, theirs))
 
 

@@ -10,16 +10,16 @@ from pathlib import Path
 import pytest
 
 from tests.parity import drive as driver
-from tests.support.either import Either
 from tests.support.oracle import Oracle
+from tests.support.server_process import ServerProcess
 
 TOLD = "parity"
 
 
 @pytest.fixture(params=["starling", "redis-server"])
-def server(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Either]:
+def server(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[ServerProcess]:
     """Each of the two in turn: the same scenario has to pass against both."""
-    made = Either(request.param, tmp_path / request.param)
+    made = ServerProcess(request.param, tmp_path / request.param)
     yield made
     made.kill()
 

@@ -29,7 +29,7 @@ from starling.cluster.spec.syntax import Argument
 from tests.parity import draws as st
 from tests.parity.compare import Command, Same, difference, same, some
 from tests.parity.ear import Ear
-from tests.support.frames import Frame, frames, take, whole
+from tests.support.frames import Frame, frames, parse_frame, parse_reply
 from tests.support.local import Local
 from tests.support.oracle import Oracle
 
@@ -386,8 +386,8 @@ class Run:
         if theirs != b"".join(ours):
             end = 0
             for at, (command, mine) in enumerate(zip(commands, ours, strict=True)):
-                frame, stop = take(theirs, end)
-                if mine != theirs[end:stop] and not self._family.same(command, whole(mine), frame):
+                frame, stop = parse_frame(theirs, end)
+                if mine != theirs[end:stop] and not self._family.same(command, parse_reply(mine), frame):
                     told = [*self._done, *commands[: at + 1]]
                     raise Differs(difference(told, self._case.protocol, mine, theirs[end:stop]))
                 end = stop
@@ -444,7 +444,7 @@ class Run:
             self._tally.note(command, ours)
         self._done.append(command)
         if ours != theirs:
-            mine, others = whole(ours), whole(theirs)
+            mine, others = parse_reply(ours), parse_reply(theirs)
             if (mine.kind, len(mine.children)) != (others.kind, len(others.children)) or mine.kind in b"-:_":
                 raise Differs(difference(self._done, self._case.protocol, ours, theirs))
         self._compare_events([command])
@@ -465,7 +465,7 @@ class Run:
         self._pipeline([(b"SELECT", b"0"), (b"DEBUG", b"DIGEST"), (b"DBSIZE",)])
         for question in (*self._family.state, *QUESTIONS):
             self._pipeline([ask(question, key) for key in keys])
-        ours = [whole(reply) for reply in self._pipeline([(b"DUMP", key) for key in keys])]
+        ours = [parse_reply(reply) for reply in self._pipeline([(b"DUMP", key) for key in keys])]
         for key, mine in zip(keys, ours, strict=True):
             if mine.kind == b"$" and mine.text != b"-1":
                 self._exchange(key, mine.text)

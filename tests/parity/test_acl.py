@@ -20,7 +20,7 @@ from starling.cluster.spec.errors import CommandError
 from starling.protocol.resp.types import ErrorReply
 from starling.protocol.resp.writer import encode
 from tests.parity.test_command_table import newer
-from tests.support.frames import Frame, whole
+from tests.support.frames import Frame, parse_reply
 from tests.support.local import Local
 from tests.support.oracle import Connection, Oracle
 
@@ -130,12 +130,12 @@ def test_users(admin: Connection, part: int) -> None:
         assert reply == admin.raw("ACL", "SETUSER", name, *words), (number, words)
         changed += reply == b"+OK\r\n"
         ours, theirs = local.raw("ACL", "GETUSER", name), admin.raw("ACL", "GETUSER", name)
-        assert told(whole(ours)) == told(whole(theirs)), (number, words)
+        assert told(parse_reply(ours)) == told(parse_reply(theirs)), (number, words)
         requests = [[b"ACL", b"DRYRUN", name.encode(), *request(random)] for _ in range(REQUESTS)]
         expected = admin.pipeline(requests)
         if b"".join(dry_run(local, each) for each in requests) != expected:
             for each in requests:
-                assert dry_run(local, each) == admin.raw(*each), str((number, each, told(whole(ours))))
+                assert dry_run(local, each) == admin.raw(*each), str((number, each, told(parse_reply(ours))))
     assert changed > USERS / PARTS / 3
 
 
@@ -193,6 +193,9 @@ def test_what_is_refused_and_noted(oracle: Oracle, admin: Connection) -> None:
             local.call("AUTH", "limited", "p", session=session)
             client.raw("AUTH", "limited", "p")
     assert refused > 50
-    ours_log, theirs_log = whole(local.raw("ACL", "LOG", 100)), whole(admin.raw("ACL", "LOG", 100))
+    ours_log, theirs_log = (
+        parse_reply(local.raw("ACL", "LOG", 100)),
+        parse_reply(admin.raw("ACL", "LOG", 100)),
+    )
     assert list(map(bare, ours_log.children)) == list(map(bare, theirs_log.children))
     client.close()

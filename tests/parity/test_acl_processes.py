@@ -10,9 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.either import Either
-from tests.support.frames import whole
+from tests.support.frames import parse_reply
 from tests.support.oracle import Connection
+from tests.support.server_process import ServerProcess
 
 pytestmark = [pytest.mark.parity, pytest.mark.usefixtures("oracle")]
 
@@ -84,7 +84,7 @@ def hung_up(client: Connection) -> bool:
 
 
 def a_limited_user(kind: str, folder: Path) -> list[object]:
-    server = Either(kind, folder / "node")
+    server = ServerProcess(kind, folder / "node")
     server.ok("ACL", "SETUSER", "v", *RULES.split())
     client = Connection(server.port)
     told: list[object] = [(line, client.raw(*line.split())) for line in AS_USER.strip().split("\n")]
@@ -92,7 +92,7 @@ def a_limited_user(kind: str, folder: Path) -> list[object]:
         told += [client.raw("MULTI"), client.raw(before, "a")]
         server.ok("ACL", "SETUSER", "v", change)
         told.append(client.raw("EXEC"))
-    for entry in whole(server.do("ACL", "LOG", 100)).children:
+    for entry in parse_reply(server.do("ACL", "LOG", 100)).children:
         texts = [child.text for child in entry.children]
         told.append(texts[: texts.index(b"age-seconds")])
     client.close()
@@ -101,7 +101,7 @@ def a_limited_user(kind: str, folder: Path) -> list[object]:
 
 
 def who_is_thrown_out(kind: str, folder: Path) -> list[object]:
-    server = Either(kind, folder / "node")
+    server = ServerProcess(kind, folder / "node")
     server.ok("ACL", "SETUSER", "v", *RULES.split())
     listener, other, plain = (Connection(server.port) for _ in range(3))
     told: list[object] = [client.raw("AUTH", "v", "p") for client in (listener, other)]
@@ -141,7 +141,7 @@ def who_is_thrown_out(kind: str, folder: Path) -> list[object]:
 
 
 def the_default_user(kind: str, folder: Path) -> list[object]:
-    server = Either(kind, folder / "node")
+    server = ServerProcess(kind, folder / "node")
     told: list[object] = [server.do("ACL", "SETUSER", "default", "-get")]
 
     def newcomer(*requests: str) -> None:
@@ -177,7 +177,7 @@ def an_acl_file(kind: str, folder: Path) -> list[object]:
     """Read at the start and by LOAD, written by SAVE; a wrong one changes nothing."""
     file = folder / "users.acl"
     file.write_text("user default on nopass ~* &* +@all\n\nuser ann on >secret ~a:* +@read (~b:* +@all)\n")
-    server = Either(kind, folder / "node", "--aclfile", str(file))
+    server = ServerProcess(kind, folder / "node", "--aclfile", str(file))
     told: list[object] = [server.do("ACL", "LIST")]
     server.ok("ACL", "SETUSER", "bob", "on", "nopass")
     told.append(server.do("ACL", "SAVE"))
@@ -197,7 +197,7 @@ def an_acl_file(kind: str, folder: Path) -> list[object]:
 
 
 def lines_of_the_config_file(kind: str, folder: Path) -> list[object]:
-    server = Either(kind, folder / "node", config=USERS)
+    server = ServerProcess(kind, folder / "node", config=USERS)
     told: list[object] = [server.do("ACL", "LIST"), server.do("ACL", "SAVE"), server.do("ACL", "LOAD")]
     told += [
         server.do("ACL", "DELUSER", "bob"),
@@ -214,7 +214,7 @@ def lines_of_the_config_file(kind: str, folder: Path) -> list[object]:
 
 def odd_words(kind: str, folder: Path) -> list[object]:
     """Requests that nobody makes on purpose."""
-    server = Either(kind, folder / "node")
+    server = ServerProcess(kind, folder / "node")
     rules = (
         "%R",
         "%",

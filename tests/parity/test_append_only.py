@@ -15,8 +15,8 @@ from starling.tools.admin.waiting import wait_until
 from tests.cluster.node.single import Single
 from tests.conftest import NO_SERVER, REQUIRED
 from tests.support.data_sets import Command, data_set
-from tests.support.either import Either
-from tests.support.oracle import SERVER, Oracle, words
+from tests.support.oracle import SERVER, Oracle, to_argv
+from tests.support.server_process import ServerProcess
 
 pytestmark = [
     pytest.mark.parity,
@@ -32,9 +32,11 @@ def commands(rng: random.Random) -> list[Command]:
     """Writes of all types, with expiries, transactions and several databases."""
     return [
         *data_set(rng, keys=6),
-        *map(words, (("MULTI",), ("INCR", "counter"), ("RPUSH", "log", rng.randrange(99)), ("EXEC",))),
+        *map(to_argv, (("MULTI",), ("INCR", "counter"), ("RPUSH", "log", rng.randrange(99)), ("EXEC",))),
         *data_set(rng, keys=6),
-        *map(words, (("SET", "gone", 1), ("DEL", "gone"), ("SADD", "some", *range(9)), ("SPOP", "some", 3))),
+        *map(
+            to_argv, (("SET", "gone", 1), ("DEL", "gone"), ("SADD", "some", *range(9)), ("SPOP", "some", 3))
+        ),
     ]
 
 
@@ -150,7 +152,7 @@ AGED = f"""
 
 
 def test_while_a_file_is_loaded_no_key_goes_for_its_age(tmp_path: Path) -> None:
-    requests = [words(tuple(line.split())) for line in AGED.replace("\n", ";").split(";") if line.strip()]
+    requests = [to_argv(tuple(line.split())) for line in AGED.replace("\n", ";").split(";") if line.strip()]
     contents = {
         f"{FOLDER}/appendonly.aof.manifest": b"file appendonly.aof.1.incr.aof seq 1 type i\n",
         f"{FOLDER}/appendonly.aof.1.incr.aof": b"".join(map(encode_command, requests)),
@@ -178,7 +180,7 @@ def test_while_a_file_is_loaded_no_key_goes_for_its_age(tmp_path: Path) -> None:
 def test_messages_are_for_replicas_and_not_for_the_file(tmp_path: Path) -> None:
     written = []
     for kind in ("redis-server", "starling"):
-        server = Either(kind, tmp_path / kind, "--appendonly", "yes")
+        server = ServerProcess(kind, tmp_path / kind, "--appendonly", "yes")
         for request in (
             ("PUBLISH", "a", "b"),
             ("SET", "k", "v"),

@@ -8,8 +8,8 @@ import pytest
 from tests.parity import draws as st
 from tests.parity.drive import Drive
 from tests.parity.together import Talk, listening, request, steps
+from tests.support.multi_client import ClientId, compare_with_redis
 from tests.support.oracle import Oracle
-from tests.support.several import Id, play_together
 
 pytestmark = pytest.mark.parity
 
@@ -73,7 +73,7 @@ others = st.one_of(
         lambda words: tuple(str(words[0]).split())
     ),
     request("TYPE", key),
-    request("CLIENT UNBLOCK", st.sampled_from(CLIENTS).map(Id), st.sampled_from(["ERROR", "TIMEOUT"])),
+    request("CLIENT UNBLOCK", st.sampled_from(CLIENTS).map(ClientId), st.sampled_from(["ERROR", "TIMEOUT"])),
     request("LRANGE", key, "0 -1"),
 )
 FAMILY = Talk(
@@ -92,7 +92,7 @@ def test_who_gets_what(drive: Drive) -> None:
 @pytest.mark.parametrize("protocol", [2, 3])
 def test_what_the_end_of_time_gives(oracle: Oracle, protocol: int) -> None:
     script = steps("0 BLPOP a b 0.5", "1 BLMOVE a b LEFT RIGHT 0.5", "2 BZMPOP 0.5 1 a MIN", "3 WAIT 5 500")
-    play_together(oracle, script, clients=4, protocol=protocol, runs_out=True)
+    compare_with_redis(oracle, script, clients=4, protocol=protocol, runs_out=True)
 
 
 @pytest.mark.parametrize("protocol", [2, 3])
@@ -109,7 +109,7 @@ def test_other_databases(oracle: Oracle, protocol: int) -> None:
         "1 RPUSH c x",
         "1 COPY c c DB 0",
     )
-    play_together(oracle, script, clients=2, protocol=protocol)
+    compare_with_redis(oracle, script, clients=2, protocol=protocol)
 
 
 @pytest.mark.parametrize("protocol", [2, 3])
@@ -127,4 +127,4 @@ def test_the_end_of_a_group_wakes_readers_of_a_stream_whose_entries_have_gone(
         "1 XGROUP DESTROY s nothing",
         "1 XGROUP DESTROY s g",
     )
-    play_together(oracle, script, clients=3, protocol=protocol)
+    compare_with_redis(oracle, script, clients=3, protocol=protocol)

@@ -7,16 +7,16 @@ from contextlib import closing
 
 import pytest
 
-from tests.support.either import PATIENCE_S, Either
 from tests.support.oracle import Connection
+from tests.support.server_process import SERVER_TIMEOUT_S, ServerProcess
 
 pytestmark = pytest.mark.parity
 SOON_MS = 250
 
 
-def held_ms(server: Either, *argv: str) -> float:
+def held_ms(server: ServerProcess, *argv: str) -> float:
     """For how long a request waits."""
-    with closing(Connection(server.port, timeout_s=PATIENCE_S)) as client:
+    with closing(Connection(server.port, timeout_s=SERVER_TIMEOUT_S)) as client:
         began = time.monotonic()
         client.raw(*argv)
         return (time.monotonic() - began) * 1000
@@ -34,9 +34,9 @@ def held_ms(server: Either, *argv: str) -> float:
     ],
 )
 def test_a_second_pause_only_adds_to_the_first(
-    server: Either, first: str, second: str, request_: str, waits: bool
+    server: ServerProcess, first: str, second: str, request_: str, waits: bool
 ) -> None:
-    with closing(Connection(server.port, timeout_s=PATIENCE_S)) as client:
+    with closing(Connection(server.port, timeout_s=SERVER_TIMEOUT_S)) as client:
         # In one go: a pause of everything would hold up the second.
         client.raw("MULTI")
         for each in (first, second):
@@ -45,10 +45,10 @@ def test_a_second_pause_only_adds_to_the_first(
     assert (held_ms(server, *request_.split()) > SOON_MS) is waits
 
 
-def test_who_has_waited_goes_on_at_once(server: Either) -> None:
+def test_who_has_waited_goes_on_at_once(server: ServerProcess) -> None:
     """Not with a timer that runs ten times a second."""
     delays = []
-    with closing(Connection(server.port, timeout_s=PATIENCE_S)) as client:
+    with closing(Connection(server.port, timeout_s=SERVER_TIMEOUT_S)) as client:
         for _ in range(7):
             server.ok("CLIENT", "PAUSE", 100_000, "WRITE")
             client.send("SET", "k", "v")
@@ -60,25 +60,25 @@ def test_who_has_waited_goes_on_at_once(server: Either) -> None:
     assert sorted(delays)[3] < 0.01
 
 
-def test_a_tiny_limit_for_all_clients_locks_nobody_out(server: Either) -> None:
+def test_a_tiny_limit_for_all_clients_locks_nobody_out(server: ServerProcess) -> None:
     for limit in (64, "1%"):
         server.ok("CONFIG", "SET", "maxmemory", "1000", "maxmemory-clients", limit)
-        with closing(Connection(server.port, timeout_s=PATIENCE_S)) as client:
+        with closing(Connection(server.port, timeout_s=SERVER_TIMEOUT_S)) as client:
             assert client.raw("PING") == b"+PONG\r\n"
             client.send("ECHO", b"x" * 200_000)
             with pytest.raises(ConnectionError):
                 client.next_reply()
 
 
-def test_who_monitors_may_be_silent(server: Either) -> None:
-    with closing(Connection(server.port, timeout_s=PATIENCE_S)) as client:
-        idle = Connection(server.port, timeout_s=PATIENCE_S)
+def test_who_monitors_may_be_silent(server: ServerProcess) -> None:
+    with closing(Connection(server.port, timeout_s=SERVER_TIMEOUT_S)) as client:
+        idle = Connection(server.port, timeout_s=SERVER_TIMEOUT_S)
         client.raw("MONITOR")
         server.ok("CONFIG", "SET", "timeout", 1)
         with pytest.raises(ConnectionError):
             idle.next_reply()
         time.sleep(1)
-        with closing(Connection(server.port, timeout_s=PATIENCE_S)) as other:
+        with closing(Connection(server.port, timeout_s=SERVER_TIMEOUT_S)) as other:
             other.raw("ECHO", "still here")
         assert client.next_reply().endswith(b'"ECHO" "still here"\r\n')
         idle.close()

@@ -8,10 +8,10 @@ import pytest
 
 from tests.parity.compare import Command
 from tests.parity.together import steps
-from tests.support.frames import whole
+from tests.support.frames import parse_reply
 from tests.support.local import Local
+from tests.support.multi_client import Step, compare_with_redis
 from tests.support.oracle import Connection, Oracle
-from tests.support.several import Step, play_together
 
 pytestmark = pytest.mark.parity
 
@@ -81,7 +81,7 @@ def test_events(oracle: Oracle, family: str) -> None:
         local.call(*command)
     theirs: list[tuple[bytes, bytes]] = []
     while not theirs or theirs[-1][0] != LAST:
-        channel, key = (child.text for child in whole(listener.next_reply()).children[2:])
+        channel, key = (child.text for child in parse_reply(listener.next_reply()).children[2:])
         theirs.append((key, channel.partition(b":")[2]))
     listener.close()
     assert [(key, event) for key, event, _ in local.events] == theirs
@@ -114,5 +114,5 @@ def test_events_of_a_key_that_is_over(oracle: Oracle) -> None:
     for command in [*commands(OVER), *restores]:
         script += steps("1 FLUSHALL", "1 SET s x", "1 SADD e 1", "1 ZADD z 1 m", "1 PSETEX d 1 x")
         script += [Step(1, (WAIT,)), Step(1, command)]
-    play_together(oracle, script, clients=2, before_step=waits)
+    compare_with_redis(oracle, script, clients=2, before_step=waits)
     oracle.raw("DEBUG", "SET-ACTIVE-EXPIRE", "1")

@@ -12,7 +12,7 @@ from starling.cluster.commands.server.introspection import document
 from starling.cluster.spec.command import COMMANDS, CommandSpec
 from starling.protocol.resp.writer import encode
 from tests.parity.drive import is_newer, newer_words
-from tests.support.frames import Frame, whole
+from tests.support.frames import Frame, parse_reply
 from tests.support.local import Local
 from tests.support.oracle import Oracle
 
@@ -72,7 +72,7 @@ def newer() -> set[str]:
 def tables(request: pytest.FixtureRequest) -> tuple[dict[str, Any], dict[str, Any]]:
     """What COMMAND replies here and there."""
     server: Oracle = request.getfixturevalue("oracle")
-    ours = whole_table(whole(Local(protocol=3).raw("COMMAND")))
+    ours = whole_table(parse_reply(Local(protocol=3).raw("COMMAND")))
     return ours, whole_table(server.call("COMMAND", protocol=3))
 
 
@@ -110,7 +110,7 @@ def our_arguments(spec: CommandSpec) -> list[Any]:
     docs = document(spec)
     assert isinstance(docs, dict)
     encode(docs.get(b"arguments", []), 3, out)
-    told: list[Any] = value(whole(bytes(out)))
+    told: list[Any] = value(parse_reply(bytes(out)))
     return told
 
 

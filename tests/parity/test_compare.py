@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.parity.compare import play, same
-from tests.support.frames import Frame, whole
+from tests.support.frames import Frame, parse_reply
 from tests.support.oracle import Oracle
 
 
@@ -17,7 +17,7 @@ def test_a_difference_is_found_and_shown(oracle: Oracle) -> None:
 
 
 def replies(ours: bytes, theirs: bytes) -> tuple[Frame, Frame]:
-    return whole(ours), whole(theirs)
+    return parse_reply(ours), parse_reply(theirs)
 
 
 @pytest.mark.parametrize(

@@ -10,17 +10,17 @@ from pathlib import Path
 import pytest
 
 from starling.tools.up.ports import free_port
-from tests.support.either import Either
+from tests.support.server_process import ServerProcess
 
 pytestmark = [pytest.mark.parity, pytest.mark.parametrize("kind", ["starling", "redis-server"])]
 OTHER_LOOPBACK = "127.0.0.2"
 
 
 @pytest.fixture
-def server(kind: str, tmp_path: Path) -> Iterator[Either]:
+def server(kind: str, tmp_path: Path) -> Iterator[ServerProcess]:
     """On every address, as a server is that has been told nothing."""
     wildcards = ("--bind", "*", "-::*", "--protected-mode", "no", "--enable-protected-configs", "yes")
-    running = Either(kind, tmp_path / kind, *wildcards)
+    running = ServerProcess(kind, tmp_path / kind, *wildcards)
     yield running
     running.kill()
 
@@ -35,7 +35,7 @@ def refusal(name: str, reason: str) -> bytes:
     return f"-ERR CONFIG SET failed (possibly related to argument '{name}') - {reason}\r\n".encode()
 
 
-def test_bind(server: Either) -> None:
+def test_bind(server: ServerProcess) -> None:
     assert answers(OTHER_LOOPBACK, server.port)
     server.ok("CONFIG", "SET", "bind", "127.0.0.1")
     assert answers("127.0.0.1", server.port)
@@ -48,8 +48,8 @@ def test_bind(server: Either) -> None:
     assert answers(OTHER_LOOPBACK, server.port)
 
 
-def test_port(server: Either, tmp_path: Path, kind: str) -> None:
-    other = Either(kind, tmp_path / "other")
+def test_port(server: ServerProcess, tmp_path: Path, kind: str) -> None:
+    other = ServerProcess(kind, tmp_path / "other")
     failed = refusal("port", "Unable to listen on this port. Check server logs.")
     assert server.do("CONFIG", "SET", "port", other.port) == failed
     assert answers("127.0.0.1", server.port)
@@ -60,7 +60,7 @@ def test_port(server: Either, tmp_path: Path, kind: str) -> None:
     assert not answers("127.0.0.1", server.port)
 
 
-def test_dir(server: Either) -> None:
+def test_dir(server: ServerProcess) -> None:
     (server.folder / "file").touch()
     (server.folder / "new").mkdir()
     assert server.do("CONFIG", "SET", "dir", "nosuch") == refusal("dir", "No such file or directory")
@@ -71,7 +71,7 @@ def test_dir(server: Either) -> None:
     assert (server.folder / "new" / "dump.rdb").exists()
 
 
-def test_what_is_beyond_its_bounds(server: Either) -> None:
+def test_what_is_beyond_its_bounds(server: ServerProcess) -> None:
     refused = server.do("CONFIG", "SET", "maxclients", 4_000_000)
     assert refused.startswith(refusal("maxclients", "The operating system is not able to handle the ")[:-2])
     assert server.do("CONFIG", "GET", "maxclients") == b"*2\r\n$10\r\nmaxclients\r\n$5\r\n10000\r\n"
@@ -82,7 +82,7 @@ def test_what_is_beyond_its_bounds(server: Either) -> None:
     assert server.do("CONFIG", "SET", "proc-title-template", "{title} {nosuch}") == unknown
 
 
-def test_where_connections_leave_from(server: Either) -> None:
+def test_where_connections_leave_from(server: ServerProcess) -> None:
     with socket.create_server(("127.0.0.1", 0)) as primary:
         primary.settimeout(30)
         # The last is no address of this machine: any other will do.

@@ -6,8 +6,8 @@ import shlex
 
 import pytest
 
+from tests.support.engine_harness import EngineHarness
 from tests.support.oracle import Connection, Oracle
-from tests.support.served import Served
 
 pytestmark = pytest.mark.parity
 
@@ -119,7 +119,7 @@ NOSUCH "a b" c
 def test_replies(oracle: Oracle, line: str, protocol: int) -> None:
     request = shlex.split(line)
     real = Connection(oracle.port, protocol)
-    client = Served().client
+    client = EngineHarness().client
     if protocol == 3:
         client.raw("HELLO", "3")
     theirs, ours = real.raw(*request), client.raw(*request)

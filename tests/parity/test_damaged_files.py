@@ -21,7 +21,7 @@ from starling.tools.check_rdb import check_rdb
 from tests.conftest import NO_SERVER, REQUIRED
 from tests.support.data_sets import FAR_MS, Command
 from tests.support.local import NOW_MS, Local
-from tests.support.oracle import words
+from tests.support.oracle import to_argv
 
 pytestmark = pytest.mark.parity
 CHECK_RDB, CHECK_AOF = shutil.which("redis-check-rdb"), shutil.which("redis-check-aof")
@@ -48,7 +48,7 @@ def small() -> list[Command]:
         ("XREADGROUP", "GROUP", "group", "one", "STREAMS", "stream", ">"),
         ("XDEL", "stream", "5-1"),
     ]
-    return list(map(words, lines))
+    return list(map(to_argv, lines))
 
 
 @pytest.fixture(scope="module")

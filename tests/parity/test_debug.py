@@ -10,9 +10,9 @@ from tests.parity import draws as st
 from tests.parity.compare import Command, joined, play, some
 from tests.parity.compare import same as same_reply
 from tests.parity.drive import Drive, Family
+from tests.support.engine_harness import EngineHarness
 from tests.support.frames import Frame
 from tests.support.oracle import Oracle
-from tests.support.served import Served
 
 pytestmark = pytest.mark.parity
 
@@ -65,7 +65,7 @@ def test_each_subcommand_that_redis_lists_is_here(oracle: Oracle) -> None:
     ],
 )  # fmt: skip
 def test_replies_of_what_upsets_a_node_or_looks_into_it(oracle: Oracle, request_: str) -> None:
-    served = Served()
+    served = EngineHarness()
     served.options.enable_debug_command = "yes"
     replies = []
     for raw in (served.client.raw, oracle.raw):

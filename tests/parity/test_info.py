@@ -7,15 +7,15 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.either import PATIENCE_S, Either
 from tests.support.oracle import Connection
+from tests.support.server_process import SERVER_TIMEOUT_S, ServerProcess
 
 pytestmark = pytest.mark.parity
 REQUESTS = 100
 VALUE_BYTES = 20_000
 
 
-def test_reads_and_writes_are_counted(server: Either) -> None:
+def test_reads_and_writes_are_counted(server: ServerProcess) -> None:
     def count(name: str) -> int:
         return int(server.info("stats", name))
 
@@ -29,13 +29,13 @@ def test_reads_and_writes_are_counted(server: Either) -> None:
     assert all(count(name) < REQUESTS for name in names)
 
 
-def test_the_traffic_of_replication_is_counted(server: Either, tmp_path: Path) -> None:
-    replica = Either(server.kind, tmp_path / "replica", "--replicaof", f"127.0.0.1 {server.port}")
+def test_the_traffic_of_replication_is_counted(server: ServerProcess, tmp_path: Path) -> None:
+    replica = ServerProcess(server.kind, tmp_path / "replica", "--replicaof", f"127.0.0.1 {server.port}")
     replica.until("the link", lambda: replica.info("replication", "master_link_status") == "up")
     server.ok("SET", "key", b"x" * VALUE_BYTES)
     for each, way in ((server, "output"), (replica, "input")):
 
-        def has_come(each: Either = each, way: str = way) -> bool:
+        def has_come(each: ServerProcess = each, way: str = way) -> bool:
             return int(each.info("stats", f"total_net_repl_{way}_bytes")) > VALUE_BYTES
 
         each.until("the write to pass", has_come)
@@ -44,13 +44,13 @@ def test_the_traffic_of_replication_is_counted(server: Either, tmp_path: Path) -
     replica.kill()
 
 
-def test_who_waits_for_some_time_is_counted(server: Either) -> None:
-    with closing(Connection(server.port, timeout_s=PATIENCE_S)) as client:
+def test_who_waits_for_some_time_is_counted(server: ServerProcess) -> None:
+    with closing(Connection(server.port, timeout_s=SERVER_TIMEOUT_S)) as client:
         client.send("BLPOP", "nokey", 100)
         server.until("it to wait", lambda: server.info("clients", "clients_in_timeout_table") == "1")
 
 
-def test_latencystats_say_nothing_while_latency_is_not_tracked(server: Either) -> None:
+def test_latencystats_say_nothing_while_latency_is_not_tracked(server: ServerProcess) -> None:
     server.ok("SET", "key", "value")
     assert b"latency_percentiles_usec_set:" in server.do("INFO", "latencystats")
     server.ok("CONFIG", "SET", "latency-tracking", "no")
@@ -59,7 +59,7 @@ def test_latencystats_say_nothing_while_latency_is_not_tracked(server: Either) -
     assert b"latency_percentiles_usec_set:" in server.do("INFO", "latencystats")
 
 
-def test_a_shorter_slow_log_is_shorter_at_once(server: Either) -> None:
+def test_a_shorter_slow_log_is_shorter_at_once(server: ServerProcess) -> None:
     server.ok("CONFIG", "SET", "slowlog-log-slower-than", 0)
     for _ in range(10):
         server.ok("SET", "key", "value")

@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 from tests.conftest import NO_SERVER
-from tests.support.either import Either
-from tests.support.frames import whole
+from tests.support.frames import parse_reply
 from tests.support.oracle import SERVER, Connection
+from tests.support.server_process import ServerProcess
 
 pytestmark = [pytest.mark.parity, pytest.mark.xdist_group("e2e")]
 
@@ -23,29 +23,29 @@ NOT_BUSY = b"-NOTBUSY No scripts in execution right now.\r\n"
 
 
 @pytest.fixture(params=["starling", "redis-server"])
-def server(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Either]:
+def server(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[ServerProcess]:
     if SERVER is None:
         pytest.skip(NO_SERVER)
-    server = Either(request.param, tmp_path / request.param, "--busy-reply-threshold", "50")
+    server = ServerProcess(request.param, tmp_path / request.param, "--busy-reply-threshold", "50")
     yield server
     server.kill()
 
 
 @pytest.fixture
-def other(server: Either) -> Iterator[Connection]:
+def other(server: ServerProcess) -> Iterator[Connection]:
     """Another client."""
     other = Connection(server.port, timeout_s=30.0)
     yield other
     other.close()
 
 
-def begin(server: Either, other: Connection, *argv: str) -> None:
+def begin(server: ServerProcess, other: Connection, *argv: str) -> None:
     """When this returns the other client's script has been running for long."""
     other.send(*argv)
     server.until("the script to be long", lambda: server.do("PING").startswith(b"-BUSY"))
 
 
-def test_a_script_is_killed(server: Either, other: Connection) -> None:
+def test_a_script_is_killed(server: ServerProcess, other: Connection) -> None:
     begin(server, other, "EVAL", "while true do end", "0")
     for request in (["GET", "a"], ["INFO"], ["EVAL", "return 1", "0"], ["FUNCTION", "STATS"], ["SHUTDOWN"]):
         assert server.do(*request) == BUSY % b"SCRIPT"
@@ -60,7 +60,7 @@ def test_a_script_is_killed(server: Either, other: Connection) -> None:
     assert other.raw("PING") == b"+PONG\r\n"
 
 
-def test_nothing_in_a_script_outlives_its_kill(server: Either, other: Connection) -> None:
+def test_nothing_in_a_script_outlives_its_kill(server: ServerProcess, other: Connection) -> None:
     loop = "while true do end"
     handled = f"while true do pcall(function() {loop} end) end"
     begin(server, other, "EVAL", f"local f = coroutine.wrap(function() {handled} end) f()", "0")
@@ -68,11 +68,13 @@ def test_nothing_in_a_script_outlives_its_kill(server: Either, other: Connection
     assert b"Script killed by user" in other.next_reply()
 
 
-def test_a_function_is_killed(server: Either, other: Connection) -> None:
+def test_a_function_is_killed(server: ServerProcess, other: Connection) -> None:
     assert server.do("FUNCTION", "LOAD", LIBRARY) == b"$4\r\nlong\r\n"
     begin(server, other, "FCALL", "endless", "0")
     assert server.do("GET", "a") == BUSY % b"FUNCTION"
-    name, endless, command, argv, duration, _ms = whole(server.do("FUNCTION", "STATS")).children[1].children
+    name, endless, command, argv, duration, _ms = (
+        parse_reply(server.do("FUNCTION", "STATS")).children[1].children
+    )
     assert [name.text, endless.text, command.text, duration.text] == [
         b"name",
         b"endless",
@@ -88,7 +90,7 @@ def test_a_function_is_killed(server: Either, other: Connection) -> None:
     )
 
 
-def test_one_that_has_written_cannot_be_killed(server: Either, other: Connection) -> None:
+def test_one_that_has_written_cannot_be_killed(server: ServerProcess, other: Connection) -> None:
     begin(server, other, "EVAL", "redis.call('set', 'a', 1) while true do end", "0")
     for kind in ("SCRIPT", "FUNCTION"):
         assert server.do(kind, "KILL").startswith(
@@ -98,7 +100,7 @@ def test_one_that_has_written_cannot_be_killed(server: Either, other: Connection
     assert server.process.wait(30) == 0
 
 
-def test_what_comes_meanwhile_waits_for_the_end(server: Either, other: Connection) -> None:
+def test_what_comes_meanwhile_waits_for_the_end(server: ServerProcess, other: Connection) -> None:
     server.ok("CONFIG", "SET", "busy-reply-threshold", "60000")
     work = "redis.call('set', 'a', 1) for i = 1, 2e7 do end return redis.call('incr', 'a')"
     other.send("EVAL", work, "0")
@@ -108,7 +110,7 @@ def test_what_comes_meanwhile_waits_for_the_end(server: Either, other: Connectio
     assert [other.next_reply(), other.next_reply()] == [b":2\r\n", b"$1\r\n2\r\n"]
 
 
-def test_a_transaction_with_a_long_script_is_whole(server: Either, other: Connection) -> None:
+def test_a_transaction_with_a_long_script_is_whole(server: ServerProcess, other: Connection) -> None:
     for argv in (["MULTI"], ["SET", "a", "1"], ["EVAL", "while true do end", "0"], ["INCR", "a"]):
         other.raw(*argv)
     begin(server, other, "EXEC")

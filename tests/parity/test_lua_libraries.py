@@ -17,7 +17,7 @@ from random import Random
 
 import pytest
 
-from tests.support.frames import whole
+from tests.support.frames import parse_reply
 from tests.support.local import Local
 from tests.support.oracle import Oracle
 
@@ -416,7 +416,7 @@ def compare(oracle: Oracle, cases: list[str]) -> None:
         lines = [f"try(function() return all({case}) end)" for case in some]
         script = "\n".join([SHOW, *lines, "return table.concat(results, '\\n')"]).encode("latin-1")
         theirs = oracle.call("EVAL", script, 0).text.split(b"\n")
-        ours = whole(our_node().raw("EVAL", script, 0)).text.split(b"\n")
+        ours = parse_reply(our_node().raw("EVAL", script, 0)).text.split(b"\n")
         assert len(theirs) == len(some), theirs[:3]
         assert len(ours) == len(some), ours[:3]
         differences += [each for each in zip(some, theirs, ours, strict=True) if each[1] != each[2]]

@@ -6,9 +6,9 @@ import re
 
 import pytest
 
+from tests.support.engine_harness import Client, EngineHarness
+from tests.support.multi_client import encoded
 from tests.support.oracle import Connection, Oracle
-from tests.support.served import Client, Served
-from tests.support.several import encoded
 
 pytestmark = pytest.mark.parity
 
@@ -41,7 +41,7 @@ def comparable(shown: bytes) -> bytes:
 def test_what_is_shown(oracle: Oracle) -> None:
     watching, asking = Connection(oracle.port), Connection(oracle.port)
     assert watching.raw("MONITOR") == b"+OK\r\n"
-    served = Served()
+    served = EngineHarness()
     monitor = Client(served)
     assert monitor.raw("MONITOR") == b"+OK\r\n"
     for request in REQUESTS:
@@ -60,7 +60,7 @@ def test_what_is_shown(oracle: Oracle) -> None:
 
 
 def test_not_in_a_transaction(oracle: Oracle) -> None:
-    real, client = Connection(oracle.port), Served().client
+    real, client = Connection(oracle.port), EngineHarness().client
     for argv in (("MULTI",), ("MONITOR",), ("EXEC",)):
         assert client.raw(*argv) == real.raw(*argv)
     real.close()

@@ -9,8 +9,8 @@ import pytest
 from starling.tools.up.ports import free_port
 from tests.conftest import NO_SERVER, REQUIRED
 from tests.parity.test_saving import child, fill
-from tests.support.either import Either
 from tests.support.oracle import SERVER
+from tests.support.server_process import ServerProcess
 
 pytestmark = [
     pytest.mark.parity,
@@ -21,7 +21,7 @@ pytestmark = [
 @pytest.mark.parametrize("kind", ["starling", "redis-server"])
 def test_the_score_follows_the_settings_and_the_role(kind: str, tmp_path: Path) -> None:
     given = ("--oom-score-adj", "relative", "--oom-score-adj-values", "10", "200", "800")
-    server = Either(kind, tmp_path / kind, *given, "--enable-debug-command", "yes")
+    server = ServerProcess(kind, tmp_path / kind, *given, "--enable-debug-command", "yes")
     before = int(Path("/proc/self/oom_score_adj").read_text())
 
     def score(pid: int = server.process.pid) -> int:

@@ -12,8 +12,8 @@ from starling.protocol.keyslot import key_slot
 from starling.tools.up.processes import NODE_COMMAND
 from tests.conftest import NO_SERVER, REQUIRED
 from tests.e2e.cluster import RunningCluster
-from tests.support.either import Either
 from tests.support.oracle import SERVER, Connection
+from tests.support.server_process import ServerProcess
 
 pytestmark = [
     pytest.mark.parity,
@@ -170,7 +170,7 @@ def test_a_slot_is_deleted_at_its_owner_only(both: tuple[Shards, Shards]) -> Non
 @pytest.mark.parametrize("kind", ["starling", "redis-server"])
 def test_a_restored_file_with_keys_of_other_slots_is_noticed(kind: str, tmp_path: Path) -> None:
     """They would stay out of everyone's reach: `--cluster fix` looks for open slots."""
-    server = Either(kind, tmp_path / "node")
+    server = ServerProcess(kind, tmp_path / "node")
     try:
         server.ok("MSET", "{t2}1", "a", "{t2}2", "b", "x", "c", "foo", "d")
         server.shutdown()

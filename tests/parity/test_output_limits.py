@@ -10,8 +10,8 @@ import pytest
 
 from starling.protocol.resp.pieces import encode_command
 from tests.conftest import NO_SERVER, REQUIRED
-from tests.support.either import PATIENCE_S, Either
 from tests.support.oracle import SERVER, Connection
+from tests.support.server_process import SERVER_TIMEOUT_S, ServerProcess
 
 pytestmark = [
     pytest.mark.parity,
@@ -29,13 +29,13 @@ REQUESTS: tuple[tuple[tuple[bytes, ...], ...], ...] = (
 )
 
 
-def sent(server: Either, requests: tuple[tuple[bytes, ...], ...]) -> bytes | None:
+def sent(server: ServerProcess, requests: tuple[tuple[bytes, ...], ...]) -> bytes | None:
     """All replies, with those of an ECHO and a QUIT behind them; None where the server closes the connection
     before. On a busy machine some may have come until then, MULTI's OK for one: a node writes what it has
     when a client's turn is over."""
     found = b""
     ending = ((b"ECHO", b"end"), (b"QUIT",))
-    with socket.create_connection(("127.0.0.1", server.port), timeout=PATIENCE_S) as client:
+    with socket.create_connection(("127.0.0.1", server.port), timeout=SERVER_TIMEOUT_S) as client:
         client.sendall(b"".join(map(encode_command, (*requests, *ending))))
         with contextlib.suppress(ConnectionResetError):
             while piece := client.recv(LIMIT_BYTES):
@@ -43,12 +43,12 @@ def sent(server: Either, requests: tuple[tuple[bytes, ...], ...]) -> bytes | Non
     return found if found.endswith(b"end\r\n+OK\r\n") else None
 
 
-def outcomes(server: Either) -> list[object]:
+def outcomes(server: ServerProcess) -> list[object]:
     server.ok("SET", "large", b"x" * 2 * LIMIT_BYTES)
     server.ok("SET", "small", b"x" * 2_000)
     server.ok("CONFIG", "SET", "client-output-buffer-limit", LIMITS)
     found: list[object] = [(sent(server, each), server.do("GET", "done")) for each in REQUESTS]
-    with contextlib.closing(Connection(server.port, timeout_s=PATIENCE_S)) as client:
+    with contextlib.closing(Connection(server.port, timeout_s=SERVER_TIMEOUT_S)) as client:
         client.call("SUBSCRIBE", "channel")
         found.append(server.do("PUBLISH", "channel", b"x" * 2 * LIMIT_BYTES))
         with pytest.raises(ConnectionError):
@@ -63,7 +63,7 @@ def test_who_is_sent_too_much_is_closed_however_fast_it_reads(tmp_path: Path) ->
     with contextlib.ExitStack() as stack:
         found = []
         for kind in ("starling", "redis-server"):
-            server = Either(kind, tmp_path / kind)
+            server = ServerProcess(kind, tmp_path / kind)
             stack.callback(server.kill)
             found.append(outcomes(server))
     assert found[0] == found[1]
@@ -72,7 +72,7 @@ def test_who_is_sent_too_much_is_closed_however_fast_it_reads(tmp_path: Path) ->
 def test_a_tiny_limit_lets_small_replies_through(tmp_path: Path) -> None:
     found = []
     for kind in ("starling", "redis-server"):
-        server = Either(kind, tmp_path / kind)
+        server = ServerProcess(kind, tmp_path / kind)
         for limits in ("normal 256 64 60", "normal 1 0 0", "normal 20000 0 0", "normal 30000 0 0"):
             for size_bytes in (100, 16_000, 17_000, 30_000, 60_000):
                 server.ok("SET", "value", b"x" * size_bytes)

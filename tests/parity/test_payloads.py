@@ -18,7 +18,7 @@ from starling.protocol.resp.types import ErrorReply
 from tests.conftest import NO_SERVER, REQUIRED
 from tests.parity.drive import FIRST_SEED
 from tests.support.local import Local
-from tests.support.oracle import SERVER, Oracle, words
+from tests.support.oracle import SERVER, Oracle, to_argv
 
 pytestmark = [
     pytest.mark.parity,
@@ -103,16 +103,16 @@ def stream(rng: random.Random) -> list[Command]:
         ]
         for at in range(1, rng.choice((2, 10, 99, 101, 230)))
     ]
-    made.append(words(("XGROUP", "CREATE", "k", "g", rng.choice(("0", "5", "$")))))
+    made.append(to_argv(("XGROUP", "CREATE", "k", "g", rng.choice(("0", "5", "$")))))
     for _ in range(rng.randrange(4)):
         who, at = rng.choice("ab"), rng.randrange(1, 60)
         made += [
-            words(("XREADGROUP", "GROUP", "g", who, "COUNT", rng.randrange(1, 40), "STREAMS", "k", ">")),
-            words(("XDEL", "k", f"{at}-0", f"{at}-1")),
-            words(("XCLAIM", "k", "g", "c", 0, f"{at}-0", f"{at}-2", "RETRYCOUNT", rng.randrange(300))),
-            words(("XACK", "k", "g", f"{at}-1", f"{at + 1}-0")),
+            to_argv(("XREADGROUP", "GROUP", "g", who, "COUNT", rng.randrange(1, 40), "STREAMS", "k", ">")),
+            to_argv(("XDEL", "k", f"{at}-0", f"{at}-1")),
+            to_argv(("XCLAIM", "k", "g", "c", 0, f"{at}-0", f"{at}-2", "RETRYCOUNT", rng.randrange(300))),
+            to_argv(("XACK", "k", "g", f"{at}-1", f"{at + 1}-0")),
         ]
-    return [*made, *rng.choice(([], [words(("XTRIM", "k", "MAXLEN", rng.randrange(200)))]))]
+    return [*made, *rng.choice(([], [to_argv(("XTRIM", "k", "MAXLEN", rng.randrange(200)))]))]
 
 
 ENCODING = 1

@@ -8,8 +8,8 @@ from collections.abc import Iterator
 import pytest
 
 from starling.tools.admin.waiting import wait_until
-from tests.support.either import PATIENCE_S, Either
 from tests.support.oracle import Connection, Oracle
+from tests.support.server_process import SERVER_TIMEOUT_S, ServerProcess
 
 pytestmark = pytest.mark.parity
 
@@ -18,9 +18,11 @@ OVER = ("SET k v PX 100 | GET k | DEBUG SLEEP 0.12",)
 
 
 @pytest.fixture(scope="module")
-def node(oracle: Oracle, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Either]:
+def node(oracle: Oracle, tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerProcess]:
     del oracle  # without a redis-server there is nothing to compare with
-    started = Either("starling", tmp_path_factory.mktemp("node") / "data", "--enable-debug-command", "yes")
+    started = ServerProcess(
+        "starling", tmp_path_factory.mktemp("node") / "data", "--enable-debug-command", "yes"
+    )
     yield started
     started.kill()
 
@@ -66,7 +68,9 @@ def play(port: int, parts: tuple[str, ...]) -> list[bytes]:
     ],
     ids=" then ".join,
 )
-def test_replies_and_what_comes_between_them(oracle: Oracle, node: Either, parts: tuple[str, ...]) -> None:
+def test_replies_and_what_comes_between_them(
+    oracle: Oracle, node: ServerProcess, parts: tuple[str, ...]
+) -> None:
     assert play(node.port, parts) == play(oracle.port, parts)
 
 
@@ -78,7 +82,7 @@ def test_replies_and_what_comes_between_them(oracle: Oracle, node: Either, parts
     ],
 )
 def test_the_next_request_finds_the_tracked_keys_within_their_bound(
-    oracle: Oracle, node: Either, parts: tuple[str, ...]
+    oracle: Oracle, node: ServerProcess, parts: tuple[str, ...]
 ) -> None:
     """Redis chooses by chance which keys it forgets."""
     ours, theirs = (re.sub(rb"\b[abc]\b", b"?", b"".join(play(each.port, parts))) for each in (node, oracle))
@@ -96,7 +100,7 @@ def looked_at(port: int) -> list[tuple[bytes, ...]]:
     def waits() -> str:
         return "" if b"\r\nblocked_clients:1\r\n" in control.raw("INFO", "clients") else "nobody is blocked"
 
-    wait_until("the client to wait", waits, PATIENCE_S)
+    wait_until("the client to wait", waits, SERVER_TIMEOUT_S)
     seen = [control.raw("CLIENT", "LIST", "ID", number)]
     control.raw("CLIENT", "UNPAUSE")
     seen += [client.next_reply(), control.raw("CLIENT", "LIST", "ID", number)]
@@ -105,14 +109,16 @@ def looked_at(port: int) -> list[tuple[bytes, ...]]:
     return [tuple(re.findall(rb"\b(?:flags|multi|argv-mem|cmd)=\S+", each)) or (each,) for each in seen]
 
 
-def test_a_paused_client_is_a_blocked_one(oracle: Oracle, node: Either) -> None:
+def test_a_paused_client_is_a_blocked_one(oracle: Oracle, node: ServerProcess) -> None:
     assert looked_at(node.port) == looked_at(oracle.port)
 
 
 @pytest.mark.parametrize(
     "request_", ["GET", "NOSUCH", "CLIENT NOSUCH", "MULTI | INCR n", "MULTI | PING | EXEC"]
 )
-def test_the_last_command_is_shown_whatever_became_of_it(oracle: Oracle, node: Either, request_: str) -> None:
+def test_the_last_command_is_shown_whatever_became_of_it(
+    oracle: Oracle, node: ServerProcess, request_: str
+) -> None:
     seen = []
     for port in (node.port, oracle.port):
         control, client = Connection(port), Connection(port)

@@ -23,8 +23,8 @@ from tests.protocol.rdb.kinds import EVERY_KIND
 from tests.protocol.rdb.test_decode import file
 from tests.protocol.rdb.test_streams import HEAD as ONE_ENTRY
 from tests.support.data_sets import Reader, data_set, differences
-from tests.support.frames import whole
-from tests.support.oracle import SERVER, Oracle, words
+from tests.support.frames import parse_reply
+from tests.support.oracle import SERVER, Oracle, to_argv
 from tests.support.process import Process
 
 pytestmark = [
@@ -59,7 +59,7 @@ class Side:
 
     def do(self, *argv: bytes | str | int) -> None:
         """A command that must not fail."""
-        (reply,) = self.reader.ask(words(argv))
+        (reply,) = self.reader.ask(to_argv(argv))
         assert reply == b"+OK\r\n", (argv, reply)
 
     def digest(self) -> bytes:
@@ -110,9 +110,9 @@ def test_we_load_redis_servers_file(ours: Side, theirs: Side, part: int) -> None
 def test_a_value_of_several_pieces_is_read_as_one(ours: Side, theirs: Side) -> None:
     """What is read at once ends among the entries that somebody has not acknowledged yet."""
     theirs.do("FLUSHALL")
-    entries = [words(("XADD", "s", f"{ms}-0", "f", ms)) for ms in range(1, 2 * PART_BYTES // PENDING_BYTES)]
-    theirs.reader.ask(*entries, words(("XGROUP", "CREATE", "s", "g", "0")))
-    theirs.reader.ask(words(("XREADGROUP", "GROUP", "g", "c", "STREAMS", "s", ">")))
+    entries = [to_argv(("XADD", "s", f"{ms}-0", "f", ms)) for ms in range(1, 2 * PART_BYTES // PENDING_BYTES)]
+    theirs.reader.ask(*entries, to_argv(("XGROUP", "CREATE", "s", "g", "0")))
+    theirs.reader.ask(to_argv(("XREADGROUP", "GROUP", "g", "c", "STREAMS", "s", ">")))
     theirs.do("SAVE")
     shutil.copy(theirs.file, ours.file)
     ours.do("DEBUG", "RELOAD", "NOSAVE")
@@ -144,7 +144,7 @@ def test_files_of_older_versions_say_the_same_to_both(ours: Side, theirs: Side, 
 
 def test_libraries_of_functions_go_through_us(ours: Side, theirs: Side) -> None:
     code = b"#!lua name=mine\nredis.register_function('one', function() return 1 end)"
-    theirs.reader.ask(words(("FLUSHALL",)), words(("FUNCTION", "LOAD", "REPLACE", code)))
+    theirs.reader.ask(to_argv(("FLUSHALL",)), to_argv(("FUNCTION", "LOAD", "REPLACE", code)))
     theirs.do("SAVE")
     theirs.do("FUNCTION", "FLUSH")
     shutil.copy(theirs.file, ours.file)
@@ -152,7 +152,7 @@ def test_libraries_of_functions_go_through_us(ours: Side, theirs: Side) -> None:
     ours.do("SAVE")
     shutil.copy(ours.file, theirs.file)
     theirs.do("DEBUG", "RELOAD", "NOSAVE")
-    assert theirs.reader.ask(words(("FCALL", "one", 0))) == [b":1\r\n"]
+    assert theirs.reader.ask(to_argv(("FCALL", "one", 0))) == [b":1\r\n"]
     theirs.do("FUNCTION", "FLUSH")
 
 
@@ -168,13 +168,13 @@ def test_how_keys_were_used_goes_with_them(ours: Side, theirs: Side, source: str
             side.do("CONFIG", "SET", "lfu-decay-time", 0)
         saving.do("FLUSHALL")
         saving.do("SET", "from", "text")
-        (payload,) = saving.reader.ask(words(("DUMP", "from")))
-        saving.do("RESTORE", "used", 0, whole(payload).text, option, value)
+        (payload,) = saving.reader.ask(to_argv(("DUMP", "from")))
+        saving.do("RESTORE", "used", 0, parse_reply(payload).text, option, value)
         saving.do("SAVE")
         shutil.copy(saving.file, loading.file)
         loading.do("DEBUG", "RELOAD", "NOSAVE")
-        (found,) = loading.reader.ask(words(("OBJECT", question, "used")))
-        assert value <= int(whole(found).text) < value + 100
+        (found,) = loading.reader.ask(to_argv(("OBJECT", question, "used")))
+        assert value <= int(parse_reply(found).text) < value + 100
 
 
 def carry(source: Side, target: Side, seed: int) -> None:

@@ -19,7 +19,7 @@ from starling.tools.up.ports import free_port
 from tests.conftest import NO_SERVER, REQUIRED
 from tests.support.data_sets import NOT_REPLICATED, Reader, differences
 from tests.support.mixed_load import MixedLoad
-from tests.support.oracle import SERVER, Oracle, words
+from tests.support.oracle import SERVER, Oracle, to_argv
 from tests.support.process import Process
 from tests.support.proxy import Proxy
 
@@ -52,7 +52,7 @@ class Side:
 
     def do(self, *argv: bytes | str | int) -> bytes:
         """The reply to a command."""
-        return self.reader.ask(words(argv))[0]
+        return self.reader.ask(to_argv(argv))[0]
 
     def info(self, section: str, name: str) -> str:
         """A field of INFO."""

@@ -17,9 +17,9 @@ from starling.protocol.rdb.key_record import KeyRecord
 from starling.protocol.resp.pieces import encode_command
 from starling.tools.up.ports import free_port
 from tests.conftest import NO_SERVER, REQUIRED
-from tests.support.either import PATIENCE_S, Either
 from tests.support.oracle import SERVER, Connection
 from tests.support.raw_replica import RawReplica
+from tests.support.server_process import SERVER_TIMEOUT_S, ServerProcess
 
 pytestmark = [
     pytest.mark.parity,
@@ -31,8 +31,8 @@ REFUSED = b"-NOREPLICAS Not enough good replicas to write.\r\n"
 
 
 @pytest.fixture(params=KINDS)
-def server(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Either]:
-    made = Either(request.param, tmp_path / "data")
+def server(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[ServerProcess]:
+    made = ServerProcess(request.param, tmp_path / "data")
     yield made
     made.kill()
 
@@ -72,7 +72,7 @@ class Primary:
             each.close()
 
 
-def test_writes_need_good_replicas(server: Either) -> None:
+def test_writes_need_good_replicas(server: ServerProcess) -> None:
     server.ok("CONFIG", "SET", "min-replicas-to-write", 1, "min-replicas-max-lag", 2)
     assert server.do("SET", "a", 1) == REFUSED
     assert server.do("GET", "a") == b"$-1\r\n"
@@ -106,7 +106,7 @@ HANDSHAKES: tuple[tuple[tuple[str, ...], ...], ...] = (
 def test_what_a_replica_may_say(tmp_path: Path) -> None:
     replies = []
     for kind in KINDS:
-        server = Either(kind, tmp_path / kind)
+        server = ServerProcess(kind, tmp_path / kind)
         for requests in HANDSHAKES:
             with contextlib.closing(Connection(server.port)) as replica:
                 replies.append([(words, replica.raw(*words)) for words in requests])
@@ -115,7 +115,9 @@ def test_what_a_replica_may_say(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(("parts", "keys"), [(None, 1), ("functions", 0), ("", 0)])
-def test_a_copy_has_the_parts_that_were_asked_for(server: Either, parts: str | None, keys: int) -> None:
+def test_a_copy_has_the_parts_that_were_asked_for(
+    server: ServerProcess, parts: str | None, keys: int
+) -> None:
     server.ok("SET", "key", "value")
     server.ok("CONFIG", "SET", "repl-diskless-sync", "no")
     with contextlib.closing(RawReplica(server, parts=parts)) as replica:
@@ -123,12 +125,12 @@ def test_a_copy_has_the_parts_that_were_asked_for(server: Either, parts: str | N
     assert len(found) == keys
 
 
-def test_the_backlog_has_a_least_size(server: Either) -> None:
+def test_the_backlog_has_a_least_size(server: ServerProcess) -> None:
     server.ok("CONFIG", "SET", "repl-backlog-size", 1)
     assert server.do("CONFIG", "GET", "repl-backlog-size").split(b"\r\n")[4] == b"16384"
 
 
-def test_a_replica_that_never_had_a_link_says_so(server: Either) -> None:
+def test_a_replica_that_never_had_a_link_says_so(server: ServerProcess) -> None:
     server.ok("REPLICAOF", "127.0.0.1", free_port())
     names = ("master_link_down_since_seconds", "repl_backlog_active", "repl_backlog_first_byte_offset")
     assert [server.info("replication", name) for name in names] == ["-1", "0", "0"]
@@ -143,7 +145,7 @@ def test_a_replica_that_never_had_a_link_says_so(server: Either) -> None:
 def test_a_redis_server_gets_no_copy_that_it_could_not_read(tmp_path: Path) -> None:
     with contextlib.ExitStack() as stack:
         ours, theirs, also_ours = (
-            Either(kind, tmp_path / name)
+            ServerProcess(kind, tmp_path / name)
             for name, kind in (("0", KINDS[0]), ("1", KINDS[1]), ("2", KINDS[0]))
         )
         for each in (ours, theirs, also_ours):
@@ -162,7 +164,7 @@ def test_a_redis_server_gets_no_copy_that_it_could_not_read(tmp_path: Path) -> N
         theirs.until("the copy", lambda: theirs.do("EXISTS", "hash") == b":1\r\n")
 
 
-def test_a_silent_replica_is_dropped(server: Either) -> None:
+def test_a_silent_replica_is_dropped(server: ServerProcess) -> None:
     server.ok("CONFIG", "SET", "repl-timeout", 1)
     with contextlib.closing(RawReplica(server)):
         server.wait_for_log("Disconnecting timedout replica (streaming sync): 127.0.0.1:1")
@@ -170,7 +172,7 @@ def test_a_silent_replica_is_dropped(server: Either) -> None:
 
 
 @pytest.mark.parametrize("mute", [True, False])
-def test_a_silent_primary_is_given_up_and_tried_again(server: Either, mute: bool) -> None:
+def test_a_silent_primary_is_given_up_and_tried_again(server: ServerProcess, mute: bool) -> None:
     server.ok("SET", "kept", "value")
     server.ok("CONFIG", "SET", "repl-timeout", 1)
     said = "Timeout connecting to the MASTER..." if mute else "MASTER timeout: no data nor PING received..."
@@ -181,7 +183,7 @@ def test_a_silent_primary_is_given_up_and_tried_again(server: Either, mute: bool
     assert server.do("GET", "kept") == (b"$5\r\nvalue\r\n" if mute else b"$-1\r\n")
 
 
-def test_a_stuck_replica_costs_bounded_memory(server: Either) -> None:
+def test_a_stuck_replica_costs_bounded_memory(server: ServerProcess) -> None:
     server.ok("CONFIG", "SET", "client-output-buffer-limit", "replica 4mb 0 0")
     value, most = b"x" * MEGABYTE, 0
     with contextlib.closing(RawReplica(server)):
@@ -195,7 +197,7 @@ def test_a_stuck_replica_costs_bounded_memory(server: Either) -> None:
     assert most < 16 * MEGABYTE
 
 
-def test_a_stuck_replica_is_dropped_at_the_soft_limit_too(server: Either) -> None:
+def test_a_stuck_replica_is_dropped_at_the_soft_limit_too(server: ServerProcess) -> None:
     server.ok("CONFIG", "SET", "client-output-buffer-limit", "replica 0 1mb 1")
     with contextlib.closing(RawReplica(server)):
         for _ in range(24):  # more than the system's own buffers take
@@ -204,7 +206,7 @@ def test_a_stuck_replica_is_dropped_at_the_soft_limit_too(server: Either) -> Non
         assert "overcoming of output buffer limits." in server.log
 
 
-def test_a_backlog_that_nobody_wants_is_given_up(server: Either) -> None:
+def test_a_backlog_that_nobody_wants_is_given_up(server: ServerProcess) -> None:
     server.ok("CONFIG", "SET", "repl-backlog-ttl", 1)
     RawReplica(server).close()
     assert server.info("replication", "repl_backlog_active") == "1"
@@ -240,7 +242,7 @@ def test_what_is_served_without_a_primary(tmp_path: Path, serves: str) -> None:
     with contextlib.ExitStack() as stack:
         replies = []
         for kind in KINDS:
-            server = Either(kind, tmp_path / kind)
+            server = ServerProcess(kind, tmp_path / kind)
             stack.callback(server.kill)
             server.ok("SET", "a", "stale")
             server.ok("CONFIG", "SET", "replica-serve-stale-data", serves)
@@ -254,7 +256,7 @@ def test_what_is_served_without_a_primary(tmp_path: Path, serves: str) -> None:
         assert refusals > 5 if serves == "no" else not refusals
 
 
-def test_what_is_counted_of_synchronizations(server: Either) -> None:
+def test_what_is_counted_of_synchronizations(server: ServerProcess) -> None:
     names = ("sync_full", "sync_partial_ok", "sync_partial_err")
 
     def counted() -> list[str]:
@@ -268,7 +270,7 @@ def test_what_is_counted_of_synchronizations(server: Either) -> None:
         assert counted() == ["2", "1", "0"]
     history = server.info("replication", "master_replid").encode()
     for count, asked in enumerate((b"x" * 40, history, b"?", b"?x"), 3):
-        with socket.create_connection(("127.0.0.1", server.port), timeout=PATIENCE_S) as replica:
+        with socket.create_connection(("127.0.0.1", server.port), timeout=SERVER_TIMEOUT_S) as replica:
             replica.sendall(encode_command([b"PSYNC", asked, b"99999"]))
             server.until("a copy", lambda: counted()[0] == str(count))  # noqa: B023
     assert counted() == ["6", "1", "2"]
@@ -278,7 +280,7 @@ def test_what_is_counted_of_synchronizations(server: Either) -> None:
     assert server.info("stats", "total_forks") == "0"
 
 
-def test_a_copy_may_wait_for_replicas_to_share_it(server: Either) -> None:
+def test_a_copy_may_wait_for_replicas_to_share_it(server: ServerProcess) -> None:
     server.ok("CONFIG", "SET", "repl-diskless-sync-delay", 3600, "repl-diskless-sync-max-replicas", 3)
     with contextlib.ExitStack() as stack:
         for count in (1, 2, 3):

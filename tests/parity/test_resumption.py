@@ -12,9 +12,9 @@ from pathlib import Path
 import pytest
 
 from tests.conftest import NO_SERVER, REQUIRED
-from tests.support.either import Either
 from tests.support.oracle import SERVER
 from tests.support.proxy import Proxy
+from tests.support.server_process import ServerProcess
 
 pytestmark = [
     pytest.mark.parity,
@@ -23,7 +23,7 @@ pytestmark = [
 OURS, THEIRS = "starling", "redis-server"
 PAIRS = [(OURS, THEIRS), (THEIRS, OURS), (OURS, OURS)]
 
-Make = Callable[[str], Either]
+Make = Callable[[str], ServerProcess]
 
 
 @pytest.fixture
@@ -32,20 +32,20 @@ def make(tmp_path: Path) -> Iterator[Make]:
     with ExitStack() as stack:
         count = iter(range(9))
 
-        def made(kind: str) -> Either:
-            server = Either(kind, tmp_path / f"{next(count)}", "--enable-debug-command", "yes")
+        def made(kind: str) -> ServerProcess:
+            server = ServerProcess(kind, tmp_path / f"{next(count)}", "--enable-debug-command", "yes")
             stack.callback(server.kill)
             return server
 
         yield made
 
 
-def follow(replica: Either, port: int) -> None:
+def follow(replica: ServerProcess, port: int) -> None:
     replica.ok("REPLICAOF", "127.0.0.1", port)
     replica.until("the link to stand", lambda: replica.info("replication", "master_link_status") == "up")
 
 
-def write(primary: Either, mark: str) -> None:
+def write(primary: ServerProcess, mark: str) -> None:
     """A few writes in two databases, a transaction among them."""
     primary.ok("SELECT", 3)
     primary.do("RPUSH", "list", mark)
@@ -56,7 +56,7 @@ def write(primary: Either, mark: str) -> None:
     primary.do("EXEC")
 
 
-def followed(make: Make, first: str, second: str) -> tuple[Either, Either]:
+def followed(make: Make, first: str, second: str) -> tuple[ServerProcess, ServerProcess]:
     """A primary and its replica, which have all of what was written."""
     primary, replica = make(first), make(second)
     follow(replica, primary.port)
@@ -65,17 +65,17 @@ def followed(make: Make, first: str, second: str) -> tuple[Either, Either]:
     return primary, replica
 
 
-def in_step(*servers: Either) -> None:
+def in_step(*servers: ServerProcess) -> None:
     """All have the whole stream, under one id, and the same data."""
 
-    def place(server: Either) -> list[str]:
+    def place(server: ServerProcess) -> list[str]:
         return [server.info("replication", name) for name in ("master_replid", "master_repl_offset")]
 
     servers[-1].until("all to be in step", lambda: len({*map(str, map(place, servers))}) == 1)
     assert len({server.do("DEBUG", "DIGEST") for server in servers}) == 1
 
 
-def syncs(server: Either) -> tuple[str, str]:
+def syncs(server: ServerProcess) -> tuple[str, str]:
     """Full copies and resumptions that it has granted."""
     return server.info("stats", "sync_full"), server.info("stats", "sync_partial_ok")
 

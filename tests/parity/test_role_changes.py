@@ -12,16 +12,16 @@ import pytest
 
 from starling.protocol.resp.pieces import encode_command
 from tests.conftest import NO_SERVER, REQUIRED
-from tests.support.either import Either
-from tests.support.frames import whole
+from tests.support.frames import parse_reply
 from tests.support.oracle import SERVER, Connection
+from tests.support.server_process import ServerProcess
 
 pytestmark = [
     pytest.mark.parity,
     pytest.mark.skipif(SERVER is None and not REQUIRED, reason=NO_SERVER),
 ]
 
-Make = Callable[..., Either]
+Make = Callable[..., ServerProcess]
 
 
 @pytest.fixture(params=["starling", "redis-server"])
@@ -30,27 +30,29 @@ def make(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Make]:
     with ExitStack() as stack:
         count = iter(range(9))
 
-        def made(*words: str, config: str | None = None) -> Either:
+        def made(*words: str, config: str | None = None) -> ServerProcess:
             folder = tmp_path / f"{next(count)}"
-            server = Either(request.param, folder, "--enable-debug-command", "yes", *words, config=config)
+            server = ServerProcess(
+                request.param, folder, "--enable-debug-command", "yes", *words, config=config
+            )
             stack.callback(server.kill)
             return server
 
         yield made
 
 
-def follow(replica: Either, primary: Either) -> None:
+def follow(replica: ServerProcess, primary: ServerProcess) -> None:
     replica.ok("REPLICAOF", "127.0.0.1", primary.port)
     in_step(replica, primary)
 
 
-def in_step(replica: Either, primary: Either) -> None:
+def in_step(replica: ServerProcess, primary: ServerProcess) -> None:
     """The link stands, and both ends of it know."""
     replica.until("the link to stand", lambda: replica.info("replication", "master_link_status") == "up")
     primary.until("the replica to be online", lambda: "state=online" in primary.info("replication", "slave0"))
 
 
-def followed(server: Either) -> bytes:
+def followed(server: ServerProcess) -> bytes:
     """What CONFIG GET says."""
     return server.do("CONFIG", "GET", "replicaof").split(b"\r\n")[4]
 
@@ -72,13 +74,13 @@ def test_the_configuration_tells_whom_a_server_follows(make: Make) -> None:
     assert "replicaof" not in replica.config.read_text()
 
 
-def described(server: Either, kind: str) -> list[dict[str, str]]:
+def described(server: ServerProcess, kind: str) -> list[dict[str, str]]:
     """The clients of a kind, as CLIENT LIST has them."""
-    text = whole(server.do("CLIENT", "LIST", "TYPE", kind)).text.decode()
+    text = parse_reply(server.do("CLIENT", "LIST", "TYPE", kind)).text.decode()
     return [dict(field.partition("=")[::2] for field in line.split()) for line in text.splitlines()]
 
 
-def came_back(replica: Either, primary: Either, times: int) -> None:
+def came_back(replica: ServerProcess, primary: ServerProcess, times: int) -> None:
     """The link was cut so often, and another one stands."""
     replica.until("it to go on", lambda: primary.info("stats", "sync_partial_ok") == str(times))
     in_step(replica, primary)
@@ -230,7 +232,7 @@ def test_caches_hear_of_a_reload(make: Make) -> None:
         assert reader.next_reply() == NO_KEY_IS_VALID
 
 
-def shard(make: Make) -> tuple[Either, Either]:
+def shard(make: Make) -> tuple[ServerProcess, ServerProcess]:
     """A cluster of one primary with one replica."""
     words = ("--cluster-enabled", "yes", "--cluster-node-timeout", "2000")
     primary, replica = make(*words), make(*words, config="maxmemory-samples 7\n")

@@ -13,11 +13,11 @@ from pathlib import Path
 import pytest
 
 from tests.conftest import NO_SERVER
-from tests.support.either import Either
 from tests.support.oracle import SERVER, Connection
+from tests.support.server_process import ServerProcess
 
 pytestmark = pytest.mark.xdist_group("e2e")
-Start = Callable[..., Either]
+Start = Callable[..., ServerProcess]
 SLOW = ("--enable-debug-command", "yes", "--save", "3600 1")
 LARGE = {"starling": 5_000_000, "redis-server": 100_000_000}
 """So many bytes take them a while to write."""
@@ -27,10 +27,10 @@ LARGE = {"starling": 5_000_000, "redis-server": 100_000_000}
 def start(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Start]:
     if SERVER is None:
         pytest.skip(NO_SERVER)
-    started: list[Either] = []
+    started: list[ServerProcess] = []
 
-    def begin(*words: str) -> Either:
-        started.append(Either(request.param, tmp_path / request.param, *words))
+    def begin(*words: str) -> ServerProcess:
+        started.append(ServerProcess(request.param, tmp_path / request.param, *words))
         return started[-1]
 
     yield begin
@@ -38,30 +38,30 @@ def start(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Start]:
         each.kill()
 
 
-def fill(server: Either) -> None:
+def fill(server: ServerProcess) -> None:
     """So much that a child is at work for a while."""
     for number in range(4):
         server.do("SETRANGE", f"large{number}", LARGE[server.folder.name], "x")
 
 
-def files(server: Either) -> list[str]:
+def files(server: ServerProcess) -> list[str]:
     """What is in its folder, but for the log."""
     return sorted(each.name for each in server.folder.rglob("*") if each.is_file() and each.name != "log")
 
 
-def stopped(server: Either) -> list[str]:
+def stopped(server: ServerProcess) -> list[str]:
     """The keys that are there after a kill -9 and a start."""
     server.kill()
     server.start()
     return server.do("KEYS", "*").decode().split("\r\n")[2::2]
 
 
-def until(server: Either, name: str, value: str) -> None:
+def until(server: ServerProcess, name: str, value: str) -> None:
     """Waits until INFO has this."""
     server.until(f"{name} to be {value}", lambda: server.info("persistence", name) == value)
 
 
-def child(server: Either, words: str) -> int:
+def child(server: ServerProcess, words: str) -> int:
     """The child of which the log has told last."""
     return int(re.findall(rf"{words} by pid (\d+)", server.log)[-1])
 
@@ -185,7 +185,7 @@ def test_a_rewrite_goes_on_behind_a_flush(start: Start) -> None:
     assert stopped(server) == ["a"]
 
 
-def unwritable(server: Either) -> None:
+def unwritable(server: ServerProcess) -> None:
     """From now on no snapshot can be written: a folder has its name."""
     server.do("PING")  # it looks for a file when it listens already
     (server.folder / "dump.rdb").mkdir()

@@ -8,9 +8,9 @@ import pytest
 
 from tests.conftest import NO_SERVER
 from tests.parity.compare import Command, play
-from tests.support.either import Either
 from tests.support.frames import Frame
 from tests.support.oracle import SERVER, Oracle
+from tests.support.server_process import ServerProcess
 
 pytestmark = pytest.mark.parity
 
@@ -291,7 +291,7 @@ redis.register_function{
 def test_what_the_state_of_a_server_forbids(tmp_path: Path) -> None:
     if SERVER is None:
         pytest.skip(NO_SERVER)
-    ours, theirs = (Either(kind, tmp_path / kind) for kind in ("starling", "redis-server"))
+    ours, theirs = (ServerProcess(kind, tmp_path / kind) for kind in ("starling", "redis-server"))
     try:
         assert ours.do("FUNCTION", "LOAD", WRITER) == theirs.do("FUNCTION", "LOAD", WRITER)
         for change in ([], *STATES):

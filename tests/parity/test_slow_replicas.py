@@ -10,9 +10,9 @@ import pytest
 
 from starling.protocol.resp.pieces import encode_command
 from tests.conftest import NO_SERVER, REQUIRED
-from tests.support.either import Either
 from tests.support.oracle import SERVER
 from tests.support.raw_replica import RawReplica
+from tests.support.server_process import ServerProcess
 
 pytestmark = [
     pytest.mark.parity,
@@ -22,24 +22,24 @@ MEGABYTE = 1 << 20
 
 
 @pytest.fixture(params=["starling", "redis-server"])
-def server(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Either]:
-    made = Either(request.param, tmp_path / "data")
+def server(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[ServerProcess]:
+    made = ServerProcess(request.param, tmp_path / "data")
     yield made
     made.kill()
 
 
-def write(server: Either, key: bytes, count: int, value_bytes: int) -> None:
+def write(server: ServerProcess, key: bytes, count: int, value_bytes: int) -> None:
     """So many writes of one key, in one go."""
     replies = server.client.many(encode_command([b"SET", key, b"x" * value_bytes]) * count, count)
     assert replies == [b"+OK\r\n"] * count
 
 
-def memory(server: Either, name: str) -> int:
+def memory(server: ServerProcess, name: str) -> int:
     return int(server.info("memory", name))
 
 
 @pytest.mark.parametrize("replicas", [1, 3])
-def test_what_waits_for_replicas_has_nothing_evicted(server: Either, replicas: int) -> None:
+def test_what_waits_for_replicas_has_nothing_evicted(server: ServerProcess, replicas: int) -> None:
     for number in range(100):
         server.ok("SET", f"key{number}", "x" * 20_000)
     with contextlib.ExitStack() as stack:
@@ -57,7 +57,7 @@ def test_what_waits_for_replicas_has_nothing_evicted(server: Either, replicas: i
     assert memory(server, "mem_not_counted_for_evict") < MEGABYTE
 
 
-def test_a_replica_that_comes_back_may_be_sent_the_whole_backlog(server: Either) -> None:
+def test_a_replica_that_comes_back_may_be_sent_the_whole_backlog(server: ServerProcess) -> None:
     server.ok("CONFIG", "SET", "repl-backlog-size", 16 * MEGABYTE)
     server.ok("CONFIG", "SET", "client-output-buffer-limit", "replica 512kb 0 0")
     RawReplica(server).close()
@@ -70,7 +70,7 @@ def test_a_replica_that_comes_back_may_be_sent_the_whole_backlog(server: Either)
     assert "overcoming of output buffer limits" not in server.log
 
 
-def test_a_copy_is_no_output_that_a_limit_counts(server: Either) -> None:
+def test_a_copy_is_no_output_that_a_limit_counts(server: ServerProcess) -> None:
     server.ok("CONFIG", "SET", "repl-backlog-size", MEGABYTE)
     server.ok("CONFIG", "SET", "client-output-buffer-limit", "replica 1mb 512kb 0", "rdbcompression", "no")
     for number in range(20):

@@ -7,13 +7,13 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.either import Either
+from tests.support.server_process import ServerProcess
 
 pytestmark = [pytest.mark.parity, pytest.mark.parametrize("kind", ["starling", "redis-server"])]
 
 
 @pytest.fixture
-def server(kind: str, tmp_path: Path) -> Iterator[Either]:
+def server(kind: str, tmp_path: Path) -> Iterator[ServerProcess]:
     (tmp_path / "conf.d").mkdir()
     (tmp_path / "conf.d" / "1.conf").write_text("timeout 1\nmaxmemory 1mb\n")
     (tmp_path / "conf.d" / "2.conf").write_text("timeout 2\n")
@@ -24,17 +24,17 @@ def server(kind: str, tmp_path: Path) -> Iterator[Either]:
         include {tmp_path}/conf.d/[4-9].*
         include nosuch/*.conf
     """
-    running = Either(kind, tmp_path / kind, config=config)
+    running = ServerProcess(kind, tmp_path / kind, config=config)
     yield running
     running.kill()
 
 
-def test_all_files_that_a_pattern_names_are_included(server: Either) -> None:
+def test_all_files_that_a_pattern_names_are_included(server: ServerProcess) -> None:
     assert server.do("CONFIG", "GET", "timeout").endswith(b"\r\n2\r\n")
     assert server.do("CONFIG", "GET", "maxmemory").endswith(b"\r\n1048576\r\n")
 
 
-def test_what_follows_the_end_of_a_data_file_is_no_part_of_it(server: Either) -> None:
+def test_what_follows_the_end_of_a_data_file_is_no_part_of_it(server: ServerProcess) -> None:
     server.ok("SET", "key", "value")
     server.ok("SAVE")
     server.kill()
@@ -44,7 +44,7 @@ def test_what_follows_the_end_of_a_data_file_is_no_part_of_it(server: Either) ->
     assert server.do("GET", "key") == b"$5\r\nvalue\r\n"
 
 
-def test_without_a_name_there_is_no_data_file(server: Either) -> None:
+def test_without_a_name_there_is_no_data_file(server: ServerProcess) -> None:
     server.ok("SAVE")
     server.kill()
     server.start("--dbfilename", "")

@@ -9,7 +9,7 @@ import pytest
 from tests.parity import draws as st
 from tests.parity.compare import Command, joined, play, same, some
 from tests.parity.drive import Drive, Family, config
-from tests.support.frames import Frame, whole
+from tests.support.frames import Frame, parse_reply
 from tests.support.local import Local
 from tests.support.oracle import Oracle
 
@@ -317,7 +317,7 @@ def test_what_newer_commands_do_is_told_in_words_of_redis_7_0(oracle: Oracle) ->
     assert isinstance(payload, bytes)
     assert oracle.call("RESTORE", "t", 0, payload).text == b"OK"
     for question in ("XRANGE KEY - +", "XPENDING KEY g - + 9", "XPENDING KEY h - + 9"):
-        ours = _without_time(whole(local.raw(*question.replace("KEY", "s").split())))
+        ours = _without_time(parse_reply(local.raw(*question.replace("KEY", "s").split())))
         for key_ in ("s", "t"):
             theirs = _without_time(oracle.call(*question.replace("KEY", key_).split()))
             assert ours == theirs, (question, key_)

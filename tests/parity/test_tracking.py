@@ -7,8 +7,8 @@ import pytest
 from tests.parity import draws as st
 from tests.parity.drive import Drive
 from tests.parity.together import Request, Talk, request, steps
+from tests.support.multi_client import ClientId, compare_with_redis
 from tests.support.oracle import Oracle
-from tests.support.several import Id, play_together
 
 pytestmark = pytest.mark.parity
 
@@ -22,7 +22,7 @@ requests: st.Draws[Request] = st.one_of(
         lambda parts: ("CLIENT", "TRACKING", parts[0], *parts[1], *parts[2])
     ),
     st.tuples(st.sampled_from([0, 1, 2]), option).map(
-        lambda parts: ("CLIENT", "TRACKING", "ON", "REDIRECT", Id(parts[0]), *parts[1])
+        lambda parts: ("CLIENT", "TRACKING", "ON", "REDIRECT", ClientId(parts[0]), *parts[1])
     ),
     request("CLIENT", "CACHING", st.sampled_from(["YES", "NO", "x"])),
     request("GET", key),
@@ -47,7 +47,7 @@ def test_who_is_told(drive: Drive) -> None:
 
 @pytest.mark.parametrize("protocol", [2, 3])
 def test_a_reader_is_told_once(oracle: Oracle, protocol: int) -> None:
-    play_together(
+    compare_with_redis(
         oracle,
         steps(
             "1 SUBSCRIBE __redis__:invalidate",
@@ -66,7 +66,7 @@ def test_a_reader_is_told_once(oracle: Oracle, protocol: int) -> None:
 @pytest.mark.parametrize("protocol", [2, 3])
 def test_who_does_not_hear_of_its_own_changes_hears_of_its_scripts(oracle: Oracle, protocol: int) -> None:
     script = "redis.call('set',KEYS[1],1)"
-    play_together(
+    compare_with_redis(
         oracle,
         steps(
             "1 SUBSCRIBE __redis__:invalidate",
@@ -104,14 +104,14 @@ def test_who_does_not_hear_of_its_own_changes_hears_of_its_scripts(oracle: Oracl
 )
 @pytest.mark.parametrize("protocol", [2, 3])
 def test_refusals(oracle: Oracle, line: str, protocol: int) -> None:
-    play_together(
+    compare_with_redis(
         oracle, steps(f"0 {line}", "0 CLIENT TRACKING ON BCAST PREFIX z", f"0 {line}"), protocol=protocol
     )
 
 
 def test_of_the_prefixes_that_overlap_the_first_in_order_is_named(oracle: Oracle) -> None:
     before = "0 CLIENT TRACKING ON BCAST PREFIX zb PREFIX za"
-    play_together(oracle, steps(before, "0 CLIENT TRACKING ON BCAST PREFIX z"), protocol=3)
+    compare_with_redis(oracle, steps(before, "0 CLIENT TRACKING ON BCAST PREFIX z"), protocol=3)
 
 
 @pytest.mark.parametrize("protocol", [2, 3])
@@ -134,7 +134,7 @@ def test_a_script_that_reads_has_read_all_that_it_was_given(
     tracked = ("1 SUBSCRIBE __redis__:invalidate", "0 CLIENT TRACKING ON REDIRECT #1")
     changes = ("2 SET a 1", "2 SET b 1", "2 SET c 1", "2 PFADD sketch y")
     transaction = ("0 MULTI", f"0 {request_}", "0 EXEC")
-    play_together(
+    compare_with_redis(
         oracle,
         steps("2 PFADD sketch x", *tracked, f"0 {request_}", *changes, *transaction, *changes),
         protocol=protocol,
@@ -143,4 +143,4 @@ def test_a_script_that_reads_has_read_all_that_it_was_given(
 
 def test_a_count_that_is_noted_in_its_sketch_changes_it(oracle: Oracle) -> None:
     tracked = ("1 SUBSCRIBE __redis__:invalidate", "0 CLIENT TRACKING ON REDIRECT #1")
-    play_together(oracle, steps("2 PFADD sketch x", *tracked, "0 GET sketch", "2 PFCOUNT sketch"))
+    compare_with_redis(oracle, steps("2 PFADD sketch x", *tracked, "0 GET sketch", "2 PFCOUNT sketch"))

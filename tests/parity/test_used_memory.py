@@ -8,15 +8,15 @@ import pytest
 
 from starling.hot_path import IS_COMPILED
 from starling.protocol.resp.pieces import encode_command
-from tests.support.either import PATIENCE_S, Either
 from tests.support.oracle import Connection
+from tests.support.server_process import SERVER_TIMEOUT_S, ServerProcess
 
 pytestmark = pytest.mark.parity
 MEGABYTE = 1 << 20
 LARGE = b"x" * MEGABYTE
 
 
-def used(server: Either) -> int:
+def used(server: ServerProcess) -> int:
     return int(server.info("memory", "used_memory"))
 
 
@@ -37,19 +37,19 @@ GONE = {
 """What clients may leave behind that go without a word."""
 
 
-def test_nothing_stays_of_clients_that_have_gone(server: Either) -> None:
+def test_nothing_stays_of_clients_that_have_gone(server: ServerProcess) -> None:
     server.ok("SET", "key", LARGE)
     before = used(server)
     for what, sent in GONE.items():
         for _ in range(8):
-            with contextlib.closing(Connection(server.port, timeout_s=PATIENCE_S)) as client:
+            with contextlib.closing(Connection(server.port, timeout_s=SERVER_TIMEOUT_S)) as client:
                 client.call("PING")
                 client._socket.sendall(sent)
         server.until(f"the memory of each {what}", lambda: used(server) < before + 3 * MEGABYTE)
 
 
 @pytest.mark.parametrize("database", [0, 7])
-def test_a_first_key_costs_little(server: Either, database: int) -> None:
+def test_a_first_key_costs_little(server: ServerProcess, database: int) -> None:
     server.do("SELECT", database)
     before = used(server)
     server.ok("SET", "key", "value")
@@ -57,7 +57,7 @@ def test_a_first_key_costs_little(server: Either, database: int) -> None:
     assert used(server) < before + 300_000
 
 
-def test_keys_that_have_gone_leave_no_room_behind(server: Either) -> None:
+def test_keys_that_have_gone_leave_no_room_behind(server: ServerProcess) -> None:
     before, count = used(server), 20_000
     names = [b"key%d" % number for number in range(count)]
     server.client.many(asks(*((b"SET", name, b"value", b"EX", b"9999") for name in names)), count)
@@ -74,19 +74,19 @@ FLUSHES = {
 }
 
 
-def test_nothing_stays_of_what_was_flushed(server: Either) -> None:
+def test_nothing_stays_of_what_was_flushed(server: ServerProcess) -> None:
     server.ok("SET", "key", LARGE)
     before = used(server)
     for what, flush in FLUSHES.items():
-        with contextlib.closing(Connection(server.port, timeout_s=PATIENCE_S)) as client:
+        with contextlib.closing(Connection(server.port, timeout_s=SERVER_TIMEOUT_S)) as client:
             client._socket.sendall((asks((b"SET", b"key", LARGE)) + flush) * 8)
             client.call("PING")
         server.until(f"the memory after {what}", lambda: used(server) < before + 3 * MEGABYTE)
 
 
-def test_many_flushes_in_a_row_do_not_pile_up(server: Either) -> None:
+def test_many_flushes_in_a_row_do_not_pile_up(server: ServerProcess) -> None:
     before = used(server)
-    with contextlib.closing(Connection(server.port, timeout_s=PATIENCE_S)) as client:
+    with contextlib.closing(Connection(server.port, timeout_s=SERVER_TIMEOUT_S)) as client:
         client._socket.sendall(
             asks((b"SET", b"key", b"v"), (b"FLUSHALL", b"ASYNC"), (b"INFO", b"memory")) * 300
         )
@@ -94,7 +94,7 @@ def test_many_flushes_in_a_row_do_not_pile_up(server: Either) -> None:
     assert int(server.info("memory", "used_memory_peak")) < before + 10 * MEGABYTE
 
 
-def test_collections_that_have_shrunk_keep_little(server: Either) -> None:
+def test_collections_that_have_shrunk_keep_little(server: ServerProcess) -> None:
     before = used(server)
     names = [b"%d" % number for number in range(20_000)]
     pairs = [word for name in names for word in (name, name)]
@@ -108,7 +108,7 @@ def test_collections_that_have_shrunk_keep_little(server: Either) -> None:
     server.until("the memory of what has gone", lambda: used(server) < before + 12 * MEGABYTE)
 
 
-def test_nothing_stays_of_what_a_script_has_written_or_returned(server: Either) -> None:
+def test_nothing_stays_of_what_a_script_has_written_or_returned(server: ServerProcess) -> None:
     server.do("EVAL", "return 1", 0)
     before = used(server)
     assert LARGE in server.do("EVAL", "redis.call('SET', 'key', ARGV[1]) return ARGV[1]", 0, 8 * LARGE)
@@ -116,7 +116,7 @@ def test_nothing_stays_of_what_a_script_has_written_or_returned(server: Either) 
     server.until("the value to go", lambda: used(server) < before + 3 * MEGABYTE)
 
 
-def test_a_small_cache_has_room_for_keys_in_all_databases(server: Either) -> None:
+def test_a_small_cache_has_room_for_keys_in_all_databases(server: ServerProcess) -> None:
     server.ok("CONFIG", "SET", "maxmemory-policy", "allkeys-lru", "maxmemory", used(server) + 2 * MEGABYTE)
     for batch in range(160):
         server.ok("SELECT", batch % 16)
@@ -131,7 +131,9 @@ def test_a_small_cache_has_room_for_keys_in_all_databases(server: Either) -> Non
     [([b"SET", b"v" * 400], 60_000), ([b"SET", b"v" * 2000], 15_000), ([b"HSET", b"f", b"v"], 60_000)],
     ids=["short strings", "long strings", "small hashes"],
 )
-def test_a_snapshot_shares_the_memory_of_the_keys(server: Either, write: list[bytes], count: int) -> None:
+def test_a_snapshot_shares_the_memory_of_the_keys(
+    server: ServerProcess, write: list[bytes], count: int
+) -> None:
     server.client.many(asks(*((write[0], b"%0400d" % number, *write[1:]) for number in range(count))), count)
     server.do("BGSAVE")
     server.until("the snapshot", lambda: not int(server.info("persistence", "rdb_bgsave_in_progress")))

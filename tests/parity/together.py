@@ -11,10 +11,10 @@ from dataclasses import dataclass, replace
 
 from tests.parity import draws as st
 from tests.parity.drive import LATER, SOON, Case, Differs, Tally, TooSlow
+from tests.support.multi_client import Arg, ClientId, Step, compare_with_redis
 from tests.support.oracle import Oracle
-from tests.support.several import Id, Step, Word, play_together
 
-Request = tuple[Word | Id, ...]
+Request = tuple[Arg | ClientId, ...]
 
 NOTHING: st.Draws[list[Step]] = st.just([])
 STEPS_MIN = 20
@@ -34,7 +34,9 @@ def steps(*requests: str) -> list[Step]:
     made = []
     for each in requests:
         client, *argv = each.split()
-        made.append(Step(int(client), tuple(Id(int(word[1:])) if word[0] == "#" else word for word in argv)))
+        made.append(
+            Step(int(client), tuple(ClientId(int(word[1:])) if word[0] == "#" else word for word in argv))
+        )
     return made
 
 
@@ -75,7 +77,7 @@ class Talk:
         clock = _Ending(soon_ms)
         script = [clock.really(step) for step in (*case.options, *case.script)]
         try:
-            played = play_together(
+            played = compare_with_redis(
                 oracle, script, clients=self.clients, protocol=case.protocol, before_step=clock.reached
             )
         except AssertionError as difference:

@@ -20,12 +20,12 @@ class Certificates:
         authority = Authority(folder, now)
         self.authority = authority.file
         self.node = authority.issue("node", HOSTS)
-        self.locked = authority.issue("locked", HOSTS, password=PASSWORD.encode())
+        self.encrypted = authority.issue("locked", HOSTS, password=PASSWORD.encode())
         self.expired = authority.issue("expired", HOSTS, lifetime=timedelta(hours=-1))
         (folder / "elsewhere").mkdir()
         stranger = Authority(folder / "elsewhere", now, "somebody else")
-        self.others_authority = stranger.file
-        self.strange = stranger.issue("strange", HOSTS)
+        self.untrusted_ca_file = stranger.file
+        self.untrusted = stranger.issue("strange", HOSTS)
 
     def options(self) -> dict[str, str]:
         """The directives of a node that has them."""

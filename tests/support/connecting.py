@@ -16,14 +16,14 @@ from typing import Any
 from starling.tools.up.tls import TlsFiles, tls_files
 
 HOST = "127.0.0.1"
-BY_TLS = os.environ.get("STARLING_E2E_TLS") == "1"
+USES_TLS = os.environ.get("STARLING_E2E_TLS") == "1"
 _CHUNK = 1 << 16
 
 
 @cache
 def certificates() -> TlsFiles | None:
     """Those of this run; None without TLS."""
-    if not BY_TLS:
+    if not USES_TLS:
         return None
     folder = Path(tempfile.mkdtemp())
     atexit.register(shutil.rmtree, folder)
@@ -36,7 +36,7 @@ def options(port: int) -> dict[str, str]:
     return {"port": str(port)} if tls is None else tls.options(port)
 
 
-def words(port: int) -> list[str]:
+def server_args(port: int) -> list[str]:
     """The same for its command line."""
     return [word for name, value in options(port).items() for word in (f"--{name}", value)]
 

@@ -7,8 +7,8 @@ from collections.abc import Callable, Iterator, Sequence, Set
 from typing import Final
 
 from starling.protocol.resp.pieces import encode_command
-from tests.support.frames import Frame, whole
-from tests.support.oracle import Connection, words
+from tests.support.frames import Frame, parse_reply
+from tests.support.oracle import Connection, to_argv
 
 DATABASES: Final = 4
 """The data sets use so many; 16 are looked at."""
@@ -101,37 +101,37 @@ def data_set(rng: random.Random, keys: int = 12) -> Iterator[Command]:
     texts = Texts(rng)
     for number in range(rng.randrange(1, 2 * keys)):
         if rng.random() < 0.15:
-            yield words(("SELECT", rng.randrange(DATABASES)))
+            yield to_argv(("SELECT", rng.randrange(DATABASES)))
         key = texts.key(number)
         yield from rng.choice(_MAKERS)(rng, texts, key)
         if rng.random() < 0.3:
-            yield words(("PEXPIREAT", key, FAR_MS + rng.randrange(10**12)))
+            yield to_argv(("PEXPIREAT", key, FAR_MS + rng.randrange(10**12)))
 
 
 def _string(rng: random.Random, texts: Texts, key: bytes) -> Iterator[Command]:
-    yield words(("SET", key, texts.large() if rng.random() < 0.1 else texts.one()))
+    yield to_argv(("SET", key, texts.large() if rng.random() < 0.1 else texts.one()))
     if rng.random() < 0.2:
-        yield words(("APPEND", key, texts.one()))
+        yield to_argv(("APPEND", key, texts.one()))
     if rng.random() < 0.1:
-        yield words(("SETBIT", key, rng.randrange(9000), 1))
+        yield to_argv(("SETBIT", key, rng.randrange(9000), 1))
 
 
 def _list(rng: random.Random, texts: Texts, key: bytes) -> Iterator[Command]:
     for _ in range(rng.randrange(1, 4)):
-        yield words((rng.choice(("RPUSH", "LPUSH")), key, *texts.several(rng.choice((3, 60)))))
+        yield to_argv((rng.choice(("RPUSH", "LPUSH")), key, *texts.several(rng.choice((3, 60)))))
     if rng.random() < 0.2:
-        yield words(("LINSERT", key, "BEFORE", rng.randrange(5), texts.large()))
-        yield words(("RPUSH", key, texts.large(), 5, texts.large()))
+        yield to_argv(("LINSERT", key, "BEFORE", rng.randrange(5), texts.large()))
+        yield to_argv(("RPUSH", key, texts.large(), 5, texts.large()))
 
 
 def _set(rng: random.Random, texts: Texts, key: bytes) -> Iterator[Command]:
     if rng.random() < 0.5:
         width = rng.choice((15, 31, 63))
-        yield words(
+        yield to_argv(
             ("SADD", key, *(rng.randrange(-(1 << width), 1 << width) for _ in range(rng.choice((3, 600)))))
         )
     else:
-        yield words(("SADD", key, *texts.several(rng.choice((3, 200)))))
+        yield to_argv(("SADD", key, *texts.several(rng.choice((3, 200)))))
 
 
 def score(rng: random.Random) -> str:
@@ -142,16 +142,16 @@ def score(rng: random.Random) -> str:
 def _sorted_set(rng: random.Random, texts: Texts, key: bytes) -> Iterator[Command]:
     members = texts.several(rng.choice((4, 200)))
     pairs = [word for text in members for word in (score(rng), text)]
-    yield words(("ZADD", key, *pairs))
+    yield to_argv(("ZADD", key, *pairs))
     if rng.random() < 0.1:
-        yield words(("ZADD", key, 7, texts.large()))
+        yield to_argv(("ZADD", key, 7, texts.large()))
 
 
 def _hash(rng: random.Random, texts: Texts, key: bytes) -> Iterator[Command]:
     pairs = [word for text in texts.several(rng.choice((4, 700))) for word in (text, texts.one())]
-    yield words(("HSET", key, *pairs))
+    yield to_argv(("HSET", key, *pairs))
     if rng.random() < 0.1:
-        yield words(("HSET", key, texts.one(), texts.large()))
+        yield to_argv(("HSET", key, texts.one(), texts.large()))
 
 
 def _stream(rng: random.Random, texts: Texts, key: bytes) -> Iterator[Command]:
@@ -161,28 +161,28 @@ def _stream(rng: random.Random, texts: Texts, key: bytes) -> Iterator[Command]:
         ms += rng.randrange(1, 500)
         fields = names if rng.random() < 0.7 else texts.several(3)
         ids.append(f"{ms}-{rng.randrange(3)}")
-        yield words(("XADD", key, ids[-1], *(word for name in fields for word in (name, texts.one()))))
+        yield to_argv(("XADD", key, ids[-1], *(word for name in fields for word in (name, texts.one()))))
     for number in range(rng.choice((0, 0, 1, 3))):
         yield from _group(rng, key, f"group{number}", ids)
     if ids and rng.random() < 0.4:
-        yield words(("XDEL", key, *rng.sample(ids, rng.randrange(1, len(ids) + 1))))
+        yield to_argv(("XDEL", key, *rng.sample(ids, rng.randrange(1, len(ids) + 1))))
     if ids and rng.random() < 0.3:
-        yield words(("XTRIM", key, "MAXLEN", rng.randrange(len(ids))))
+        yield to_argv(("XTRIM", key, "MAXLEN", rng.randrange(len(ids))))
     if rng.random() < 0.2:
-        yield words(("XGROUP", "CREATE", key, "more", "$", "MKSTREAM", "ENTRIESREAD", rng.randrange(99)))
-        yield words(("XSETID", key, f"{ms + 5}-7", "ENTRIESADDED", len(ids) + 9, "MAXDELETEDID", f"{ms}-0"))
+        yield to_argv(("XGROUP", "CREATE", key, "more", "$", "MKSTREAM", "ENTRIESREAD", rng.randrange(99)))
+        yield to_argv(("XSETID", key, f"{ms + 5}-7", "ENTRIESADDED", len(ids) + 9, "MAXDELETEDID", f"{ms}-0"))
 
 
 def _group(rng: random.Random, key: bytes, name: str, ids: Sequence[str]) -> Iterator[Command]:
-    yield words(("XGROUP", "CREATE", key, name, rng.choice(("0", "$", *ids[:1])), "MKSTREAM"))
-    yield words(("XGROUP", "CREATECONSUMER", key, name, "idle"))
+    yield to_argv(("XGROUP", "CREATE", key, name, rng.choice(("0", "$", *ids[:1])), "MKSTREAM"))
+    yield to_argv(("XGROUP", "CREATECONSUMER", key, name, "idle"))
     for consumer in ("one", "two", b"\x00three"):
         count = rng.randrange(1, 90)
-        yield words(("XREADGROUP", "GROUP", name, consumer, "COUNT", count, "STREAMS", key, ">"))
+        yield to_argv(("XREADGROUP", "GROUP", name, consumer, "COUNT", count, "STREAMS", key, ">"))
     if ids:
         some = rng.sample(ids, rng.randrange(1, len(ids) + 1))
-        yield words(("XACK", key, name, *some[::2]))
-        yield words(("XCLAIM", key, name, "two", 0, *some[1::2], some[0], "RETRYCOUNT", 7))
+        yield to_argv(("XACK", key, name, *some[::2]))
+        yield to_argv(("XCLAIM", key, name, "two", 0, *some[1::2], some[0], "RETRYCOUNT", 7))
 
 
 _Maker = Callable[[random.Random, Texts, bytes], Iterator[Command]]
@@ -207,10 +207,12 @@ class Reader:
         are not deleted yet."""
         settled = True
         for database in range(databases):
-            size, names = self.ask(words(("SELECT", database)), words(("DBSIZE",)), words(("KEYS", "*")))[1:]
-            keys = [child.text for child in whole(names).children]
-            settled &= len(keys) == int(whole(size).text)
-            left_ms = [int(whole(reply).text) for reply in self.ask(*([b"PTTL", key] for key in keys))]
+            size, names = self.ask(
+                to_argv(("SELECT", database)), to_argv(("DBSIZE",)), to_argv(("KEYS", "*"))
+            )[1:]
+            keys = [child.text for child in parse_reply(names).children]
+            settled &= len(keys) == int(parse_reply(size).text)
+            left_ms = [int(parse_reply(reply).text) for reply in self.ask(*([b"PTTL", key] for key in keys))]
             soon = [key for key, left in zip(keys, left_ms, strict=True) if 0 <= left < soon_ms]
             self.ask(*([b"PERSIST", key] for key in soon))
             settled &= not soon
@@ -219,14 +221,16 @@ class Reader:
     def content(self, databases: int = 16, *, without: Set[bytes] = frozenset()) -> Content:
         """All that can be read of each key, in an order that two servers share, but for the fields `without`
         of streams."""
-        selects = [words(("SELECT", database)) for database in range(databases)]
+        selects = [to_argv(("SELECT", database)) for database in range(databases)]
         names = self.ask(*(each for select in selects for each in (select, [b"KEYS", b"*"])))[1::2]
         places = [
-            (database, child.text) for database, reply in enumerate(names) for child in whole(reply).children
+            (database, child.text)
+            for database, reply in enumerate(names)
+            for child in parse_reply(reply).children
         ]
         kinds = self.ask(*(each for at, key in places for each in (selects[at], [b"TYPE", key])))[1::2]
         asked = [
-            [selects[place[0]], *_questions(place[1], whole(kind).text.decode())]
+            [selects[place[0]], *_questions(place[1], parse_reply(kind).text.decode())]
             for place, kind in zip(places, kinds, strict=True)
         ]
         replies = iter(self.ask(*(question for each in asked for question in each)))
@@ -255,15 +259,15 @@ def _questions(key: bytes, kind: str) -> list[Command]:
         "hash": ("HGETALL", key),
         "stream": ("XINFO", "STREAM", key, "FULL", "COUNT", 0),
     }
-    return [words(content[kind]), words(("PEXPIRETIME", key)), words(("OBJECT", "ENCODING", key))]
+    return [to_argv(content[kind]), to_argv(("PEXPIRETIME", key)), to_argv(("OBJECT", "ENCODING", key))]
 
 
 def _in_order(kind: bytes, answer: bytes, without: Set[bytes]) -> bytes | Frame:
     if kind == b"+stream\r\n" and without:
-        return _without(without, whole(answer))
+        return _without(without, parse_reply(answer))
     if kind not in (b"+set\r\n", b"+hash\r\n"):
         return answer
-    frame = whole(answer)
+    frame = parse_reply(answer)
     step = 1 if kind == b"+set\r\n" else 2
     parts = [frame.children[at : at + step] for at in range(0, len(frame.children), step)]
     return Frame(frame.kind, frame.text, tuple(child for part in sorted(parts) for child in part))

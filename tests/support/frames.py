@@ -18,7 +18,7 @@ class Frame:
     children: tuple[Frame, ...] = ()
 
 
-def take(data: bytes, at: int = 0) -> tuple[Frame, int]:
+def parse_frame(data: bytes, at: int = 0) -> tuple[Frame, int]:
     """The reply that begins at a place, and where it ends. Raises Incomplete."""
     end_of_line = data.find(b"\r\n", at)
     if end_of_line < 0:
@@ -33,14 +33,14 @@ def take(data: bytes, at: int = 0) -> tuple[Frame, int]:
         return Frame(kind, text), end
     children = []
     for _ in range(int(text) * (2 if kind == b"%" else 1)):
-        child, end = take(data, end)
+        child, end = parse_frame(data, end)
         children.append(child)
     return Frame(kind, text, tuple(children)), end
 
 
-def whole(data: bytes) -> Frame:
+def parse_reply(data: bytes) -> Frame:
     """The one reply that the bytes are. Raises ValueError when there are more."""
-    frame, end = take(data)
+    frame, end = parse_frame(data)
     if end != len(data):
         raise ValueError(data[end:])
     return frame
@@ -50,6 +50,6 @@ def frames(data: bytes) -> list[Frame]:
     """All the replies that the bytes are. Raises Incomplete."""
     found, at = [], 0
     while at < len(data):
-        frame, at = take(data, at)
+        frame, at = parse_frame(data, at)
         found.append(frame)
     return found

@@ -20,7 +20,7 @@ from starling.cluster.store.keyspace import SLOTS, Keyspace
 from starling.protocol.resp.reader import RequestReader
 from starling.protocol.resp.types import LATER, NO_REPLY, Reply
 from starling.protocol.resp.writer import encode
-from tests.support.oracle import words
+from tests.support.oracle import to_argv
 
 NOW_MS = 1_700_000_000_000
 PORT = 7000
@@ -169,7 +169,7 @@ class Local:
 
     def call(self, *argv: bytes | str | int, session: Session | None = None) -> Reply:
         """The reply to a request; errors come as ErrorReply, LATER and NO_REPLY as they are."""
-        return self.engine.serve(session or self.session, words(argv))
+        return self.engine.serve(session or self.session, to_argv(argv))
 
     def raw(self, *argv: bytes | str | int, session: Session | None = None) -> bytes:
         """The bytes of the reply to a request."""

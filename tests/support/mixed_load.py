@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator
 from typing import Final
 
 from tests.support.data_sets import DATABASES, Command, Reader, Texts, score
-from tests.support.oracle import words
+from tests.support.oracle import to_argv
 
 _KEYS: Final = 40
 """Of each type: each is changed often."""
@@ -22,12 +22,12 @@ def writes(rng: random.Random) -> Iterator[Command]:
     texts = Texts(rng)
     while True:
         if rng.random() < 0.02:
-            yield words(("SELECT", rng.randrange(DATABASES)))
+            yield to_argv(("SELECT", rng.randrange(DATABASES)))
         if rng.random() < 0.1:
-            yield words(("MULTI",))
+            yield to_argv(("MULTI",))
             for _ in range(rng.randrange(4)):
                 yield from rng.choice(_MAKERS)(rng, texts)
-            yield words((rng.choice(("EXEC", "EXEC", "DISCARD")),))
+            yield to_argv((rng.choice(("EXEC", "EXEC", "DISCARD")),))
         else:
             yield from rng.choice(_MAKERS)(rng, texts)
 
@@ -38,7 +38,7 @@ def _name(rng: random.Random, kind: str) -> str:
 
 def _string(rng: random.Random, texts: Texts) -> Iterator[Command]:
     key = _name(rng, "s")
-    yield words(
+    yield to_argv(
         rng.choice(
             [
                 ("SET", key, texts.one()),
@@ -64,7 +64,7 @@ def _string(rng: random.Random, texts: Texts) -> Iterator[Command]:
 
 def _list(rng: random.Random, texts: Texts) -> Iterator[Command]:
     key, other = _name(rng, "l"), _name(rng, "l")
-    yield words(
+    yield to_argv(
         rng.choice(
             [
                 ("RPUSH", key, *texts.several(9)),
@@ -85,7 +85,7 @@ def _list(rng: random.Random, texts: Texts) -> Iterator[Command]:
 
 def _set(rng: random.Random, texts: Texts) -> Iterator[Command]:
     key, other = _name(rng, "set"), _name(rng, "set")
-    yield words(
+    yield to_argv(
         rng.choice(
             [
                 ("SADD", key, *texts.several(20)),
@@ -103,7 +103,7 @@ def _set(rng: random.Random, texts: Texts) -> Iterator[Command]:
 
 def _sorted_set(rng: random.Random, texts: Texts) -> Iterator[Command]:
     key, other = _name(rng, "z"), _name(rng, "z")
-    yield words(
+    yield to_argv(
         rng.choice(
             [
                 ("ZADD", key, *(word for text in texts.several(9) for word in (score(rng), text))),
@@ -129,7 +129,7 @@ def _sorted_set(rng: random.Random, texts: Texts) -> Iterator[Command]:
 
 def _hash(rng: random.Random, texts: Texts) -> Iterator[Command]:
     key = _name(rng, "h")
-    yield words(
+    yield to_argv(
         rng.choice(
             [
                 ("HSET", key, *(word for text in texts.several(9) for word in (text, texts.one()))),
@@ -144,7 +144,7 @@ def _hash(rng: random.Random, texts: Texts) -> Iterator[Command]:
 
 def _stream(rng: random.Random, texts: Texts) -> Iterator[Command]:
     key = _name(rng, "x")
-    yield words(
+    yield to_argv(
         rng.choice(
             [
                 ("XADD", key, "*", "field", texts.one()),
@@ -165,7 +165,7 @@ def _any(rng: random.Random, texts: Texts) -> Iterator[Command]:
     del texts
     kind = rng.choice(("s", "l", "set", "z", "h", "x", "p"))
     key, other = _name(rng, kind), _name(rng, kind)
-    yield words(
+    yield to_argv(
         rng.choice(
             [
                 ("DEL", key, other),

@@ -12,14 +12,14 @@ from pathlib import Path
 
 from starling.protocol.resp.pieces import encode_command
 from starling.tools.up.ports import free_port
-from tests.support.frames import Frame, Incomplete, take, whole
+from tests.support.frames import Frame, Incomplete, parse_frame, parse_reply
 
 SERVER = shutil.which("redis-server")
 START_SECONDS_MAX = 10.0
 LAST = b"that was the last of the replies"
 
 
-def words(argv: tuple[bytes | str | int, ...]) -> list[bytes]:
+def to_argv(argv: tuple[bytes | str | int, ...]) -> list[bytes]:
     """A request as its bytes."""
     return [word if isinstance(word, bytes) else str(word).encode() for word in argv]
 
@@ -40,7 +40,7 @@ class Connection:
 
     def send(self, *argv: bytes | str | int) -> None:
         """Sends a request, whose reply next_reply() gives."""
-        self._socket.sendall(encode_command(words(argv)))
+        self._socket.sendall(encode_command(to_argv(argv)))
 
     def pipeline(self, requests: Iterable[Sequence[bytes]]) -> bytes:
         """The bytes of the replies to several requests that are sent at once."""
@@ -59,7 +59,7 @@ class Connection:
         """The bytes of the next reply or push."""
         while True:
             try:
-                _, end = take(self._received)
+                _, end = parse_frame(self._received)
             except Incomplete:
                 self._receive_more()
                 continue
@@ -83,7 +83,7 @@ class Connection:
 
     def call(self, *argv: bytes | str | int) -> Frame:
         """The reply to one request, taken apart."""
-        return whole(self.raw(*argv))
+        return parse_reply(self.raw(*argv))
 
     def close(self) -> None:
         self._socket.close()

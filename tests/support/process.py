@@ -75,7 +75,7 @@ def ready(start: Start, *arguments: str, folder: Path | None = None) -> tuple[Pr
     """A node that is ready, and a client."""
     port = free_port()
     more = {} if folder is None else {"folder": folder}
-    process = start(*connecting.words(port), "--bind", "127.0.0.1", *arguments, **more)
+    process = start(*connecting.server_args(port), "--bind", "127.0.0.1", *arguments, **more)
     process.wait_for("Ready to accept connections")
     return process, client_of(port)
 

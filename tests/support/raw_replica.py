@@ -5,17 +5,17 @@ from __future__ import annotations
 import socket
 
 from starling.protocol.resp.pieces import encode_command
-from tests.support.either import PATIENCE_S, Either
+from tests.support.server_process import SERVER_TIMEOUT_S, ServerProcess
 
 
 class RawReplica:
     """A replica's connection that takes its copy and then says and reads what the test wants. With `after` it
     goes on behind that place of the primary's stream instead."""
 
-    def __init__(self, primary: Either, *, parts: str | None = None, after: int | None = None) -> None:
+    def __init__(self, primary: ServerProcess, *, parts: str | None = None, after: int | None = None) -> None:
         self._primary = primary
         self.copy = b""
-        self._socket = socket.create_connection(("127.0.0.1", primary.port), timeout=PATIENCE_S)
+        self._socket = socket.create_connection(("127.0.0.1", primary.port), timeout=SERVER_TIMEOUT_S)
         self._said = b""
         for words in (("REPLCONF", "listening-port", "1"), ("REPLCONF", "capa", "eof", "capa", "psync2")):
             self._say(*words)

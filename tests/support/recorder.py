@@ -13,15 +13,15 @@ import uvloop
 from starling.tools.testing.links import Bus, Inlet, Links, serve
 
 KEPT = 10_000
-Said: TypeAlias = deque[tuple[int, bytes | bytearray]]
+Recording: TypeAlias = deque[tuple[int, bytes | bytearray]]
 """Each with the bus port that it was for."""
 
 
 class Recorder(Links):
     def __init__(self) -> None:
         super().__init__()
-        datagrams: Said = deque(maxlen=KEPT)
-        links: Said = deque(maxlen=KEPT)
+        datagrams: Recording = deque(maxlen=KEPT)
+        links: Recording = deque(maxlen=KEPT)
         self._kept = datagrams, links
         buses = self.buses
 
@@ -48,9 +48,9 @@ class Recorder(Links):
         Path(path).write_bytes(pickle.dumps(self._kept))
 
 
-def saved(path: Path) -> tuple[Said, Said]:
+def saved(path: Path) -> tuple[Recording, Recording]:
     """What save() has written."""
-    found: tuple[Said, Said] = pickle.loads(path.read_bytes())
+    found: tuple[Recording, Recording] = pickle.loads(path.read_bytes())
     return found
 
 

@@ -7,7 +7,7 @@ import pytest
 from starling.cluster.store.dump import snapshot
 from starling.protocol.resp.pieces import encode_command
 from starling.tools.check_aof import Checker, CheckFailed
-from tests.support.served import NOW_MS, Served
+from tests.support.engine_harness import NOW_MS, EngineHarness
 
 GET = encode_command([b"GET", b"a"])
 MULTI = encode_command([b"MULTI"])
@@ -16,7 +16,7 @@ EXEC = encode_command([b"EXEC"])
 
 @pytest.fixture
 def folder(tmp_path: Path) -> Path:
-    served = Served()
+    served = EngineHarness()
     served.call("SET", "a", "1")
     base = b"".join(snapshot(served.server.databases, {}))
     (tmp_path / "a.1.base.rdb").write_bytes(base)

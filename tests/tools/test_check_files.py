@@ -7,7 +7,7 @@ import pytest
 from starling.cluster.store.dump import snapshot
 from starling.protocol.resp.pieces import encode_command
 from starling.tools.cli import main
-from tests.support.served import Served
+from tests.support.engine_harness import EngineHarness
 
 
 def test_check_aof(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
@@ -23,7 +23,7 @@ def test_check_aof(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
 
 def test_check_rdb(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     path = tmp_path / "dump.rdb"
-    path.write_bytes(b"".join(snapshot(Served().server.databases, {})))
+    path.write_bytes(b"".join(snapshot(EngineHarness().server.databases, {})))
     assert main(["check-rdb", str(path)]) == 0
     assert "RDB looks OK!" in capsys.readouterr().out
     path.write_bytes(path.read_bytes()[:-1])

@@ -6,12 +6,12 @@ import pytest
 
 from starling.cluster.store.dump import snapshot
 from starling.tools.check_rdb import check_rdb
-from tests.support.served import NOW_MS, Served
+from tests.support.engine_harness import NOW_MS, EngineHarness
 
 
 @pytest.fixture
 def file(tmp_path: Path) -> Path:
-    served = Served()
+    served = EngineHarness()
     served.call("SET", "a", "1", "PX", 1000)
     served.call("SET", "b", "1", "PX", 10_000_000)
     served.call("RPUSH", "l", *range(1000))

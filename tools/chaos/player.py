@@ -81,22 +81,22 @@ class Player:
 
     def play(self, step: Step, load: Load) -> None:
         """Raises AdminError when it does not work, or when what it waits for does not come true."""
-        if step.verb == SAY:
+        if step.action == SAY:
             self._say("\n" + textwrap.fill(step.text, WIDTH))
             return
-        if step.verb == "wait":
+        if step.action == "wait":
             self._wait(step.number)
             return
         sides = [[self._find(target) for target in side] for side in step.sides]
         ports = " | ".join(" ".join(str(node.port) for node in side) for side in sides)
         self.faults.append((_time(), step.text))
-        if not step.verb.startswith(("wait-", "no-")):
+        if not step.action.startswith(("wait-", "no-")):
             self.tell(f"{step.text} ({ports})" if ports else step.text)
-        if step.verb == "no-gap":
+        if step.action == "no-gap":
             if load.longest_gap_s > step.number:
                 raise AdminError(f"a client got no write through for {load.longest_gap_s:.2f} s")
         else:
-            if step.verb in _FAULTS:
+            if step.action in _FAULTS:
                 self.resharding.fault_begins()
             self._do(step, sides)
 
@@ -110,7 +110,7 @@ class Player:
 
     def _do(self, step: Step, sides: Sequence[Sequence[Node]]) -> None:
         cluster = self._cluster
-        match step.verb:
+        match step.action:
             case "partition":
                 cluster.partition(*sides)
             case "delay":
@@ -138,16 +138,16 @@ class Player:
             case "heal":
                 self._heal()
             case "kill" | "pause" | "resume" | "restart":
-                getattr(sides[0][0], step.verb)()
+                getattr(sides[0][0], step.action)()
             case _:
                 self._operate(step, [node for side in sides for node in side])
 
     def _operate(self, step: Step, nodes: Sequence[Node]) -> None:
         """The steps that stand for what an operator does."""
         # A paused node would keep us waiting, and the faults in place, for the whole client timeout.
-        if step.verb not in ("restart-with", "lose-data") and not all(node.is_running for node in nodes):
+        if step.action not in ("restart-with", "lose-data") and not all(node.is_running for node in nodes):
             raise AdminError("the node is not running")
-        match step.verb:
+        match step.action:
             case verb if verb in RESHARDS:
                 target = nodes[1] if nodes[1:] else None
                 self.resharding.start(int(step.number), nodes[0], target, by_redis_cli=verb != "reshard")
@@ -184,7 +184,7 @@ class Player:
         self._own().journal.note(f"{step.text} ({node})")
         node.kill()
         node.settings.update(step.settings)
-        if step.verb == "lose-data":
+        if step.action == "lose-data":
             node.delete_data()
         node.restart()
 
@@ -223,7 +223,7 @@ class Player:
         time.sleep(max(0.0, end_s - time.monotonic()))
 
     def _wait_failover(self, timeout_s: float) -> None:
-        ports = [node.port for node in self._cluster.awaited()]
+        ports = [node.port for node in self._cluster.pending_failovers()]
         found = Failover(ports, round(self._cluster.wait_failover(timeout_s), 2))
         self.failovers.append(found)
         self.tell(f"others serve what {', '.join(map(str, ports))} did, after {found.took_s} s")
@@ -238,7 +238,7 @@ class Player:
         if seen := self._replaced():
             raise AdminError(f"others serve what {seen[0]} did")
         end_s = time.monotonic() + seconds
-        awaited = self._cluster.awaited()
+        awaited = self._cluster.pending_failovers()
         while time.monotonic() < end_s:
             if replaced := [node for node in self._cluster.replaced() if node in awaited]:
                 raise AdminError(f"others serve what {replaced[0]} did")

@@ -96,8 +96,8 @@ class Run:
         report = self.report
         writes = self._cluster.writes()
         self._written.append(writes)
-        is_mixed = self._is_lenient or any(step.verb in RESHARDS for step in steps)
-        if any(step.verb in RESHARDS for step in steps):
+        is_mixed = self._is_lenient or any(step.action in RESHARDS for step in steps)
+        if any(step.action in RESHARDS for step in steps):
             self._player.prepare()
         before = self._workload.acknowledged
         is_checked = False
@@ -145,6 +145,6 @@ class Run:
         try:
             self._player.play(step, writes)
         except AdminError as error:
-            if step.verb == HEAL or not self._is_lenient:
+            if step.action == HEAL or not self._is_lenient:
                 raise AdminError(f"{step.text}: {error}") from error
             self._player.tell(f"{step.text} does not work now: {error}")

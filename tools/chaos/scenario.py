@@ -81,7 +81,7 @@ class Step:
     """One line. Steps without a number have 0; `sides` are those of a partition, others have one at most."""
 
     text: str
-    verb: str
+    action: str
     number: float
     sides: Sequence[Sequence[Target]]
     settings: Mapping[str, str] = field(default_factory=dict)
@@ -170,7 +170,7 @@ def rounds_of(steps: Iterable[Step]) -> list[list[Step]]:
     found: list[list[Step]] = [[]]
     for step in steps:
         found[-1].append(step)
-        if step.verb == HEAL:
+        if step.action == HEAL:
             found.append([])
     if last := found.pop():
         found.append([*last, *read_scenario([HEAL])])

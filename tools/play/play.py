@@ -152,8 +152,8 @@ class ClusterPlay:
             found.append(f"the network is cut: {' | '.join(ports)}")
         if faults.delay_s:
             found.append(f"what nodes send arrives {1000 * faults.delay_s:.0f} ms later")
-        if faults.lost:
-            found.append(f"{faults.lost:.0%} of what nodes send is lost")
+        if faults.loss:
+            found.append(f"{faults.loss:.0%} of what nodes send is lost")
         return found
 
     def act(self, name: str, arguments: dict[str, str]) -> None:
@@ -235,7 +235,7 @@ class ClusterPlay:
 
     def _play_step(self, step: Step) -> None:
         self._player.play(step, self._load)
-        if step.verb == HEAL:
+        if step.action == HEAL:
             self._load.check()
 
     def _heal(self) -> None:

@@ -71,7 +71,7 @@ class Cluster(RunningCluster):
             "cluster-node-timeout": str(options.node_timeout_ms),
         }
         if self.network:
-            self.network.tell("carry", address, port)
+            self.network.call("carry", address, port)
             found |= {
                 "bind-source-addr": address,
                 # Clients are told this one, and go past the network of the nodes.

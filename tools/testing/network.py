@@ -41,7 +41,7 @@ class Network:
             start_new_session=True,  # Ctrl-C ends the tests first
         )
 
-    def tell(self, method: str, *arguments: object) -> None:
+    def call(self, method: str, *arguments: object) -> None:
         """Calls a method of Links, and waits until it has had its effect. Raises AdminError."""
         assert self._process.stdin is not None
         assert self._process.stdout is not None

@@ -15,8 +15,8 @@ from threading import Thread
 from starling.protocol.keyslot import key_slot
 from starling.tools.admin.client import Access, Address, AdminError, Client
 from starling.tools.admin.waiting import wait_until
+from starling.tools.testing.event_log import Journal
 from starling.tools.testing.health import ask, closed_slots, unserved
-from starling.tools.testing.journal import Journal
 from starling.tools.up.fork_server import Process
 from starling.tools.up.local import HOST
 from starling.tools.up.ports import free_port

@@ -26,8 +26,8 @@ from starling.tools.admin.progress import LineProgress
 from starling.tools.admin.replicas import in_step, shortage
 from starling.tools.admin.story import Sighting
 from starling.tools.admin.waiting import wait_until
+from starling.tools.testing.event_log import Journal
 from starling.tools.testing.health import Opinion, ailment, ask, closed_slots, refusal, unserved, write
-from starling.tools.testing.journal import Journal
 from starling.tools.testing.network import Network, own_address
 from starling.tools.testing.node import TIMEOUT_S, MisuseError, Node, key_in
 from starling.tools.testing.writes import Writes
@@ -42,7 +42,7 @@ class Faults:
 
     sides: Mapping[str, int] = field(default_factory=dict)
     delay_s: float = 0.0
-    lost: float = 0.0
+    loss: float = 0.0
 
 
 class RunningCluster:
@@ -205,7 +205,7 @@ class RunningCluster:
         """Waits until others serve what was served by the primaries that were lost since the last call:
         killed, paused or cut off. Returns how many seconds nobody did, for the slowest of them: what the test
         did meanwhile does not count. Raises ValueError when there is no replica that could take over."""
-        losses = [(node, node.loss) for node in self.awaited() if node.loss]
+        losses = [(node, node.loss) for node in self.pending_failovers() if node.loss]
         if alone := [node for node, loss in losses if not loss.had_replicas]:
             raise MisuseError(f"nobody can take over from {alone[0]}: it had no replica")
 
@@ -222,7 +222,7 @@ class RunningCluster:
             loss.is_over = True
         return max(loss.took_s for _, loss in losses)
 
-    def awaited(self) -> list[Node]:
+    def pending_failovers(self) -> list[Node]:
         """The primaries for whose slots wait_failover() would wait. Raises AdminError when there is none."""
         if found := [node for node in self.nodes if node.loss and not node.loss.is_over]:
             return found
@@ -311,7 +311,7 @@ class RunningCluster:
         if not 0 <= part <= 1:
             raise MisuseError(f"{part} is no part from 0 to 1: 0.05 drops 5%")
         self.journal.note(f"drop {part:.0%}")
-        self._harm(lost=part)
+        self._harm(loss=part)
 
     def _harm(self, **faults: Any) -> None:
         if self.network is None:
@@ -320,7 +320,7 @@ class RunningCluster:
                 f"the nodes need addresses of their own, {own_address(0)} and following"
             )
         self.faults = replace(self.faults, **faults)
-        self.network.tell("harm", *astuple(self.faults))
+        self.network.call("harm", *astuple(self.faults))
 
     def events(self) -> str:
         """What was done to the cluster since the test began, and what its nodes tell of it: by CLUSTER EVENTS

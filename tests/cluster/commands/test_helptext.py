@@ -7,7 +7,7 @@ import pytest
 from starling.cluster.commands.helptext import help_of, usage
 from starling.cluster.spec import syntax
 from starling.protocol.resp.types import Status
-from tests.support.served import Served
+from tests.support.engine_harness import EngineHarness
 
 
 @pytest.mark.parametrize(
@@ -36,4 +36,4 @@ def test_help_names_every_subcommand() -> None:
 
 @pytest.mark.parametrize("name", ["CLIENT", "COMMAND", "CONFIG", "LATENCY", "MEMORY", "SLOWLOG"])
 def test_containers_help(name: str) -> None:
-    assert Served().call(name, "HELP") == help_of(name)
+    assert EngineHarness().call(name, "HELP") == help_of(name)

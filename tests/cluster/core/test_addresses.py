@@ -6,7 +6,7 @@ from starling.cluster.core.core import Core
 from starling.cluster.core.effects import Address, Effect, Resolve, Send
 from starling.cluster.core.orders import Located
 from starling.protocol.gossip import messages as bus
-from starling.tools.sim.script import Script
+from starling.tools.sim.cores.script import Script
 from tests.cluster.core.alone import ME, introduce, make_core, node_id, pass_time, sent
 
 
@@ -144,6 +144,6 @@ def test_two_nodes_that_swap_addresses_do_not_answer_indirect_probes_for_each_ot
     script.run(
         [f"cluster seed={seed}", "form 3 1", "kill n1", "kill n5", "move n1 10.0.0.5", "move n5 10.0.0.1"]
     )
-    cores = [node.core for node in script.flock.running()]
-    moved = script.flock.id("n1")
-    assert script.flock.run_until(lambda: all(core.peers[moved].host == "10.0.0.5" for core in cores), 1000)
+    cores = [node.core for node in script.cluster.running()]
+    moved = script.cluster.id("n1")
+    assert script.cluster.run_until(lambda: all(core.peers[moved].host == "10.0.0.5" for core in cores), 1000)

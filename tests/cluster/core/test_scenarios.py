@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from starling.tools.sim.invariants import Invariants
-from starling.tools.sim.script import Script, blocks, rewritten
+from starling.tools.sim.cores.invariants import Invariants
+from starling.tools.sim.cores.script import Script, blocks, rewritten
 
 SCENARIOS = sorted((Path(__file__).parents[2] / "scenarios").glob("*.txt"))
 

@@ -4,17 +4,17 @@ from sys import getrefcount
 
 from starling.cluster.spec.options import Options
 from starling.protocol.keyslot import key_slot
+from tests.support.engine_harness import EngineHarness
 from tests.support.local import Local
-from tests.support.served import Served
 
 
-def apply(served: Served, *commands: str) -> None:
+def apply(served: EngineHarness, *commands: str) -> None:
     for command in commands:
         served.engine.apply([word.encode() for word in command.split()])
 
 
-def replica() -> Served:
-    served = Served()
+def replica() -> EngineHarness:
+    served = EngineHarness()
     served.replication.follow("127.0.0.1", 7000, 0)
     served.engine.role_changed()
     return served
@@ -63,7 +63,7 @@ def test_what_cannot_be_applied_is_logged() -> None:
 
 
 def test_what_is_applied_is_not_fed_again() -> None:
-    served = Served(Options())
+    served = EngineHarness(Options())
     served.feeds()
     apply(served, "SET k v")
     assert served.feeds() == b""

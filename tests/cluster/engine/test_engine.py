@@ -6,11 +6,11 @@ from starling.cluster.engine.entries import Entry
 from starling.cluster.server.context import Context
 from starling.cluster.spec.options import Options
 from starling.protocol.resp.types import LATER, NO_REPLY, OK, ErrorReply
-from tests.support.served import NOW_MS, Client, Served
+from tests.support.engine_harness import NOW_MS, Client, EngineHarness
 
 
 def test_it_serves() -> None:
-    served = Served()
+    served = EngineHarness()
     assert served.call("SET", "k", "v") == OK
     assert served.call("get", "k") == b"v"
     assert served.call("GeT", "k") == b"v"
@@ -28,13 +28,13 @@ def test_it_serves() -> None:
     ],
 )
 def test_refusals(argv: tuple[str, ...], reply: bytes) -> None:
-    refused = Served().call(*argv)
+    refused = EngineHarness().call(*argv)
     assert isinstance(refused, ErrorReply)
     assert refused == reply
 
 
 def test_errors_and_commands_are_counted() -> None:
-    served = Served()
+    served = EngineHarness()
     served.stopwatch.step_usec = 10
     for argv in (("SET", "k", "v"), ("INCR", "k"), ("INCR",), ("nosuch",), ("LPUSH", "k", "x")):
         served.call(*argv)
@@ -46,7 +46,7 @@ def test_errors_and_commands_are_counted() -> None:
 
 
 def test_a_mistake_of_ours_costs_one_request(monkeypatch: pytest.MonkeyPatch) -> None:
-    served = Served()
+    served = EngineHarness()
 
     def broken(_ctx: Context, *_words: bytes) -> None:
         raise ZeroDivisionError("oh")
@@ -60,7 +60,7 @@ def test_a_mistake_of_ours_costs_one_request(monkeypatch: pytest.MonkeyPatch) ->
 def test_a_password_is_asked_for() -> None:
     options = Options()
     options.requirepass = "secret"
-    served = Served(options)
+    served = EngineHarness(options)
     assert served.call("GET", "k") == b"NOAUTH Authentication required."
     assert served.call("AUTH", "wrong") == b"WRONGPASS invalid username-password pair or user is disabled."
     assert served.call("AUTH", "secret") == OK
@@ -71,18 +71,18 @@ def test_rename_command() -> None:
     options = Options()
     options.set("rename-command", ["FLUSHALL", ""])
     options.set("rename-command", ["GET", "FETCH"])
-    served = Served(options)
+    served = EngineHarness(options)
     served.call("SET", "k", "v")
     assert served.call("fetch", "k") == b"v"
     assert isinstance(served.call("GET", "k"), ErrorReply)
     assert isinstance(served.call("FLUSHALL"), ErrorReply)
     options.set("rename-command", ["nosuch", "x"])
     with pytest.raises(ValueError, match="No such command"):
-        Served(options)
+        EngineHarness(options)
 
 
 def test_client_pause_parks_writes_until_it_ends() -> None:
-    served = Served()
+    served = EngineHarness()
     other = Client(served)
     assert served.call("CLIENT", "PAUSE", 1000, "WRITE") == OK
     assert other.call("SET", "k", "v") is LATER
@@ -97,7 +97,7 @@ def test_client_pause_parks_writes_until_it_ends() -> None:
 
 
 def test_a_parked_client_that_goes_is_forgotten() -> None:
-    served = Served()
+    served = EngineHarness()
     other = Client(served)
     served.engine.pause_writes(NOW_MS + 5000)
     assert other.call("SET", "k", "v") is LATER
@@ -107,7 +107,7 @@ def test_a_parked_client_that_goes_is_forgotten() -> None:
 
 
 def test_a_manual_failover_moves_nothing_while_writes_are_paused() -> None:
-    served = Served()
+    served = EngineHarness()
     served.call("SET", "k", "v", "PX", 10)
     served.feeds()
     served.engine.pause_writes(NOW_MS + 5000)
@@ -122,7 +122,7 @@ def test_a_manual_failover_moves_nothing_while_writes_are_paused() -> None:
 
 @pytest.mark.parametrize("argv", [("SET", "k", "w"), ("GET", "k"), ("DEL", "x", "k"), ("FLUSHALL",)])
 def test_a_key_in_transfer_parks_who_touches_it(argv: tuple[str, ...]) -> None:
-    served = Served()
+    served = EngineHarness()
     served.call("SET", "k", "v")
     served.server.in_transfer.add(b"k")
     assert served.call("SET", "other", "v") == OK
@@ -133,7 +133,7 @@ def test_a_key_in_transfer_parks_who_touches_it(argv: tuple[str, ...]) -> None:
 
 
 def test_a_transaction_that_touches_a_key_in_transfer_is_parked() -> None:
-    served = Served()
+    served = EngineHarness()
     for argv in (("MULTI",), ("SET", "k", "v")):
         served.call(*argv)
     served.server.in_transfer.add(b"k")
@@ -144,7 +144,7 @@ def test_a_transaction_that_touches_a_key_in_transfer_is_parked() -> None:
 
 
 def test_replies_off_and_skipped() -> None:
-    served = Served()
+    served = EngineHarness()
     assert served.call("CLIENT", "REPLY", "SKIP") is NO_REPLY
     assert served.call("SET", "k", "v") is NO_REPLY
     assert served.call("GET", "k") == b"v"
@@ -156,7 +156,7 @@ def test_replies_off_and_skipped() -> None:
 
 
 def test_expired_keys_are_removed_by_and_by() -> None:
-    served = Served()
+    served = EngineHarness()
     for number in range(1000):
         served.call("SET", f"k{number}", "v", "PX", 5)
     served.clock.now_ms += 10
@@ -166,7 +166,7 @@ def test_expired_keys_are_removed_by_and_by() -> None:
 
 
 def test_slow_requests_are_kept_short() -> None:
-    served = Served()
+    served = EngineHarness()
     served.call("CONFIG", "SET", "slowlog-log-slower-than", "100", "slowlog-max-len", "2")
     served.stopwatch.step_usec = 500
     for _ in range(3):
@@ -179,7 +179,7 @@ def test_slow_requests_are_kept_short() -> None:
 
 
 def test_a_transactions_requests_have_their_own_times() -> None:
-    served = Served()
+    served = EngineHarness()
     served.stopwatch.step_usec = 10
     for argv in (("MULTI",), ("SET", "k", "v"), ("GET", "k"), ("EXEC",)):
         served.call(*argv)
@@ -188,7 +188,7 @@ def test_a_transactions_requests_have_their_own_times() -> None:
 
 
 def test_every_entry_finds_its_handler() -> None:
-    table = Served().engine._table
+    table = EngineHarness().engine._table
     for spec in table.specs.values():
         found = table.get(spec.name.encode())
         assert isinstance(found, Entry)

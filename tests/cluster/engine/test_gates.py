@@ -7,7 +7,7 @@ import pytest
 from starling.cluster.core.core import Core
 from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.types import NULL_ARRAY, OK, ErrorReply
-from tests.support.served import Client, Served
+from tests.support.engine_harness import Client, EngineHarness
 
 
 class FakeCore:
@@ -30,9 +30,9 @@ class FakeCore:
         return None if self.serving[slot] and slot not in self.migrating else self.answer
 
 
-def clustered() -> tuple[Served, FakeCore]:
+def clustered() -> tuple[EngineHarness, FakeCore]:
     core = FakeCore()
-    return Served(core=cast(Core, core)), core
+    return EngineHarness(core=cast(Core, core)), core
 
 
 FOREIGN = next(f"{{k{number}}}" for number in range(100000) if key_slot(b"k%d" % number) < 100)
@@ -163,7 +163,7 @@ def test_a_redirect_inside_multi_fails_the_exec() -> None:
 
 
 def test_a_replica_serves_reads_and_refuses_writes() -> None:
-    served = Served()
+    served = EngineHarness()
     served.replication.follow("127.0.0.1", 7000, 0)
     served.engine.role_changed()
     assert served.call("SET", "k", "v") == b"READONLY You can't write against a read only replica."
@@ -176,7 +176,7 @@ def test_a_replica_serves_reads_and_refuses_writes() -> None:
 
 
 def test_a_readonly_exec_says_why() -> None:
-    served = Served()
+    served = EngineHarness()
     served.call("MULTI")
     served.call("SET", "k", "v")
     served.replication.follow("127.0.0.1", 7000, 0)
@@ -186,14 +186,14 @@ def test_a_readonly_exec_says_why() -> None:
 
 
 def test_too_few_replicas() -> None:
-    served = Served()
+    served = EngineHarness()
     served.call("CONFIG", "SET", "min-replicas-to-write", "1")
     assert served.call("SET", "k", "v") == b"NOREPLICAS Not enough good replicas to write."
     assert served.call("GET", "k") is None
 
 
 def test_out_of_memory() -> None:
-    served = Served()
+    served = EngineHarness()
     served.call("SET", "k", "v")
     served.call("CONFIG", "SET", "maxmemory", "1mb")
     served.host.rss_bytes += 2 << 20
@@ -205,7 +205,7 @@ def test_out_of_memory() -> None:
 
 
 def test_a_failed_snapshot_stops_writes_until_one_succeeds() -> None:
-    served = Served()
+    served = EngineHarness()
     served.host.last_save = "err"
     served.engine.tick()
     for argv in (("SET", "k", "v"), ("PING",)):
@@ -217,7 +217,7 @@ def test_a_failed_snapshot_stops_writes_until_one_succeeds() -> None:
 
 
 def test_loading() -> None:
-    served = Served()
+    served = EngineHarness()
     served.server.loading = True
     assert served.call("GET", "k") == b"LOADING Redis is loading the dataset in memory"
     assert served.call("SELECT", "0") == OK
@@ -227,7 +227,7 @@ def test_loading() -> None:
 
 @pytest.mark.parametrize(("protocol", "allowed"), [(2, False), (3, True)])
 def test_a_subscriber_may_do_little_in_resp2(protocol: int, allowed: bool) -> None:
-    served = Served()
+    served = EngineHarness()
     client = Client(served)
     client.call("HELLO", protocol)
     client.call("SUBSCRIBE", "c")
@@ -241,7 +241,7 @@ def test_a_subscriber_may_do_little_in_resp2(protocol: int, allowed: bool) -> No
 
 
 def test_debug_is_closed_unless_opened() -> None:
-    served = Served()
+    served = EngineHarness()
     assert isinstance(served.call("DEBUG", "JMAP"), ErrorReply)
     served.options.enable_debug_command = "local"
     assert served.call("DEBUG", "JMAP") == OK

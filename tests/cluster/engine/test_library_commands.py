@@ -13,7 +13,7 @@ from starling.extending import OK, CommandError, Hash, List, Set, SortedSet, com
 from starling.hot_path import IS_COMPILED
 from starling.protocol.resp.reader import Limits, RequestReader
 from starling.protocol.resp.types import NULL_ARRAY, ErrorReply, Push
-from tests.support.served import NOW_MS, Client, Served
+from tests.support.engine_harness import NOW_MS, Client, EngineHarness
 
 LATER_MS = NOW_MS + 60_000
 
@@ -26,10 +26,10 @@ class Pair:
             body(ctx)
             return OK
 
-        self.replica = Served()
+        self.replica = EngineHarness()
         command("CUSTOM", "key", group="generic", since="1.0.0", flags=flags, keys="RW UPDATE")(handler)
         try:
-            self.primary = Served()
+            self.primary = EngineHarness()
         finally:
             del COMMANDS[b"custom"]
         self.call = self.primary.call

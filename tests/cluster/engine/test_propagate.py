@@ -1,7 +1,7 @@
 from __future__ import annotations
 
 from starling.protocol.resp.pieces import encode_command
-from tests.support.served import Served
+from tests.support.engine_harness import EngineHarness
 
 
 def stream(*commands: str) -> bytes:
@@ -9,7 +9,7 @@ def stream(*commands: str) -> bytes:
 
 
 def test_a_write_is_fed_once_and_names_its_database() -> None:
-    served = Served()
+    served = EngineHarness()
     served.feeds()
     served.call("SET", "k", "v")
     served.call("GET", "k")
@@ -21,7 +21,7 @@ def test_a_write_is_fed_once_and_names_its_database() -> None:
 
 
 def test_rewrites_go_in_place_of_the_request() -> None:
-    served = Served()
+    served = EngineHarness()
     served.feeds()
     served.call("SADD", "s", "only")
     served.call("SPOP", "s")
@@ -31,7 +31,7 @@ def test_rewrites_go_in_place_of_the_request() -> None:
 
 
 def test_a_transaction_travels_whole() -> None:
-    served = Served()
+    served = EngineHarness()
     served.feeds()
     for command in ("MULTI", "SET a 1", "GET a", "INCR a", "EXEC"):
         served.call(*command.split())
@@ -42,7 +42,7 @@ def test_a_transaction_travels_whole() -> None:
 
 
 def test_a_refused_rewrite_does_not_travel_with_the_next_request() -> None:
-    served = Served()
+    served = EngineHarness()
     served.feeds()
     served.call("LPUSH", "l", "x")
     served.call("EXPIRE", "l", "notanumber")
@@ -51,7 +51,7 @@ def test_a_refused_rewrite_does_not_travel_with_the_next_request() -> None:
 
 
 def test_an_expired_key_is_deleted_for_the_replicas() -> None:
-    served = Served()
+    served = EngineHarness()
     served.feeds()
     served.call("SET", "k", "v", "PX", 5)
     served.feeds()
@@ -67,7 +67,7 @@ def test_an_expired_key_is_deleted_for_the_replicas() -> None:
 
 
 def test_a_write_upon_an_expired_key_travels_with_its_deletion() -> None:
-    served = Served()
+    served = EngineHarness()
     served.feeds()
     served.call("SET", "k", "v", "PX", 5)
     served.feeds()
@@ -77,14 +77,14 @@ def test_a_write_upon_an_expired_key_travels_with_its_deletion() -> None:
 
 
 def test_nothing_is_kept_while_nobody_listens() -> None:
-    served = Served()
+    served = EngineHarness()
     served.call("SET", "k", "v")
     assert served.replication.offset == 0
     assert served.server.dirty == 1
 
 
 def test_a_client_knows_the_offset_of_its_last_write() -> None:
-    served = Served()
+    served = EngineHarness()
     served.feeds()
     served.call("SET", "k", "v")
     assert served.client.session.write_offset == served.replication.offset > 0

@@ -7,8 +7,8 @@ from starling.cluster.spec.options import Options
 from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.pieces import encode_command
 from starling.protocol.resp.types import ErrorReply, Push
+from tests.support.engine_harness import Client, EngineHarness
 from tests.support.local import Local
-from tests.support.served import Client, Served
 
 
 def stream(*commands: str) -> bytes:
@@ -16,7 +16,7 @@ def stream(*commands: str) -> bytes:
 
 
 def test_replicas_get_what_a_script_has_done_and_not_the_script() -> None:
-    served = Served(Options())
+    served = EngineHarness(Options())
     served.feeds()
     served.call(
         "EVAL", "redis.call('set', 'a', 1) redis.call('spop', 'none') return redis.call('incr', 'a')", 0
@@ -28,7 +28,7 @@ def test_replicas_get_what_a_script_has_done_and_not_the_script() -> None:
 
 
 def test_a_script_may_keep_writes_from_replicas_and_from_the_file() -> None:
-    served = Served(Options())
+    served = EngineHarness(Options())
     served.server.journal.is_open = True
     served.feeds()
     script = """
@@ -44,7 +44,7 @@ def test_a_script_may_keep_writes_from_replicas_and_from_the_file() -> None:
 
 
 def test_a_clients_watch_and_cache_hear_of_a_scripts_writes() -> None:
-    served = Served()
+    served = EngineHarness()
     other = Client(served)
     other.call("HELLO", 3)
     other.call("CLIENT", "TRACKING", "ON")
@@ -57,7 +57,7 @@ def test_a_clients_watch_and_cache_hear_of_a_scripts_writes() -> None:
 
 
 def test_who_waits_is_served_behind_the_whole_script() -> None:
-    served = Served()
+    served = EngineHarness()
     waiting = Client(served)
     waiting.call("BLPOP", "q", 0)
     assert served.call("EVAL", "redis.call('rpush', 'q', 1, 2) return redis.call('llen', 'q')", 0) == 2
@@ -65,7 +65,7 @@ def test_who_waits_is_served_behind_the_whole_script() -> None:
 
 
 def test_an_error_is_counted_once() -> None:
-    served = Served()
+    served = EngineHarness()
     for script in ("return redis.call('nosuch')", "return redis.pcall('get')", "error('x')"):
         served.call("EVAL", script, 0)
     statistics = served.server.statistics

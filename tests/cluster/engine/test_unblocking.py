@@ -9,13 +9,13 @@ from starling.cluster.core.core import Core
 from starling.cluster.core.settings import Settings
 from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.types import LATER, NO_REPLY, NULL_ARRAY
-from tests.support.served import NOW_MS, Client, Served
+from tests.support.engine_harness import NOW_MS, Client, EngineHarness
 
 MISSING = b"CLUSTERDOWN Hash slot not served"
 
 
 def test_the_first_come_is_served_first() -> None:
-    served = Served()
+    served = EngineHarness()
     first, second = Client(served), Client(served)
     assert first.call("BLPOP", "k", 0) is LATER
     assert second.call("BLPOP", "k", 0) is LATER
@@ -27,7 +27,7 @@ def test_the_first_come_is_served_first() -> None:
 
 
 def test_a_transaction_is_over_before_anyone_is_served() -> None:
-    served = Served()
+    served = EngineHarness()
     waiting = Client(served)
     waiting.call("BLPOP", "a", "b", 0)
     for argv in (["MULTI"], ["RPUSH", "b", "1"], ["RPUSH", "a", "2"], ["DEL", "b"], ["EXEC"]):
@@ -36,7 +36,7 @@ def test_a_transaction_is_over_before_anyone_is_served() -> None:
 
 
 def test_what_is_served_is_propagated_behind_what_made_it_ready() -> None:
-    served = Served()
+    served = EngineHarness()
     served.feeds()
     popping, moving = Client(served), Client(served)
     popping.call("BLPOP", "k", 0)
@@ -52,7 +52,7 @@ def test_what_is_served_is_propagated_behind_what_made_it_ready() -> None:
 
 
 def test_time_runs_out_and_never_early() -> None:
-    served = Served()
+    served = EngineHarness()
     waiting = Client(served)
     waiting.call("BLPOP", "k", "0.5")
     served.clock.now_ms = NOW_MS + 499
@@ -66,7 +66,7 @@ def test_time_runs_out_and_never_early() -> None:
 
 
 def test_a_client_that_has_gone_gets_nothing() -> None:
-    served = Served()
+    served = EngineHarness()
     gone = Client(served)
     gone.call("BLPOP", "k", 0)
     gone.session.close()
@@ -75,7 +75,7 @@ def test_a_client_that_has_gone_gets_nothing() -> None:
 
 
 def test_another_client_ends_the_wait() -> None:
-    served = Served()
+    served = EngineHarness()
     waiting = Client(served)
     number = waiting.session.id
     waiting.call("BLPOP", "k", 0)
@@ -89,7 +89,7 @@ def test_another_client_ends_the_wait() -> None:
 
 
 def test_a_new_role_ends_waits_and_connections() -> None:
-    served = Served()
+    served = EngineHarness()
     waiting = Client(served)
     waiting.call("BLPOP", "k", 0)
     served.replication.follow("127.0.0.1", 7000, 0)
@@ -101,7 +101,7 @@ def test_a_new_role_ends_waits_and_connections() -> None:
 
 
 def test_replies_that_nobody_wants_are_not_given() -> None:
-    served = Served()
+    served = EngineHarness()
     waiting = Client(served)
     waiting.call("CLIENT", "REPLY", "SKIP")
     waiting.call("BLPOP", "k", 0)
@@ -111,7 +111,7 @@ def test_replies_that_nobody_wants_are_not_given() -> None:
 
 
 def test_an_error_is_given_to_who_waits_and_takes_nothing() -> None:
-    served = Served()
+    served = EngineHarness()
     waiting = Client(served)
     waiting.call("BLMOVE", "k", "d", "LEFT", "LEFT", 0)
     served.call("SET", "d", "no list")
@@ -142,7 +142,7 @@ class Elsewhere:
 
 def test_the_cluster_sends_who_waits_elsewhere() -> None:
     core = Elsewhere()
-    served = Served(core=cast(Core, core))
+    served = EngineHarness(core=cast(Core, core))
     waiting = Client(served)
     assert waiting.call("BLPOP", "foo", 0) is LATER
     served.engine.tick()
@@ -160,4 +160,4 @@ def test_the_cluster_sends_who_waits_elsewhere() -> None:
 
 def test_a_fresh_core_serves_nothing_so_nobody_waits() -> None:
     core = Core(Settings(), random.Random(1), NOW_MS, host="127.0.0.1", port=7000, bus_port=17000)
-    assert Served(core=core).call("BLPOP", "k", 0) == MISSING
+    assert EngineHarness(core=core).call("BLPOP", "k", 0) == MISSING

@@ -3,7 +3,7 @@ from __future__ import annotations
 import pytest
 
 from starling.protocol.resp.types import ErrorReply
-from tests.support.served import Served
+from tests.support.engine_harness import EngineHarness
 
 
 @pytest.mark.parametrize(
@@ -21,13 +21,13 @@ from tests.support.served import Served
     ],
 )
 def test_what_clients_are_told(argv: tuple[str, ...], reply: bytes) -> None:
-    refused = Served().call(*argv)
+    refused = EngineHarness().call(*argv)
     assert isinstance(refused, ErrorReply)
     assert refused == reply
 
 
 @pytest.mark.parametrize("word", ["POST", "Host:"])
 def test_a_web_page_is_hung_up_on(word: str) -> None:
-    served = Served()
+    served = EngineHarness()
     assert isinstance(served.call(word, "/", "HTTP/1.1"), ErrorReply)
     assert served.client.session.close_after_reply

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from starling.cluster.node.world import Link
 from starling.protocol.resp.pieces import encode_command
-from starling.tools.sim.cluster import PORT, SimCluster, SimHost
+from starling.tools.sim.nodes.cluster import PORT, SimCluster, SimHost
 
 TIMEOUT_MS = 1000
 IN_SLOT_OF_THE_FIRST = "b"

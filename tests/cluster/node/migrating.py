@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from starling.protocol.resp.types import ErrorReply
-from starling.tools.sim.cluster import PORT, NoReplyError, SimCluster
+from starling.tools.sim.nodes.cluster import PORT, NoReplyError, SimCluster
 
 KEY, OTHER, THIRD = "{06S}k", "{06S}other", "{06S}third"
 """All in slot 0, which the first primary owns."""

@@ -10,8 +10,8 @@ from starling.cluster.node.world import Link
 from starling.cluster.spec.options import Options
 from starling.protocol.resp.pieces import encode_command
 from starling.tools.sim.clock import Simulation
-from starling.tools.sim.network import Network
-from starling.tools.sim.world import SimDisk, SimWorld
+from starling.tools.sim.nodes.network import Network
+from starling.tools.sim.nodes.world import SimDisk, SimWorld
 
 HOST = "10.0.0.1"
 PORT = 7000

@@ -13,7 +13,7 @@ from starling.cluster.node import config_file
 from starling.cluster.node.config_file import ConfigError, UnreadableConfigError
 from starling.cluster.node.process import main
 from starling.cluster.spec.options import Options
-from tests.support.either import Either
+from tests.support.server_process import ServerProcess
 
 
 def no_files(path: str) -> str:
@@ -120,7 +120,7 @@ def test_what_is_not_here_is_refused() -> None:
 @pytest.mark.parametrize("password", ["", "a secret"])
 def test_a_file_that_redis_has_rewritten_is_read(tmp_path: Path, password: str) -> None:
     """It has a line for the default user; one that a changed password outdates does not stay."""
-    server = Either("redis-server", tmp_path / "node", "--requirepass", password, config="")
+    server = ServerProcess("redis-server", tmp_path / "node", "--requirepass", password, config="")
     if password:
         server.ok("AUTH", password)
     server.ok("CONFIG", "REWRITE")

@@ -23,8 +23,8 @@ from starling.cluster.node.bus.bus import Bus
 from starling.cluster.node.driver import SYNC_DELAY_MS, CoreDriver
 from starling.protocol.gossip.messages import Message, PauseRequest, Probe
 from starling.tools.sim.clock import Simulation
-from starling.tools.sim.network import Network
-from starling.tools.sim.world import SimDisk, SimWorld
+from starling.tools.sim.nodes.network import Network
+from starling.tools.sim.nodes.world import SimDisk, SimWorld
 
 TO = Address("10.0.0.2", 17000)
 MESSAGE = PauseRequest("a" * 40, 1)

@@ -8,8 +8,8 @@ import pytest
 
 from starling.cluster.node.errors import LOG_INTERVAL_MS
 from starling.protocol.gossip.messages import Vote
-from starling.tools.sim.cluster import NoReplyError, SimCluster
-from starling.tools.sim.injection import injected
+from starling.tools.sim.nodes.cluster import NoReplyError, SimCluster
+from starling.tools.sim.nodes.injection import injected
 from tests.cluster.node.single import Single
 
 

@@ -10,8 +10,8 @@ import pytest
 from starling.cluster.node.clients.ports import StartError
 from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.types import ErrorReply
-from starling.tools.sim.cluster import PORT, NoReplyError, SimCluster
-from starling.tools.sim.injection import ALL_CALLS, CALLS_BY_ERROR, ERRORS
+from starling.tools.sim.nodes.cluster import PORT, NoReplyError, SimCluster
+from starling.tools.sim.nodes.injection import ALL_CALLS, CALLS_BY_ERROR, ERRORS
 
 REPEATS_MAX = 4
 """A call that happens more often, such as a socket read, is failed at this many evenly spread places."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from starling.cluster.server.slot_state import fence_token
-from starling.tools.sim.cluster import PORT
+from starling.tools.sim.nodes.cluster import PORT
 from tests.cluster.node.migrating import KEY, OTHER, Migrating, is_primary, node_id
 
 

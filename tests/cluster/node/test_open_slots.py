@@ -6,7 +6,7 @@ import pytest
 
 from starling.protocol.resp.pieces import encode_command
 from starling.protocol.resp.types import ErrorReply
-from starling.tools.sim.cluster import PORT
+from starling.tools.sim.nodes.cluster import PORT
 from tests.cluster.node.migrating import KEY, OTHER, Migrating, is_primary, node_id
 
 ITEMS = [b"one", b"two", b"three"]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from starling.tools.sim.cluster import PORT
+from starling.tools.sim.nodes.cluster import PORT
 from tests.cluster.node.replication.shard import AOF, Shard
 
 

@@ -6,7 +6,7 @@ from starling.cluster.node.clients.ports import StartError
 from starling.cluster.replication.replication import CONNECTED
 from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.pieces import encode_command
-from starling.tools.sim.cluster import SimCluster, SimHost
+from starling.tools.sim.nodes.cluster import SimCluster, SimHost
 from tests.cluster.node.single import Single
 
 

@@ -8,7 +8,7 @@ from starling.cluster.node.users_file import load_users
 from starling.cluster.session.acl.users import Users
 from starling.cluster.spec.options import Options
 from starling.tools.sim.clock import Simulation
-from starling.tools.sim.disk import SimDisk, SimFiles
+from starling.tools.sim.nodes.disk import SimDisk, SimFiles
 
 
 def loaded(text: str | None, **settings: object) -> list[str]:

@@ -5,22 +5,22 @@ from __future__ import annotations
 import pytest
 
 from starling.cluster.server.context import Context
-from tests.support.served import NOW_MS, Served
+from tests.support.engine_harness import NOW_MS, EngineHarness
 
 
 @pytest.fixture
-def served() -> Served:
-    return Served()
+def served() -> EngineHarness:
+    return EngineHarness()
 
 
 @pytest.fixture
-def context(served: Served) -> Context:
+def context(served: EngineHarness) -> Context:
     context = served.client.session.context
     assert isinstance(context, Context)
     return context
 
 
-def test_a_change_counts_and_breaks_who_watches(served: Served, context: Context) -> None:
+def test_a_change_counts_and_breaks_who_watches(served: EngineHarness, context: Context) -> None:
     served.call("WATCH", "k")
     context.changed(b"other", b"set", 3)
     assert (served.server.dirty, served.client.session.watch_broken) == (3, False)
@@ -29,7 +29,7 @@ def test_a_change_counts_and_breaks_who_watches(served: Served, context: Context
 
 
 def test_of_an_emptied_database_each_key_counts_and_whoever_watches_one_is_told(
-    served: Served, context: Context
+    served: EngineHarness, context: Context
 ) -> None:
     context.flushed(context.db, 0)
     assert served.server.dirty == 0
@@ -39,14 +39,14 @@ def test_of_an_emptied_database_each_key_counts_and_whoever_watches_one_is_told(
     assert (served.server.dirty, served.client.session.watch_broken) == (6, True)
 
 
-def test_exchanged_keys_break_who_watches_them(served: Served, context: Context) -> None:
+def test_exchanged_keys_break_who_watches_them(served: EngineHarness, context: Context) -> None:
     served.call("SET", "k", "v")
     served.call("WATCH", "k")
     context.exchanged(context.db)
     assert (served.server.dirty, served.client.session.watch_broken) == (1, True)
 
 
-def test_another_database(served: Served, context: Context) -> None:
+def test_another_database(served: EngineHarness, context: Context) -> None:
     context.select(2)
     assert (context.db.index, served.client.session.database) == (2, 2)
     with pytest.raises(IndexError):
@@ -54,7 +54,7 @@ def test_another_database(served: Served, context: Context) -> None:
     assert context.db.index == 2
 
 
-def test_pauses_have_reasons_of_their_own_and_end_by_themselves(served: Served) -> None:
+def test_pauses_have_reasons_of_their_own_and_end_by_themselves(served: EngineHarness) -> None:
     server = served.server
     server.pause("client", NOW_MS + 100, everything=True)
     server.pause("failover", NOW_MS + 200, everything=False)
@@ -67,7 +67,7 @@ def test_pauses_have_reasons_of_their_own_and_end_by_themselves(served: Served) 
     assert (server.paused(writes=True), server.calm) == (False, True)
 
 
-def test_nothing_expires_by_itself_while_writes_are_paused(served: Served) -> None:
+def test_nothing_expires_by_itself_while_writes_are_paused(served: EngineHarness) -> None:
     server = served.server
     server.pause("failover", NOW_MS + 100, everything=False)
     assert not server.databases[0].deletes_expired
@@ -75,7 +75,7 @@ def test_nothing_expires_by_itself_while_writes_are_paused(served: Served) -> No
     assert server.databases[0].deletes_expired
 
 
-def test_loading_is_not_calm(served: Served) -> None:
+def test_loading_is_not_calm(served: EngineHarness) -> None:
     served.server.loading = True
     assert not served.server.calm
     served.server.loading = False

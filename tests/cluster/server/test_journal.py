@@ -4,7 +4,7 @@ from starling.cluster.server.journal import Journal
 from starling.cluster.spec.options import Options
 from starling.cluster.store.clock import Clock
 from starling.protocol.resp.pieces import encode_command
-from tests.support.served import Served
+from tests.support.engine_harness import EngineHarness
 
 SELECT = [encode_command([b"SELECT", b"%d" % number]) for number in range(4)]
 
@@ -44,7 +44,7 @@ def test_the_time_once_a_second_if_wanted() -> None:
 
 
 def test_writes_are_refused_while_it_cannot_be_written() -> None:
-    served = Served()
+    served = EngineHarness()
     served.server.journal.error = "No space left on device"
     served.server.refresh()
     expected = b"-MISCONF Errors writing to the AOF file: No space left on device\r\n"
@@ -57,7 +57,7 @@ def test_writes_are_refused_while_it_cannot_be_written() -> None:
 
 
 def test_transactions_are_wrapped_and_files_are_not_journaled_again() -> None:
-    served = Served()
+    served = EngineHarness()
     journal = served.server.journal
     journal.is_open = True
     for words in (["MULTI"], ["SET", "a", "1"], ["GET", "a"], ["SET", "b", "2"], ["EXEC"]):

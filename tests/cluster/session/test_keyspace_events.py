@@ -11,11 +11,11 @@ import pytest
 import starling.cluster.commands
 from starling.cluster.session.keyspace_events import CLASSES
 from starling.protocol.resp.types import Push
-from tests.support.served import Client, Served
+from tests.support.engine_harness import Client, EngineHarness
 
 
-def listening(classes: str) -> tuple[Served, Client]:
-    served = Served()
+def listening(classes: str) -> tuple[EngineHarness, Client]:
+    served = EngineHarness()
     listener = Client(served)
     listener.call("PSUBSCRIBE", "__key*")
     served.call("CONFIG", "SET", "notify-keyspace-events", classes)

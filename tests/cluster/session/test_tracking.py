@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from starling.protocol.resp.types import Push, Reply
-from tests.support.served import Client, Served
+from tests.support.engine_harness import Client, EngineHarness
 
 
-def tracking(served: Served, *options: str) -> Client:
+def tracking(served: EngineHarness, *options: str) -> Client:
     client = Client(served)
     client.raw("HELLO", 3)
     client.call("CLIENT", "TRACKING", "ON", *options)
@@ -21,7 +21,7 @@ def told(client: Client) -> list[Reply]:
 
 
 def test_a_reader_is_told_once_of_what_it_has_read() -> None:
-    served = Served()
+    served = EngineHarness()
     reader = tracking(served)
     reader.call("GET", "k")
     served.call("SET", "other", "v")
@@ -32,7 +32,7 @@ def test_a_reader_is_told_once_of_what_it_has_read() -> None:
 
 
 def test_expiry_and_a_flush_are_changes() -> None:
-    served = Served()
+    served = EngineHarness()
     reader = tracking(served)
     served.call("PSETEX", "k", 5, "v")
     reader.call("GET", "k")
@@ -45,7 +45,7 @@ def test_expiry_and_a_flush_are_changes() -> None:
 
 
 def test_the_own_change_comes_behind_its_reply_or_not_at_all() -> None:
-    served = Served()
+    served = EngineHarness()
     one, quiet = tracking(served), tracking(served, "NOLOOP")
     for client in (one, quiet):
         client.call("GET", "k")
@@ -56,7 +56,7 @@ def test_the_own_change_comes_behind_its_reply_or_not_at_all() -> None:
 
 
 def test_broadcasts_by_prefix() -> None:
-    served = Served()
+    served = EngineHarness()
     listener = tracking(served, "BCAST", "PREFIX", "a", "PREFIX", "b")
     for key in ("b1", "a2", "c", "a1", "a2"):
         served.call("SET", key, "v")
@@ -66,7 +66,7 @@ def test_broadcasts_by_prefix() -> None:
 
 
 def test_opting_in_holds_for_one_request() -> None:
-    served = Served()
+    served = EngineHarness()
     reader = tracking(served, "OPTIN")
     reader.call("GET", "a")
     reader.call("CLIENT", "CACHING", "YES")
@@ -78,7 +78,7 @@ def test_opting_in_holds_for_one_request() -> None:
 
 
 def test_an_exception_outlives_that_tracking_is_asked_for_once_more() -> None:
-    served = Served()
+    served = EngineHarness()
     reader = tracking(served, "OPTOUT")
     reader.call("CLIENT", "CACHING", "NO")
     reader.call("CLIENT", "TRACKING", "ON", "OPTOUT")
@@ -90,7 +90,7 @@ def test_an_exception_outlives_that_tracking_is_asked_for_once_more() -> None:
 
 
 def test_the_table_is_bounded() -> None:
-    served = Served()
+    served = EngineHarness()
     served.options.tracking_table_max_keys = 2
     reader = tracking(served)
     reader.call("MGET", "a", "b", "c")
@@ -101,7 +101,7 @@ def test_the_table_is_bounded() -> None:
 
 
 def test_a_bound_that_is_lowered_is_reached_by_and_by() -> None:
-    served = Served()
+    served = EngineHarness()
     reader = tracking(served)
     reader.call("MGET", *range(2000))
     served.call("CONFIG", "SET", "tracking-table-max-keys", "5")
@@ -114,7 +114,7 @@ def test_a_bound_that_is_lowered_is_reached_by_and_by() -> None:
 
 
 def test_a_broken_redirection_is_told_and_shown() -> None:
-    served = Served()
+    served = EngineHarness()
     gone = Client(served)
     reader = tracking(served, "REDIRECT", str(gone.session.id))
     reader.call("GET", "k")
@@ -125,7 +125,7 @@ def test_a_broken_redirection_is_told_and_shown() -> None:
 
 
 def test_who_has_gone_is_forgotten() -> None:
-    served = Served()
+    served = EngineHarness()
     reader = tracking(served)
     reader.call("GET", "k")
     reader.session.close()
@@ -135,7 +135,7 @@ def test_who_has_gone_is_forgotten() -> None:
 
 
 def test_what_changed_before_a_prefix_was_named_is_no_news() -> None:
-    served = Served()
+    served = EngineHarness()
     tracking(served, "BCAST", "PREFIX", "b")
     late = Client(served)
     late.call("HELLO", "3")
@@ -148,7 +148,7 @@ def test_what_changed_before_a_prefix_was_named_is_no_news() -> None:
 
 
 def test_a_key_that_changes_while_nobody_tracks_is_forgotten() -> None:
-    served = Served()
+    served = EngineHarness()
     reader = tracking(served)
     reader.call("MGET", "a", "b")
     reader.call("CLIENT", "TRACKING", "OFF")
@@ -160,7 +160,7 @@ def test_a_key_that_changes_while_nobody_tracks_is_forgotten() -> None:
 
 
 def test_what_a_client_is_still_to_be_told_it_is_told_after_it_has_stopped_tracking() -> None:
-    served = Served()
+    served = EngineHarness()
     other = Client(served)
     other.raw("HELLO", 3)
     own = tracking(served, "REDIRECT", str(other.session.id))
@@ -171,7 +171,7 @@ def test_what_a_client_is_still_to_be_told_it_is_told_after_it_has_stopped_track
 
 
 def test_what_a_client_is_still_to_be_told_goes_where_it_last_said() -> None:
-    served = Served()
+    served = EngineHarness()
     other = Client(served)
     other.raw("HELLO", 3)
     own = tracking(served, "REDIRECT", str(other.session.id))

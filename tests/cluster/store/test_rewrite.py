@@ -3,10 +3,10 @@ from __future__ import annotations
 from starling.cluster.store.dump import dump
 from starling.cluster.store.rewrite import ITEMS_A_COMMAND, rewrite
 from starling.protocol.aof import AofReader
-from tests.support.served import Served
+from tests.support.engine_harness import EngineHarness
 
 
-def commands_of(served: Served) -> list[list[bytes]]:
+def commands_of(served: EngineHarness) -> list[list[bytes]]:
     reader = AofReader()
     reader.feed(b"".join(rewrite(served.server.databases)))
     found = []
@@ -17,7 +17,7 @@ def commands_of(served: Served) -> list[list[bytes]]:
 
 
 def test_the_commands_make_the_same_data() -> None:
-    served = Served()
+    served = EngineHarness()
     many = range(3 * ITEMS_A_COMMAND + 1)
     served.call("SET", "s", "v", "PX", 5000)
     served.call("RPUSH", "l", *many)
@@ -28,7 +28,7 @@ def test_the_commands_make_the_same_data() -> None:
     served.call("XGROUP", "CREATE", "x", "group", "0")
     served.call("SELECT", 3)
     served.call("SET", "other", b"\x00\xff\r\n")
-    other = Served()
+    other = EngineHarness()
     found = commands_of(served)
     for argv in found:
         other.engine.replay(argv)
@@ -42,4 +42,4 @@ def test_the_commands_make_the_same_data() -> None:
 
 
 def test_nothing_makes_nothing() -> None:
-    assert b"".join(rewrite(Served().server.databases)) == b""
+    assert b"".join(rewrite(EngineHarness().server.databases)) == b""

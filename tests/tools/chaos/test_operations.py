@@ -11,7 +11,7 @@ from starling.tools.chaos import workload
 from starling.tools.chaos.player import Player
 from starling.tools.chaos.run import Run
 from starling.tools.chaos.scenario import read_scenario
-from starling.tools.testing.found import FoundCluster
+from starling.tools.testing.existing import FoundCluster
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("testing")]
 

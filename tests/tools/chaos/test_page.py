@@ -43,7 +43,7 @@ def test_a_page_is_read_part_by_part(tmp_path: Path) -> None:
     assert [part.caption for part in page.parts] == ["What is about to happen.", "Then it heals."]
     assert [step.text for step in page.parts[0].steps] == ["wait 1", "kill node 1"]
     assert page.closing == ["## Why", "Because `so`."]
-    assert [step.verb for step in page.steps] == ["say", "wait", "kill", "say", "heal"]
+    assert [step.action for step in page.steps] == ["say", "wait", "kill", "say", "heal"]
 
 
 def test_an_error_names_the_caption(tmp_path: Path) -> None:

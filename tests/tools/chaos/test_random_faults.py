@@ -25,7 +25,7 @@ def test_a_seed_gives_the_same_faults_in_the_same_order() -> None:
 def test_every_round_is_a_scenario_that_kills_one_node_at_most() -> None:
     seen = set()
     for lines in rounds(7):
-        verbs = [step.verb for step in read_scenario(lines)]
+        verbs = [step.action for step in read_scenario(lines)]
         assert verbs[-1] == "heal"
         assert sum(verb in FATAL for verb in verbs) <= 1
         reshard = next(at for at, verb in enumerate(verbs) if verb.endswith("reshard"))

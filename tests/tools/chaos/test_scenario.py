@@ -37,7 +37,7 @@ def test_what_may_be_left_out() -> None:
 
 def test_rounds_end_with_heal() -> None:
     rounds = rounds_of(read_scenario(TEXT.splitlines()))
-    assert [[step.verb for step in steps] for steps in rounds] == [
+    assert [[step.action for step in steps] for steps in rounds] == [
         ["partition", "wait", "heal"],
         ["move-slots", "drop", "heal"],
     ]

@@ -40,7 +40,7 @@ def pair(tmp_path: Path) -> Iterator[Pair]:
         port = free_port(2)
         buses = tuple(stack.enter_context(socket.socket(type=socket.SOCK_DGRAM)) for _ in range(2))
         for number, (node, bus) in enumerate(zip((FIRST, SECOND), buses, strict=True)):
-            network.tell("carry", node, port + number)
+            network.call("carry", node, port + number)
             bus.bind((HOST, port + number + BUS_OFFSET))
         with socket.create_server((HOST, port + 1)) as listener:
             near = stack.enter_context(socket.create_connection((SECOND, port + 1), None, (FIRST, 0)))
@@ -61,7 +61,7 @@ def arrives_after_s(sender: socket.socket, receiver: socket.socket) -> float:
 
 def test_what_is_cut_stands_still_and_goes_on_later(pair: Pair) -> None:
     arrives_after_s(pair.near, pair.far)
-    pair.network.tell("harm", PARTED, 0, 0)
+    pair.network.call("harm", PARTED, 0, 0)
     pair.near.sendall(b"from the first")
     pair.far.sendall(b"from the second")
     for end in (pair.near, pair.far):
@@ -69,7 +69,7 @@ def test_what_is_cut_stands_still_and_goes_on_later(pair: Pair) -> None:
         with pytest.raises(TimeoutError):
             end.recv(100)
         end.settimeout(PATIENCE_S)
-    pair.network.tell("harm", {}, 0, 0)
+    pair.network.call("harm", {}, 0, 0)
     assert pair.far.recv(100) == b"from the first"
     assert pair.near.recv(100) == b"from the second"
     pair.near.close()
@@ -82,33 +82,33 @@ def test_datagrams_come_from_the_address_that_their_sender_has_announced(pair: P
     assert second.recvfrom(100) == (b"ping", (FIRST, first.getsockname()[1]))
     second.settimeout(SOON_S)
     for faults in ((PARTED, 0, 0), ({}, 0, 1)):
-        pair.network.tell("harm", *faults)
+        pair.network.call("harm", *faults)
         first.sendto(b"ping", pair.second_bus)
         with pytest.raises(TimeoutError):
             second.recv(100)
 
 
 def test_a_slow_network(pair: Pair) -> None:
-    pair.network.tell("harm", {}, 0.1, 0)
+    pair.network.call("harm", {}, 0.1, 0)
     # The loop's timers count in milliseconds, and may be one early.
     assert arrives_after_s(pair.near, pair.far) > 0.098
     assert arrives_after_s(pair.far, pair.near) > 0.098
 
 
 def test_what_is_lost_on_a_connection_is_sent_again(pair: Pair) -> None:
-    pair.network.tell("harm", {}, 0, 1)
+    pair.network.call("harm", {}, 0, 1)
     assert arrives_after_s(pair.near, pair.far) >= RESENT_AFTER_S
 
 
 def test_more_than_fits_into_all_buffers(pair: Pair) -> None:
     data = bytes(range(256)) * 100_000
-    pair.network.tell("harm", PARTED, 0, 0)
+    pair.network.call("harm", PARTED, 0, 0)
     pair.near.settimeout(SOON_S)
     sent = 0
     with pytest.raises(TimeoutError):
         while sent < len(data):
             sent += pair.near.send(data[sent:])
-    pair.network.tell("harm", {}, 0, 0)
+    pair.network.call("harm", {}, 0, 0)
     received = b""
     while len(received) < sent:
         received += pair.far.recv(1 << 20)

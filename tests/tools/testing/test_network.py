@@ -22,7 +22,7 @@ def test_a_program_that_has_ended(monkeypatch: pytest.MonkeyPatch, tmp_path: Pat
     monkeypatch.setattr(Network, "program", "keyword")
     network = Network(tmp_path)
     with pytest.raises(AdminError, match="has ended"):
-        network.tell("harm", {}, 0, 0)
+        network.call("harm", {}, 0, 0)
     network.close()
 
 

@@ -11,7 +11,7 @@ from starling.tools.admin.client import AdminError
 from starling.tools.sim.history.faults import Faults
 from starling.tools.sim.history.operator import Operator
 from starling.tools.sim.history.state import ADMIN_HOST, RunState, open_slots
-from starling.tools.sim.process import SimProcess
+from starling.tools.sim.nodes.process import SimProcess
 
 _SHOWN_CHARACTERS = 200
 _NOT_SHOWN = ("CLUSTER NODES", "CLUSTER INFO", "CLIENT ", "CONFIG GET", "INFO", "FUNCTION")

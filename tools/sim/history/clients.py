@@ -10,7 +10,6 @@ from typing import Any
 
 from starling.protocol.keyslot import key_slot
 from starling.tools.admin.client import Client, ServerError, UnreachableError, Word
-from starling.tools.sim.cluster import PORT
 from starling.tools.sim.history.state import RunState
 from starling.tools.sim.linearizability import (
     ACQUIRE,
@@ -24,7 +23,8 @@ from starling.tools.sim.linearizability import (
     WRITE,
     Operation,
 )
-from starling.tools.sim.process import SimProcess
+from starling.tools.sim.nodes.cluster import PORT
+from starling.tools.sim.nodes.process import SimProcess
 
 CLIENT_HOST = "10.9.9.9"
 REPLY_S = 1.3

@@ -6,10 +6,10 @@ from collections.abc import Callable, Sequence
 from functools import partial
 
 from starling.cluster.node.clients.ports import StartError
-from starling.tools.sim.cluster import SimHost
 from starling.tools.sim.history.redundancy import is_redundant, is_replaceable
 from starling.tools.sim.history.state import ADMIN_HOST, RunState, core_of, id_of
-from starling.tools.sim.network import Conditions
+from starling.tools.sim.nodes.cluster import SimHost
+from starling.tools.sim.nodes.network import Conditions
 
 _NODES_CONF = "nodes.conf"
 _ERRORS = ("EMFILE", "ENOSPC", "EIO", "ENOMEM")

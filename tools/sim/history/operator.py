@@ -14,10 +14,10 @@ from starling.tools.admin.plan import Move
 from starling.tools.admin.replicas import missing
 from starling.tools.admin.topology import Cluster, Member
 from starling.tools.admin.waiting import wait_until
-from starling.tools.sim.cluster import PORT, SimHost
 from starling.tools.sim.history import redis_cli
 from starling.tools.sim.history.redundancy import is_replaceable
 from starling.tools.sim.history.state import RunState, core_of, id_of
+from starling.tools.sim.nodes.cluster import PORT, SimHost
 
 HOSTS_MAX = 11
 _TIMEOUT_S = 2.0

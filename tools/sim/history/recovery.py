@@ -7,13 +7,13 @@ from collections.abc import Callable
 from functools import partial
 
 from starling.cluster.core.membership import FORGET_BAN_MS
-from starling.tools.sim.cluster import SimHost
 from starling.tools.sim.history.admin import Admin
 from starling.tools.sim.history.clients import CLIENT_HOST, HistoryClient, keys_of
 from starling.tools.sim.history.operator import HOSTS_MAX
 from starling.tools.sim.history.state import RunState, core_of, id_of, open_slots
 from starling.tools.sim.linearizability import Operation
-from starling.tools.sim.process import SimProcess
+from starling.tools.sim.nodes.cluster import SimHost
+from starling.tools.sim.nodes.process import SimProcess
 
 RECOVERY_MS = 30_000
 _TOOLS_MS = 150_000

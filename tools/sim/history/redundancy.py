@@ -5,8 +5,8 @@ cluster-write-acks promises nothing when all holders of a write fail at once, so
 
 from __future__ import annotations
 
-from starling.tools.sim.cluster import SimHost
 from starling.tools.sim.history.state import RunState, core_of, id_of
+from starling.tools.sim.nodes.cluster import SimHost
 
 
 def is_redundant(state: RunState, host: SimHost) -> bool:

@@ -12,7 +12,6 @@ import traceback
 from dataclasses import dataclass, field, replace
 
 from starling.protocol.keyslot import key_slot
-from starling.tools.sim.cluster import PORT, NoReplyError, SimCluster
 from starling.tools.sim.history.admin import Admin
 from starling.tools.sim.history.clients import CLIENT_HOST, HistoryClient
 from starling.tools.sim.history.faults import Faults
@@ -29,7 +28,8 @@ from starling.tools.sim.linearizability import (
     first_violation,
     wrong_keys,
 )
-from starling.tools.sim.process import SimProcess
+from starling.tools.sim.nodes.cluster import PORT, NoReplyError, SimCluster
+from starling.tools.sim.nodes.process import SimProcess
 
 DURATION_MS = 5000
 _SLOTS = tuple(key_slot(tag) for tag in (b"3", b"1", b"0"))

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 
 from starling.cluster.core.core import Core
 from starling.tools.sim.clock import START_US
-from starling.tools.sim.cluster import SimCluster, SimHost
+from starling.tools.sim.nodes.cluster import SimCluster, SimHost
 
 NODE_TIMEOUT_MS = 1000
 ADMIN_HOST = "10.9.9.8"

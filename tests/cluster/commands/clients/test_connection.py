@@ -4,7 +4,7 @@ import pytest
 
 from starling.cluster.spec.options import Options
 from starling.protocol.resp.types import LATER, OK, Verbatim
-from tests.support.served import Client, Served
+from tests.support.engine_harness import Client, EngineHarness
 
 
 def text(reply: object) -> str:
@@ -13,7 +13,7 @@ def text(reply: object) -> str:
 
 
 def test_hello_tells_and_changes_the_protocol() -> None:
-    served = Served()
+    served = EngineHarness()
     reply = served.call("HELLO", 3, "SETNAME", "me")
     assert isinstance(reply, dict)
     assert (reply[b"proto"], reply[b"mode"], reply[b"role"]) == (3, b"standalone", b"master")
@@ -24,14 +24,14 @@ def test_hello_tells_and_changes_the_protocol() -> None:
 def test_hello_with_a_password() -> None:
     options = Options()
     options.requirepass = "secret"
-    served = Served(options)
+    served = EngineHarness(options)
     assert served.client.raw("HELLO", 3).startswith(b"-NOAUTH HELLO must be called with the client already")
     assert isinstance(served.call("HELLO", 3, "AUTH", "default", "secret"), dict)
     assert served.call("PING") == b"PONG"
 
 
 def test_a_refused_hello_changes_nothing() -> None:
-    served = Served()
+    served = EngineHarness()
     assert served.call("HELLO", 3, "SETNAME", "a b") == (
         b"ERR Client names cannot contain spaces, newlines or special characters."
     )
@@ -39,7 +39,7 @@ def test_a_refused_hello_changes_nothing() -> None:
 
 
 def test_reset_makes_a_connection_new() -> None:
-    served = Served()
+    served = EngineHarness()
     for argv in (("HELLO", 3, "SETNAME", "x"), ("SELECT", 3), ("WATCH", "k"), ("SUBSCRIBE", "c"), ("MULTI",)):
         served.call(*argv)
     assert served.call("RESET") == b"RESET"
@@ -51,13 +51,13 @@ def test_reset_makes_a_connection_new() -> None:
 
 
 def test_quit_says_ok_first() -> None:
-    served = Served()
+    served = EngineHarness()
     assert served.call("QUIT") == OK
     assert served.client.session.close_after_reply
 
 
 def test_client_list_and_its_filters() -> None:
-    served = Served()
+    served = EngineHarness()
     other = Client(served)
     other.call("CLIENT", "SETNAME", "worker")
     other.call("MULTI")
@@ -86,7 +86,7 @@ def test_client_list_and_its_filters() -> None:
     ],
 )
 def test_client_kill(words: tuple[str, ...], killed: int) -> None:
-    served = Served()
+    served = EngineHarness()
     other = Client(served)
     assert served.call("CLIENT", "KILL", *words) == killed
     me = served.client
@@ -95,7 +95,7 @@ def test_client_kill(words: tuple[str, ...], killed: int) -> None:
 
 
 def test_client_pause_holds_everything_and_unpause_lets_go() -> None:
-    served = Served()
+    served = EngineHarness()
     other = Client(served)
     served.call("CLIENT", "PAUSE", 100000)
     assert other.call("PING") is LATER
@@ -105,7 +105,7 @@ def test_client_pause_holds_everything_and_unpause_lets_go() -> None:
 
 
 def test_publish_reaches_subscribers_as_pushes() -> None:
-    served = Served()
+    served = EngineHarness()
     listener = Client(served)
     listener.call("HELLO", 3)
     assert listener.raw("SUBSCRIBE", "c") == b">3\r\n$9\r\nsubscribe\r\n$1\r\nc\r\n:1\r\n"

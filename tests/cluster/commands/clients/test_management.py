@@ -5,21 +5,21 @@ from __future__ import annotations
 import pytest
 
 from starling.protocol.resp.types import OK, ErrorReply, Verbatim
-from tests.support.served import Client, Served
+from tests.support.engine_harness import Client, EngineHarness
 
 
 @pytest.fixture
-def served() -> Served:
-    return Served()
+def served() -> EngineHarness:
+    return EngineHarness()
 
 
-def _fields(served: Served) -> dict[str, str]:
+def _fields(served: EngineHarness) -> dict[str, str]:
     reply = served.call("CLIENT", "INFO")
     assert isinstance(reply, Verbatim)
     return dict(word.split("=", 1) for word in reply.text.decode().split())
 
 
-def test_names(served: Served) -> None:
+def test_names(served: EngineHarness) -> None:
     assert served.call("CLIENT", "GETNAME") is None
     assert served.call("CLIENT", "SETNAME", "me") == OK
     assert (served.call("CLIENT", "GETNAME"), _fields(served)["name"]) == (b"me", "me")
@@ -28,14 +28,14 @@ def test_names(served: Served) -> None:
     assert served.call("CLIENT", "GETNAME") == b"me"
 
 
-def test_a_library_is_shown_once_it_has_told(served: Served) -> None:
+def test_a_library_is_shown_once_it_has_told(served: EngineHarness) -> None:
     assert "lib-name" not in _fields(served)
     assert served.call("CLIENT", "SETINFO", "lib-name", "redis-py") == OK
     assert (_fields(served)["lib-name"], _fields(served)["lib-ver"]) == ("redis-py", "")
     assert isinstance(served.call("CLIENT", "SETINFO", "nosuch", "x"), ErrorReply)
 
 
-def test_the_line_follows_the_client(served: Served) -> None:
+def test_the_line_follows_the_client(served: EngineHarness) -> None:
     fields = _fields(served)
     assert (fields["flags"], fields["db"], fields["multi"], fields["cmd"]) == ("N", "0", "-1", "client|info")
     served.call("SELECT", "2")
@@ -60,13 +60,13 @@ def test_the_line_follows_the_client(served: Served) -> None:
         (("REPLY", "maybe"), b"ERR syntax error"),
     ],
 )
-def test_refusals(served: Served, words: tuple[str, ...], error: bytes) -> None:
+def test_refusals(served: EngineHarness, words: tuple[str, ...], error: bytes) -> None:
     refusal = served.call("CLIENT", *words)
     assert isinstance(refusal, ErrorReply)
     assert refusal == error
 
 
-def test_filters_of_kill_must_all_hold(served: Served) -> None:
+def test_filters_of_kill_must_all_hold(served: EngineHarness) -> None:
     other = Client(served)
     own, id_ = str(served.client.session.id), str(other.session.id)
     assert served.call("CLIENT", "KILL", "ID", id_, "TYPE", "pubsub") == 0
@@ -75,6 +75,6 @@ def test_filters_of_kill_must_all_hold(served: Served) -> None:
     assert (other.closed, served.client.closed) == (True, False)
 
 
-def test_unblocking_who_does_not_wait(served: Served) -> None:
+def test_unblocking_who_does_not_wait(served: EngineHarness) -> None:
     assert served.call("CLIENT", "UNBLOCK", str(served.client.session.id)) == 0
     assert served.call("CLIENT", "UNBLOCK", "99") == 0

@@ -9,12 +9,12 @@ from starling.cluster.core.orders import DelSlots
 from starling.cluster.core.settings import Settings
 from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.types import Push
+from tests.support.engine_harness import NOW_MS, Client, EngineHarness
 from tests.support.local import _owner_of_every_slot
-from tests.support.served import NOW_MS, Client, Served
 
 
 def test_a_message_reaches_who_listens_and_nobody_else() -> None:
-    served = Served()
+    served = EngineHarness()
     listener, other = Client(served), Client(served)
     listener.call("SSUBSCRIBE", "a", "b")
     other.call("SUBSCRIBE", "a")
@@ -29,7 +29,7 @@ def test_a_message_reaches_who_listens_and_nobody_else() -> None:
 
 
 def test_without_a_cluster_replicas_hear_of_it_by_the_stream() -> None:
-    served = Served()
+    served = EngineHarness()
     served.feeds()
     served.call("SPUBLISH", "a", "hi")
     assert b"SPUBLISH" in served.feeds()
@@ -37,7 +37,7 @@ def test_without_a_cluster_replicas_hear_of_it_by_the_stream() -> None:
 
 def test_who_listens_in_a_slot_that_leaves_is_told() -> None:
     core = _owner_of_every_slot(NOW_MS)
-    served = Served(core=core)
+    served = EngineHarness(core=core)
     listener = Client(served)
     listener.call("SSUBSCRIBE", "foo", "{foo}bar")
     listener.call("SSUBSCRIBE", "bar")
@@ -49,8 +49,8 @@ def test_who_listens_in_a_slot_that_leaves_is_told() -> None:
 
 
 def test_shard_channels_are_routed_by_their_slot() -> None:
-    served = Served(core=_owner_of_every_slot(NOW_MS))
+    served = EngineHarness(core=_owner_of_every_slot(NOW_MS))
     assert served.call("SSUBSCRIBE", "a", "b") == b"CROSSSLOT Keys in request don't hash to the same slot"
     fresh = Core(Settings(), random.Random(1), NOW_MS, host="127.0.0.1", port=7000, bus_port=17000)
-    reply = Served(core=fresh).call("SPUBLISH", "a", "b")
+    reply = EngineHarness(core=fresh).call("SPUBLISH", "a", "b")
     assert reply == b"CLUSTERDOWN Hash slot not served"

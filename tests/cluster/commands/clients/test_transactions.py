@@ -3,11 +3,11 @@ from __future__ import annotations
 import pytest
 
 from starling.protocol.resp.types import NULL_ARRAY, OK, QUEUED, ErrorReply, Verbatim
-from tests.support.served import Client, Served
+from tests.support.engine_harness import Client, EngineHarness
 
 
 def test_what_is_queued_runs_at_once() -> None:
-    served = Served()
+    served = EngineHarness()
     assert served.call("MULTI") == OK
     assert served.call("SET", "k", "1") == QUEUED
     assert served.call("INCR", "k") == QUEUED
@@ -17,7 +17,7 @@ def test_what_is_queued_runs_at_once() -> None:
 
 
 def test_an_error_within_does_not_stop_the_rest() -> None:
-    served = Served()
+    served = EngineHarness()
     for argv in (("MULTI",), ("SET", "k", "x"), ("INCR", "k"), ("GET", "k")):
         served.call(*argv)
     assert served.call("EXEC") == [OK, b"ERR value is not an integer or out of range", b"x"]
@@ -25,7 +25,7 @@ def test_an_error_within_does_not_stop_the_rest() -> None:
 
 @pytest.mark.parametrize("argv", [("nosuch",), ("GET",), ("CONFIG", "nosuch"), ("SAVE",)])
 def test_a_refused_request_aborts(argv: tuple[str, ...]) -> None:
-    served = Served()
+    served = EngineHarness()
     served.call("MULTI")
     assert isinstance(served.call(*argv), ErrorReply)
     assert served.call("EXEC") == b"EXECABORT Transaction discarded because of previous errors."
@@ -33,7 +33,7 @@ def test_a_refused_request_aborts(argv: tuple[str, ...]) -> None:
 
 
 def test_what_multi_does_not_allow() -> None:
-    served = Served()
+    served = EngineHarness()
     assert served.call("DISCARD") == b"ERR DISCARD without MULTI"
     served.call("MULTI")
     assert served.call("MULTI") == b"ERR MULTI calls can not be nested"
@@ -54,7 +54,7 @@ def test_what_multi_does_not_allow() -> None:
     ],
 )
 def test_a_watched_key_that_changes_stops_exec(argv: tuple[str, ...]) -> None:
-    served = Served()
+    served = EngineHarness()
     served.call("SET", "k", "v")
     served.call("WATCH", "k")
     Client(served).call(*argv)
@@ -66,7 +66,7 @@ def test_a_watched_key_that_changes_stops_exec(argv: tuple[str, ...]) -> None:
 
 
 def test_what_a_client_tells_itself_stands_where_it_was_told() -> None:
-    served = Served()
+    served = EngineHarness()
     for line in ("MULTI", "PING", "SUBSCRIBE a b", "PING"):
         served.call(*line.split())
     told = b"".join(
@@ -77,7 +77,7 @@ def test_what_a_client_tells_itself_stands_where_it_was_told() -> None:
 
 
 def test_a_watched_key_that_expires_stops_exec() -> None:
-    served = Served()
+    served = EngineHarness()
     served.call("SET", "k", "v", "PX", 5)
     served.call("WATCH", "k")
     served.clock.now_ms += 10
@@ -86,7 +86,7 @@ def test_a_watched_key_that_expires_stops_exec() -> None:
 
 
 def test_a_key_that_was_over_when_watched_has_not_changed() -> None:
-    served = Served()
+    served = EngineHarness()
     served.server.active_expiry = False
     served.call("SET", "k", "v", "PX", 5)
     served.clock.now_ms += 10
@@ -97,7 +97,7 @@ def test_a_key_that_was_over_when_watched_has_not_changed() -> None:
 
 
 def test_reading_and_other_keys_do_not_disturb() -> None:
-    served = Served()
+    served = EngineHarness()
     served.call("WATCH", "k", "k")
     other = Client(served)
     other.call("GET", "k")
@@ -107,7 +107,7 @@ def test_reading_and_other_keys_do_not_disturb() -> None:
 
 
 def test_unwatch() -> None:
-    served = Served()
+    served = EngineHarness()
     served.call("WATCH", "k")
     served.call("SET", "k", "v")
     assert served.call("UNWATCH") == OK
@@ -116,7 +116,7 @@ def test_unwatch() -> None:
 
 
 def test_while_it_runs_it_is_told_of() -> None:
-    served = Served()
+    served = EngineHarness()
     for command in ("MULTI", "CLIENT INFO", "PING"):
         served.call(*command.split())
     within, behind = served.call("EXEC"), served.call("CLIENT", "INFO")

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from starling.protocol.resp.types import LATER
-from tests.support.served import Client, Served
+from tests.support.engine_harness import Client, EngineHarness
 
 
 def test_a_full_list_is_served_at_once_and_propagated_as_a_plain_pop() -> None:
-    served = Served()
+    served = EngineHarness()
     served.feeds()
     served.call("RPUSH", "k", "1", "2", "3", "4")
     served.feeds()
@@ -20,7 +20,7 @@ def test_a_full_list_is_served_at_once_and_propagated_as_a_plain_pop() -> None:
 
 
 def test_a_moved_element_serves_who_waits_at_the_destination() -> None:
-    served = Served()
+    served = EngineHarness()
     last, between = Client(served), Client(served)
     assert last.call("BLPOP", "b", 0) is LATER
     assert between.call("BLMOVE", "a", "b", "LEFT", "LEFT", 0) is LATER

@@ -7,8 +7,8 @@ from itertools import product
 import pytest
 
 from starling.protocol.resp.types import LATER, NULL_ARRAY, ErrorReply, Reply
+from tests.support.engine_harness import Client, EngineHarness
 from tests.support.local import Local
-from tests.support.served import Client, Served
 
 
 def filled(*, same: bool = False) -> Local:
@@ -96,7 +96,7 @@ def test_nothing_leaves_for_a_destination_of_another_type() -> None:
 
 
 def test_waiting_for_enough() -> None:
-    served = Served()
+    served = EngineHarness()
     some, exactly = Client(served), Client(served)
     assert exactly.call("BLMOVEM", "a", "b", "LEFT", "RIGHT", 0, "EXACTLY", 3, "BULK") is LATER
     served.call("RPUSH", "a", 1, 2)

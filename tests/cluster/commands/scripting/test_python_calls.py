@@ -7,11 +7,11 @@ import pytest
 from starling.cluster.scripting.libraries import PYTHON_LIBRARIES
 from starling.cluster.scripting.python_functions import CallError, Redis, function
 from starling.protocol.resp.types import ErrorReply, Reply
-from tests.support.served import Served
+from tests.support.engine_harness import EngineHarness
 
 
 @pytest.fixture
-def served() -> Iterator[Served]:
+def served() -> Iterator[EngineHarness]:
     @function()
     def increase(redis: Redis, keys: list[bytes], args: list[bytes]) -> Reply:
         for word in args:
@@ -26,11 +26,11 @@ def served() -> Iterator[Served]:
             return b"refused: " + error.reply
         return None
 
-    yield Served()
+    yield EngineHarness()
     PYTHON_LIBRARIES.pop("test_python_calls")
 
 
-def test_a_function_calls_commands(served: Served) -> None:
+def test_a_function_calls_commands(served: EngineHarness) -> None:
     assert served.call("FCALL", "increase", 1, "k", 2, 3) == b"5"
     assert served.call("FCALL_RO", "look", 1, "k") == (
         b"refused: ERR Write commands are not allowed from read-only scripts."
@@ -38,14 +38,14 @@ def test_a_function_calls_commands(served: Served) -> None:
     assert isinstance(served.call("FCALL_RO", "increase", 1, "k", 1), ErrorReply)
 
 
-def test_an_error_counts_once_and_leaves_what_was_written(served: Served) -> None:
+def test_an_error_counts_once_and_leaves_what_was_written(served: EngineHarness) -> None:
     refused = served.call("FCALL", "increase", 1, "k", 2, "x", 3)
     assert refused == b"ERR value is not an integer or out of range"
     assert served.server.statistics.errors == {"ERR": 1}
     assert served.call("GET", "k") == b"2"
 
 
-def test_a_library_of_clients_cannot_take_the_name(served: Served) -> None:
+def test_a_library_of_clients_cannot_take_the_name(served: EngineHarness) -> None:
     code = "#!lua name=mine\nredis.register_function('increase', function() return 1 end)"
     assert served.call("FUNCTION", "LOAD", code) == b"ERR Function increase already exists"
     code = "#!lua name=test_python_calls\nredis.register_function('f', function() end)"

@@ -2,15 +2,15 @@ from __future__ import annotations
 
 import pytest
 
+from tests.support.engine_harness import EngineHarness
 from tests.support.oracle import Oracle
-from tests.support.served import Served
 
 
 @pytest.mark.parity
 @pytest.mark.parametrize("protocol", [2, 3])
 @pytest.mark.parametrize("password", ["", "secret"])
 def test_the_default_user_is_told_of_as_by_redis(oracle: Oracle, protocol: int, password: str) -> None:
-    served = Served()
+    served = EngineHarness()
     if protocol == 3:
         served.client.raw("HELLO", 3)
     requests = [
@@ -30,7 +30,7 @@ def test_the_default_user_is_told_of_as_by_redis(oracle: Oracle, protocol: int, 
 @pytest.mark.parity
 def test_categories(oracle: Oracle) -> None:
     def told(*words: str) -> tuple[set[object], set[object]]:
-        ours = Served().call("ACL", "CAT", *words)
+        ours = EngineHarness().call("ACL", "CAT", *words)
         assert isinstance(ours, list)
         return set(ours), {each.text for each in oracle.call("ACL", "CAT", *words).children}
 

@@ -5,31 +5,31 @@ from __future__ import annotations
 import pytest
 
 from starling.protocol.resp.types import OK, ErrorReply
-from tests.support.served import Served
+from tests.support.engine_harness import EngineHarness
 
 
 @pytest.fixture
-def served() -> Served:
-    return Served()
+def served() -> EngineHarness:
+    return EngineHarness()
 
 
-def test_patterns_add_up_and_case_does_not_matter(served: Served) -> None:
+def test_patterns_add_up_and_case_does_not_matter(served: EngineHarness) -> None:
     found = served.call("CONFIG", "GET", "MAXMEM*-policy", "port", "PORT", "nosuch")
     assert found == {b"maxmemory-policy": b"noeviction", b"port": b"6379"}
 
 
-def test_a_value_is_shown_in_redis_way_whatever_way_it_was_given_in(served: Served) -> None:
+def test_a_value_is_shown_in_redis_way_whatever_way_it_was_given_in(served: EngineHarness) -> None:
     assert served.call("CONFIG", "SET", "maxmemory", "1kb", "appendfsync", "ALWAYS") == OK
     found = served.call("CONFIG", "GET", "maxmemory", "appendfsync")
     assert found == {b"maxmemory": b"1024", b"appendfsync": b"always"}
 
 
-def test_what_is_for_tests_is_shown_by_its_very_name_only(served: Served) -> None:
+def test_what_is_for_tests_is_shown_by_its_very_name_only(served: EngineHarness) -> None:
     assert served.call("CONFIG", "GET", "*-key-save-delay") == {}
     assert served.call("CONFIG", "GET", "RDB-key-save-delay") == {b"rdb-key-save-delay": b"0"}
 
 
-def test_an_older_name_means_the_same(served: Served) -> None:
+def test_an_older_name_means_the_same(served: EngineHarness) -> None:
     assert served.call("CONFIG", "SET", "slave-priority", "7") == OK
     assert served.call("CONFIG", "GET", "replica-priority") == {b"replica-priority": b"7"}
 
@@ -50,7 +50,7 @@ def test_an_older_name_means_the_same(served: Served) -> None:
         ),
     ],
 )
-def test_a_refusal_changes_nothing(served: Served, words: tuple[str, ...], error: str) -> None:
+def test_a_refusal_changes_nothing(served: EngineHarness, words: tuple[str, ...], error: str) -> None:
     before = served.call("CONFIG", "GET", "*")
     refusal = served.call("CONFIG", "SET", *words)
     assert isinstance(refusal, ErrorReply)
@@ -58,13 +58,13 @@ def test_a_refusal_changes_nothing(served: Served, words: tuple[str, ...], error
     assert served.call("CONFIG", "GET", "*") == before
 
 
-def test_what_the_process_cannot_do_is_taken_back(served: Served) -> None:
+def test_what_the_process_cannot_do_is_taken_back(served: EngineHarness) -> None:
     served.host.refuses = "Unable to listen on this port"
     assert isinstance(served.call("CONFIG", "SET", "port", "7001"), ErrorReply)
     assert served.call("CONFIG", "GET", "port") == {b"port": b"6379"}
 
 
-def test_what_concerns_the_data_on_disk_is_not_changed_while_that_is_loaded(served: Served) -> None:
+def test_what_concerns_the_data_on_disk_is_not_changed_while_that_is_loaded(served: EngineHarness) -> None:
     served.server.loading = True
     error = ErrorReply(b"LOADING Redis is loading the dataset in memory")
     for name, value in (("appendonly", "yes"), ("dir", "/tmp"), ("repl-diskless-load", "swapdb")):

@@ -6,8 +6,8 @@ import pytest
 
 from starling.cluster.commands.server.debug import _SUBCOMMANDS
 from starling.protocol.resp.types import NULL_ARRAY, OK, ErrorReply
+from tests.support.engine_harness import Client, EngineHarness
 from tests.support.local import Local
-from tests.support.served import Client, Served
 
 
 @pytest.fixture
@@ -58,7 +58,7 @@ def test_what_is_not_there(local: Local) -> None:
 
 
 def test_reload_and_loadaof_load_all_data_anew() -> None:
-    served = Served()
+    served = EngineHarness()
     served.options.enable_debug_command = "yes"
     other = Client(served)
     for command in (("RELOAD",), ("RELOAD", "MERGE", "NOFLUSH", "NOSAVE"), ("LOADAOF",)):
@@ -74,7 +74,7 @@ def test_reload_and_loadaof_load_all_data_anew() -> None:
 
 
 def test_asleep_the_whole_process_stands_still() -> None:
-    served = Served()
+    served = EngineHarness()
     served.options.enable_debug_command = "yes"
     now_ms = served.clock.now_ms
     assert served.call("DEBUG", "SLEEP", "1.5") == OK
@@ -92,7 +92,7 @@ def test_active_expiry_can_be_stopped(local: Local) -> None:
 
 
 def test_a_push_comes_before_the_reply() -> None:
-    served = Served()
+    served = EngineHarness()
     served.options.enable_debug_command = "yes"
     served.client.call("HELLO", 3)
     assert served.client.raw("DEBUG", "PROTOCOL", "push") == (

@@ -6,12 +6,12 @@ import pytest
 
 from starling.protocol.resp.pieces import encode_command
 from starling.protocol.resp.types import OK, ErrorReply
-from tests.support.served import Served
+from tests.support.engine_harness import EngineHarness
 
 
 @pytest.fixture
-def served() -> Served:
-    made = Served()
+def served() -> EngineHarness:
+    made = EngineHarness()
     made.options.enable_debug_command = "yes"
     return made
 
@@ -19,14 +19,14 @@ def served() -> Served:
 @pytest.mark.parametrize(
     ("name", "exit_code"), [("PANIC", -6), ("ASSERT", -6), ("OOM", -6), ("SEGFAULT", -11)]
 )
-def test_crashes(served: Served, name: str, exit_code: int) -> None:
+def test_crashes(served: EngineHarness, name: str, exit_code: int) -> None:
     served.call("DEBUG", name)
     served.options.use_exit_on_panic = True
     served.call("DEBUG", name)
     assert served.host.changed == [f"crashed with {exit_code}", "crashed with 1"]
 
 
-def test_restarts(served: Served) -> None:
+def test_restarts(served: EngineHarness) -> None:
     assert served.call("DEBUG", "RESTART", "5") == OK
     served.host.refuses = "no"
     refusal = ErrorReply(b"ERR failed to restart the server. Check server logs.")
@@ -34,7 +34,7 @@ def test_restarts(served: Served) -> None:
     assert served.host.changed == ["restarted after 5 ms gracefully", "restarted after 0 ms"]
 
 
-def test_what_only_replicas_are_told(served: Served) -> None:
+def test_what_only_replicas_are_told(served: EngineHarness) -> None:
     served.feeds()
     served.call("DEBUG", "REPLICATE", "SET", "k", "v")
     assert served.feeds().endswith(encode_command([b"SET", b"k", b"v"]))

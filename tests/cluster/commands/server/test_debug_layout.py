@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from tests.support.served import Served
+from tests.support.engine_harness import EngineHarness
 
 
 def test_tables_lengths_and_clients() -> None:
-    served = Served()
+    served = EngineHarness()
     served.options.enable_debug_command = "yes"
     served.call("MSET", "k", "text", "{k}2", "x")
     served.call("HSET", "h", "f", "v" * 100)

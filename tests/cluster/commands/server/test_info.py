@@ -6,15 +6,15 @@ import pytest
 
 from starling.cluster.commands.server.info import ON_REQUEST, SECTIONS
 from starling.protocol.resp.types import Verbatim
-from tests.support.served import Served
+from tests.support.engine_harness import EngineHarness
 
 
 @pytest.fixture
-def served() -> Served:
-    return Served()
+def served() -> EngineHarness:
+    return EngineHarness()
 
 
-def _info(served: Served, *sections: str) -> str:
+def _info(served: EngineHarness, *sections: str) -> str:
     reply = served.call("INFO", *sections)
     assert isinstance(reply, Verbatim)
     return reply.text.decode()
@@ -24,19 +24,19 @@ def _titles(text: str) -> list[str]:
     return [line[2:].lower() for line in text.split("\r\n") if line.startswith("# ")]
 
 
-def test_sections_come_once_and_in_order_whatever_order_is_asked_for(served: Served) -> None:
+def test_sections_come_once_and_in_order_whatever_order_is_asked_for(served: EngineHarness) -> None:
     assert _titles(_info(served, "cpu", "server", "CPU")) == ["server", "cpu"]
     assert _titles(_info(served, "everything")) == list(SECTIONS)
     assert _titles(_info(served)) == [name for name in SECTIONS if name not in ON_REQUEST]
     assert _info(served, "nosuch") == ""
 
 
-def test_every_line_is_a_title_or_a_field(served: Served) -> None:
+def test_every_line_is_a_title_or_a_field(served: EngineHarness) -> None:
     lines = [line for line in _info(served, "all").split("\r\n") if line]
     assert not [line for line in lines if not line.startswith("# ") and ":" not in line]
 
 
-def test_commands_and_errors_are_told(served: Served) -> None:
+def test_commands_and_errors_are_told(served: EngineHarness) -> None:
     served.stopwatch.step_usec = 10
     for words in (("SET", "k", "v"), ("INCR", "k"), ("GET",), ("SET", "k", "w")):
         served.call(*words)
@@ -47,7 +47,7 @@ def test_commands_and_errors_are_told(served: Served) -> None:
     assert "errorstat_ERR:count=2\r\n" in text
 
 
-def test_only_databases_with_keys_are_told(served: Served) -> None:
+def test_only_databases_with_keys_are_told(served: EngineHarness) -> None:
     assert "db" not in _info(served, "keyspace")
     served.call("SET", "k", "v")
     served.call("SELECT", "2")

@@ -3,11 +3,11 @@ from __future__ import annotations
 import pytest
 
 from starling.cluster.spec.command import COMMANDS
-from tests.support.served import Served
+from tests.support.engine_harness import EngineHarness
 
 
 def test_every_command_describes_itself() -> None:
-    served = Served()
+    served = EngineHarness()
     assert served.call("COMMAND", "COUNT") == len(COMMANDS)
     for name in ("COMMAND", "COMMAND INFO", "COMMAND DOCS"):
         reply = served.call(*name.split())
@@ -29,7 +29,7 @@ def test_every_command_describes_itself() -> None:
     ],
 )
 def test_the_range_that_old_clients_understand(name: str, expected: tuple[int, int, int]) -> None:
-    reply = Served().call("COMMAND", "INFO", name)
+    reply = EngineHarness().call("COMMAND", "INFO", name)
     assert isinstance(reply, list)
     row = reply[0]
     assert isinstance(row, list)
@@ -49,15 +49,15 @@ def test_the_range_that_old_clients_understand(name: str, expected: tuple[int, i
     ],
 )
 def test_getkeys(argv: tuple[str, ...], reply: object) -> None:
-    assert Served().call("COMMAND", "GETKEYS", *argv) == reply
+    assert EngineHarness().call("COMMAND", "GETKEYS", *argv) == reply
 
 
 def test_getkeysandflags() -> None:
-    assert Served().call("COMMAND", "GETKEYSANDFLAGS", "GET", "a") == [[b"a", [b"RO", b"access"]]]
+    assert EngineHarness().call("COMMAND", "GETKEYSANDFLAGS", "GET", "a") == [[b"a", [b"RO", b"access"]]]
 
 
 def test_list_filters() -> None:
-    served = Served()
+    served = EngineHarness()
     assert served.call("COMMAND", "LIST", "FILTERBY", "PATTERN", "getex*") == [b"getex"]
     assert served.call("COMMAND", "LIST", "FILTERBY", "MODULE", "x") == []
     found = served.call("COMMAND", "LIST", "FILTERBY", "ACLCAT", "transaction")
@@ -67,14 +67,14 @@ def test_list_filters() -> None:
 
 
 def test_a_subcommand_and_an_unknown_one() -> None:
-    reply = Served().call("COMMAND", "INFO", "config|get", "nosuch", "get|x")
+    reply = EngineHarness().call("COMMAND", "INFO", "config|get", "nosuch", "get|x")
     assert isinstance(reply, list)
     assert isinstance(reply[0], list)
     assert (reply[0][0], reply[1]) == (b"config|get", None)
 
 
 def test_help_comes_from_the_declarations() -> None:
-    reply = Served().call("CONFIG", "HELP")
+    reply = EngineHarness().call("CONFIG", "HELP")
     assert isinstance(reply, list)
     assert reply[0] == b"CONFIG <subcommand> [<arg> [value] [opt] ...]. Subcommands are:"
     assert b"SET <parameter> <value> [<parameter> <value> ...]" in reply

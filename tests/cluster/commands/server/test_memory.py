@@ -5,11 +5,11 @@ from __future__ import annotations
 import pytest
 
 from starling.protocol.resp.types import OK
-from tests.support.served import Served
+from tests.support.engine_harness import EngineHarness
 
 
 def test_usage() -> None:
-    served = Served()
+    served = EngineHarness()
     served.call("SET", "small", "x")
     served.call("SET", "large", "x" * 10_000)
     small, large = (served.call("MEMORY", "USAGE", key) for key in ("small", "large"))
@@ -21,7 +21,7 @@ def test_usage() -> None:
 
 
 def test_usage_looks_at_as_many_members_as_it_is_told() -> None:
-    served = Served()
+    served = EngineHarness()
     served.call("SADD", "set", *range(5), *[f"{number:01000}" for number in range(200)])
     sampled = served.call("MEMORY", "USAGE", "set")
     whole = served.call("MEMORY", "USAGE", "set", "SAMPLES", "0")
@@ -41,11 +41,11 @@ def test_usage_looks_at_as_many_members_as_it_is_told() -> None:
     ],
 )
 def test_usage_refuses(words: tuple[str, ...], error: bytes) -> None:
-    assert Served().call("MEMORY", "USAGE", "k", *words) == error
+    assert EngineHarness().call("MEMORY", "USAGE", "k", *words) == error
 
 
 def test_stats() -> None:
-    served = Served()
+    served = EngineHarness()
     served.call("SET", "k", "v", "EX", "100")
     served.host.rss_bytes += 1 << 20
     stats = served.call("MEMORY", "STATS")
@@ -56,7 +56,7 @@ def test_stats() -> None:
 
 
 def test_doctor() -> None:
-    served = Served()
+    served = EngineHarness()
     assert b"too little" in served.client.raw("MEMORY", "DOCTOR")
     served.host.rss_bytes += 100 << 20
     assert b"Nothing wrong" in served.client.raw("MEMORY", "DOCTOR")
@@ -68,6 +68,6 @@ def test_doctor() -> None:
 
 
 def test_the_rest() -> None:
-    served = Served()
+    served = EngineHarness()
     assert served.call("MEMORY", "PURGE") == OK
     assert b"c_library_bytes" in served.client.raw("MEMORY", "MALLOC-STATS")

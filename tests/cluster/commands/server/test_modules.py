@@ -2,8 +2,8 @@ from __future__ import annotations
 
 import pytest
 
+from tests.support.engine_harness import EngineHarness
 from tests.support.oracle import Oracle
-from tests.support.served import Served
 
 
 @pytest.mark.parity
@@ -20,11 +20,11 @@ from tests.support.served import Served
     ],
 )
 def test_there_are_none_and_none_may_be_loaded(oracle: Oracle, request_: str) -> None:
-    assert Served().client.raw(*request_.split()) == oracle.raw(*request_.split())
+    assert EngineHarness().client.raw(*request_.split()) == oracle.raw(*request_.split())
 
 
 @pytest.mark.parametrize("request_", ["MODULE LOAD x", "MODULE LOADEX x CONFIG a 1", "MODULE UNLOAD x"])
 def test_none_can_be_loaded_where_that_is_allowed(request_: str) -> None:
-    served = Served()
+    served = EngineHarness()
     served.options.enable_module_command = "yes"
     assert served.client.raw(*request_.split()).startswith((b"-ERR Error loading", b"-ERR Error unloading"))

@@ -3,8 +3,8 @@ from __future__ import annotations
 import pytest
 
 from starling.protocol.resp.types import NO_REPLY, OK, ErrorReply, Verbatim
+from tests.support.engine_harness import NOW_MS, EngineHarness
 from tests.support.oracle import Oracle
-from tests.support.served import NOW_MS, Served
 
 
 def fields(reply: object) -> dict[str, str]:
@@ -17,7 +17,7 @@ def fields(reply: object) -> dict[str, str]:
 def test_info_has_the_fields_of_redis_in_their_order(oracle: Oracle) -> None:
     measured = ("cmdstat_", "errorstat_", "latency_", "db")
     theirs = oracle.call("INFO", "everything").text.decode().split("\r\n")
-    reply = Served().call("INFO", "everything")
+    reply = EngineHarness().call("INFO", "everything")
     assert isinstance(reply, Verbatim)
     names = [row.split(":")[0] for row in theirs if not row.startswith(measured)]
     ours = [row.split(":")[0] for row in reply.text.decode().split("\r\n") if not row.startswith(measured)]
@@ -30,7 +30,7 @@ def test_info_has_the_fields_of_redis_in_their_order(oracle: Oracle) -> None:
 
 
 def test_info_tells_what_has_happened() -> None:
-    served = Served()
+    served = EngineHarness()
     for argv in (("SET", "k", "v"), ("SET", "j", "v", "EX", "9"), ("GET", "k"), ("GET", "no"), ("NOSUCH",)):
         served.call(*argv)
     told = fields(served.call("INFO", "everything"))
@@ -45,7 +45,7 @@ def test_info_tells_what_has_happened() -> None:
 
 
 def test_config_set_tells_the_process_and_is_all_or_nothing() -> None:
-    served = Served()
+    served = EngineHarness()
     assert served.call("CONFIG", "SET", "maxclients", "10", "hz", "20") == OK
     assert served.host.changed == ["maxclients", "hz"]
     served.host.refuses = "Address already in use"
@@ -74,11 +74,11 @@ def test_config_set_tells_the_process_and_is_all_or_nothing() -> None:
     ],
 )
 def test_config_set_refuses(words: tuple[str, ...], reply: bytes) -> None:
-    assert Served().call("CONFIG", "SET", *words) == reply
+    assert EngineHarness().call("CONFIG", "SET", *words) == reply
 
 
 def test_config_resetstat() -> None:
-    served = Served()
+    served = EngineHarness()
     served.call("GET", "k")
     served.call("NOSUCH")
     served.call("CONFIG", "RESETSTAT")
@@ -88,14 +88,14 @@ def test_config_resetstat() -> None:
 
 
 def test_config_rewrite() -> None:
-    served = Served()
+    served = EngineHarness()
     assert served.call("CONFIG", "REWRITE") == OK
     served.host.refuses = "The server is running without a config file"
     assert served.call("CONFIG", "REWRITE") == b"ERR The server is running without a config file"
 
 
 def test_time_and_saves() -> None:
-    served = Served()
+    served = EngineHarness()
     assert served.call("TIME") == [b"%d" % (NOW_MS // 1000), b"7"]
     assert served.call("LASTSAVE") == 1234
     assert (served.call("SAVE"), served.call("BGSAVE")) == (OK, b"Background saving started")
@@ -113,7 +113,7 @@ def test_time_and_saves() -> None:
     ],
 )
 def test_shutdown(words: tuple[str, ...], asked: tuple[bool | None, bool, bool, bool]) -> None:
-    served = Served()
+    served = EngineHarness()
     assert served.call("SHUTDOWN", *words) is NO_REPLY
     assert served.host.shutdowns == [asked]
 
@@ -122,13 +122,13 @@ def test_shutdown(words: tuple[str, ...], asked: tuple[bool | None, bool, bool, 
     "words", [("X",), ("SAVE", "NOSAVE"), ("ABORT", "NOW"), ("ABORT",), ("FAILOVER", "ABORT"), ("FAILOVER",)]
 )
 def test_a_shutdown_that_is_none(words: tuple[str, ...]) -> None:
-    served = Served()
+    served = EngineHarness()
     assert isinstance(served.call("SHUTDOWN", *words), ErrorReply)
     assert served.host.shutdowns == []
 
 
 def test_slowlog_and_latency() -> None:
-    served = Served()
+    served = EngineHarness()
     served.call("CONFIG", "SET", "slowlog-log-slower-than", "1000", "latency-monitor-threshold", "5")
     served.stopwatch.step_usec = 6000
     served.call("SET", "k", "v")

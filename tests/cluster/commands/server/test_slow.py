@@ -7,15 +7,15 @@ from typing import Any
 import pytest
 
 from starling.protocol.resp.types import OK, ErrorReply, Reply, Verbatim
-from tests.support.served import NOW_MS, Served
+from tests.support.engine_harness import NOW_MS, EngineHarness
 
 
 @pytest.fixture
-def served() -> Served:
-    return Served()
+def served() -> EngineHarness:
+    return EngineHarness()
 
 
-def _take(served: Served, usec: int, *argv: str) -> None:
+def _take(served: EngineHarness, usec: int, *argv: str) -> None:
     served.stopwatch.step_usec = usec
     served.call(*argv)
     served.stopwatch.step_usec = 0
@@ -26,7 +26,7 @@ def _list(reply: Reply) -> list[Any]:
     return reply
 
 
-def test_the_slow_log_has_the_newest_first_and_as_many_as_asked_for(served: Served) -> None:
+def test_the_slow_log_has_the_newest_first_and_as_many_as_asked_for(served: EngineHarness) -> None:
     served.call("CONFIG", "SET", "slowlog-log-slower-than", "1000")
     for name in ("a", "b", "c"):
         _take(served, 1000, "GET", name)
@@ -38,13 +38,13 @@ def test_the_slow_log_has_the_newest_first_and_as_many_as_asked_for(served: Serv
 
 
 @pytest.mark.parametrize("count", ["-2", "x"])
-def test_a_count_that_is_none(served: Served, count: str) -> None:
+def test_a_count_that_is_none(served: EngineHarness, count: str) -> None:
     refusal = served.call("SLOWLOG", "GET", count)
     assert isinstance(refusal, ErrorReply)
     assert refusal == b"ERR count should be greater than or equal to -1"
 
 
-def test_a_reset_forgets_and_ids_go_on(served: Served) -> None:
+def test_a_reset_forgets_and_ids_go_on(served: EngineHarness) -> None:
     served.call("CONFIG", "SET", "slowlog-log-slower-than", "1000")
     _take(served, 1000, "GET", "a")
     assert (served.call("SLOWLOG", "RESET"), served.call("SLOWLOG", "LEN")) == (OK, 0)
@@ -52,7 +52,7 @@ def test_a_reset_forgets_and_ids_go_on(served: Served) -> None:
     assert [entry[0] for entry in _list(served.call("SLOWLOG", "GET"))] == [1]
 
 
-def test_spikes_by_event(served: Served) -> None:
+def test_spikes_by_event(served: EngineHarness) -> None:
     served.call("CONFIG", "SET", "latency-monitor-threshold", "5")
     for usec, argv in ((7000, ("GET", "k")), (5000, ("GET", "k")), (9000, ("SET", "k", "v"))):
         _take(served, usec, *argv)
@@ -69,7 +69,7 @@ def test_spikes_by_event(served: Served) -> None:
     assert [event[0] for event in _list(served.call("LATENCY", "LATEST"))] == [b"fast-command"]
 
 
-def test_the_doctor_says_whether_it_watches_and_what_it_saw(served: Served) -> None:
+def test_the_doctor_says_whether_it_watches_and_what_it_saw(served: EngineHarness) -> None:
     def words() -> bytes:
         reply = served.call("LATENCY", "DOCTOR")
         assert isinstance(reply, Verbatim)
@@ -82,7 +82,7 @@ def test_the_doctor_says_whether_it_watches_and_what_it_saw(served: Served) -> N
     assert b"fast-command: 1 spikes above 5 ms, 7 ms on average, 7 ms at worst." in words()
 
 
-def test_histograms_of_all_of_some_and_of_subcommands(served: Served) -> None:
+def test_histograms_of_all_of_some_and_of_subcommands(served: EngineHarness) -> None:
     for usec in (0, 1, 3, 3, 200):
         _take(served, usec, "GET", "k")
     _take(served, 5, "CONFIG", "GET", "port")
@@ -96,7 +96,7 @@ def test_histograms_of_all_of_some_and_of_subcommands(served: Served) -> None:
     assert set(of_all) == {b"get", b"config|get", b"latency|histogram"}
 
 
-def test_percentiles_in_info(served: Served) -> None:
+def test_percentiles_in_info(served: EngineHarness) -> None:
     def lines() -> list[str]:
         reply = served.call("INFO", "latencystats")
         assert isinstance(reply, Verbatim)

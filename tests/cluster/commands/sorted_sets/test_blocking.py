@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from starling.protocol.resp.types import LATER
-from tests.support.served import Client, Served
+from tests.support.engine_harness import Client, EngineHarness
 
 
 def test_a_full_sorted_set_is_served_at_once_and_propagated_as_a_plain_pop() -> None:
-    served = Served()
+    served = EngineHarness()
     served.feeds()
     served.call("ZADD", "k", 1, "a", 2, "b", 3, "c")
     served.feeds()
@@ -18,7 +18,7 @@ def test_a_full_sorted_set_is_served_at_once_and_propagated_as_a_plain_pop() -> 
 
 
 def test_a_list_serves_nobody_who_waits_for_a_sorted_set() -> None:
-    served = Served()
+    served = EngineHarness()
     waiting = Client(served)
     assert waiting.call("BZPOPMIN", "k", 0) is LATER
     served.call("RPUSH", "k", "1")

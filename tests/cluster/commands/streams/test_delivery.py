@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from starling.protocol.resp.types import LATER, NULL_ARRAY, Reply
+from tests.support.engine_harness import Client, EngineHarness
 from tests.support.local import NOW_MS, Local
-from tests.support.served import Client, Served
 
 CONTENT: Reply = [b"f", b"v"]
 WAITS = "XREADGROUP GROUP g bob BLOCK 0 CLAIM 1000 STREAMS s >"
@@ -61,7 +61,7 @@ def test_the_history_has_nothing_to_do_with_it() -> None:
 
 
 def test_who_waits_is_given_what_has_been_idle_for_long_enough_meanwhile() -> None:
-    served = Served()
+    served = EngineHarness()
     waiting = Client(served)
     served.call("XADD", "s", "1-1", "f", "v")
     served.call("XGROUP", "CREATE", "s", "g", 0)
@@ -79,7 +79,7 @@ def test_who_waits_is_given_what_has_been_idle_for_long_enough_meanwhile() -> No
 
 
 def test_a_new_entry_ends_the_wait_too() -> None:
-    served = Served()
+    served = EngineHarness()
     waiting = Client(served)
     served.call("XGROUP", "CREATE", "s", "g", 0, "MKSTREAM")
     assert waiting.call(*WAITS.split()) is LATER

@@ -1,8 +1,8 @@
 from __future__ import annotations
 
 from starling.protocol.resp.types import LATER, OK, ErrorReply
+from tests.support.engine_harness import Client, EngineHarness
 from tests.support.local import Local
-from tests.support.served import Client, Served
 
 
 def test_groups_and_consumers_come_and_go() -> None:
@@ -46,7 +46,7 @@ def test_acknowledging_is_propagated_and_tells_of_no_event() -> None:
 
 
 def test_watchers_of_a_stream_do_not_mind_its_groups() -> None:
-    served = Served()
+    served = EngineHarness()
     other = Client(served)
     served.call("XADD", "s", "1-1", "f", "v")
     served.call("WATCH", "s")
@@ -57,7 +57,7 @@ def test_watchers_of_a_stream_do_not_mind_its_groups() -> None:
 
 
 def test_who_waits_for_a_group_is_told_that_it_is_gone() -> None:
-    served = Served()
+    served = EngineHarness()
     waiting = Client(served)
     served.call("XGROUP", "CREATE", "s", "g", "$", "MKSTREAM")
     assert waiting.call("XREADGROUP", "GROUP", "g", "ann", "BLOCK", 0, "STREAMS", "s", ">") is LATER

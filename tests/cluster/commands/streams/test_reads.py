@@ -7,17 +7,17 @@ import pytest
 
 from starling.cluster.spec.command import COMMANDS
 from starling.protocol.resp.types import LATER, NULL_ARRAY, ErrorReply, Reply
+from tests.support.engine_harness import Client, EngineHarness
 from tests.support.local import NOW_MS, Local
-from tests.support.served import Client, Served
 
 ENTRY: Reply = [b"2-1", [b"f", b"v"]]
 WAITS = "XREAD BLOCK 0 STREAMS s $"
 GROUP_WAITS = "XREADGROUP GROUP g ann BLOCK 0 STREAMS s >"
 
 
-def waiting(request: str) -> tuple[Served, Client]:
+def waiting(request: str) -> tuple[EngineHarness, Client]:
     """A client that waits for a stream, which has 1-1 and a group that has read it."""
-    served = Served()
+    served = EngineHarness()
     client = Client(served)
     served.call("XADD", "s", "1-1", "f", "v")
     served.call("XGROUP", "CREATE", "s", "g", "$")
@@ -77,7 +77,7 @@ def test_a_wait_is_over_in_time() -> None:
 
 
 def test_nothing_waits_inside_a_transaction() -> None:
-    served = Served()
+    served = EngineHarness()
     served.call("MULTI")
     served.call("XREAD", "BLOCK", 0, "STREAMS", "s", "$")
     assert served.call("EXEC") == [NULL_ARRAY]

@@ -3,8 +3,8 @@ from __future__ import annotations
 import pytest
 
 from starling.protocol.resp.types import LATER, ErrorReply, Reply
+from tests.support.engine_harness import Client, EngineHarness
 from tests.support.local import Local
-from tests.support.served import Client, Served
 
 MOST = (1 << 63) - 1
 
@@ -19,7 +19,7 @@ def delivered(to: Local | None = None) -> Local:
     return local
 
 
-def ask(client: Local | Client | Served, request: str) -> Reply:
+def ask(client: Local | Client | EngineHarness, request: str) -> Reply:
     return client.call(*request.split())
 
 
@@ -108,7 +108,7 @@ def test_replicas_and_copies_have_the_same() -> None:
 
 
 def test_who_waits_to_claim_is_given_it() -> None:
-    served = Served()
+    served = EngineHarness()
     waiting = Client(served)
     served.call("XADD", "s", "1-1", "f", "v")
     served.call("XGROUP", "CREATE", "s", "g", 0)

@@ -14,7 +14,7 @@ from starling.cluster.node.log import Log
 from starling.cluster.node.os.world import OsWorld
 from starling.protocol.gossip.codec import encode
 from starling.protocol.gossip.messages import Message, PauseRequest, Probe
-from starling.tools.sim.world import SimDisk, SimWorld
+from starling.tools.sim.nodes.world import SimDisk, SimWorld
 from tests.cluster.node.bus.two import BUS_PORT, IDS, Two, large_view, probe
 from tests.cluster.node.loops import run_until
 from tests.cluster.node.os.test_tls import options
@@ -178,7 +178,7 @@ def test_a_node_without_a_secret_starts_without_cryptography() -> None:
 def test_both_ends_name_the_other_when_a_certificate_is_no_good(
     world: OsWorld, certificates: Certificates
 ) -> None:
-    strange = certificates.strange
+    strange = certificates.untrusted
     shown = {"tls_client_cert_file": str(strange.certificate), "tls_client_key_file": str(strange.key)}
     world.use_tls(options(certificates, **shown))
     logs: list[list[str]] = [[], []]

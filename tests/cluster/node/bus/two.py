@@ -11,8 +11,8 @@ from starling.cluster.node.log import Log
 from starling.cluster.node.world import Link
 from starling.protocol.gossip.messages import MemberFact, Message, Probe, View
 from starling.tools.sim.clock import Simulation
-from starling.tools.sim.network import Network
-from starling.tools.sim.world import SimDisk, SimWorld
+from starling.tools.sim.nodes.network import Network
+from starling.tools.sim.nodes.world import SimDisk, SimWorld
 
 BUS_PORT = 17000
 FIRST, SECOND = Address("10.0.0.1", BUS_PORT), Address("10.0.0.2", BUS_PORT)

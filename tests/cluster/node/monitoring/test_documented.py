@@ -13,7 +13,7 @@ import yaml
 from prometheus_client.parser import text_string_to_metric_families
 
 from starling.cluster.node.monitoring.metrics import exposition
-from starling.tools.sim.cluster import SimCluster
+from starling.tools.sim.nodes.cluster import SimCluster
 
 DOCS = Path(__file__).parents[4] / "docs"
 GUIDE = (DOCS / "monitoring.md").read_text()

@@ -1,7 +1,7 @@
 from __future__ import annotations
 
 from starling.cluster.node.monitoring.readiness import why_not_ready
-from starling.tools.sim.cluster import SimCluster
+from starling.tools.sim.nodes.cluster import SimCluster
 from tests.cluster.node.single import HOST, Single
 
 NOT_JOINED = "it has not joined a cluster"

@@ -32,8 +32,8 @@ def test_each_side_asks_whom_it_should(certificates: Certificates) -> None:
 
 def test_a_key_is_opened_with_its_password(certificates: Certificates) -> None:
     locked = {
-        "tls_cert_file": str(certificates.locked.certificate),
-        "tls_key_file": str(certificates.locked.key),
+        "tls_cert_file": str(certificates.encrypted.certificate),
+        "tls_key_file": str(certificates.encrypted.key),
     }
     load_contexts(options(certificates, **locked, tls_key_file_pass=PASSWORD))
     for wrong in ("", "open barley"):
@@ -72,7 +72,7 @@ def test_a_mistake_is_called_what_redis_calls_it(
 ) -> None:
     """The words of the system's and OpenSSL's own differ."""
     given = {
-        name: str(certificates.strange.key) if value == "STRANGE" else value
+        name: str(certificates.untrusted.key) if value == "STRANGE" else value
         for name, value in (certificates.options() | mistake).items()
     }
     assert SERVER is not None

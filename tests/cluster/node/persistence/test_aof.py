@@ -3,7 +3,7 @@ from __future__ import annotations
 import pytest
 
 from starling.protocol.resp.pieces import encode_command
-from starling.tools.sim.world import SimAppendFile
+from starling.tools.sim.nodes.world import SimAppendFile
 from tests.cluster.node.single import Single
 
 INCREMENT = "appendonlydir/appendonly.aof.1.incr.aof"

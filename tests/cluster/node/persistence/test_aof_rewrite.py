@@ -6,8 +6,8 @@ import pytest
 
 from starling.protocol.aof_manifest import parse_manifest
 from starling.protocol.resp.pieces import encode_command
-from starling.tools.sim.cluster import PORT, SimCluster
-from starling.tools.sim.world import SimAppendFile, SimWorld
+from starling.tools.sim.nodes.cluster import PORT, SimCluster
+from starling.tools.sim.nodes.world import SimAppendFile, SimWorld
 from tests.cluster.node.single import Single
 
 MANIFEST = "appendonlydir/appendonly.aof.manifest"

@@ -4,7 +4,7 @@ import pytest
 
 from starling.cluster.node.clients.ports import StartError
 from starling.protocol.resp.pieces import encode_command
-from starling.tools.sim.cluster import SimCluster
+from starling.tools.sim.nodes.cluster import SimCluster
 from tests.cluster.node.single import PORT, Single
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from starling.protocol.resp.types import ErrorReply
-from starling.tools.sim.cluster import SimCluster
+from starling.tools.sim.nodes.cluster import SimCluster
 
 KEY = "{06S}list"  # in slot 0
 TIMEOUT_MS = 3000

@@ -14,7 +14,7 @@ from starling.protocol.rdb.encode import encode_file
 from starling.protocol.rdb.key_record import KeyRecord
 from starling.protocol.rdb.records import DatabaseRecord
 from starling.protocol.resp.pieces import encode_command
-from starling.tools.sim.world import SimDisk, SimWorld
+from starling.tools.sim.nodes.world import SimDisk, SimWorld
 from tests.cluster.node.single import Single
 
 HISTORY = b"a" * 40

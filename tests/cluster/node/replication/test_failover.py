@@ -1,7 +1,7 @@
 from __future__ import annotations
 
 from starling.protocol.resp.types import ErrorReply
-from starling.tools.sim.cluster import PORT, SimCluster, SimHost
+from starling.tools.sim.nodes.cluster import PORT, SimCluster, SimHost
 from tests.cluster.node.replication.test_replicas import caught_up, follow, keys, lines, standalone
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from starling.tools.sim.world import SimDisk, SimWorld
+from starling.tools.sim.nodes.world import SimDisk, SimWorld
 from tests.cluster.node.single import Single
 
 

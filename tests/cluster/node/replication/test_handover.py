@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 
 from starling.protocol.resp.types import ErrorReply
-from starling.tools.sim.cluster import PORT, SimCluster, SimHost
+from starling.tools.sim.nodes.cluster import PORT, SimCluster, SimHost
 
 KEY = "b"
 """Its slot is 3300: the first of three primaries owns it."""

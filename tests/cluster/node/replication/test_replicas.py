@@ -8,8 +8,8 @@ from starling.cluster.node.server import Node
 from starling.cluster.store.keyspace import Keyspace
 from starling.protocol.resp.pieces import encode_command
 from starling.protocol.resp.types import ErrorReply
-from starling.tools.sim.cluster import PORT, SimCluster, SimHost
-from starling.tools.sim.network import SimLink
+from starling.tools.sim.nodes.cluster import PORT, SimCluster, SimHost
+from starling.tools.sim.nodes.network import SimLink
 from tests.cluster.engine.test_write_acks import Raw
 from tests.cluster.node.single import Single
 

@@ -7,8 +7,8 @@ from collections.abc import Callable
 from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.types import ErrorReply, Reply
 from starling.tools.sim.clock import Event
-from starling.tools.sim.cluster import PORT, SimCluster, SimHost
-from starling.tools.sim.world import SimDisk, SimWorld
+from starling.tools.sim.nodes.cluster import PORT, SimCluster, SimHost
+from starling.tools.sim.nodes.world import SimDisk, SimWorld
 from tests.cluster.node.single import PORT as SINGLE_PORT
 from tests.cluster.node.single import Single
 

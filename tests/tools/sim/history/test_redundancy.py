@@ -2,9 +2,9 @@
 
 import pytest
 
-from starling.tools.sim.cluster import SimCluster
 from starling.tools.sim.history.redundancy import is_redundant
 from starling.tools.sim.history.state import RunState
+from starling.tools.sim.nodes.cluster import SimCluster
 
 
 @pytest.fixture

@@ -1,0 +1,55 @@
+"""The real admin client runs on simulated sockets and simulated time."""
+
+import socket
+import time
+
+import pytest
+
+from starling.tools.admin import client, waiting
+from starling.tools.admin.client import Client, UnreachableError
+from starling.tools.sim.nodes.cluster import PORT, SimCluster
+from starling.tools.sim.nodes.process import SimProcess
+
+NODE = ("10.0.0.1", PORT)
+
+
+@pytest.fixture
+def cluster():
+    return SimCluster(1, 1, cluster_enabled="no")
+
+
+def test_a_client_talks_to_a_node_and_the_real_modules_are_back_afterwards(cluster):
+    replies = []
+    process = SimProcess(cluster, "10.9.9.8", lambda _: replies.append(Client(NODE).call("INCR", "k")))
+    cluster.simulation.run_for(100)
+    assert (replies, process.alive) == ([1], False)
+    assert (client.socket, waiting.time) == (socket, time)
+
+
+def test_timeouts_pass_in_simulated_time(cluster):
+    def body(_process):
+        with pytest.raises(UnreachableError, match="does not answer"):
+            Client(NODE, timeout_s=30).call("BLPOP", "k", 0)
+        with pytest.raises(waiting.InVainError):
+            waiting.wait_until("nothing", lambda: "never", 10)
+
+    begun_ms = cluster.simulation.now_ms
+    process = SimProcess(cluster, "10.9.9.8", body)
+    cluster.until(lambda: not process.alive, 60_000)
+    assert (cluster.simulation.now_ms - begun_ms) // 1000 == 40
+
+
+def test_a_killed_process_sends_nothing_more(cluster):
+    def body(process):
+        connection = Client(NODE)
+        try:
+            connection.call("SET", "k", "before")
+            process.sleep(1)
+        finally:
+            connection.call("SET", "k", "cleanup")
+
+    process = SimProcess(cluster, "10.9.9.8", body)
+    cluster.simulation.run_for(100)
+    process.kill()
+    cluster.simulation.run_for(2000)
+    assert cluster.get("k") == b"before"

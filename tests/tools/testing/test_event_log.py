@@ -1,0 +1,51 @@
+from __future__ import annotations
+
+import time
+from pathlib import Path
+
+from starling.tools.admin.story import Sighting
+from starling.tools.testing.event_log import Journal
+
+OLD = "7:M 01 Feb 2026 10:00:00.000 * Cluster state changed: fail\n"
+NEW = """7:M 01 Mar 2026 10:00:02.000 * Cluster state changed: ok
+7:M 01 Mar 2026 10:00:02.500 - Accepted 127.0.0.1:4711
+"""
+
+
+def test_lines_of_all_nodes_by_time_since_the_test_began(tmp_path: Path) -> None:
+    journal = Journal()
+    logs = [tmp_path / port / "node.log" for port in ("7000", "7001")]
+    for log in logs:
+        log.parent.mkdir()
+        log.write_text(OLD)
+        journal.follow(log)
+    assert len(journal.text().splitlines()) == 2
+    journal.begin()
+    assert journal.text() == ""
+    for log, text in zip(logs, (NEW, NEW.replace(":02.000", ":01.000")), strict=True):
+        log.write_text(OLD + text)
+    journal.note("kill 7000")
+    lines = journal.text().splitlines()
+    assert lines[:2] == [
+        "10:00:01.000 7001: Cluster state changed: ok",
+        "10:00:02.000 7000: Cluster state changed: ok",
+    ]
+    assert lines[2].endswith(" test: kill 7000")
+
+
+def test_what_the_nodes_tell_since_the_test_began() -> None:
+    journal = Journal()
+    journal.note("kill 7001")
+    old_ms = int(time.time() * 1000) - 1000
+    journal.begin()
+    journal.note("kill 7000")
+    new_ms = int(time.time() * 1000) + 1000
+    told = [
+        Sighting("b", 1, {"event": "promoted", "node": "b", "time": old_ms, "epoch": 1}),
+        # One that was restarted hears only now of what was before.
+        Sighting("a", 1, {"event": "promoted", "node": "b", "time": new_ms, "epoch": 1}),
+        Sighting("b", 2, {"event": "fail", "node": "a", "time": new_ms, "epoch": 1}),
+        Sighting("c", 2, {"event": "fail", "node": "a", "time": new_ms, "epoch": 1}),
+    ]
+    lines = journal.story(told, {"a": "7000"}).splitlines()
+    assert [line[12:] for line in lines[1:]] == ["         test: kill 7000", "      2  7000 is FAIL"]

@@ -1,0 +1,85 @@
+from __future__ import annotations
+
+import json
+import shutil
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+from redis.cluster import RedisCluster
+
+from starling.tools.admin.client import OPEN, AdminError
+from starling.tools.cli import main
+from starling.tools.play.play import ClusterPlay
+from starling.tools.testing.existing import find_cluster
+from starling.tools.up.local import HOST, Layout, LocalCluster
+from starling.tools.up.ports import free_port
+
+pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("testing")]
+
+
+@pytest.fixture
+def local(tmp_path: Path) -> Iterator[LocalCluster]:
+    layout = Layout(free_port(6), primaries=3, replicas=1, options={"cluster-node-timeout": "1000"})
+    cluster = LocalCluster(tmp_path, layout)
+    cluster.up()
+    yield cluster
+    cluster.down()
+
+
+def test_a_cluster_is_played_with_and_left_as_it_was(local: LocalCluster) -> None:
+    where = HOST, local.layout.port
+    pids = [place.pid() for place in local.places]
+    cluster = find_cluster(where, OPEN)
+    with ClusterPlay(cluster, []) as play:
+        assert {"kill", "move-slots"} <= {action["name"] for action in play.describe()["actions"]}
+        with pytest.raises(AdminError, match="there is no action 'partition'"):
+            play.act("partition", {"nodes": f"{HOST}:{where[1]}"})
+        play.act("kill", {"node": f"{HOST}:{where[1]}"})
+        play.act("pause", {"node": f"{HOST}:{where[1] + 1}"})
+        assert play.state()["faults"] == [f"{where[1]} is dead", f"{where[1] + 1} is paused"]
+        assert "resume" in play.state()["offers"][f"{HOST}:{where[1] + 1}"]
+        assert local.places[0].pid() is None
+    assert [place.pid() for place in local.places][1:] == pids[1:]
+    assert local.places[0].pid() not in (None, pids[0])
+    assert [node.admin.call("DBSIZE") for node in cluster.nodes] == [0] * 6
+    cluster.close()
+    local.down()
+
+
+def test_clusters_that_could_not_be_healed(local: LocalCluster, monkeypatch: pytest.MonkeyPatch) -> None:
+    where = HOST, local.layout.port
+    with monkeypatch.context() as patched:
+        patched.setattr(
+            "shutil.which", lambda _: None
+        )  # redis-server has another title than its command line
+        with pytest.raises(AdminError, match="could not be started again"):
+            find_cluster(where, OPEN)
+    cluster = find_cluster(where, OPEN)
+    cluster.nodes[5].kill()
+    cluster.close()
+    with pytest.raises(AdminError, match="the cluster is not whole: "):
+        find_cluster(where, OPEN)
+
+
+def test_chaos_leaves_a_cluster_whole_with_its_own_keys_and_no_others(
+    local: LocalCluster, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    where, keys = f"{HOST}:{local.layout.port}", {b"a", b"b", b"c"}
+    with RedisCluster(HOST, local.layout.port) as client:
+        for key in keys:
+            client.set(key, "v")
+    assert main(["chaos", where]) == 1
+    assert "--scenario FILE or --random" in capsys.readouterr().err
+    main(["chaos", where, "--random", "--seed", "1", "--minutes", "0", "--json"])
+    report = json.loads(capsys.readouterr().out)
+    assert (len(report["failovers"]), report["failure"]) == (1, "")
+    scenario = tmp_path / "ends-early.txt"
+    scenario.write_text("kill primary-of a\npause primary-of b\ndelay 5\n")
+    assert main(["chaos", where, "--scenario", str(scenario), "--json"]) == 1
+    report = json.loads(capsys.readouterr().out)
+    shutil.rmtree(report["logs"])
+    assert "only in a cluster that was started for this" in report["failure"]
+    assert all(place.pid() for place in local.places)
+    with RedisCluster(HOST, local.layout.port) as client:
+        assert set(client.scan_iter()) == keys

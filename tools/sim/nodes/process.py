@@ -1,0 +1,180 @@
+"""Runs blocking client code, such as the real admin tools, as a process of the simulation.
+
+The code runs in a greenlet. While it does, the `socket` and `time` modules that tools.admin sees are replaced
+by simulated ones, whose blocking calls switch back to the simulation.
+"""
+
+from __future__ import annotations
+
+import socket
+import sys
+from collections.abc import Callable
+from functools import cache, partial
+from types import ModuleType, SimpleNamespace
+
+from greenlet import getcurrent, greenlet
+
+from starling.cluster.node.world import Link
+from starling.tools.admin.client import Address
+from starling.tools.sim.nodes.cluster import SimCluster
+from starling.tools.sim.nodes.network import SimLink
+
+Tap = Callable[[str, bytes], None]
+"""Called with a node's host and the bytes that are about to be sent to it, or have come from it."""
+
+
+class Killed(BaseException):
+    """Unwinds the code of a killed process."""
+
+
+class SimProcess:
+    """One process on a client host; a Place of the network. `body` starts with the simulation's next event,
+    and what it raises leaves Simulation.step()."""
+
+    def __init__(self, cluster: SimCluster, host: str, body: Callable[[SimProcess], None]) -> None:
+        self.host = host
+        self.links: list[SimLink] = []
+        self.alive = True
+        self.network = cluster.network
+        self.before_send: Tap | None = None
+        self.after_receive: Tap | None = None
+        self._simulation = simulation = cluster.simulation
+        self._greenlet = greenlet(partial(self._main, body))
+        self._stand_ins = {
+            "time": SimpleNamespace(
+                monotonic=lambda: simulation.now_us / 1e6, thread_time=lambda: 0.0, sleep=self.sleep
+            ),
+            "socket": SimpleNamespace(
+                **vars(socket)
+                | {"create_connection": partial(SimSocket, self), "getaddrinfo": _numeric_address}
+            ),
+        }
+        simulation.at(simulation.now_us, host, "start", self.wake)
+
+    def _main(self, body: Callable[[SimProcess], None]) -> None:
+        try:
+            body(self)
+        except Killed:
+            if self.alive:
+                raise RuntimeError("a process has used the socket of one that has ended") from None
+        finally:
+            self._end()
+
+    def _end(self) -> None:
+        self.alive = False
+        for link in self.links:
+            link.owner_died()
+
+    def kill(self) -> None:
+        """kill -9: its connections close, and its cleanup code can send nothing."""
+        self._end()
+        if getcurrent() is self._greenlet:
+            raise Killed
+        self.wake()
+
+    def run(self, action: Callable[[], None]) -> None:
+        if self.alive:
+            action()
+
+    def wake(self) -> None:
+        """Runs the process until it blocks again."""
+        if self._greenlet.dead:
+            return
+        self._greenlet.parent = getcurrent()
+        replaced = [(module, name, getattr(module, name)) for module, name in _imports(len(sys.modules))]
+        for module, name, _ in replaced:
+            setattr(module, name, self._stand_ins[name])
+        try:
+            self._greenlet.switch()
+        finally:
+            for module, name, original in replaced:
+                setattr(module, name, original)
+
+    def wait(self, is_ready: Callable[[], bool], timeout_s: float) -> bool:
+        """Blocks until `is_ready`, which is looked at after each wake(); False after the timeout."""
+        simulation = self._simulation
+        end_us = simulation.now_us + int(timeout_s * 1e6)
+        timer = simulation.at(end_us, self.host, "timeout", self.wake)
+        while self.alive and not is_ready() and simulation.now_us < end_us:
+            self._greenlet.parent.switch()
+        timer.cancel()
+        if not self.alive:
+            raise Killed
+        return is_ready()
+
+    def sleep(self, duration_s: float) -> None:
+        """Blocks for so long."""
+        self.wait(lambda: False, duration_s)
+
+
+class SimSocket:
+    """What tools.admin.client uses of a connected socket; an Endpoint of the network."""
+
+    def __init__(self, process: SimProcess, address: Address, timeout: float) -> None:
+        """Connects. Raises ConnectionRefusedError, also after a timeout: nothing was sent either way."""
+        self._process = process
+        self._address = address
+        self._timeout_s = timeout
+        self._link: Link | None = None
+        self._data = b""
+        self._is_closed = False
+        if not process.alive:
+            raise Killed
+        process.network.connect(process, address, self, int(timeout * 1000))
+        if not process.wait(lambda: self._link is not None or self._is_closed, timeout) or self._link is None:
+            self.close()
+            raise ConnectionRefusedError("no connection")
+
+    def settimeout(self, timeout_s: float) -> None:
+        self._timeout_s = timeout_s
+
+    def setsockopt(self, *_option: int) -> None:
+        """The simulated network has no options."""
+
+    def sendall(self, data: bytes) -> None:
+        process = self._process
+        if process.alive and process.before_send is not None:
+            process.before_send(self._address[0], data)
+        if not process.alive:
+            raise Killed
+        assert self._link is not None
+        self._link.write(data)
+
+    def recv(self, _size: int) -> bytes:
+        if not self._process.wait(lambda: bool(self._data) or self._is_closed, self._timeout_s):
+            raise TimeoutError
+        data, self._data = self._data, b""
+        if self._process.after_receive is not None:
+            self._process.after_receive(self._address[0], data)
+        return data
+
+    def close(self) -> None:
+        self._is_closed = True
+        if self._link is not None:
+            self._link.close()
+
+    def connected(self, link: Link) -> None:
+        self._link = link
+        if self._is_closed:
+            link.close()
+        self._process.wake()
+
+    def received(self, data: bytes) -> None:
+        self._data += data
+        self._process.wake()
+
+    def closed(self, _reason: str) -> None:
+        self._is_closed = True
+        self._process.wake()
+
+
+def _numeric_address(host: str, port: int, **_hints: int) -> list[tuple[Address]]:
+    """getaddrinfo: simulated hosts have no names."""
+    return [((host, port),)]
+
+
+@cache
+def _imports(_modules_loaded: int) -> list[tuple[ModuleType, str]]:
+    """Where tools.admin has imported `socket` or `time`. The argument invalidates the cache."""
+    admin = [module for name, module in sys.modules.items() if name.startswith("starling.tools.admin.")]
+    return [(module, name) for module in admin for name in ("socket", "time") if hasattr(module, name)]

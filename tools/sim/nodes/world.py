@@ -1,0 +1,422 @@
+"""The simulated World: what cluster.node.world promises, on virtual time, a simulated network and a simulated
+disk (tools.sim.disk).
+"""
+
+from __future__ import annotations
+
+import errno
+import random
+from collections import deque
+from collections.abc import Callable, Iterable
+from typing import NoReturn
+
+from starling.cluster.node.errors import RESOURCE_ERRORS, error_text
+from starling.cluster.node.world import STOPPED, ChildAccount, Endpoint, Guests, Link, PortKind
+from starling.cluster.server.context import Usage
+from starling.cluster.server.gauge import Allocated
+from starling.cluster.spec.options import Options
+from starling.tools.sim.clock import Event, Simulation
+from starling.tools.sim.nodes.disk import SimAppendFile, SimDisk, SimFiles
+from starling.tools.sim.nodes.injection import is_injected
+from starling.tools.sim.nodes.network import Network, SimLink
+
+_WILDCARDS = ("*", "0.0.0.0")
+_CHUNK_BYTES = 1 << 16
+_FORK_CHUNK_US = 1000
+_FAILED_CONNECT_US = 100
+
+__all__ = ["NOTHING", "ProcessEnded", "SimAppendFile", "SimChild", "SimDisk", "SimWorld"]
+
+NOTHING = Allocated(0, 0)
+"""Many nodes share this process, so none can tell what is its own; and no run may depend on it."""
+
+
+class SimListener:
+    """A listening port, or a bound datagram port."""
+
+    def __init__(self, forget: Callable[[], None], port: int) -> None:
+        self._forget = forget
+        self.port = port
+
+    def close(self) -> None:
+        self._forget()
+
+
+class SimDatagrams(SimListener):
+    """A bound datagram port."""
+
+    def __init__(self, world: SimWorld, host: str, port: int, forget: Callable[[], None]) -> None:
+        super().__init__(forget, port)
+        self._world = world
+        self._host = host
+
+    def send(self, data: bytes, host: str, port: int) -> None:
+        if not self._world.errors.reason("datagram.send"):
+            self._world.network.send_datagram(data, (self._host, self.port), (host, port))
+
+
+class _GuardedEndpoint:
+    """Aborts the connection if its endpoint raises or a read fails, as the real World does."""
+
+    def __init__(self, world: SimWorld, endpoint: Endpoint) -> None:
+        self._world = world
+        self._endpoint = endpoint
+        self._link: Link
+        self._has_failed = False
+
+    def connected(self, link: Link) -> None:
+        self._link = link
+        try:
+            self._endpoint.connected(link)
+        except Exception as error:
+            self._fail(error)
+
+    def received(self, data: bytes) -> None:
+        if self._has_failed or self._world.errors.reason("link.read"):
+            self._abort()
+            return
+        try:
+            self._endpoint.received(data)
+        except Exception as error:
+            self._fail(error)
+
+    def closed(self, reason: str) -> None:
+        self._endpoint.closed(reason)
+
+    def _fail(self, error: Exception) -> None:
+        self._world.report_error("a connection", error)
+        self._abort()
+
+    def _abort(self) -> None:
+        if not self._has_failed:
+            self._has_failed = True
+            self._link.abort()
+
+
+class _Unaccepted:
+    """A connection for which accept() failed: it is closed, and the node never sees it."""
+
+    def connected(self, link: Link) -> None:
+        link.abort()
+
+    def received(self, _data: bytes) -> None:
+        """Discarded."""
+
+    def closed(self, _reason: str) -> None:
+        """Nobody to notify."""
+
+
+class SimChild:
+    """A forked child: the copy of memory is made by running it to its end at once."""
+
+    pid = 2
+
+    def __init__(
+        self,
+        world: SimWorld,
+        chunks: list[bytes],
+        chunk: Callable[[bytes], None],
+        done: Callable[[str], None],
+        *,
+        writes_file: bool = False,
+    ) -> None:
+        """With `writes_file`, `chunk` stands for the child's own write, whose failure only `done` hears."""
+        self._world = world
+        self._writes_file = writes_file
+        self._chunks = deque(chunks)
+        self._chunk = chunk
+        self._done = done
+        self._paused = False
+        self._failure = ""
+        self._plan()
+
+    def pause_reading(self) -> None:
+        self._paused = True
+
+    def resume_reading(self) -> None:
+        if self._paused:
+            self._paused = False
+            self._plan()
+
+    def kill(self) -> None:
+        self._chunks.clear()
+        self._failure = STOPPED
+
+    def _plan(self) -> None:
+        self._world.later(_FORK_CHUNK_US, "child", self._turn)
+
+    def _turn(self) -> None:
+        if self._paused:
+            return
+        if not self._chunks:
+            self._done(self._failure)
+            return
+        try:
+            self._failure = self._world.errors.reason("child")
+            if not self._failure:
+                self._chunk(self._chunks.popleft())
+        except Exception as error:
+            self._failure = error_text(error)
+            if not (self._writes_file and isinstance(error, RESOURCE_ERRORS)):
+                self._world.report_error("a child's output", error)
+        if self._failure:
+            self._chunks.clear()
+        self._plan()
+
+
+class ProcessEnded(BaseException):
+    """Leaves the code of a process that has ended itself."""
+
+
+class SimWorld:
+    """One process on one host. `kill`, `pause` and `resume` are what a fault injector does to it."""
+
+    pid = 1
+    keepalive_s = 0
+    source_host = ""
+
+    def __init__(self, simulation: Simulation, network: Network, host: str, disk: SimDisk, run: int) -> None:
+        """`run` counts the processes that this host has had: each has its own randomness."""
+        self.simulation = simulation
+        self.network = network
+        self.host = host
+        self.links: list[SimLink] = []
+        self.random = random.Random(f"{simulation.seed} {host} {run}")
+        self.files = SimFiles(simulation, host, disk)
+        self.errors = disk.errors
+        self.on_error: Callable[[str, Exception], None] = lambda _where, _error: None
+        self.on_rejected: Callable[[PortKind], bytes] = lambda _kind: b""
+        self.exit_code: int | None = None
+        self.lines: list[str] = []
+        self._disk = disk
+        disk.power_fails = self._lose_power
+        self._paused = False
+        self._held: deque[Callable[[], None]] = deque()
+
+    @property
+    def alive(self) -> bool:
+        """Whether the process is still there."""
+        return self.exit_code is None
+
+    # the fault injector's side
+
+    def kill(self) -> None:
+        """kill -9: nothing more runs, and the system closes its ports and streams."""
+        self._end(137)
+
+    def _lose_power(self) -> None:
+        self._end(137)
+        raise ProcessEnded
+
+    def pause(self) -> None:
+        """SIGSTOP: what arrives waits."""
+        self._paused = True
+
+    def resume(self) -> None:
+        """SIGCONT: all that has waited happens now, in order."""
+        self._paused = False
+        while self._held and not self._paused:
+            self.run(self._held.popleft())
+
+    def run(self, action: Callable[[], None]) -> None:
+        """Runs code of this process now; later when it is paused, never when it is dead."""
+        if not self.alive:
+            return
+        if self._paused:
+            self._held.append(action)
+            return
+        try:
+            action()
+        except ProcessEnded:
+            pass
+        except Exception as error:
+            self.report_error("a callback", error)
+
+    def later(self, delay_us: int, what: str, action: Callable[[], None]) -> Event:
+        """Runs code of this process in a while."""
+        return self.simulation.at(
+            self.simulation.now_us + delay_us, self.host, what, lambda: self.run(action)
+        )
+
+    def _end(self, exit_code: int) -> None:
+        if not self.alive:
+            return
+        self.exit_code = exit_code
+        self.network.drop_process(self)
+        self._disk.locks.clear()
+        for link in list(self.links):
+            link.owner_died()
+
+    # the World
+
+    def report_error(self, where: str, error: Exception) -> None:
+        if not is_injected(error):
+            raise error
+        self.on_error(where, error)
+
+    def allow_descriptors(self, count: int) -> int:
+        return count
+
+    def now_ms(self) -> int:
+        return self.simulation.now_ms
+
+    def unix_ms(self) -> int:
+        return self.simulation.now_ms
+
+    def unix_us(self) -> int:
+        return self.simulation.now_us
+
+    def stopwatch_ns(self) -> int:
+        return self.simulation.now_us * 1000
+
+    def secret(self, size_bytes: int) -> bytes:
+        return self.random.randbytes(size_bytes)
+
+    def call_at(self, when_ms: int, callback: Callable[[], None]) -> Event:
+        return self.later(max(0, when_ms * 1000 - self.simulation.now_us), "timer", callback)
+
+    def use_tls(self, options: Options) -> None:
+        """Nobody listens in on a simulated network."""
+
+    def listen(
+        self,
+        host: str,
+        port: int,
+        accept: Callable[[], Endpoint],
+        *,
+        backlog: int = 511,
+        tls: Guests | None = None,
+        kind: PortKind = "bus",
+    ) -> SimListener:
+        del backlog, tls, kind
+        self.errors.check("listen")
+
+        def guarded() -> Endpoint:
+            return _Unaccepted() if self.errors.reason("accept") else _GuardedEndpoint(self, accept())
+
+        return SimListener(self.network.bind_stream(self, self._own(host), port, guarded), port)
+
+    def around_reads(self, before: Callable[[], None], after: Callable[[], None]) -> None:
+        """Connections are read from one at a time."""
+
+    def listen_unix(self, path: str, mode: int, accept: Callable[[], Endpoint]) -> SimListener:
+        del mode, accept
+        raise OSError(errno.EOPNOTSUPP, "Operation not supported", path)
+
+    def connect(
+        self,
+        host: str,
+        port: int,
+        endpoint: Endpoint,
+        *,
+        timeout_ms: int = 5000,
+        stall_ms: int = 0,
+        by_tls: bool = False,
+    ) -> None:
+        del by_tls
+        if failure := self.errors.reason("connect"):
+            self.later(_FAILED_CONNECT_US, "connect failed", lambda: endpoint.closed(failure))
+        else:
+            self.network.connect(self, (host, port), _GuardedEndpoint(self, endpoint), timeout_ms, stall_ms)
+
+    def read_soon(self, _link: Link, /) -> bytes:
+        """Nothing comes while a node is at work: its work takes no time here."""
+        return b""
+
+    def address_towards(self, _host: str, /) -> str:
+        return "" if self.errors.reason("address_towards") else self.host
+
+    def resolve(self, name: str, done: Callable[[tuple[str, ...]], None]) -> None:
+        host = None if self.errors.reason("resolve") else self.network.names.get(name)
+        self.call_at(self.now_ms(), lambda: done((host,) if host is not None else ()))
+
+    def datagram(self, host: str, port: int, received: Callable[[bytes, str, int], None]) -> SimDatagrams:
+        self.errors.check("datagram")
+        own = self._own(host)
+        forget = self.network.bind_datagrams(self, own, port, received)
+        return SimDatagrams(self, own, port, forget)
+
+    def _own(self, host: str) -> str:
+        if host in _WILDCARDS:
+            return self.host
+        if host != self.host:
+            raise OSError(errno.EADDRNOTAVAIL, "Cannot assign requested address")
+        return host
+
+    def fork_stream(
+        self,
+        produce: Callable[[], Iterable[bytes]],
+        chunk: Callable[[bytes], None],
+        done: Callable[[str], None],
+        account: ChildAccount | None = None,
+    ) -> SimChild:
+        self.errors.check("fork_stream")
+        data = _produced(produce, account)
+        chunks = [data[at : at + _CHUNK_BYTES] for at in range(0, len(data), _CHUNK_BYTES)]
+        return SimChild(self, chunks, chunk, done)
+
+    def fork_save(
+        self,
+        name: str,
+        produce: Callable[[], Iterable[bytes]],
+        done: Callable[[str], None],
+        account: ChildAccount | None = None,
+    ) -> SimChild:
+        self.errors.check("fork_save")
+        data = _produced(produce, account)
+        return SimChild(
+            self, [data], lambda chunk: self.files.write_atomically(name, chunk), done, writes_file=True
+        )
+
+    def open_append(self, name: str) -> SimAppendFile:
+        return SimAppendFile(self.later, self._disk, name)
+
+    def log(self, line: str) -> None:
+        self.simulation.note(self.host, line)
+        self.lines.append(line)
+
+    def watch_loop(self, period_ms: int) -> None:
+        """Code takes no time here."""
+
+    def stall(self, duration_us: int) -> None:
+        self.pause()
+        self.simulation.at(self.simulation.now_us + duration_us, self.host, "awake", self.resume)
+
+    def usage(self) -> Usage:
+        self.errors.check("usage")
+        return Usage(0, 0, 0, 0.0, 0.0, 0.0, 0.0, 0, 0)
+
+    def set_oom_score(self, own: int, childs: int, *, is_relative: bool) -> None:
+        """There is no OOM killer here."""
+        del own, childs, is_relative
+        self.errors.check("set_oom_score")
+
+    def restore_oom_score(self) -> None:
+        """As it was."""
+
+    def forget_forks(self) -> None:
+        """usage() has none."""
+
+    def allocated(self, *, anew: bool = False) -> Allocated:
+        del anew
+        self.errors.check("allocated")
+        return NOTHING
+
+    def release_memory(self) -> None:
+        pass
+
+    def stop(self, exit_code: int) -> None:
+        # The streams close after what has been written is delivered, so the process ends behind that.
+        self.later(1_000, "exit", lambda: self._end(exit_code))
+
+    def abort(self, exit_code: int) -> NoReturn:
+        self._end(exit_code)
+        raise ProcessEnded
+
+
+def _produced(produce: Callable[[], Iterable[bytes]], account: ChildAccount | None) -> bytes:
+    """All chunks at once, as code takes no time here; the child has a copy of everything and copies none."""
+    data = b"".join(produce())
+    if account is not None:
+        account.told(account.keys_done, 0)
+    return data
