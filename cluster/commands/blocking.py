@@ -91,7 +91,7 @@ def wait_for(
     server.waiters.add(
         Waiter(ctx.session, ctx.db.index, tuple(keys), _null_array, attempt, kind, deadline_ms, wants_new)
     )
-    server.listen()
+    server.update_keyspace_hooks()
     return LATER
 
 

@@ -1,6 +1,7 @@
 cimport cython
 
-from starling.cluster.server.context cimport Context, Server
+from starling.cluster.server.context cimport Context
+from starling.cluster.server.server cimport Server
 from starling.cluster.session.session cimport Session
 
 

@@ -8,7 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from starling.cluster.server.context import Context, Server
+from starling.cluster.server.context import Context
+from starling.cluster.server.server import Server
 from starling.cluster.session.session import Kind, Session
 from starling.protocol.resp.types import ErrorReply, Reply
 

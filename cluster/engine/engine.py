@@ -13,22 +13,23 @@ from functools import partial
 
 from starling.cluster.core.core import Core
 from starling.cluster.engine.applier import Applier
+from starling.cluster.engine.checks import GATES, UNQUEUED, Request, may_run_together
+from starling.cluster.engine.command_table import NO_KEYS, CommandEntry, CommandTable
+from starling.cluster.engine.cron import EngineCron
 from starling.cluster.engine.durations import note_duration
-from starling.cluster.engine.entries import NO_KEYS, Entry, Table
-from starling.cluster.engine.expired import tell_of_ends
-from starling.cluster.engine.gates import GATES, UNQUEUED, Request, may_run_together
+from starling.cluster.engine.eviction import Eviction
+from starling.cluster.engine.expiry import tell_of_ends
 from starling.cluster.engine.invoke import invoke
 from starling.cluster.engine.library_commands import record_effects
+from starling.cluster.engine.no_touch import restore, uses
 from starling.cluster.engine.propagate import ALL, Propagation
-from starling.cluster.engine.room import Room
 from starling.cluster.engine.scripts import ScriptCalls
 from starling.cluster.engine.unblocking import Unblocker
 from starling.cluster.engine.unknown import unknown_command, unknown_subcommand
-from starling.cluster.engine.untouched import restore, uses
-from starling.cluster.engine.upkeep import Upkeep
-from starling.cluster.server.context import Context, Server
-from starling.cluster.server.denied import denied_in_exec
+from starling.cluster.server.acl_errors import denied_in_exec
+from starling.cluster.server.context import Context
 from starling.cluster.server.redaction import redacted
+from starling.cluster.server.server import Server
 from starling.cluster.session.session import Session, TrackingMode
 from starling.cluster.session.waiters import Waiter
 from starling.cluster.spec.command import CommandSpec
@@ -52,16 +53,16 @@ class Engine:
         self._replication = server.replication
         self._core = server.core
         self._serving_slots = server.core.serving if server.core is not None else None
-        self._propagation = Propagation(server.replication, server.journal, self._exit_unpropagated)
-        self._table = Table(
+        self._propagation = Propagation(server.replication, server.aof_buffer, self._exit_unpropagated)
+        self._table = CommandTable(
             server.statistics, server.options.rename_command, partial(record_effects, self._propagation)
         )
         self._hot = self._table.hot
         self._applier = Applier(server, self._applied)
         self._replayer = Applier(server, self._replayed)
-        self._room = Room(server, self._propagation)
-        server.make_room = self._room.make
-        self._upkeep = Upkeep(server, self._room, self._propagation)
+        self._room = Eviction(server, self._propagation)
+        server.perform_evictions = self._room.make
+        self._cron = EngineCron(server, self._room, self._propagation)
         self._waiters = server.waiters
         self._unblocker = Unblocker(server, self._attempt)
         self._script_calls = ScriptCalls(
@@ -71,7 +72,7 @@ class Engine:
             self._call_scripted,
             self._halt,
             self._resume,
-            self.retry_parked,
+            self.retry_postponed,
         )
         self.run_script = self._script_calls.run
         self.when_idle = self._script_calls.when_idle
@@ -106,7 +107,7 @@ class Engine:
         session = Session(self._new_id(), address, local_address, deliver, close, server.clock.now_ms)
         session.last_interaction_ms = session.created_ms
         session.context = Context(server, session)
-        server.greet(session)
+        server.authenticate_as_default(session)
         server.sessions[session.id] = session
         server.statistics.connections += 1
         return session
@@ -143,7 +144,7 @@ class Engine:
     def _served(self) -> Session | None:
         return self._serving.context.client if self._serving is not None and self._depth else None
 
-    def hang_up(self, session: Session) -> None:
+    def close_client(self, session: Session) -> None:
         """Closes a client; the one being served after its reply."""
         if session is self._serving and self._depth:
             session.close_after_reply = True
@@ -161,8 +162,8 @@ class Engine:
         server = self._server
         if (
             entry is None
-            or not session.plain
-            or not (server.calm or (server.lets_read and entry.only_reads))
+            or not session.fast_path_allowed
+            or not (server.fast_path_allowed or (server.read_fast_path_allowed and entry.only_reads))
             or server.in_transfer
             or not (self._replication.primary is None or (entry.only_reads and self._replication.link_up))
         ):
@@ -170,7 +171,7 @@ class Engine:
         words = len(argv)
         if words != entry.argc_min and (words < entry.argc_min or entry.has_fixed_arity):
             return self._serve_gated(session, argv)
-        rights = session.rights
+        rights = session.restricted_user
         if rights is not None and not rights.allows(entry.spec, argv):
             return self._serve_gated(session, argv)
         if self._serving_slots is not None and entry.is_keyed and not self._is_here(session, entry, argv):
@@ -181,15 +182,15 @@ class Engine:
             if not self._room.make():
                 return self._serve_gated(session, argv)
             if entry.grows:
-                server.gauge.wrote(argv)
+                server.memory.wrote(argv)
         if entry.runs_scripts:
             return self._run_in_turns(session, entry, argv)
         return self._call(session, entry, argv)
 
-    def _serve_in_transaction(self, session: Session, entry: Entry, argv: list[bytes]) -> Reply:
+    def _serve_in_transaction(self, session: Session, entry: CommandEntry, argv: list[bytes]) -> Reply:
         """What comes after MULTI: to be queued, or EXEC, with which all that is queued is weighed."""
         server = self._server
-        is_quiet = server.calm and not server.near_limit and self._replication.primary is None
+        is_quiet = server.fast_path_allowed and not server.near_limit and self._replication.primary is None
         if is_quiet and entry.name == "exec" and may_run_together(self._queued(session), self._serving_slots):
             return self._call(session, entry, argv)
         if not is_quiet or entry.name in UNQUEUED or "no_multi" in entry.flags:
@@ -199,7 +200,7 @@ class Engine:
         session.enqueue(argv)
         return QUEUED
 
-    def _is_here(self, session: Session, entry: Entry, argv: list[bytes]) -> bool:
+    def _is_here(self, session: Session, entry: CommandEntry, argv: list[bytes]) -> bool:
         """Whether the keys of a request, if it has any, are in one slot that this node serves to everyone, to
         those who only read, or to who moves it here: RESTORE-ASKING comes by the thousand then."""
         slot = entry.slot(argv)
@@ -235,7 +236,7 @@ class Engine:
         """Every command under its name on this node."""
         return self._table.specs
 
-    def _call(self, session: Session, entry: Entry, argv: list[bytes]) -> Reply:
+    def _call(self, session: Session, entry: CommandEntry, argv: list[bytes]) -> Reply:
         """Runs a handler, counts, and propagates what it has written."""
         server = self._server
         context: Context = session.context
@@ -253,10 +254,10 @@ class Engine:
             reply = invoke(entry.handler, context, argv, entry.first)
         except CommandError as error:
             reply = error.reply
-            context.instead = None
+            context.rewritten = None
         except Exception:
-            reply = self._server.mistake(argv[0])
-            context.instead = None
+            reply = self._server.internal_error(argv[0])
+            context.rewritten = None
         self.ended_ns = self._clock.stopwatch_ns()
         spent_ns = self.ended_ns - began_ns
         self._depth -= 1
@@ -264,7 +265,7 @@ class Engine:
         stats.calls += 1
         stats.spent_ns += spent_ns
         usec = spent_ns // 1000
-        if usec >= server.ordinary_usec:
+        if usec >= server.slow_threshold_usec:
             note_duration(server, session, entry, argv, usec)
         else:
             stats.count(usec)
@@ -276,18 +277,20 @@ class Engine:
             stats.failed_calls += 1
             server.statistics.count_error(reply)
         if entry.may_replicate and (
-            context.instead is not None
-            or (server.dirty != dirty and (server.journal.is_open or self._replication.backlog is not None))
+            context.rewritten is not None
+            or (
+                server.dirty != dirty and (server.aof_buffer.is_open or self._replication.backlog is not None)
+            )
         ):
             self._wrote(context, argv, entry.targets)
         if not self._depth:
             if self._propagation.pending:
                 self._flush(session)
-            if self._waiters.ready and not server.scripting.is_halted:
+            if self._waiters.ready and not server.scripting.is_suspended:
                 self._unblocker.serve_ready()
         return reply
 
-    def _call_gated(self, session: Session, entry: Entry, argv: list[bytes]) -> Reply:
+    def _call_gated(self, session: Session, entry: CommandEntry, argv: list[bytes]) -> Reply:
         """As _call(), for a client that is not plain: its use of the keys may not count."""
         if not session.no_touch:
             return self._call(session, entry, argv)
@@ -299,12 +302,12 @@ class Engine:
 
     # scripts
 
-    def _run_in_turns(self, session: Session, entry: Entry, argv: list[bytes]) -> Reply:
+    def _run_in_turns(self, session: Session, entry: CommandEntry, argv: list[bytes]) -> Reply:
         """A request that runs scripts may take long, and gives way to the event loop meanwhile."""
         job = partial(self._call_gated, session, entry, argv)
         return self._script_calls.in_turns(job, session)
 
-    def _call_scripted(self, session: Session, entry: Entry, argv: list[bytes]) -> Reply:
+    def _call_scripted(self, session: Session, entry: CommandEntry, argv: list[bytes]) -> Reply:
         """A command that a script calls, for whose client the reply is not."""
         client = self._serving
         reply = self._call_gated(session, entry, argv)
@@ -315,21 +318,21 @@ class Engine:
         """A script gives way, in the middle of its request: what is served until it goes on begins anew."""
         state = (self._depth, self._serving, self._propagation.pending, self._server.clock.now_ms)
         self._depth, self._serving, self._propagation.pending = 0, None, []
-        self._server.scripting.is_halted = True
+        self._server.scripting.is_suspended = True
         self._server.refresh()
         return state
 
     def _resume(self, state: _Halted) -> None:
         """It goes on, at the time at which it began: no key expires in the middle of a script."""
         self._depth, self._serving, self._propagation.pending, self._server.clock.now_ms = state
-        self._server.scripting.is_halted = False
+        self._server.scripting.is_suspended = False
         self._server.refresh()
 
-    def _show(self, session: Session, entry: Entry, argv: list[bytes]) -> None:
+    def _show(self, session: Session, entry: CommandEntry, argv: list[bytes]) -> None:
         """To those who MONITOR: a request when it has been served (a script before what it calls)."""
         self._server.monitors.show(self._server.host.unix_us(), session, redacted(entry.name, argv))
 
-    def _track(self, session: Session, mode: TrackingMode, entry: Entry, argv: list[bytes]) -> None:
+    def _track(self, session: Session, mode: TrackingMode, entry: CommandEntry, argv: list[bytes]) -> None:
         """The keys that this client has just read, it may keep: it is to hear of their changes. As in Redis,
         a script that reads anything has read all keys that it was given, and none else."""
         if "readonly" in entry.flags and not entry.runs_scripts:
@@ -339,9 +342,9 @@ class Engine:
                 entry = self._table.find(argv) or entry
             tracking.remember(session, entry.spec.keys(argv))
             if tracking.exceeds(self._server.options.tracking_table_max_keys):
-                self._server.calm = self._server.lets_read = False
+                self._server.fast_path_allowed = self._server.read_fast_path_allowed = False
         if not self._depth and session.queue is None and not entry.name.startswith("client|"):
-            mode.next_is_excepted = False
+            mode.caching_override = False
 
     def _attempt(self, waiter: Waiter, key: bytes) -> Reply:
         """What a client that waits for a key can have of it now: a request of its own, but it counts as one
@@ -354,12 +357,12 @@ class Engine:
             reply = waiter.attempt(key)
         except CommandError as error:
             reply = error.reply
-            context.instead = None
+            context.rewritten = None
         except Exception:
-            reply = self._server.mistake(context.argv[0])
-            context.instead = None
+            reply = self._server.internal_error(context.argv[0])
+            context.rewritten = None
         self._depth -= 1
-        if self._server.dirty != dirty or context.instead is not None:
+        if self._server.dirty != dirty or context.rewritten is not None:
             self._wrote(context, context.argv, ALL)
             self._flush(waiter.session)
         return reply
@@ -370,7 +373,7 @@ class Engine:
         session.write_offset = self._replication.offset
 
     def _wrote(self, context: Context, argv: list[bytes], targets: int) -> None:
-        commands, context.instead = context.instead, None
+        commands, context.rewritten = context.rewritten, None
         targets = self._propagation.wanted(targets)
         if not targets:
             return
@@ -383,7 +386,7 @@ class Engine:
         """What is true of the reply whatever the request: CLIENT REPLY, and ASKING for one request only, or
         for one transaction."""
         if session.has_invalidations:
-            self._server.tracking.tell_served()
+            self._server.tracking.send_deferred()
         session.skips, session.skips_next = session.skips_next, False
         reply = self._pass_gates(session, argv)
         self.ended_ns = self._clock.stopwatch_ns()
@@ -421,7 +424,7 @@ class Engine:
         if session.queue is not None and "no_multi" in found.flags:
             return self._refuse(session, found, ErrorReply(b"ERR Command not allowed inside a transaction"))
         scripting = self._server.scripting
-        if scripting.is_halted and not scripting.is_long:
+        if scripting.is_suspended and not scripting.is_busy:
             # A redis-server would not even have read the request yet.
             self._parked[session] = argv
             return LATER
@@ -441,11 +444,11 @@ class Engine:
             return self._run_in_turns(session, found, argv)
         return self._call_gated(session, found, argv)
 
-    def _queued(self, session: Session) -> list[tuple[Entry, list[bytes]]]:
+    def _queued(self, session: Session) -> list[tuple[CommandEntry, list[bytes]]]:
         pairs = ((self._table.find(argv), argv) for argv in session.queue or ())
         return [(entry, argv) for entry, argv in pairs if entry is not None]
 
-    def _refuse(self, session: Session, entry: Entry | None, refusal: ErrorReply) -> ErrorReply:
+    def _refuse(self, session: Session, entry: CommandEntry | None, refusal: ErrorReply) -> ErrorReply:
         """Counts a refusal; a transaction that it concerns will not run."""
         if entry is not None:
             entry.stats.rejected_calls += 1
@@ -462,7 +465,7 @@ class Engine:
 
     # parked requests
 
-    def retry_parked(self) -> None:
+    def retry_postponed(self) -> None:
         """Serves what was parked anew: a pause has ended, a key has moved, a slot has another owner."""
         parked, self._parked = self._parked, {}
         for session, argv in parked.items():
@@ -474,14 +477,14 @@ class Engine:
     def retry_soon(self) -> None:
         """The same for whoever is in the middle of a request, with the event loop's next turn."""
         if self._parked:
-            self._server.host.soon(self.retry_parked)
+            self._server.host.soon(self.retry_postponed)
 
     def serving_changed(self) -> None:
         """What this node serves may be more now, or less."""
         core, pubsub = self._core, self._server.pubsub
         if core is not None and pubsub.shard_channel_count:
             pubsub.drop_shard_channels(lambda channel: not _carries(core, key_slot(channel)))
-        self.retry_parked()
+        self.retry_postponed()
 
     def pause_writes(self, until_ms: int) -> None:
         """A manual failover holds writes until this unix time; 0 lets them go."""
@@ -489,7 +492,7 @@ class Engine:
             self._server.pause("failover", until_ms, everything=False)
         else:
             self._server.unpause("failover")
-            self.retry_parked()
+            self.retry_postponed()
 
     def role_changed(self) -> None:
         """We follow another primary now, or none. Parked requests hear of it with the next tick: this may be
@@ -508,7 +511,7 @@ class Engine:
 
     def end_wait(self, waiter: Waiter) -> None:
         """Ends a wait for something else than a key, with the reply that it has for the end of its time."""
-        self._unblocker.end(waiter, waiter.nothing())
+        self._unblocker.end(waiter, waiter.timeout_reply())
 
     # what does not come from clients
 
@@ -544,8 +547,8 @@ class Engine:
         except CommandError as error:
             reply = error.reply
         except Exception:
-            reply = self._server.mistake(argv[0])
-        context.instead = None
+            reply = self._server.internal_error(argv[0])
+        context.rewritten = None
         return reply
 
     @property
@@ -581,17 +584,17 @@ class Engine:
         server = self._server
         server.save_failed = self._save_failed()
         server.refresh()
-        if server.scripting.is_halted:
+        if server.scripting.is_suspended:
             self._script_calls.tick()
             return
         # Each step runs even if an earlier one raises. ExitStack calls them from the last to the first.
         with ExitStack() as steps:
             steps.callback(server.statistics.sample, server.clock.now_ms)
             steps.callback(self._tick_waiters)
-            steps.callback(self._upkeep.tick)
+            steps.callback(self._cron.tick)
             steps.callback(server.tracking.shrink, server.options.tracking_table_max_keys)
             if self._parked:
-                self.retry_parked()
+                self.retry_postponed()
 
     def _tick_waiters(self) -> None:
         """Behind active expiry, and behind whatever the node itself has changed."""

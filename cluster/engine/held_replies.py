@@ -15,7 +15,7 @@ READ_REFUSAL = (
 
 
 @dataclass(slots=True)
-class Need:
+class AckRequirement:
     """What has to be before a reply may leave: so much of the stream is with those in sync, and nobody else
     acknowledged writes before `asked_ms` (the World's clock). At `until_ms` the client is refused instead."""
 
@@ -33,10 +33,10 @@ class HeldReplies:
     __slots__ = ("_queue", "size_bytes")
 
     def __init__(self) -> None:
-        self._queue: deque[tuple[bytes | bytearray, Need | None]] = deque()
+        self._queue: deque[tuple[bytes | bytearray, AckRequirement | None]] = deque()
         self.size_bytes = 0
 
-    def add(self, data: bytes | bytearray, need: Need | None) -> None:
+    def add(self, data: bytes | bytearray, need: AckRequirement | None) -> None:
         """The next reply; without a need of its own it waits for those before it."""
         self._queue.append((data, need))
         self.size_bytes += len(data)

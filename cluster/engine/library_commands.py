@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 
-from starling.cluster.engine import gates
-from starling.cluster.engine.entries import Entry
+from starling.cluster.engine import checks
+from starling.cluster.engine.command_table import CommandEntry
 from starling.cluster.engine.propagate import Propagation
 from starling.cluster.server.context import Context
 from starling.cluster.server.library_context import LibraryContext
@@ -20,13 +20,15 @@ WRITES_PAUSED = "TRYAGAIN Writes are paused, and this command is not declared wi
 KEY_MIGRATING = "TRYAGAIN The command writes to a key that is being migrated"
 
 
-def record_effects(propagation: Propagation, entry: Entry) -> None:
+def record_effects(propagation: Propagation, entry: CommandEntry) -> None:
     """Makes a command propagate its effects, and never the request itself."""
     entry.handler = partial(_call, propagation, entry, entry.handler)
     entry.targets = 0
 
 
-def _call(propagation: Propagation, entry: Entry, handler: Handler, outer: Context, *args: bytes) -> Reply:
+def _call(
+    propagation: Propagation, entry: CommandEntry, handler: Handler, outer: Context, *args: bytes
+) -> Reply:
     ctx = LibraryContext(outer, partial(_propagate, propagation, outer), partial(_refusal, entry, outer))
     try:
         reply: Reply = handler(ctx, *args)
@@ -49,7 +51,7 @@ def _attempt(outer: Context, ctx: LibraryContext, attempt: Callable[[bytes], Rep
     except CommandError as error:
         return error.reply
     except Exception:
-        return ctx.server.mistake(ctx.argv[0])
+        return ctx.server.internal_error(ctx.argv[0])
 
 
 def _propagate(propagation: Propagation, ctx: Context, database: int, argv: list[bytes]) -> None:
@@ -60,7 +62,7 @@ def _propagate(propagation: Propagation, ctx: Context, database: int, argv: list
         propagation.add(database, argv)
 
 
-def _refusal(entry: Entry, ctx: Context, key: bytes) -> CommandError | None:
+def _refusal(entry: CommandEntry, ctx: Context, key: bytes) -> CommandError | None:
     """The checks that a write skipped because the command did not declare the key, or the WRITE flag."""
     server = ctx.server
     if ctx.session.kind is Kind.PRIMARY:
@@ -71,10 +73,10 @@ def _refusal(entry: Entry, ctx: Context, key: bytes) -> CommandError | None:
         return None
     if server.scripting.running is not None and server.scripting.running.may_not_write:
         return CommandError("ERR Write commands are not allowed from read-only scripts.")
-    request = gates.Request(server, ctx.session, ctx.argv, entry, [])
+    request = checks.Request(server, ctx.session, ctx.argv, entry, [])
     request.flags |= {"write"}
-    for gate in (gates.savable, gates.enough_replicas, gates.writable, gates.unpaused):
+    for gate in (checks.savable, checks.enough_replicas, checks.writable, checks.unpaused):
         refusal = gate(server, request)
-        if refusal is not gates.OPEN:
+        if refusal is not checks.OPEN:
             return CommandError(refusal if type(refusal) is ErrorReply else WRITES_PAUSED)
     return None

@@ -1,13 +1,13 @@
 cimport cython
 
 from starling.cluster.replication.replication cimport Replication
-from starling.cluster.server.journal cimport Journal
+from starling.cluster.server.aof_buffer cimport AofBuffer
 from starling.protocol.resp.pieces cimport encode_command
 
 
 @cython.final
 cdef class Propagation:
-    cdef Journal _journal
+    cdef AofBuffer _aof_buffer
     cdef Replication _replication
     cdef object _out_of_memory
     cdef public list pending

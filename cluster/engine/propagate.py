@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from starling.cluster.replication.replication import Replication
-from starling.cluster.server.journal import Journal
+from starling.cluster.server.aof_buffer import AofBuffer
 from starling.protocol.resp.pieces import encode_command
 
 _MULTI = encode_command([b"MULTI"])
@@ -30,19 +30,21 @@ class Propagation:
 
     `targets` says where what is written now goes: a script may leave out one or both (redis.set_repl)."""
 
-    __slots__ = ("_journal", "_out_of_memory", "_replication", "pending", "targets")
+    __slots__ = ("_aof_buffer", "_out_of_memory", "_replication", "pending", "targets")
 
-    def __init__(self, replication: Replication, journal: Journal, out_of_memory: Callable[[], None]) -> None:
+    def __init__(
+        self, replication: Replication, aof_buffer: AofBuffer, out_of_memory: Callable[[], None]
+    ) -> None:
         """`out_of_memory` is called when a write that has been executed cannot be fed."""
         self._out_of_memory = out_of_memory
         self._replication = replication
-        self._journal = journal
+        self._aof_buffer = aof_buffer
         self.pending: list[tuple[int, list[bytes], int]] = []
         self.targets = ALL
 
     def wanted(self, targets: int) -> int:
         """Which of these targets take a write now."""
-        has_file, has_replicas = self._journal.is_open, self._replication.feeds_anyone()
+        has_file, has_replicas = self._aof_buffer.is_open, self._replication.feeds_anyone()
         if not has_file and not has_replicas:
             return 0
         return (has_file * APPEND_ONLY_FILE | has_replicas * REPLICAS) & targets & self.targets
@@ -82,4 +84,4 @@ class Propagation:
         if targets & REPLICAS:
             self._replication.feed(data, database)
         if targets & APPEND_ONLY_FILE:
-            self._journal.feed(data, database)
+            self._aof_buffer.feed(data, database)

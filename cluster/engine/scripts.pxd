@@ -1,11 +1,12 @@
 cimport cython
 
-from starling.cluster.engine.entries cimport Entry, Table
+from starling.cluster.engine.command_table cimport CommandEntry, CommandTable
 from starling.cluster.engine.propagate cimport Propagation
 from starling.cluster.replication.replication cimport Replication
-from starling.cluster.scripting.turns cimport Turns
-from starling.cluster.server.context cimport Context, Server
-from starling.cluster.server.scripting cimport Running, Scripting
+from starling.cluster.scripting.time_slices cimport TimeSlicer
+from starling.cluster.server.context cimport Context
+from starling.cluster.server.server cimport Server
+from starling.cluster.server.scripting cimport RunningScript, Scripting
 from starling.cluster.session.session cimport Session
 from starling.protocol.keyslot cimport key_slot
 
@@ -14,11 +15,11 @@ cdef class ScriptCalls:
     cdef public int protocol
     cdef Server _server
     cdef Replication _replication
-    cdef Table _table
+    cdef CommandTable _table
     cdef dict _hot
     cdef Propagation _propagation
     cdef object _serve, _halt, _resume, _retry_parked
-    cdef Turns _turns
+    cdef TimeSlicer _turns
     cdef bytearray _serving_slots
     cdef list _when_idle
     cdef bint _in_turns
@@ -28,9 +29,9 @@ cdef class ScriptCalls:
     cdef Session _session
     cdef dict __dict__
 
-    @cython.locals(entry=Entry)
+    @cython.locals(entry=CommandEntry)
     cpdef object call(self, list argv)
-    @cython.locals(words=int, server=Server, running=Running, context=Context, client=Session)
-    cdef object _refusal(self, Entry entry, list argv)
+    @cython.locals(words=int, server=Server, running=RunningScript, context=Context, client=Session)
+    cdef object _refusal(self, CommandEntry entry, list argv)
     @cython.locals(at=int, slot=int, keys=list)
-    cdef object _misrouted(self, Entry entry, list argv, Running running)
+    cdef object _misrouted(self, CommandEntry entry, list argv, RunningScript running)

@@ -13,14 +13,15 @@ from collections.abc import Callable
 from typing import Any, cast
 
 from starling.cluster.core.routing import DOWN, DOWN_FOR_WRITES
-from starling.cluster.engine import gates
-from starling.cluster.engine.entries import NO_KEYS, SEVERAL_SLOTS, Entry, Table
-from starling.cluster.engine.gates import Request
+from starling.cluster.engine import checks
+from starling.cluster.engine.checks import Request
+from starling.cluster.engine.command_table import NO_KEYS, SEVERAL_SLOTS, CommandEntry, CommandTable
 from starling.cluster.engine.propagate import ALL, Propagation
-from starling.cluster.scripting.turns import GAVE_WAY, Turns
-from starling.cluster.server.context import Context, Server
-from starling.cluster.server.denied import denied_in_script
-from starling.cluster.server.scripting import Running, Scripting
+from starling.cluster.scripting.time_slices import GAVE_WAY, TimeSlicer
+from starling.cluster.server.acl_errors import denied_in_script
+from starling.cluster.server.context import Context
+from starling.cluster.server.scripting import RunningScript, Scripting
+from starling.cluster.server.server import Server
 from starling.cluster.session.session import SCRIPT_ADDRESS, Kind, Session
 from starling.cluster.spec.errors import CommandError
 from starling.protocol.keyslot import key_slot
@@ -42,26 +43,26 @@ _NOT_LOCAL = b"ERR Script attempted to access a non local key in a cluster node"
 _LOAD_NS_MAX = 500_000_000
 UNKNOWN = b"ERR Unknown Redis command called from script"
 
-Serve = Callable[[Session, Entry, list[bytes]], Reply]
+Serve = Callable[[Session, CommandEntry, list[bytes]], Reply]
 
 
 class ScriptCalls:
     """Runs the scripts of one node, and is what its runtime calls (cluster.scripting.runtime.Calls).
 
     `serve` carries a command out. `halt` puts away what the engine knows of the request being served, while a
-    script gives way to the event loop, and `resume` brings it back. `retry_parked` serves the requests that
+    script gives way to the event loop, and `resume` brings it back. `retry_postponed` serves the requests that
     had to wait.
     """
 
     def __init__(
         self,
         server: Server,
-        table: Table,
+        table: CommandTable,
         propagation: Propagation,
         serve: Serve,
         halt: Callable[[], Any],
         resume: Callable[[Any], None],
-        retry_parked: Callable[[], None],
+        retry_postponed: Callable[[], None],
     ) -> None:
         self.protocol = 2
         self._server = server
@@ -73,9 +74,9 @@ class ScriptCalls:
         self._serve = serve
         self._halt = halt
         self._resume = resume
-        self._retry_parked = retry_parked
+        self._retry_parked = retry_postponed
         self._when_idle: list[Callable[[], object]] = []
-        self._turns = Turns(server.clock.stopwatch_ns, server.host.soon)
+        self._turns = TimeSlicer(server.clock.stopwatch_ns, server.host.soon)
         self._in_turns = False
         self._load_began_ns = 0
         self._calls_left = CALLS_BETWEEN_LOOKS
@@ -108,7 +109,7 @@ class ScriptCalls:
     def when_idle(self, call: Callable[[], object]) -> None:
         """Calls back now, or when the script has ended that is half done: whatever else changes data or makes
         a copy of them has to wait, as clients' requests do."""
-        if self._scripting.is_halted:
+        if self._scripting.is_suspended:
             self._when_idle.append(call)
         else:
             call()
@@ -117,11 +118,11 @@ class ScriptCalls:
         """While a script is half done: one that has been running for long is told of, and clients hear that
         we are busy."""
         threshold_ms, running = self._server.options.busy_reply_threshold, self._scripting.running
-        if running is None or running.is_long or not threshold_ms:
+        if running is None or running.is_busy or not threshold_ms:
             return
         elapsed_ms = (self._server.clock.stopwatch_ns() - running.began_ns) // 1_000_000
         if elapsed_ms >= threshold_ms:
-            running.is_long = True
+            running.is_busy = True
             kind = "FUNCTION" if running.is_function else "SCRIPT"
             self._server.host.log(
                 "warning",
@@ -143,18 +144,18 @@ class ScriptCalls:
     ) -> Reply:
         """Runs a script or function for a client: see cluster.server.context.Runner."""
         server = self._server
-        if self._scripting.running is not None and not self._scripting.is_halted:
+        if self._scripting.running is not None and not self._scripting.is_suspended:
             return self._run_nested(start)
         self._check(flags, ctx.session, reads_only=reads_only)
         declared = flags or frozenset()
         may_cross_slots = server.core is None or flags is None or "allow-cross-slot-keys" in declared
-        running = Running(
+        running = RunningScript(
             name,
             ctx.argv,
             server.clock.stopwatch_ns(),
             is_function=is_function,
             may_not_write=reads_only or "no-writes" in declared,
-            is_full="allow-oom" not in declared and server.near_limit and not server.make_room(),
+            is_full="allow-oom" not in declared and server.near_limit and not server.perform_evictions(),
             may_cross_slots=may_cross_slots,
             slot=-1 if may_cross_slots else self._declared_slot(ctx.argv),
         )
@@ -213,7 +214,7 @@ class ScriptCalls:
         self._calls_left -= 1
         if not self._calls_left:
             self._calls_left = CALLS_BETWEEN_LOOKS
-            killed = self.give_way()
+            killed = self.yield_to_loop()
             if killed is not None:
                 return ErrorReply(killed)
         entry = self._hot.get(argv[0]) or self._table.find(argv)
@@ -227,7 +228,7 @@ class ScriptCalls:
         self._session.protocol = self.protocol
         return self._serve(self._session, entry, argv)
 
-    def _refusal(self, entry: Entry, argv: list[bytes]) -> bytes | None:
+    def _refusal(self, entry: CommandEntry, argv: list[bytes]) -> bytes | None:
         """Why a command may not run here."""
         words = len(argv)
         if words != entry.argc_min and (words < entry.argc_min or entry.has_fixed_arity):
@@ -237,12 +238,14 @@ class ScriptCalls:
         server, running = self._server, self._scripting.running
         context: Context = self._session.context
         client = context.client
-        if client.rights is not None and (refusal := denied_in_script(server, client, entry.spec, argv)):
+        if client.restricted_user is not None and (
+            refusal := denied_in_script(server, client, entry.spec, argv)
+        ):
             return refusal
         assert running is not None  # without one nothing can be called
         if running.may_not_write and entry.may_replicate:
             return b"ERR Write commands are not allowed from read-only scripts."
-        is_plain = server.calm and not server.near_limit and self._replication.primary is None
+        is_plain = server.fast_path_allowed and not server.near_limit and self._replication.primary is None
         if not is_plain:
             refusal = self._refused_now(Request(server, self._session, argv, entry, []), running)
             if refusal is not None:
@@ -251,21 +254,21 @@ class ScriptCalls:
             running.has_written = True
         return None if server.core is None else self._misrouted(entry, argv, running)
 
-    def _refused_now(self, request: Request, running: Running) -> bytes | None:
+    def _refused_now(self, request: Request, running: RunningScript) -> bytes | None:
         """What the state of the server forbids. Once it has written, a script is not stopped any more for
         what the server lacks."""
-        if gates.fresh(self._server, request) is not None:
+        if checks.fresh(self._server, request) is not None:
             return b"ERR Can not execute the command on a stale replica"
         if running.has_written:
             return None
         if request.entry.writes:
-            for gate in (gates.writable, gates.savable, gates.enough_replicas):
+            for gate in (checks.writable, checks.savable, checks.enough_replicas):
                 refusal = gate(self._server, request)
                 if type(refusal) is ErrorReply:
                     return refusal
-        return gates.OOM if running.is_full and "denyoom" in request.entry.flags else None
+        return checks.OOM if running.is_full and "denyoom" in request.entry.flags else None
 
-    def _misrouted(self, entry: Entry, argv: list[bytes], running: Running) -> bytes | None:
+    def _misrouted(self, entry: CommandEntry, argv: list[bytes], running: RunningScript) -> bytes | None:
         """Cluster mode: whether all keys are this node's, and those of one slot where the script says so."""
         if not entry.is_keyed:
             return None
@@ -273,7 +276,7 @@ class ScriptCalls:
         if slot == NO_KEYS:
             return None
         if slot == SEVERAL_SLOTS or not self._serving_slots[slot]:
-            refusal = gates.routed(self._server, Request(self._server, self._session, argv, entry, []))
+            refusal = checks.routed(self._server, Request(self._server, self._session, argv, entry, []))
             if type(refusal) is ErrorReply:
                 return _REDIRECTS.get(refusal, _NOT_LOCAL)
         if running.may_cross_slots or slot == running.slot:
@@ -288,7 +291,7 @@ class ScriptCalls:
         entry = self._table.find(argv)
         if entry is None or (entry.is_container and len(argv) > 1):
             return None
-        rights = self._session.context.client.rights
+        rights = self._session.context.client.restricted_user
         return rights is None or rights.denial(entry.spec, argv) is None
 
     def log(self, level: int, text: str) -> None:
@@ -303,11 +306,11 @@ class ScriptCalls:
         """An error inside the reply of a script, for INFO errorstats."""
         self._server.statistics.count_error(error)
 
-    def mistake(self, where: bytes) -> ErrorReply:
+    def internal_error(self, where: bytes) -> ErrorReply:
         """The error for an exception that must not be, which is being handled."""
-        return self._server.mistake(where)
+        return self._server.internal_error(where)
 
-    def give_way(self) -> bytes | None:
+    def yield_to_loop(self) -> bytes | None:
         """Lets the event loop have a turn when the script's is over; why the script must end, if it must."""
         running = self._scripting.running
         if running is None:
@@ -315,7 +318,7 @@ class ScriptCalls:
             return b"ERR FUNCTION LOAD timeout" if is_late else None
         if self._in_turns and self._turns.is_over():
             state = self._halt()
-            self._turns.give_way()
+            self._turns.yield_to_loop()
             self._resume(state)
         return running.killed
 

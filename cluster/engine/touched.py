@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-from starling.cluster.engine.entries import Entry
+from starling.cluster.engine.command_table import CommandEntry
 
 
-def keys_of(entry: Entry, argv: list[bytes], queued: list[tuple[Entry, list[bytes]]]) -> list[bytes]:
+def keys_of(
+    entry: CommandEntry, argv: list[bytes], queued: list[tuple[CommandEntry, list[bytes]]]
+) -> list[bytes]:
     """The keys in order of appearance, repeated as often as they are named."""
     keys = entry.spec.keys(argv) if entry.is_keyed else []
     for each, words in queued:

@@ -8,10 +8,10 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from starling.cluster.server.context import Server
+from starling.cluster.server.server import Server
 from starling.cluster.session.session import Session
 from starling.cluster.session.waiters import Waiter
-from starling.cluster.session.watches import Place
+from starling.cluster.session.watches import DbKey
 from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.types import LATER, ErrorReply, Reply
 
@@ -50,7 +50,7 @@ class Unblocker:
                         self._finish(waiter, reply)
                     kind = self._kind_at(place)
 
-    def _kind_at(self, place: Place) -> type | None:
+    def _kind_at(self, place: DbKey) -> type | None:
         entry = self._server.databases[place[0]].peek(place[1])
         return None if entry is None else type(entry.value)
 
@@ -69,7 +69,7 @@ class Unblocker:
     def expire(self) -> None:
         """Ends the waits whose time is over."""
         for waiter in self._waiters.due(self._server.clock.now_ms):
-            self.end(waiter, waiter.nothing())
+            self.end(waiter, waiter.timeout_reply())
 
     def unblock(self, session: Session, error: ErrorReply | None) -> bool:
         """Ends a client's wait with an error, or as if its time were over; whether it was waiting."""
@@ -77,7 +77,7 @@ class Unblocker:
         if not isinstance(waiter, Waiter):
             return False
         self._server.statistics.of(session.last_command).failed_calls += 1
-        self.end(waiter, waiter.nothing() if error is None else error)
+        self.end(waiter, waiter.timeout_reply() if error is None else error)
         return True
 
     def forget(self, session: Session) -> None:
@@ -93,7 +93,7 @@ class Unblocker:
         """
         for waiter in self._waiters:
             self.end(waiter, ROLE_CHANGED)
-            self._server.runner.hang_up(waiter.session)
+            self._server.runner.close_client(waiter.session)
 
     def redirect(self) -> None:
         """Cluster mode: nobody may go on waiting here for a key that will be written on another node."""

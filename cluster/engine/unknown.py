@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from starling.cluster.server.context import Server
+from starling.cluster.server.server import Server
 from starling.cluster.session.session import Session
 from starling.cluster.spec.errors import QUOTED_BYTES_MAX, c_string
 from starling.protocol.resp.types import ErrorReply

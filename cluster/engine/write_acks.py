@@ -28,8 +28,8 @@ from __future__ import annotations
 from typing import Protocol
 
 from starling.cluster.core.orders import ProposeInSync
-from starling.cluster.engine.held_replies import Need
-from starling.cluster.server.context import Server
+from starling.cluster.engine.held_replies import AckRequirement
+from starling.cluster.server.server import Server
 from starling.cluster.session.session import Kind, Session
 from starling.protocol.resp.types import QUEUED, ErrorReply, Reply
 
@@ -47,8 +47,8 @@ def is_unused(server: Server) -> bool:
 class Waiting(Protocol):
     """A connection with held replies."""
 
-    def release(self, *, gives_up: bool = False) -> None:
-        """Sends what may leave now; `gives_up` refuses the rest."""
+    def release(self, *, abort: bool = False) -> None:
+        """Sends what may leave now; `abort` refuses the rest."""
 
 
 class WriteAcks:
@@ -73,9 +73,9 @@ class WriteAcks:
 
     # replies
 
-    def need(
+    def requirement_for(
         self, session: Session, argv: list[bytes], reply: Reply, before: int, now_ms: int
-    ) -> Need | None:
+    ) -> AckRequirement | None:
         """What this reply has to wait for. `before` was the session's write_offset before the request."""
         if session.kind is not Kind.NORMAL or self._replication.primary is not None:
             return None
@@ -85,7 +85,7 @@ class WriteAcks:
         until_ms = now_ms + self._server.options.cluster_write_acks_timeout_ms
         if session.write_offset != before:
             self._written = max(self._written, session.write_offset)
-            return Need(session.write_offset, now_ms, until_ms, writes=True)
+            return AckRequirement(session.write_offset, now_ms, until_ms, writes=True)
         if type(reply) is ErrorReply:
             redirects = reply.startswith(b"ASK ")
             if not redirects:
@@ -101,7 +101,7 @@ class WriteAcks:
             self.acknowledged if redirects else self.confirmed
         ) >= self._written and self.leased_ms() >= now_ms:
             return None
-        return Need(self._written, now_ms, until_ms, writes=False, redirects=redirects)
+        return AckRequirement(self._written, now_ms, until_ms, writes=False, redirects=redirects)
 
     def _lists_migrating_slot(self, argv: list[bytes]) -> bool:
         if self._core is None or not self._core.migrating:
@@ -129,10 +129,10 @@ class WriteAcks:
         """It has none any more."""
         self._waiting.pop(connection, None)
 
-    def release(self, *, gives_up: bool = False) -> None:
-        """Has all who wait look again; `gives_up` refuses what may not leave."""
+    def release(self, *, abort: bool = False) -> None:
+        """Has all who wait look again; `abort` refuses what may not leave."""
         for connection in list(self._waiting):
-            connection.release(gives_up=gives_up)
+            connection.release(abort=abort)
 
     # the stream
 
@@ -172,19 +172,19 @@ class WriteAcks:
         lacks = self.is_on and self._replication.primary is None and not self._enough()
         # A new primary has its first replica in step after a moment.
         is_new = now_ms - self._term_since_ms < options.cluster_write_acks_timeout_ms
-        self._server.awaits_in_sync = lacks and is_new
+        self._server.awaits_in_sync_replicas = lacks and is_new
         self._refuse_writes(lacks)
         if self._waiting:
             self.release()
 
     def _refuse_writes(self, lacks: bool) -> None:
-        if lacks != self._server.lacks_in_sync:
-            self._server.lacks_in_sync = lacks
+        if lacks != self._server.lacks_in_sync_replicas:
+            self._server.lacks_in_sync_replicas = lacks
             self._server.refresh()
 
     def role_changed(self, now_ms: int) -> None:
         """We lead, or follow somebody: a new term, and the old one's replies are refused."""
-        self.release(gives_up=True)
+        self.release(abort=True)
         self._begin_term(now_ms)
         self.tick(now_ms)
 

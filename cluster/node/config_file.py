@@ -12,7 +12,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import PurePosixPath
 
-from starling.cluster.engine.entries import named
+from starling.cluster.engine.command_table import named
 from starling.cluster.node.world import Files
 from starling.cluster.session.acl.users import check_line
 from starling.cluster.spec.option_kinds import OptionError

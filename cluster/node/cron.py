@@ -69,7 +69,7 @@ class Cron:
         yield "key transfers", node.transfers.tick
         yield "open slots", node.replication_advanced
         yield "failover", node.failover.tick
-        if not node.server.loading and not node.server.scripting.is_halted:
+        if not node.server.loading and not node.server.scripting.is_suspended:
             # If both are scheduled, the AOF rewrite goes first, as in Redis.
             yield "AOF rewrite", node.aof_rewriter.tick
             yield "RDB save", node.disk.tick

@@ -7,7 +7,7 @@ from starling.cluster.core.orders import MarksReplicated
 from starling.cluster.engine.write_acks import WriteAcks
 from starling.cluster.node.clients.setslot_batch import Setslot, SetslotBatch
 from starling.cluster.node.world import World
-from starling.cluster.server.context import Server
+from starling.cluster.server.server import Server
 from starling.cluster.session.session import Session
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.capabilities import Capability

@@ -43,8 +43,9 @@ from starling.cluster.node.stray_keys import StrayKeys
 from starling.cluster.node.users_file import load_users, read_text
 from starling.cluster.node.world import Endpoint, World
 from starling.cluster.replication.replication import Replication
-from starling.cluster.server.context import BusLink, Migration, Server, Usage
-from starling.cluster.server.gauge import Allocated
+from starling.cluster.server.host import BusLink, Migration, Usage
+from starling.cluster.server.memory_accounting import Allocated
+from starling.cluster.server.server import Server
 from starling.cluster.session.session import Session
 from starling.cluster.spec.options import Options
 from starling.cluster.store.clock import Clock
@@ -58,7 +59,7 @@ if TYPE_CHECKING:
 
 
 class Node:
-    """Implements the Host of cluster.server.context, and what clients, driver and replica links need."""
+    """Implements the Host of cluster.server.host, and what clients, driver and replica links need."""
 
     restart_delay_ms: int | None = None
     """After its end the process is to start anew, so much later."""
@@ -216,7 +217,7 @@ class Node:
             self.serving_changed()
             self.write_acks.tick(self.world.now_ms())
         elif self.options.replicaof is not None:
-            self.follow(self.options.replicaof)
+            self.replicate_from(self.options.replicaof)
         self.log("notice", "Ready to accept connections")
         if self.options.unixsocket:
             self.log("notice", f"The server is now ready to accept connections at {self.options.unixsocket}")
@@ -247,13 +248,13 @@ class Node:
             self.transfers.await_begun()
         self.before_reply()
         if self.server.tracking.is_used:
-            self.server.tracking.settle()
+            self.server.tracking.flush_invalidations()
         if self.driver is not None:
             self.driver.settle()
 
     def before_reply(self) -> None:
         """What was written is in the append only file before anyone hears of it."""
-        if self.server.journal.pending:
+        if self.server.aof_buffer.pending:
             self.aof.flush()
 
     def primary_link_changed(self) -> None:
@@ -264,7 +265,7 @@ class Node:
 
     def data_replaced(self) -> None:
         """A full copy of a primary's data has taken the place of ours."""
-        self.aof_rewriter.begin_anew()
+        self.aof_rewriter.change_replication_id()
 
     def is_unchanged_since_start(self) -> bool:
         """Whether the data is still what was loaded from disk. A save resets `dirty`, so it counts too."""
@@ -297,13 +298,13 @@ class Node:
             fresh_ms=self.world.now_ms() - (self.world.unix_ms() - replication.link.fresh_ms),
             ping_period_ms=self.options.repl_ping_replica_period * 1000,
             syncing=replication.syncing,
-            void=replication.is_void,
+            void=replication.data_discarded,
             primary_is_comparing=replication.link.is_comparing,
         )
 
     def role_changed(self, primary: tuple[str, int] | None) -> None:
         """The core's word on whom we follow."""
-        self.engine.when_idle(lambda: self.follow(primary))
+        self.engine.when_idle(lambda: self.replicate_from(primary))
         if primary is None:
             self.engine.when_idle(self._stray_keys.promoted)
 
@@ -332,13 +333,13 @@ class Node:
             self.server.pause("failover", until_ms, everything=self.write_acks.is_on)
         else:
             self.server.unpause("failover")
-            self.engine.retry_parked()
+            self.engine.retry_postponed()
 
     def in_sync_changed(self) -> None:
         """Held replies may go, writes may be let through, or a replica may be named to the voters."""
         self.write_acks.tick(self.world.now_ms())
         self.replication_advanced()
-        self.engine.retry_parked()
+        self.engine.retry_postponed()
 
     def replication_advanced(self) -> None:
         """More of the replication stream may be on the replicas now."""
@@ -369,8 +370,8 @@ class Node:
         self.clients.reset_statistics()
         self.aof.delayed_syncs = self.errors.count = 0
 
-    def allocated(self, *, anew: bool = False) -> Allocated:
-        return self.world.allocated(anew=anew)
+    def allocated(self, *, force: bool = False) -> Allocated:
+        return self.world.allocated(force=force)
 
     def release_memory(self) -> None:
         self.world.release_memory()
@@ -392,7 +393,7 @@ class Node:
     def is_shutting_down(self) -> bool:
         return self._shutdown.is_waiting
 
-    def when_shutdown_called_off(self, call: Callable[[], None]) -> None:
+    def on_shutdown_aborted(self, call: Callable[[], None]) -> None:
         self._shutdown.when_called_off(call)
 
     @property
@@ -431,7 +432,7 @@ class Node:
         assert self.open_slots is not None
         return self.open_slots.setslot_done(session, slot, may_wait=not self.engine.is_nested())
 
-    def follow(self, primary: tuple[str, int] | None) -> None:
+    def replicate_from(self, primary: tuple[str, int] | None) -> None:
         self.log.role = "M" if primary is None else "S"
         # CONFIG GET and REWRITE tell whom we follow now: after a restart it is to be the same.
         self.options.replicaof = primary
@@ -441,7 +442,7 @@ class Node:
             if self.core is not None:
                 self.replication.node_id = self.core.me.node_id
                 self.replication.primary_id = self.core.me.primary_id or ""
-            self.replicas.follow(*primary)
+            self.replicas.replicate_from(*primary)
             self.transfers.demotions += 1
         self._changes.adjust_oom_score()
         self.engine.role_changed()

@@ -15,7 +15,7 @@ from starling.cluster.node.persistence.aof_rewrite import Rewriter
 from starling.cluster.node.persistence.rdb import Disk
 from starling.cluster.node.replication.handover import Handover, HandoverHost
 from starling.cluster.node.world import Timer
-from starling.cluster.server.context import Server
+from starling.cluster.server.server import Server
 from starling.cluster.spec.options import Options
 
 _LOOK_AGAIN_MS = 10
@@ -124,7 +124,7 @@ class Shutdown:
         for call in calls:
             call()
         self._node.server.unpause("shutdown")
-        self._node.engine.retry_parked()
+        self._node.engine.retry_postponed()
 
     def _lagging(self) -> list[str]:
         replication = self._node.replication

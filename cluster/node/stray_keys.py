@@ -9,7 +9,7 @@ from starling.cluster.core.orders import KeysLoaded
 from starling.cluster.engine.engine import Engine
 from starling.cluster.node.log import Log
 from starling.cluster.node.world import World
-from starling.cluster.server.context import Server
+from starling.cluster.server.server import Server
 
 GRACE_MS = 1000
 """`redis-cli --cluster fix` gives a slot to the node with most of its keys, and only then opens it at the
@@ -62,7 +62,7 @@ class StrayKeys:
         for slot in filter(database.slot_count, slots):
             count = database.slot_count(slot)
             self._log("verbose", f"Deleting {count} keys of hash slot {slot}, which is another node's now")
-            if server.replication.feeds_anyone() or server.journal.is_open:
+            if server.replication.feeds_anyone() or server.aof_buffer.is_open:
                 keys = database.slot_keys(slot, count)
                 for start in range(0, count, _DROP_BATCH):
                     self._engine.propagate(0, [b"DEL", *keys[start : start + _DROP_BATCH]])

@@ -10,8 +10,8 @@ import random
 from collections.abc import Callable, Iterable, Iterator
 from typing import Final, Literal, NoReturn, Protocol, runtime_checkable
 
-from starling.cluster.server.context import Usage
-from starling.cluster.server.gauge import Allocated
+from starling.cluster.server.host import Usage
+from starling.cluster.server.memory_accounting import Allocated
 from starling.cluster.spec.options import Options
 
 BY_SIGNAL: Final = "terminated by signal "
@@ -336,8 +336,8 @@ class World(Protocol):
     def forget_forks(self) -> None:
         """Has usage() count them from 0 again."""
 
-    def allocated(self, *, anew: bool = False) -> Allocated:
-        """What the process holds in memory, for used_memory; not always counted `anew`, unless that is
+    def allocated(self, *, force: bool = False) -> Allocated:
+        """What the process holds in memory, for used_memory; not always counted `force`, unless that is
         asked for."""
 
     def release_memory(self) -> None:

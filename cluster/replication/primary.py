@@ -37,9 +37,9 @@ class Replica:
     ack_offset: int = 0
     synced_offset: int = -1
     ack_ms: int = 0
-    takes_eof: bool = False
-    takes_new_id: bool = False
-    takes_field_ends: bool = False
+    supports_eof: bool = False
+    supports_psync2: bool = False
+    supports_field_expiry: bool = False
     rdb_only: bool = False
     rdb_parts: frozenset[str] = RDB_PARTS
     old_protocol: bool = False
@@ -71,7 +71,7 @@ class Replica:
 
 
 @dataclass(eq=False, slots=True)
-class Waiter:
+class AckWaiter:
     """Somebody who waits for what replicas, or our own disk, acknowledge: `done()` is called once, when it
     `is_met()`. One who is no longer `alive` is dropped."""
 
@@ -85,7 +85,7 @@ class Replicas:
     """The attached replicas in order of arrival, and the waits for their acknowledgements."""
 
     attached: list[Replica] = field(default_factory=list)
-    waiters: list[Waiter] = field(default_factory=list)
+    waiters: list[AckWaiter] = field(default_factory=list)
 
     def needed_offset(self, end: int) -> int:
         """From where on the stream has still to be sent to someone; its `end` where to nobody."""
@@ -109,15 +109,15 @@ class Replicas:
         if offset > replica.ack_offset or synced_offset > replica.synced_offset:
             replica.ack_offset = max(replica.ack_offset, offset)
             replica.synced_offset = max(replica.synced_offset, synced_offset)
-            self.look()
+            self.wake_waiters()
 
-    def look(self) -> None:
+    def wake_waiters(self) -> None:
         """Ends the waits that are satisfied, and drops those whose client has gone."""
         if self.waiters:
             self.waiters = [each for each in self.waiters if each.alive()]
             self._end([each for each in self.waiters if each.is_met()])
 
-    def _end(self, ended: list[Waiter]) -> None:
+    def _end(self, ended: list[AckWaiter]) -> None:
         if not ended:
             return
         self.waiters = [each for each in self.waiters if each not in ended]

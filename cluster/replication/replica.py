@@ -43,7 +43,7 @@ class Write:
 
 
 @value
-class Say:
+class Log:
     """A log line."""
 
     level: str
@@ -51,7 +51,7 @@ class Say:
 
 
 @value
-class CopyBegins:
+class SnapshotBegins:
     """A snapshot arrives: its parts follow. `length` in bytes is None where only its end will tell;
     `is_our_history`: what we have is an older state of the same."""
 
@@ -60,15 +60,15 @@ class CopyBegins:
 
 
 @value
-class CopyPart:
+class SnapshotChunk:
     """The next bytes of the snapshot."""
 
     data: bytes
 
 
 @value
-class CopyEnds:
-    """The snapshot is whole. Load it, then call loaded() or copy_failed(); until then nothing is asked
+class SnapshotEnds:
+    """The snapshot is whole. Load it, then call loaded() or full_sync_failed(); until then nothing is asked
     for."""
 
 
@@ -103,7 +103,16 @@ class Hangup:
 
 
 Effect: TypeAlias = (
-    FailoverAnswered | AckDue | Write | Say | CopyBegins | CopyPart | CopyEnds | Apply | DropReplicas | Hangup
+    FailoverAnswered
+    | AckDue
+    | Write
+    | Log
+    | SnapshotBegins
+    | SnapshotChunk
+    | SnapshotEnds
+    | Apply
+    | DropReplicas
+    | Hangup
 )
 
 _PING, _REPLIES, _ANSWER, _HEADER = "ping", "replies", "answer", "header"
@@ -177,7 +186,7 @@ class PrimaryLink:
         self._awake_ms = now_ms
 
     def loaded(self, now_ms: int) -> None:
-        """The snapshot of CopyEnds is our data now."""
+        """The snapshot of SnapshotEnds is our data now."""
         assert self._copy is not None
         self._replication.adopt(self._copy.id, self._copy.offset)
         self._effects.append(DropReplicas())
@@ -188,7 +197,7 @@ class PrimaryLink:
         self._lines.clear()
         self.received(now_ms, rest)
 
-    def copy_failed(self, text: str) -> None:
+    def full_sync_failed(self, text: str) -> None:
         """The snapshot could not be kept or loaded."""
         if self._phase != _OVER:
             self._fail(text)
@@ -339,7 +348,7 @@ class PrimaryLink:
             )
         if isinstance(answer, Continue):
             self._say("notice", "Successful partial resynchronization with master.")
-            self._replication.continued(answer.reaches)
+            self._replication.partial_sync_accepted(answer.reaches)
             if self._replication.rename(answer.id):
                 self._say("warning", f"Master replication ID changed to {answer.id}")
                 self._effects.append(DropReplicas())
@@ -364,17 +373,17 @@ class PrimaryLink:
         assert self._copy is not None
         self._link.sync_total_bytes = payload.length or 0
         self._phase = _PAYLOAD
-        self._effects.append(CopyBegins(payload.length, self._copy.id == self._replication.id))
+        self._effects.append(SnapshotBegins(payload.length, self._copy.id == self._replication.id))
 
     def _on_payload(self, data: bytes) -> bytes:
         assert self._payload is not None
         part, rest = self._payload.take(data)
         self._link.sync_read_bytes += len(part)
         if part:
-            self._effects.append(CopyPart(part))
+            self._effects.append(SnapshotChunk(part))
         if self._payload.done:
             self._phase = _LOADING
-            self._effects.append(CopyEnds())
+            self._effects.append(SnapshotEnds())
         return rest
 
     def _go_online(self) -> None:
@@ -452,7 +461,7 @@ class PrimaryLink:
         self._effects.append(Write(encode_command(list(argv))))
 
     def _say(self, level: str, text: str) -> None:
-        self._effects.append(Say(level, text))
+        self._effects.append(Log(level, text))
 
     def _fail(self, text: str) -> None:
         self._say("warning", text)

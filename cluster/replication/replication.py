@@ -81,7 +81,7 @@ class Replication:
     data_generation     counts how often all data was replaced by a full sync
     failover_state      of a FAILOVER: none, we wait for a replica, or we ask it to be the primary
     synced_offset       how much of that our append only file has on disk for certain; -1 where there is none
-    is_void             our data has been thrown away, and no whole copy has taken its place
+    data_discarded             our data has been thrown away, and no whole copy has taken its place
     is_behind           our data is a file's, and may lack what we have acknowledged since it was written
     """
 
@@ -94,7 +94,7 @@ class Replication:
         self.offset2 = -1
         self.synced_offset = -1
         self.failover_state = NO_FAILOVER
-        self.is_void = False
+        self.data_discarded = False
         self._catches_up_at = 0
         self.node_id = self.primary_id = ""
         self.describe_data: Callable[[], bytes] = lambda: b""
@@ -119,7 +119,7 @@ class Replication:
         self._database = NO_DATABASE
         self._alone_since_ms = 0
         self._pinged_ms = 0
-        self.holds_still = False
+        self.offset_frozen = False
         """Whether a replica waits to reach our offset in a manual failover: a PING would move it away."""
 
     # what the rest of the node asks
@@ -238,7 +238,9 @@ class Replication:
 
     # replicas
 
-    def answer(self, replica: Replica, asked_id: str, asked_offset: int) -> tuple[Continue | FullResync, str]:
+    def answer_psync(
+        self, replica: Replica, asked_id: str, asked_offset: int
+    ) -> tuple[Continue | FullResync, str]:
         """Decides on a PSYNC, and says it in a log line. What take_outgoing() gives has been sent before."""
         refusal = self._refusal(replica, asked_id, asked_offset)
         if refusal:
@@ -248,7 +250,7 @@ class Replication:
         assert self.backlog is not None
         self.partial_syncs += 1
         length = self.backlog.next_offset - asked_offset
-        return Continue(self.id if replica.takes_new_id else "", self.offset if replica.node_id else -1), (
+        return Continue(self.id if replica.supports_psync2 else "", self.offset if replica.node_id else -1), (
             f"Partial resynchronization request from {replica.address} accepted. "
             f"Sending {length} bytes of backlog starting from offset {asked_offset}."
         )
@@ -302,7 +304,7 @@ class Replication:
         our id names is not what we hold: a new id keeps anyone from continuing it."""
         if self.backlog is not None:
             return
-        self.begin_anew()
+        self.change_replication_id()
         self._outgoing.clear()
         self.backlog = Backlog(self._options.repl_backlog_size, self.offset + 1)
 
@@ -311,7 +313,7 @@ class Replication:
         """The database that the stream we feed has selected; 0 where it names one before it writes again."""
         return max(self._database, 0)
 
-    def copy_begins(self) -> None:
+    def full_sync_started(self) -> None:
         """A snapshot is being taken at this offset: the stream behind it must name its database anew."""
         self._database = NO_DATABASE
 
@@ -323,7 +325,7 @@ class Replication:
 
     # what we are of a primary
 
-    def follow(self, host: str, port: int, now_ms: int) -> None:
+    def replicate_from(self, host: str, port: int, now_ms: int) -> None:
         """Be a replica of that one. Our id and offset stay: they are what we ask it to continue from."""
         if self.primary is None:
             self.written_offset, self.link.fresh_ms = self.offset, now_ms
@@ -334,7 +336,7 @@ class Replication:
         )
         if self.backlog is None:
             # What was written without one has no offset, so that our id does not name what we hold.
-            self.begin_anew()
+            self.change_replication_id()
 
     def promote(self, now_ms: int) -> None:
         """Be a primary: a new history begins where the one that we followed ends."""
@@ -343,7 +345,7 @@ class Replication:
         self.written_offset = self.offset
         self._leave_id()
         self.primary = self.pinned = None
-        self.is_void = False
+        self.data_discarded = False
         self._catches_up_at = 0
         self.link = LinkStatus()
         self.id2, self.offset2 = self.id, self.offset + 1
@@ -360,7 +362,7 @@ class Replication:
         self.id, self.id2 = history_id, NO_ID
         self.offset, self.offset2 = offset, -1
         self._data_replaced()
-        self.is_void = False
+        self.data_discarded = False
         self._catches_up_at = 0
         self._outgoing.clear()
         self.backlog = Backlog(self._options.repl_backlog_size, offset + 1)
@@ -385,7 +387,7 @@ class Replication:
             self.offset, self._alone_since_ms = position.offset, now_ms
             self.backlog = Backlog(self._options.repl_backlog_size, self.offset + 1)
 
-    def go_on(self, history_id: str, offset: int) -> None:
+    def resume_as_replica(self, history_id: str, offset: int) -> None:
         """A replica's data has been read from a file: it holds this history up to there, and is behind until
         its primary's stream has brought all that there was when their link stood again.
         """
@@ -393,7 +395,7 @@ class Replication:
         self._catches_up_at = UNKNOWN_OFFSET
         self.backlog = Backlog(self._options.repl_backlog_size, offset + 1)
 
-    def continued(self, reaches: int) -> None:
+    def partial_sync_accepted(self, reaches: int) -> None:
         """Our primary goes on with the stream from where we are; it `reaches` that far by now, -1 where we
         are not told.
         """
@@ -403,23 +405,23 @@ class Replication:
         if self.backlog is None:
             self.backlog = Backlog(self._options.repl_backlog_size, self.offset + 1)
 
-    def succeed(self, history_id: str, offset: int, now_ms: int) -> None:
+    def resume_as_primary(self, history_id: str, offset: int, now_ms: int) -> None:
         """A primary's data has been read from a file: ours is a new history that begins where the file's
         ends, so that replicas that are just as far go on without a full copy."""
         self.id2, self.offset, self.offset2 = history_id, offset, offset + 1
         self.backlog = Backlog(self._options.repl_backlog_size, offset + 1)
         self._alone_since_ms = now_ms
 
-    def void(self) -> None:
+    def discard_data(self) -> None:
         """Our data is being thrown away for a copy: what we hold is no place in any history."""
-        self.begin_anew()
-        self.is_void = True
+        self.change_replication_id()
+        self.data_discarded = True
         self.offset = 0
         self._data_replaced()
         self._outgoing.clear()
         self.backlog = Backlog(self._options.repl_backlog_size, 1)
 
-    def begin_anew(self) -> None:
+    def change_replication_id(self) -> None:
         """Take a new id and forget the one before: whoever asks to continue gets a full copy."""
         self._leave_id()
         self.id, self.id2, self.offset2 = new_id(self._rng), NO_ID, -1
@@ -427,7 +429,7 @@ class Replication:
     def forget_history(self) -> None:
         """The data was discarded outside the stream. Our position must not pass for a later one of the old
         history, or a restarted primary would hand over to an empty replica."""
-        self.begin_anew()
+        self.change_replication_id()
         self.ancestors = ()
 
     def rename(self, history_id: str) -> bool:
@@ -444,13 +446,13 @@ class Replication:
 
     def tick(self, now_ms: int) -> None:
         """Once or more a second: PINGs to replicas, the backlog's size and life, the ends of WAITs."""
-        self.attachments.look()
+        self.attachments.wake_waiters()
         # As in Redis the periods follow each other from the start on, whether or not there is a replica.
         is_due = now_ms - self._pinged_ms >= self._options.repl_ping_replica_period * 1000
-        if is_due and not self.holds_still:
+        if is_due and not self.offset_frozen:
             self._pinged_ms = now_ms
         if self.primary is None and self.replicas:
-            if is_due and not self.holds_still:
+            if is_due and not self.offset_frozen:
                 self.feed(encode_command([b"PING"]), self.database)
         elif self.backlog is not None and self.primary is None:
             self._forget_backlog(now_ms)
@@ -461,7 +463,7 @@ class Replication:
     def _forget_backlog(self, now_ms: int) -> None:
         ttl_ms = self._options.repl_backlog_ttl * 1000
         if ttl_ms and now_ms - self._alone_since_ms > ttl_ms:
-            self.begin_anew()
+            self.change_replication_id()
             self.backlog = None
             self._outgoing.clear()
 

@@ -38,4 +38,4 @@ class Bridge:
             value = plain(reply, self._calls.protocol)
             return self._table(value, recursive=True) if type(value) in (list, dict) else value
         except Exception:
-            return None, bytes(self._calls.mistake(b"redis.call"))
+            return None, bytes(self._calls.internal_error(b"redis.call"))

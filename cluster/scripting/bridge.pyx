@@ -172,4 +172,4 @@ cdef int call(State lua) noexcept with gil:
     try:
         return bridge.answer(lua)
     except Exception:
-        return refuse(lua, bridge._calls.mistake(b"redis.call"))
+        return refuse(lua, bridge._calls.internal_error(b"redis.call"))

@@ -59,10 +59,10 @@ class Calls(Protocol):
     def count_error(self, error: ErrorReply) -> None:
         """There is one inside the reply of a script, which no command has given."""
 
-    def mistake(self, where: bytes) -> ErrorReply:
+    def internal_error(self, where: bytes) -> ErrorReply:
         """The error for an exception that must not be, which is being handled: its traceback is logged."""
 
-    def give_way(self) -> bytes | None:
+    def yield_to_loop(self) -> bytes | None:
         """The script has run for a while; why it must end, if it must."""
 
     def begin_load(self) -> None:
@@ -90,7 +90,7 @@ class Runtime:
         libraries = {name.encode(): self._own(name, b" " + name.encode())(fail) for name in _LIBRARIES}
         sandbox = self._own("sandbox")(self._host(), self._table(libraries), HOOK_STEPS)
         self._adopt, self._run, self._run_function, self._load_library, part, opened, self._collect = sandbox
-        self._results = Results(opened, part, calls.give_way, calls.count_error)
+        self._results = Results(opened, part, calls.yield_to_loop, calls.count_error)
         self.last_was_counted = False
         """Whether the error that the last script ended with is one of a command that it called."""
         self.leaves_garbage = False
@@ -120,7 +120,7 @@ class Runtime:
                 b"set_protocol": guarded(self._set_protocol),
                 b"set_replication": guarded(self._set_replication),
                 b"sha1hex": lambda text: hashlib.sha1(text).hexdigest().encode(),
-                b"tick": guarded(self._calls.give_way),
+                b"tick": guarded(self._calls.yield_to_loop),
                 b"version": REDIS_VERSION.encode(),
                 b"version_number": REDIS_VERSION_NUMBER,
             }
@@ -133,7 +133,7 @@ class Runtime:
             try:
                 return call(*words)
             except Exception:
-                return bytes(self._calls.mistake(b"a script"))
+                return bytes(self._calls.internal_error(b"a script"))
 
         return guarded
 

@@ -19,7 +19,7 @@ TOGETHER_MS: Final = 10_000
 
 
 @dataclass(slots=True)
-class Entry:
+class EventRecord:
     """An event with its id, the time when it began and when it went on last, the cluster's epoch, and all
     `slots` that have moved until then."""
 
@@ -35,7 +35,7 @@ class ClusterEvents:
     """`started_ms` is the wall clock at the start."""
 
     def __init__(self, started_ms: int) -> None:
-        self._entries: deque[Entry] = deque(maxlen=EVENTS_KEPT)
+        self._entries: deque[EventRecord] = deque(maxlen=EVENTS_KEPT)
         self._last_id = started_ms * 1000
         self._told_id = 0
 
@@ -48,9 +48,11 @@ class ClusterEvents:
             last.until_ms = now_ms
             return
         self._last_id += 1
-        self._entries.append(Entry(self._last_id, now_ms, now_ms, event.epoch or epoch, event, event.slots))
+        self._entries.append(
+            EventRecord(self._last_id, now_ms, now_ms, event.epoch or epoch, event, event.slots)
+        )
 
-    def read(self, count: int = EVENTS_KEPT, since: int | None = None) -> list[Entry]:
+    def read(self, count: int = EVENTS_KEPT, since: int | None = None) -> list[EventRecord]:
         """The latest events, or the first ones after the id `since`, in order. An id that was not given yet
         is of an earlier life, and everything has come after it."""
         if since is None:
@@ -63,7 +65,7 @@ class ClusterEvents:
         return found
 
 
-def _goes_on(last: Entry, event: Event, now_ms: int) -> bool:
+def _goes_on(last: EventRecord, event: Event, now_ms: int) -> bool:
     before = last.event
     is_same_way = (before.node_id, before.other_id) == (event.node_id, event.other_id)
     return bool(before.slots and event.slots) and is_same_way and now_ms - last.until_ms <= TOGETHER_MS

@@ -9,6 +9,6 @@ cdef class Context:
     cdef public Session session, client
     cdef public Keyspace db
     cdef public list argv
-    cdef public object instead
+    cdef public object rewritten
 
     cpdef changed(self, bytes key, bytes event, long long count=*, Keyspace database=*)

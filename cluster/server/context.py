@@ -19,25 +19,25 @@ from starling.cluster.store.prefetch import prefetch
 class Context:
     """One client's view of the server, reused for all its requests.
 
-    `instead` are the commands to propagate in place of the request. `client` is who asks: for the commands of
+    `rewritten` are the commands to propagate in place of the request. `client` is who asks: for the commands of
     a script, whose client runs the script.
     """
 
-    __slots__ = ("argv", "client", "db", "instead", "server", "session")
+    __slots__ = ("argv", "client", "db", "rewritten", "server", "session")
 
     def __init__(self, server: Server, session: Session) -> None:
         self.server = server
         self.session = self.client = session
         self.db = server.databases[session.database]
         self.argv: list[bytes] = []
-        self.instead: list[list[bytes]] | None = None
+        self.rewritten: list[list[bytes]] | None = None
 
     @property
     def now_ms(self) -> int:
         """Unix time, the same all through a command."""
         return self.server.clock.now_ms
 
-    def expect(self, requests: list[list[bytes]]) -> None:
+    def prefetch_keys(self, requests: list[list[bytes]]) -> None:
         """These have been read, and are going to be served one after the other."""
         prefetch(self.db.slots, requests)
 
@@ -51,7 +51,7 @@ class Context:
         server = self.server
         server.dirty += count
         if server.watches.sessions or server.waiters.all or server.events.wanted or server.tracking.is_used:
-            server.touched((self.db if database is None else database).index, key, event, self.session)
+            server.key_changed((self.db if database is None else database).index, key, event, self.session)
 
     def remove(self, key: bytes) -> None:
         """Removes a key that is there, whatever the request is called; others are told DEL."""
@@ -59,25 +59,25 @@ class Context:
         self.changed(key, b"del")
         self.propagate_instead([[b"DEL", key]])
 
-    def noted(self, key: bytes, event: bytes, count: int = 1) -> None:
+    def metadata_changed(self, key: bytes, event: bytes, count: int = 1) -> None:
         """As changed(), for what leaves the content as it was (a stream's groups): nobody who watches the
         key, or waits for it, is told."""
         self.server.dirty += count
-        self.server.events.tell(self.db.index, event, key)
+        self.server.events.notify(self.db.index, event, key)
 
     def flushed(self, database: Keyspace, count: int) -> None:
         """Says that all keys of a database, so many, are gone."""
         self.server.dirty += count
-        self.exchanged(database)
+        self.database_replaced(database)
 
-    def exchanged(self, database: Keyspace) -> None:
+    def database_replaced(self, database: Keyspace) -> None:
         """Says that a database has other keys now, or none."""
-        self.server.exchanged(database.index, database.lives)
+        self.server.database_replaced(database.index, database.lives)
 
     def propagate_instead(self, commands: Iterable[list[bytes]]) -> None:
         """Propagates these in place of the request: a deterministic rewrite (EXPIRE as PEXPIREAT, SPOP as
         SREM)."""
-        self.instead = list(commands)
+        self.rewritten = list(commands)
 
     def select(self, index: int) -> None:
         """Makes another database the client's. Raises IndexError."""

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Protocol
 
-from starling.cluster.server.gauge import Allocated
+from starling.cluster.server.memory_accounting import Allocated
 from starling.cluster.session.session import Session
 from starling.protocol.resp.types import Reply
 
@@ -71,7 +71,7 @@ class Host(Protocol):
     def reset_statistics(self) -> None:
         """CONFIG RESETSTAT: what the process itself counts begins at 0 again."""
 
-    def allocated(self, *, anew: bool = False) -> Allocated:
+    def allocated(self, *, force: bool = False) -> Allocated:
         """For the gauge of our own memory: see there."""
 
     def release_memory(self) -> None:
@@ -91,7 +91,7 @@ class Host(Protocol):
     def is_shutting_down(self) -> bool:
         """Whether a shutdown waits for replicas."""
 
-    def when_shutdown_called_off(self, call: Callable[[], None]) -> None:
+    def on_shutdown_aborted(self, call: Callable[[], None]) -> None:
         """Calls back if the shutdown that waits comes to nothing."""
 
     def abort_shutdown(self) -> bool:
@@ -124,7 +124,7 @@ class Host(Protocol):
     def setslot_done(self, session: Session, slot: int) -> Reply:
         """Replicates what CLUSTER SETSLOT has changed; its reply, which may be LATER."""
 
-    def follow(self, primary: tuple[str, int] | None) -> None:
+    def replicate_from(self, primary: tuple[str, int] | None) -> None:
         """Replicate from host and port, or (None) from nobody."""
 
     def begin_failover(self, target: tuple[str, int] | None, *, timeout_ms: int, forces: bool) -> None:

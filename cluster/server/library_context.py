@@ -58,14 +58,14 @@ class LibraryContext(Context):
         self._reported.add((recorder.database.index, key))
         self._outer.changed(key, event, count, recorder.database)
 
-    def noted(self, key: bytes, event: bytes, count: int = 1) -> None:
+    def metadata_changed(self, key: bytes, event: bytes, count: int = 1) -> None:
         self._reported.add((self.db.index, key))
-        self._outer.noted(key, event, count)
+        self._outer.metadata_changed(key, event, count)
 
-    def exchanged(self, database: Keyspace) -> None:
+    def database_replaced(self, database: Keyspace) -> None:
         """Propagates a whole database that the handler has flushed or swapped through `ctx.server`."""
         real = self.server.databases[database.index]
-        self._outer.exchanged(real)
+        self._outer.database_replaced(real)
         if database is not real:
             return
         for key in self._recorder(real.index).keys.values():

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from starling.cluster.server.context import Server
+from starling.cluster.server.server import Server
 from starling.cluster.session.session import Kind
 from starling.cluster.store.footprint import PLACE_BYTES
 
@@ -34,6 +34,6 @@ def overhead(server: Server) -> Overhead:
         clients=sum(
             each.memory_bytes() for each in server.sessions.values() if each.kind is not Kind.REPLICA
         ),
-        append_only=len(server.journal.pending),
+        append_only=len(server.aof_buffer.pending),
         tables=PLACE_BYTES * places,
     )

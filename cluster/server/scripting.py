@@ -9,11 +9,11 @@ from starling.cluster.scripting.scripts import Scripts
 from starling.cluster.scripting.shebang import ShebangError, script_flags
 
 
-class Running:
+class RunningScript:
     """A script or function that runs for a client. `name` is as errors have it, `argv` the client's request.
 
     `may_not_write` refuses every write, `is_full` those that need memory (until there was one: a script is
-    not stopped in its middle). `is_long`: for longer than busy-reply-threshold, so that others are told.
+    not stopped in its middle). `is_busy`: for longer than busy-reply-threshold, so that others are told.
     `killed` is why it has to end. `slot` is that of all keys so far, in cluster mode, or -1.
     """
 
@@ -38,12 +38,12 @@ class Running:
         self.may_cross_slots = may_cross_slots
         self.has_written = False
         self.slot = slot
-        self.is_long = False
+        self.is_busy = False
         self.killed: bytes | None = None
 
 
 class Scripting:
-    """`calls` carries out the commands of scripts. `running` is None while there is no script. `is_halted`:
+    """`calls` carries out the commands of scripts. `running` is None while there is no script. `is_suspended`:
     it has given way to the event loop, and its request is half done, so that nobody else may touch the
     data."""
 
@@ -52,13 +52,13 @@ class Scripting:
         self._runtime: Runtime | None = None
         self.scripts = Scripts(self.runtime)
         self.libraries = Libraries(self.runtime)
-        self.running: Running | None = None
-        self.is_halted = False
+        self.running: RunningScript | None = None
+        self.is_suspended = False
 
     @property
-    def is_long(self) -> bool:
+    def is_busy(self) -> bool:
         """Whether clients are told of the script that runs, and do not just wait for its end."""
-        return self.running is not None and self.running.is_long
+        return self.running is not None and self.running.is_busy
 
     def declared_flags(self, command: str, which: bytes) -> frozenset[str] | None:
         """What the script or function says of itself that a request is to run: `which` is the request's first
@@ -80,7 +80,7 @@ class Scripting:
         small."""
         return self._runtime.memory_bytes * 5 // 4 if self._runtime is not None else 0
 
-    def forgotten(self) -> None:
+    def schedule_gc(self) -> None:
         """Scripts or functions have been: what they took is to be given back."""
         if self._runtime is not None:
             self._runtime.leaves_garbage = True
@@ -115,7 +115,7 @@ class Scripting:
         return self._runtime
 
 
-def busy(running: Running) -> bytes:
+def busy_error(running: RunningScript) -> bytes:
     """What clients hear that ask for something else while a script runs for long."""
     kind = b"FUNCTION" if running.is_function else b"SCRIPT"
     return b"BUSY Redis is busy running a script. You can only call %b KILL or SHUTDOWN NOSAVE." % kind

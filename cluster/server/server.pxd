@@ -1,8 +1,8 @@
 cimport cython
 
 from starling.cluster.replication.replication cimport Replication
-from starling.cluster.server.gauge cimport Gauge
-from starling.cluster.server.journal cimport Journal
+from starling.cluster.server.memory_accounting cimport MemoryAccounting
+from starling.cluster.server.aof_buffer cimport AofBuffer
 from starling.cluster.session.keyspace_events cimport KeyspaceEvents
 from starling.cluster.session.monitors cimport Monitors
 from starling.cluster.session.session cimport Session
@@ -16,22 +16,22 @@ from starling.cluster.store.clock cimport Clock
 cdef class Server:
     cdef public Clock clock
     cdef public Replication replication
-    cdef public Journal journal
+    cdef public AofBuffer aof_buffer
     cdef public Watches watches
     cdef public Waiters waiters
     cdef public KeyspaceEvents events
     cdef public TrackingTable tracking
     cdef public Monitors monitors
-    cdef public Gauge gauge
+    cdef public MemoryAccounting memory
     cdef public object options, core, statistics, scripting, leftovers
     cdef public bint _loading
     cdef public set in_transfer
     cdef public long long dirty
-    cdef public long long ordinary_usec
-    cdef public bint calm, lets_read, near_limit, save_failed, lacks_in_sync, awaits_in_sync
+    cdef public long long slow_threshold_usec
+    cdef public bint fast_path_allowed, read_fast_path_allowed, near_limit, save_failed, lacks_in_sync_replicas, awaits_in_sync_replicas
     cdef dict __dict__
     cdef object __weakref__
 
-    cpdef touched(self, object database, object key, object event, object by=*)
+    cpdef key_changed(self, object database, object key, object event, object by=*)
     cpdef bint propagates(self) except -1
     cpdef bint limits_memory(self) except -1

@@ -11,15 +11,15 @@ from typing import TYPE_CHECKING, Protocol
 
 from starling.cluster.core.core import Core
 from starling.cluster.replication.replication import Replication
+from starling.cluster.server.aof_buffer import AofBuffer
 from starling.cluster.server.cluster_events import ClusterEvents
-from starling.cluster.server.durations import ordinary_usec
-from starling.cluster.server.gauge import Gauge
 from starling.cluster.server.host import Host
-from starling.cluster.server.journal import Journal
+from starling.cluster.server.latency import slow_threshold_usec
+from starling.cluster.server.memory_accounting import MemoryAccounting
 from starling.cluster.server.scripting import Scripting
 from starling.cluster.server.slot_state import SlotState
 from starling.cluster.server.statistics import Statistics
-from starling.cluster.session.acl.denials import Denials
+from starling.cluster.session.acl.denials import AclLog
 from starling.cluster.session.acl.user import User
 from starling.cluster.session.acl.users import Users
 from starling.cluster.session.keyspace_events import KeyspaceEvents
@@ -75,7 +75,7 @@ class Runner(Protocol):
     def specs(self) -> dict[bytes, CommandSpec]:
         """Every command under its name on this node."""
 
-    def hang_up(self, session: Session) -> None:
+    def close_client(self, session: Session) -> None:
         """Closes a client; the one being served after its reply."""
 
     def unblock(self, session: Session, error: ErrorReply | None) -> bool:
@@ -103,20 +103,55 @@ class Server:
     """All that the handlers of one node share.
 
     `dirty` counts changes since the last snapshot. `in_transfer` has the keys of a running MIGRATE:
-    requests that touch one wait. `make_room` brings memory below maxmemory: False when it cannot; who writes
-    calls it while `near_limit` is true. `calm` says that none of the other rarer gates has anything to say,
-    `lets_read` the same of requests that write nothing; `refresh()` works them out, and is called after each
-    change of what they go by. `lacks_in_sync`: cluster-write-acks asks for more replicas than there are in
-    sync; with `awaits_in_sync` that may change at any moment, and writes wait.
+    requests that touch one wait. `perform_evictions` brings memory below maxmemory: False when it cannot; who writes
+    calls it while `near_limit` is true. `fast_path_allowed` says that none of the other rarer gates has anything to say,
+    `read_fast_path_allowed` the same of requests that write nothing; `refresh()` works them out, and is called after each
+    change of what they go by. `lacks_in_sync_replicas`: cluster-write-acks asks for more replicas than there are in
+    sync; with `awaits_in_sync_replicas` that may change at any moment, and writes wait.
     """
 
     # Without slots, the interpreter looks up each attribute of an object that has more than 30 in a dict.
     __slots__ = (
-        "_loading", "_pauses", "active_expiry", "awaits_in_sync", "calm", "clock", "cluster_events", "core",
-        "databases", "denials", "dirty", "events", "faults", "gauge", "host", "in_transfer", "journal",
-        "lacks_in_sync", "leftovers", "lets_read", "loads_aside", "make_room", "monitors", "near_limit",
-        "options", "ordinary_usec", "plain_bytes", "pubsub", "random", "replication", "runner", "save_failed",
-        "scripting", "sessions", "slot_state", "started_ms", "statistics", "tracking", "users", "waiters",
+        "_loading",
+        "_pauses",
+        "acl_log",
+        "active_expiry",
+        "aof_buffer",
+        "async_loading",
+        "awaits_in_sync_replicas",
+        "clock",
+        "cluster_events",
+        "core",
+        "databases",
+        "dirty",
+        "events",
+        "fast_path_allowed",
+        "faults",
+        "host",
+        "in_transfer",
+        "lacks_in_sync_replicas",
+        "leftovers",
+        "memory",
+        "monitors",
+        "near_limit",
+        "options",
+        "perform_evictions",
+        "plain_bytes",
+        "pubsub",
+        "random",
+        "read_fast_path_allowed",
+        "replication",
+        "runner",
+        "save_failed",
+        "scripting",
+        "sessions",
+        "slot_state",
+        "slow_threshold_usec",
+        "started_ms",
+        "statistics",
+        "tracking",
+        "users",
+        "waiters",
         "watches",
     )  # fmt: skip
 
@@ -147,8 +182,8 @@ class Server:
         self.cluster_events = ClusterEvents(started_ms)
         self.sessions: dict[int, Session] = {}
         self.dirty = 0
-        self.journal = Journal(clock, options)
-        self.slot_state = SlotState(core, replication, self.journal)
+        self.aof_buffer = AofBuffer(clock, options)
+        self.slot_state = SlotState(core, replication, self.aof_buffer)
         self.in_transfer: set[bytes] = set()
         self.watches = Watches()
         self.waiters = Waiters()
@@ -157,26 +192,28 @@ class Server:
         self.monitors = Monitors()
         self.users = Users(all_channels=options.acl_pubsub_default == "allchannels")
         self.users.require_password(options.requirepass)
-        self.denials = Denials()
+        self.acl_log = AclLog()
         self.tracking = TrackingTable(self.sessions)
         self.statistics = Statistics()
         self.active_expiry = True
         self.faults = Faults()
         self.plain_bytes = PLAIN_BYTES
-        self.gauge = Gauge(host, clock, databases, self.waiting_bytes, lambda: self.scripting.allocated_bytes)
-        self.make_room: Callable[[], bool]
+        self.memory = MemoryAccounting(
+            host, clock, databases, self.waiting_bytes, lambda: self.scripting.allocated_bytes
+        )
+        self.perform_evictions: Callable[[], bool]
         self.near_limit = False
         self.save_failed = False
-        self.lacks_in_sync = self.awaits_in_sync = False
-        self.calm = self.lets_read = True
-        self.ordinary_usec = 0
+        self.lacks_in_sync_replicas = self.awaits_in_sync_replicas = False
+        self.fast_path_allowed = self.read_fast_path_allowed = True
+        self.slow_threshold_usec = 0
         self._loading = False
-        self.loads_aside = False
+        self.async_loading = False
         """Whether what is being loaded leaves the data that is served alone until it is whole."""
         self._pauses: dict[str, tuple[bool, int]] = {}
 
     @property
-    def checks_files(self) -> bool:
+    def verifies_checksums(self) -> bool:
         """Whether the checksum at the end of an RDB file is looked at."""
         return self.options.rdbchecksum and not self.faults.skips_checksums
 
@@ -190,20 +227,20 @@ class Server:
         self._loading = value
         self.refresh()
 
-    def greet(self, session: Session) -> None:
+    def authenticate_as_default(self, session: Session) -> None:
         """A client that has said nothing yet is the default user, if that needs no password."""
-        self.admit(session, self.users.default)
+        self.authenticate(session, self.users.default)
         session.logged_in = session.authenticated = self.users.default.is_open
         session.refresh()
 
-    def admit(self, session: Session, user: User) -> None:
+    def authenticate(self, session: Session, user: User) -> None:
         """A client has shown that it is this user."""
         session.user = user.name.decode(errors="surrogateescape")
         session.logged_in = session.authenticated = True
-        session.rights = user.rights
+        session.restricted_user = user.restricted_user
         session.refresh()
 
-    def rights_changed(self, *, loaded: bool = False) -> None:
+    def acl_changed(self, *, loaded: bool = False) -> None:
         """Users are others than before: what that means for those who are connected. Whoever is no user any
         more, or listens to what its user may not hear now, is closed; when a file has been `loaded`, whoever
         is not the default user."""
@@ -211,14 +248,14 @@ class Server:
             user = self.users.get(session.user.encode(errors="surrogateescape"))
             if user is None or not _may_listen(user, session) or (loaded and user is not self.users.default):
                 # A transaction that has removed its own user goes on to its end: as the default user.
-                session.rights = self.users.default.rights
-                self.runner.hang_up(session)
+                session.restricted_user = self.users.default.restricted_user
+                self.runner.close_client(session)
                 continue
-            session.rights = user.rights
+            session.restricted_user = user.restricted_user
             session.authenticated = session.logged_in or self.users.default.is_open
             session.refresh()
 
-    def mistake(self, where: bytes) -> ErrorReply:
+    def internal_error(self, where: bytes) -> ErrorReply:
         """The error for an exception that must not be, which is being handled: our mistake costs one request,
         never the node. `where` it was, such as a command's name."""
         self.statistics.unexpected_errors += 1
@@ -226,7 +263,7 @@ class Server:
         self.host.log("warning", f"Internal error in {name}:\n{traceback.format_exc()}")
         return ErrorReply(b"ERR internal error")
 
-    def keep_libraries(self, codes: list[bytes]) -> None:
+    def restore_libraries(self, codes: list[bytes]) -> None:
         """Libraries of functions have come with the data, in place of ours."""
         for reason in self.scripting.libraries.restore(codes):
             self.host.log(
@@ -234,14 +271,14 @@ class Server:
                 f"A library of functions that came with the data can't be loaded, and is only kept: {reason}",
             )
 
-    def keep_slot_state(self, aux: dict[bytes, bytes]) -> None:
+    def restore_slot_state(self, aux: dict[bytes, bytes]) -> None:
         """The data has been replaced by an RDB file with these auxiliary fields."""
         try:
             self.slot_state.load(aux)
         except ValueError as error:
             self.host.log("warning", f"Ignoring the open slots that came with the data: {error}")
 
-    def touched(self, database: int, key: bytes, event: bytes, by: Session | None = None) -> None:
+    def key_changed(self, database: int, key: bytes, event: bytes, by: Session | None = None) -> None:
         """Tells whoever wants to know that a key has changed; `by` is the client that has changed it, which
         for a script is that of all scripts."""
         if self.tracking.is_used:
@@ -251,26 +288,26 @@ class Server:
         if self.waiters.all:
             self.waiters.touch((database, key))
         if self.events.wanted:
-            self.events.tell(database, event, key)
+            self.events.notify(database, event, key)
 
-    def exchanged(self, database: int, exists: Callable[[bytes], bool]) -> None:
+    def database_replaced(self, database: int, exists: Callable[[bytes], bool]) -> None:
         """A database has other keys now, or none: tells who waits for some, and who watches one that was
         there or of which `exists` says that it is now."""
         self.watches.touch_database(database, exists)
         self.waiters.touch_database(database)
 
-    def listen(self) -> None:
+    def update_keyspace_hooks(self) -> None:
         """Has the databases tell of new keys and of misses, where someone waits for keys or asks for such
         events."""
         wanted = self.events.wanted
         for database in self.databases:
             index = database.index
             database.on_new = partial(self._added, index) if "n" in wanted or self.waiters else None
-            database.on_miss = partial(self.events.tell, index, b"keymiss") if "m" in wanted else None
+            database.on_miss = partial(self.events.notify, index, b"keymiss") if "m" in wanted else None
 
     def _added(self, database: int, key: bytes) -> None:
         self.waiters.add_key((database, key))
-        self.events.tell(database, b"new", key)
+        self.events.notify(database, b"new", key)
 
     def pause(self, reason: str, until_ms: int, *, everything: bool) -> None:
         """Holds requests until a unix time: all of them, or those that write. Each reason has its own
@@ -278,7 +315,7 @@ class Server:
         self._pauses[reason] = (everything, until_ms)
         self.refresh()
 
-    def pause_longer(self, reason: str, until_ms: int, *, everything: bool) -> None:
+    def extend_pause(self, reason: str, until_ms: int, *, everything: bool) -> None:
         """As pause(), but what is held already for this reason is so no less."""
         everything_before, before_ms = self._pauses.get(reason, (False, 0))
         if before_ms > self.clock.now_ms:
@@ -299,11 +336,11 @@ class Server:
 
     def waiting_bytes(self) -> int:
         """What is in memory only until replicas, or the append only file, have taken it."""
-        return self.replication.surplus_bytes() + len(self.journal.pending)
+        return self.replication.surplus_bytes() + len(self.aof_buffer.pending)
 
     def propagates(self) -> bool:
         """Whether writes may go anywhere: to an append only file, or to replicas."""
-        return self.journal.is_open or self.replication.backlog is not None
+        return self.aof_buffer.is_open or self.replication.backlog is not None
 
     def limits_memory(self) -> bool:
         """Whether there is a maxmemory, and we go by it: a replica has what its primary has, and evicts with
@@ -312,7 +349,7 @@ class Server:
         return bool(self.options.maxmemory) and not (is_replica and self.options.replica_ignore_maxmemory)
 
     def refresh(self) -> None:
-        """Drops pauses that are over, and works out `calm` and who removes expired keys.
+        """Drops pauses that are over, and works out `fast_path_allowed` and who removes expired keys.
 
         While writes are paused nothing may move the replication offset: a manual failover waits for the
         replica to reach it. So expired keys stay, unseen, as they do on a replica. So they do while a file is
@@ -322,24 +359,26 @@ class Server:
         self._pauses = {why: pause for why, pause in self._pauses.items() if pause[1] > now_ms}
         options = self.options
         self.near_limit = (
-            self.limits_memory() and self.gauge.limited_bytes() + MEMORY_MARGIN_BYTES > options.maxmemory
+            self.limits_memory() and self.memory.limited_bytes() + MEMORY_MARGIN_BYTES > options.maxmemory
         )
-        self.lets_read = not (
+        self.read_fast_path_allowed = not (
             self._loading
-            or self.scripting.is_halted
+            or self.scripting.is_suspended
             or self._pauses
             or (self.core is not None and self.core.hollow)
             or self.save_failed  # PING is refused then
-            or self.journal.error
+            or self.aof_buffer.error
             or self.tracking.exceeds(options.tracking_table_max_keys)
         )
-        self.calm = self.lets_read and not (options.min_replicas_to_write or self.lacks_in_sync)
-        self.ordinary_usec = ordinary_usec(options)
-        self.replication.holds_still = not self._pauses.keys().isdisjoint(("failover", "shutdown"))
+        self.fast_path_allowed = self.read_fast_path_allowed and not (
+            options.min_replicas_to_write or self.lacks_in_sync_replicas
+        )
+        self.slow_threshold_usec = slow_threshold_usec(options)
+        self.replication.offset_frozen = not self._pauses.keys().isdisjoint(("failover", "shutdown"))
         follows = self.replication.primary is not None
         deletes = not (follows or self._pauses or self._loading)
         self.events.want(options.notify_keyspace_events)
-        self.listen()
+        self.update_keyspace_hooks()
         for database in self.databases:
             database.deletes_expired = deletes
             database.owns_expiry = follows and not options.replica_read_only

@@ -21,7 +21,7 @@ from starling.cluster.core.core import Core
 from starling.cluster.core.orders import MarksChanged
 from starling.cluster.core.slot_marks import MarkKind, SlotMark
 from starling.cluster.replication.replication import Replication
-from starling.cluster.server.journal import Journal
+from starling.cluster.server.aof_buffer import AofBuffer
 from starling.protocol import slot_records
 from starling.protocol.resp.pieces import encode_command
 from starling.protocol.slot_records import SlotRecord
@@ -37,10 +37,10 @@ _KINDS = {kind.value: kind for kind in MarkKind}
 class SlotState:
     """`write_offset` is the replication offset of the last change that a reply may depend on."""
 
-    def __init__(self, core: Core | None, replication: Replication, journal: Journal) -> None:
+    def __init__(self, core: Core | None, replication: Replication, aof_buffer: AofBuffer) -> None:
         self._core = core
         self._replication = replication
-        self._journal = journal
+        self._aof_buffer = aof_buffer
         self.marks: dict[int, SlotMark] = core.replicated_marks if core is not None else {}
         self.in_doubt: dict[int, dict[bytes, None]] = {}
         self.failed_here: set[bytes] = set()
@@ -111,8 +111,8 @@ class SlotState:
 
     def _append_to_file(self, record: SlotRecord) -> None:
         # A claim in a file would be outdated when it is loaded; nodes.conf has the current one.
-        if self._journal.is_open:
-            self._journal.feed(encode_command(slot_records.to_command(replace(record, claim=None))))
+        if self._aof_buffer.is_open:
+            self._aof_buffer.feed(encode_command(slot_records.to_command(replace(record, claim=None))))
 
     # on a replica, and while loading
 

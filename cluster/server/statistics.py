@@ -96,7 +96,7 @@ class Statistics:
         (start_ms, before), (end_ms, after) = self._samples[0], self._samples[-1]
         return max(0, (after - before) * 1000 // max(1, end_ms - start_ms))
 
-    def slow_request(
+    def add_slowlog_entry(
         self, argv: list[bytes], usec: int, unix_s: int, address: str, name: bytes, entries_max: int
     ) -> None:
         """Keeps a slow request, shortened, and no more than so many of them."""
@@ -112,7 +112,7 @@ class Statistics:
         while len(self.slow) > entries_max:
             self.slow.pop()
 
-    def late(self, event: str, unix_s: int, ms: int) -> None:
+    def add_latency_sample(self, event: str, unix_s: int, ms: int) -> None:
         """A latency spike of an event ("command", "fast-command"); one sample a second, the worst."""
         samples = self.latency.setdefault(event, deque(maxlen=LATENCY_SAMPLES_MAX))
         self.latency_max_ms[event] = max(ms, self.latency_max_ms.get(event, 0))

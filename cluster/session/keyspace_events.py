@@ -42,7 +42,7 @@ class KeyspaceEvents:
         """Takes the value of notify-keyspace-events: no events without K or E, the two kinds of channels."""
         self.wanted = classes.replace("A", ALL) if {"K", "E"} & set(classes) else ""
 
-    def tell(self, database: int, event: bytes, key: bytes) -> None:
+    def notify(self, database: int, event: bytes, key: bytes) -> None:
         """Something has happened to a key."""
         wanted = self.wanted
         if not wanted or CLASSES[event] not in wanted:

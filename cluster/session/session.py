@@ -50,18 +50,18 @@ class TrackingMode:
     prefixes: tuple[bytes, ...] = ()
     opts: str = ""
     ignores_own: bool = False
-    next_is_excepted: bool = False
+    caching_override: bool = False
     is_broken: bool = False
 
     def wants_reads(self) -> bool:
         """Whether the keys that are read now are to be tracked: CLIENT CACHING makes the exception."""
-        return not self.broadcasts and (self.next_is_excepted == (self.opts == "in") or not self.opts)
+        return not self.broadcasts and (self.caching_override == (self.opts == "in") or not self.opts)
 
 
 class Session:
     """A client.
 
-    `plain` is the hot path's one question: true while nothing about this client needs the gates to look at it
+    `fast_path_allowed` is the hot path's one question: true while nothing about this client needs the gates to look at it
     (authenticated, not subscribed, replies on, not ASKING, not a replica, no CLIENT NO-TOUCH).
     Whoever changes one of those calls `refresh()`.
 
@@ -72,7 +72,7 @@ class Session:
     promised (CLIENT REPLY). `has_invalidations`: there is something to tell it behind its last reply, before
     the next request is served. `waiting` is what its request waits for: a key, a transfer, a pause's end.
     `buffers` tells how many bytes the client has sent that are not served, and how many it has been sent that
-    it has not taken. `rights` is the user where there is something that this one may not do.
+    it has not taken. `restricted_user` is the user where there is something that this one may not do.
     """
 
     __slots__ = (
@@ -88,6 +88,7 @@ class Session:
         "created_ms",
         "database",
         "deliver",
+        "fast_path_allowed",
         "has_invalidations",
         "id",
         "kind",
@@ -103,14 +104,13 @@ class Session:
         "no_touch",
         "on_finish",
         "patterns",
-        "plain",
         "protocol",
         "queue",
         "queue_failed",
         "queued_bytes",
         "readonly",
         "replies_on",
-        "rights",
+        "restricted_user",
         "shard_channels",
         "skips",
         "skips_late",
@@ -146,13 +146,13 @@ class Session:
         self.lib_name = b""
         self.lib_version = b""
         self.user = user
-        self.rights: User | None = None
+        self.restricted_user: User | None = None
         self.logged_in = True
         self.authenticated = True
         self.protocol = 2
         self.database = database
         self.kind = kind
-        self.plain = True
+        self.fast_path_allowed = True
         self.asking = False
         self.readonly = False
         self.queue: list[list[bytes]] | None = None
@@ -183,8 +183,8 @@ class Session:
         self.context: Any = None
 
     def refresh(self) -> None:
-        """Works `plain` out anew."""
-        self.plain = (
+        """Works `fast_path_allowed` out anew."""
+        self.fast_path_allowed = (
             self.authenticated
             and not self.asking
             and self.replies_on

@@ -5,8 +5,8 @@ again. One in BCAST mode is told of every key with one of its prefixes; what cha
 prefix is no news to those who name it. Clients are known by their ids, so
 that one that has gone leaves nothing behind but numbers.
 
-What concerns the client whose request is being served comes behind its reply (`tell_served()`); broadcasts
-come when all that one read brought has been served (`settle()`).
+What concerns the client whose request is being served comes behind its reply (`send_deferred()`); broadcasts
+come when all that one read brought has been served (`flush_invalidations()`).
 
 Source: https://redis.io/docs/latest/develop/reference/client-side-caching/
 """
@@ -61,7 +61,7 @@ class TrackingTable:
         """CLIENT TRACKING ON; once more it adds prefixes and takes none away, and what CLIENT CACHING said of
         the next request stays said."""
         if session.tracking is not None:
-            mode.next_is_excepted = session.tracking.next_is_excepted
+            mode.caching_override = session.tracking.caching_override
         session.tracking = mode
         self.is_used = True
         self.clients[session.id] = session
@@ -137,7 +137,7 @@ class TrackingTable:
             else:
                 self._send(session, None)
 
-    def tell_served(self) -> None:
+    def send_deferred(self) -> None:
         """The reply to the request is written: its client is told what that has changed."""
         late, self._late = self._late, []
         for session, mode, keys in late:
@@ -146,9 +146,9 @@ class TrackingTable:
             if session.id in self._sessions:  # also one that has stopped tracking since
                 self._send(session, keys, session.tracking or mode)
 
-    def settle(self) -> None:
+    def flush_invalidations(self) -> None:
         """Sends all that had to wait."""
-        self.tell_served()
+        self.send_deferred()
         changed, self._changed = self._changed, {}
         for prefix in sorted(changed):
             self._broadcast(changed[prefix], self._audiences.get(prefix, {}))

@@ -17,7 +17,7 @@ from dataclasses import dataclass, field
 from sortedcontainers import SortedDict
 
 from starling.cluster.session.session import Session
-from starling.cluster.session.watches import Place
+from starling.cluster.session.watches import DbKey
 from starling.protocol.resp.types import LATER, Reply
 
 
@@ -34,13 +34,13 @@ class Waiter:
     key holds a value of that class; without, at every change, the key's removal among them. With `wants_new`
     it is called only when the key has been added.
 
-    `nothing()` is the reply when time is over. `deadline_ms` is unix milliseconds, 0 for never.
+    `timeout_reply()` is the reply when time is over. `deadline_ms` is unix milliseconds, 0 for never.
     """
 
     session: Session
     database: int
     keys: tuple[bytes, ...]
-    nothing: Callable[[], Reply]
+    timeout_reply: Callable[[], Reply]
     attempt: Callable[[bytes], Reply] = _never
     kind: type | None = None
     deadline_ms: int = 0
@@ -53,11 +53,11 @@ class Waiters:
     in order, and whether the key is new."""
 
     def __init__(self) -> None:
-        self.ready: dict[Place, bool] = {}
-        self._queues: dict[Place, dict[Waiter, None]] = {}
+        self.ready: dict[DbKey, bool] = {}
+        self._queues: dict[DbKey, dict[Waiter, None]] = {}
         self.all: dict[Waiter, None] = {}
         self._deadlines: SortedDict[tuple[int, int], Waiter] = SortedDict()
-        self._alarms: dict[Place, int] = {}
+        self._alarms: dict[DbKey, int] = {}
         self._next_number = 1
 
     def __len__(self) -> int:
@@ -95,12 +95,12 @@ class Waiters:
                     del self._queues[place]
                     self._alarms.pop(place, None)
 
-    def touch(self, place: Place) -> None:
+    def touch(self, place: DbKey) -> None:
         """The key has changed."""
         if place in self._queues:
             self.ready.setdefault(place, False)
 
-    def touch_at(self, place: Place, at_ms: int) -> None:
+    def touch_at(self, place: DbKey, at_ms: int) -> None:
         """Whoever waits for the key is to look at it again at that time (unix milliseconds), or before."""
         if place in self._queues:
             self._alarms[place] = min(at_ms, self._alarms.get(place, at_ms))
@@ -111,7 +111,7 @@ class Waiters:
             del self._alarms[place]
             self.touch(place)
 
-    def add_key(self, place: Place) -> None:
+    def add_key(self, place: DbKey) -> None:
         """The key was not there, and is now."""
         if place in self._queues:
             self.ready[place] = True
@@ -122,14 +122,14 @@ class Waiters:
             if place[0] == index:
                 self.ready[place] = True
 
-    def take_ready(self) -> tuple[Place, bool]:
+    def take_ready(self) -> tuple[DbKey, bool]:
         """The place that has been ready for the longest time, and whether its key was added. Raises KeyError
         when there is none."""
         for place in self.ready:
             return place, self.ready.pop(place)
         raise KeyError
 
-    def at(self, place: Place) -> list[Waiter]:
+    def at(self, place: DbKey) -> list[Waiter]:
         """Who waits for a key, in order of arrival."""
         return list(self._queues.get(place, ()))
 

@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 from starling.cluster.session.session import Session
 
-Place = tuple[int, bytes]
+DbKey = tuple[int, bytes]
 """A database's index and a key."""
 
 
@@ -16,9 +16,9 @@ class Watches:
     __slots__ = ("sessions",)
 
     def __init__(self) -> None:
-        self.sessions: dict[Place, set[Session]] = {}
+        self.sessions: dict[DbKey, set[Session]] = {}
 
-    def watch(self, session: Session, place: Place, exists: bool) -> None:
+    def watch(self, session: Session, place: DbKey, exists: bool) -> None:
         """From now on a change of that key fails the session's EXEC."""
         if place not in session.watched:
             session.watched[place] = exists
@@ -34,12 +34,12 @@ class Watches:
         session.watched.clear()
         session.watch_broken = False
 
-    def touch(self, place: Place) -> None:
+    def touch(self, place: DbKey) -> None:
         """The key has changed."""
         for session in self.sessions.get(place, ()):
             session.watch_broken = True
 
-    def expired(self, place: Place) -> None:
+    def expired(self, place: DbKey) -> None:
         """The key is over and removed. Whoever saw it absent when watching sees no change."""
         for session in self.sessions.get(place, ()):
             if session.watched[place]:

@@ -8,8 +8,9 @@ from collections.abc import Callable, Iterator
 from starling.cluster.core.core import Core
 from starling.cluster.engine.engine import Engine
 from starling.cluster.replication.replication import Replication
-from starling.cluster.server.context import BusLink, Migration, Server, Usage
-from starling.cluster.server.gauge import Allocated
+from starling.cluster.server.host import BusLink, Migration, Usage
+from starling.cluster.server.memory_accounting import Allocated
+from starling.cluster.server.server import Server
 from starling.cluster.session.session import Session
 from starling.cluster.spec.options import Options
 from starling.cluster.store.clock import Clock
@@ -78,7 +79,7 @@ class RecordingHost:
     def is_shutting_down(self) -> bool:
         return False
 
-    def when_shutdown_called_off(self, call: Callable[[], None]) -> None:
+    def on_shutdown_aborted(self, call: Callable[[], None]) -> None:
         raise AssertionError("no shutdown waits here")
 
     def abort_shutdown(self) -> bool:

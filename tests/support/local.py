@@ -11,8 +11,10 @@ from starling.cluster.core.orders import AddSlots
 from starling.cluster.engine.engine import Engine
 from starling.cluster.replication.backlog import Backlog
 from starling.cluster.replication.replication import Replication
-from starling.cluster.server.context import Context, Host, Server, Usage
-from starling.cluster.server.gauge import Allocated
+from starling.cluster.server.context import Context
+from starling.cluster.server.host import Host, Usage
+from starling.cluster.server.memory_accounting import Allocated
+from starling.cluster.server.server import Server
 from starling.cluster.session.session import Session
 from starling.cluster.spec.options import Options
 from starling.cluster.store.clock import Clock
@@ -84,7 +86,7 @@ class QuietHost:
     def reset_statistics(self) -> None:
         """Nothing is counted here."""
 
-    def allocated(self, *, anew: bool = False) -> Allocated:
+    def allocated(self, *, force: bool = False) -> Allocated:
         return self.measure()
 
     def release_memory(self) -> None:

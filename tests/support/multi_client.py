@@ -61,7 +61,7 @@ class Ours:
         reply = mine.call(*argv)
         if reply is not LATER and reply is not NO_REPLY:
             mine.got.append(reply)
-        self.served.server.tracking.settle()
+        self.served.server.tracking.flush_invalidations()
         return self._take()
 
     def run_out(self) -> list[bytes]:

@@ -7,8 +7,8 @@ from typing import Final
 from starling.cluster.commands.arguments import integer
 from starling.cluster.commands.clients.management import shown
 from starling.cluster.commands.keys.generic import database, database_index
+from starling.cluster.server.acl_errors import log_denial
 from starling.cluster.server.context import Context
-from starling.cluster.server.denied import note_denial
 from starling.cluster.session.session import Kind, Session
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import SYNTAX, CommandError
@@ -79,11 +79,11 @@ def auth(ctx: Context, *words: bytes) -> Reply:
 def authenticate(ctx: Context, username: bytes, password: bytes) -> None:
     """Lets the client in. Raises CommandError(WRONG_PASSWORD)."""
     user = ctx.server.users.get(username)
-    if user is None or not user.knows(password):
+    if user is None or not user.accepts_password(password):
         name = username.decode(errors="surrogateescape")
-        note_denial(ctx.server, ctx.session, "auth", "toplevel", ctx.argv[0], name)
+        log_denial(ctx.server, ctx.session, "auth", "toplevel", ctx.argv[0], name)
         raise CommandError(WRONG_PASSWORD)
-    ctx.server.admit(ctx.session, user)
+    ctx.server.authenticate(ctx.session, user)
 
 
 @command(
@@ -168,7 +168,7 @@ def reset(ctx: Context) -> Reply:
     server.tracking.stop(session)
     ctx.select(0)
     _make_new(session)
-    server.greet(session)
+    server.authenticate_as_default(session)
     return Status(b"RESET")
 
 

@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 from starling.cluster.commands.arguments import integer
 from starling.cluster.commands.helptext import help_of
-from starling.cluster.server.client_line import describe
+from starling.cluster.server.client_info import describe
 from starling.cluster.server.context import Context
 from starling.cluster.session.session import Kind, Session
 from starling.cluster.spec.command import command, container
@@ -207,7 +207,7 @@ def client_kill(ctx: Context, *words: bytes) -> Reply:
     for session in list(ctx.server.sessions.values()):
         if (session is ctx.session and skips_me) or not all(test(session) for test in tests):
             continue
-        ctx.server.runner.hang_up(session)
+        ctx.server.runner.close_client(session)
         killed += 1
     if len(words) > 1:
         return killed
@@ -259,7 +259,7 @@ def client_pause(ctx: Context, timeout: bytes, *mode: bytes) -> Reply:
     timeout_ms = integer(timeout, "ERR timeout is not an integer or out of range")
     if timeout_ms < 0:
         raise CommandError("ERR timeout is negative")
-    ctx.server.pause_longer("client", ctx.now_ms + timeout_ms, everything=word == b"ALL")
+    ctx.server.extend_pause("client", ctx.now_ms + timeout_ms, everything=word == b"ALL")
     return OK
 
 

@@ -132,7 +132,7 @@ def client_caching(ctx: Context, mode: bytes) -> Reply:
             f"ERR CLIENT CACHING {word.decode()} is only valid when tracking is enabled in "
             f"OPT{needed.upper()} mode."
         )
-    tracking.next_is_excepted = True
+    tracking.caching_override = True
     return OK
 
 
@@ -153,7 +153,7 @@ def client_trackinginfo(ctx: Context) -> Reply:
         flags.append(b"bcast")
     if mode.opts:
         flags.append(b"opt" + mode.opts.encode())
-        if mode.next_is_excepted:
+        if mode.caching_override:
             flags.append(b"caching-yes" if mode.opts == "in" else b"caching-no")
     if mode.ignores_own:
         flags.append(b"noloop")

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from starling.cluster.server.context import Context, Server
+from starling.cluster.server.context import Context
+from starling.cluster.server.server import Server
 from starling.cluster.session.session import Session
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import CommandError

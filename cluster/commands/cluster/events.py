@@ -9,7 +9,7 @@ from __future__ import annotations
 from starling.cluster.commands.arguments import integer, integer_between
 from starling.cluster.commands.cluster.members import core_of
 from starling.cluster.commands.cluster.nodes import CHANGING
-from starling.cluster.server.cluster_events import EVENTS_KEPT, Entry
+from starling.cluster.server.cluster_events import EVENTS_KEPT, EventRecord
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import SYNTAX, CommandError
@@ -41,7 +41,7 @@ def cluster_events(ctx: Context, *words: bytes) -> Reply:
     return [_told(entry) for entry in ctx.server.cluster_events.read(count, since)]
 
 
-def _told(entry: Entry) -> Reply:
+def _told(entry: EventRecord) -> Reply:
     """What there is nothing to say of is left out."""
     event = entry.event
     details: dict[bytes, Reply] = {

@@ -8,7 +8,8 @@ from typing import Any
 from starling.cluster.commands.cluster.members import core_of, text
 from starling.cluster.core.core import Core
 from starling.cluster.core.peers import Peer
-from starling.cluster.server.context import Context, Host
+from starling.cluster.server.context import Context
+from starling.cluster.server.host import Host
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import CommandError
 from starling.protocol.gossip.capabilities import ALL_CAPABILITIES

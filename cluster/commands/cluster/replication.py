@@ -6,8 +6,7 @@ from collections.abc import Callable, Sequence
 
 from starling.cluster.commands.arguments import integer, integer_between, positive
 from starling.cluster.commands.blocking import timeout_ms
-from starling.cluster.replication.primary import ONLINE
-from starling.cluster.replication.primary import Waiter as AckWaiter
+from starling.cluster.replication.primary import ONLINE, AckWaiter
 from starling.cluster.replication.replication import NO_FAILOVER
 from starling.cluster.server.context import Context
 from starling.cluster.session.session import Kind
@@ -37,14 +36,14 @@ def replicaof(ctx: Context, host: bytes, port_text: bytes) -> Reply:
         raise CommandError("ERR REPLICAOF not allowed while failing over.")
     if (host.lower(), port_text.lower()) == (b"no", b"one"):
         if server.replication.primary is not None:
-            server.host.follow(None)
+            server.host.replicate_from(None)
             server.host.log("notice", f"MASTER MODE enabled (user request from '{_client(ctx)}')")
         return OK
     port = integer_between(port_text, 0, PORT_MAX, "ERR Invalid master port")
     primary = (host.decode("utf-8", "surrogateescape"), port)
     if server.replication.primary == primary:
         return Status(b"OK Already connected to specified master")
-    server.host.follow(primary)
+    server.host.replicate_from(primary)
     server.host.log("notice", f"REPLICAOF {primary[0]}:{port} enabled (user request from '{_client(ctx)}')")
     return OK
 
@@ -204,7 +203,7 @@ def _await(ctx: Context, is_met: Callable[[], bool], reply: Callable[[], Reply],
 def waitaof(ctx: Context, local_text: bytes, replicas_text: bytes, timeout_text: bytes) -> Reply:
     """Waits until this client's writes are on disk: here, if numlocal is 1, and on so many replicas."""
     server, offset = ctx.server, ctx.session.write_offset
-    journal, replication = server.journal, server.replication
+    aof_buffer, replication = server.aof_buffer, server.replication
     local = integer(local_text)
     if not 0 <= local <= 1:
         raise CommandError("ERR value is out of range, value must between 0 and 1")
@@ -215,13 +214,13 @@ def waitaof(ctx: Context, local_text: bytes, replicas_text: bytes, timeout_text:
             "ERR WAITAOF cannot be used with replica instances. Please also note that writes to replicas are "
             "just local and are not propagated."
         )
-    if local and not journal.is_open:
+    if local and not aof_buffer.is_open:
         raise CommandError("ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled.")
     # All that has been written until now, by whomever: no less than what this client has.
-    written_bytes = journal.fed_bytes
+    written_bytes = aof_buffer.fed_bytes
 
     def synced() -> tuple[int, int]:
-        is_on_disk = replication.synced_offset >= 0 and journal.synced_bytes >= written_bytes
+        is_on_disk = replication.synced_offset >= 0 and aof_buffer.synced_bytes >= written_bytes
         return int(is_on_disk), replication.synced_by(offset)
 
     def is_met() -> bool:

@@ -146,7 +146,7 @@ def _flush(ctx: Context, databases: Sequence[Keyspace], words: tuple[bytes, ...]
 def _flushed(ctx: Context) -> None:
     ctx.server.tracking.flushed()
     if not ctx.server.leftovers:
-        ctx.server.gauge.recount()  # or the next keys would be evicted for those that have gone
+        ctx.server.memory.recount()  # or the next keys would be evicted for those that have gone
     ctx.propagate_instead([ctx.argv])  # also where there was nothing, which counts as no change
 
 
@@ -168,6 +168,6 @@ def swapdb(ctx: Context, index1: bytes, index2: bytes) -> Reply:
     one, other = database(ctx, first), database(ctx, second)
     one.swap(other)
     for each in (one, other):
-        ctx.exchanged(each)
+        ctx.database_replaced(each)
     ctx.server.dirty += 1
     return OK

@@ -5,7 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from starling.cluster.commands.arguments import integer
-from starling.cluster.server.context import Context, Migration
+from starling.cluster.server.context import Context
+from starling.cluster.server.host import Migration
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import SYNTAX, CommandError
 from starling.protocol.keyslot import key_slot

@@ -81,7 +81,7 @@ def _refuse_elsewhere(ctx: Context, option: str) -> None:
     """The keys that the option finds may be any, and anywhere."""
     if ctx.server.core is not None:
         raise CommandError(f"ERR {option} option of SORT denied in Cluster mode.")
-    rights = ctx.client.rights
+    rights = ctx.client.restricted_user
     if rights is not None and not rights.reads_every_key(COMMANDS[b"sort"], ctx.argv):
         raise CommandError(f"ERR {option} option of SORT denied due to insufficient ACL permissions.")
 

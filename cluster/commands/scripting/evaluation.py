@@ -9,7 +9,7 @@ from starling.cluster.commands.arguments import check_flush_mode, integer
 from starling.cluster.commands.helptext import help_of
 from starling.cluster.scripting.scripts import CachedScript, ScriptError
 from starling.cluster.server.context import Context
-from starling.cluster.server.scripting import busy
+from starling.cluster.server.scripting import busy_error
 from starling.cluster.spec.command import command, container
 from starling.cluster.spec.errors import NOT_AN_INTEGER, CommandError
 from starling.protocol.resp.types import OK, ErrorReply, Reply
@@ -143,7 +143,7 @@ def script_flush(ctx: Context, *words: bytes) -> Reply:
     """Forgets all Lua scripts."""
     check_flush_mode(words, "ERR SCRIPT FLUSH only support SYNC|ASYNC option")
     ctx.server.scripting.scripts.flush()
-    ctx.server.scripting.forgotten()
+    ctx.server.scripting.schedule_gc()
     return OK
 
 
@@ -164,7 +164,7 @@ def kill(ctx: Context, *, is_function: bool) -> Reply:
             "wait the script termination or kill the server in a hard way using the SHUTDOWN NOSAVE command."
         )
     if running.is_function != is_function:
-        raise CommandError(busy(running))
+        raise CommandError(busy_error(running))
     running.killed = KILLED
     ctx.server.host.log("warning", "Lua script killed by user with SCRIPT KILL.")
     return OK

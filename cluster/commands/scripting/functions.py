@@ -21,7 +21,7 @@ from starling.cluster.commands.scripting.python_calls import run_body
 from starling.cluster.scripting.libraries import Library, LibraryError
 from starling.cluster.scripting.values import c_text
 from starling.cluster.server.context import Context
-from starling.cluster.server.scripting import busy
+from starling.cluster.server.scripting import busy_error
 from starling.cluster.spec.command import command, container
 from starling.cluster.spec.errors import CommandError
 from starling.protocol.glob import matcher
@@ -87,7 +87,7 @@ def function_delete(ctx: Context, name: bytes) -> Reply:
     """Removes a library of functions."""
     if ctx.server.scripting.libraries.by_name.pop(name.decode("latin-1"), None) is None:
         raise CommandError("ERR Library not found")
-    ctx.server.scripting.forgotten()
+    ctx.server.scripting.schedule_gc()
     ctx.server.dirty += 1
     return OK
 
@@ -98,7 +98,7 @@ def function_flush(ctx: Context, *words: bytes) -> Reply:
     """Removes all libraries of functions."""
     check_flush_mode(words, "ERR FUNCTION FLUSH only supports SYNC|ASYNC option")
     ctx.server.scripting.libraries.by_name.clear()
-    ctx.server.scripting.forgotten()
+    ctx.server.scripting.schedule_gc()
     ctx.server.dirty += 1
     return OK
 
@@ -157,7 +157,7 @@ def function_stats(ctx: Context) -> Reply:
     scripting = ctx.server.scripting
     running = scripting.running
     if running is not None and not running.is_function:
-        raise CommandError(busy(running))
+        raise CommandError(busy_error(running))
     script: Reply = None
     if running is not None:
         elapsed_ms = (ctx.server.clock.stopwatch_ns() - running.began_ns) // 1_000_000

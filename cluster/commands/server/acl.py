@@ -108,7 +108,7 @@ def acl_setuser(ctx: Context, name: bytes, *rules: bytes) -> Reply:
         ctx.server.users.set(name, rules)
     except UserError as error:
         raise _reply(error) from error
-    ctx.server.rights_changed()
+    ctx.server.acl_changed()
     return OK
 
 
@@ -123,7 +123,7 @@ def acl_deluser(ctx: Context, *names: bytes) -> Reply:
     if DEFAULT in names:
         raise CommandError("ERR The 'default' user cannot be removed")
     removed = sum(map(ctx.server.users.remove, names))
-    ctx.server.rights_changed()
+    ctx.server.acl_changed()
     return removed
 
 
@@ -183,7 +183,7 @@ def acl_log(ctx: Context, *words: bytes) -> Reply:
     """Lists what was denied to clients, the latest first, or forgets it."""
     if len(words) > 1:
         raise wrong_subcommand(ctx)
-    denials = ctx.server.denials
+    denials = ctx.server.acl_log
     if words and words[0].upper() == b"RESET":
         denials.entries.clear()
         return OK
@@ -212,7 +212,7 @@ def acl_load(ctx: Context) -> Reply:
         raise CommandError(f"ERR Error loading ACLs, opening file '{path}': {error.strerror}") from error
     except UserError as error:
         raise _reply(error) from error
-    ctx.server.rights_changed(loaded=True)
+    ctx.server.acl_changed(loaded=True)
     return OK
 
 

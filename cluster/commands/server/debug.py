@@ -154,7 +154,7 @@ def _log(ctx: Context, words: Sequence[bytes]) -> Reply:
 
 def _change_replication_id(ctx: Context, _words: Sequence[bytes]) -> Reply:
     ctx.server.host.log("notice", "Changing replication IDs after receiving change-repl-id")
-    ctx.server.replication.begin_anew()
+    ctx.server.replication.change_replication_id()
     return OK
 
 
@@ -197,7 +197,7 @@ def _load_aof(ctx: Context, _words: Sequence[bytes]) -> Reply:
 
 def _loaded(ctx: Context) -> Reply:
     for database in ctx.server.databases:
-        ctx.exchanged(database)
+        ctx.database_replaced(database)
     ctx.server.tracking.flushed()
     return OK
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from starling.cluster.server.context import Context
-from starling.cluster.server.durations import percentile_usec
+from starling.cluster.server.latency import percentile_usec
 from starling.cluster.server.overhead import overhead
 from starling.cluster.session.session import Kind
 from starling.cluster.spec.command import command
@@ -104,7 +104,7 @@ def _memory(ctx: Context) -> Fields:
     """What used_memory counts: see cluster.server.gauge. Between it and resident memory lie the
     interpreter, our code, and what the allocators keep for later."""
     usage, options = ctx.server.host.usage(), ctx.server.options
-    used, peak = ctx.server.gauge.used_bytes(), ctx.server.gauge.peak_bytes
+    used, peak = ctx.server.memory.used_bytes(), ctx.server.memory.peak_bytes
     beside = overhead(ctx.server)
     dataset = max(0, used - beside.total)
     spare = max(0, usage.rss_bytes - used)

@@ -59,7 +59,7 @@ def _samples(words: tuple[bytes, ...]) -> int:
 def memory_stats(ctx: Context) -> Reply:
     """Tells what memory is used for."""
     server = ctx.server
-    gauge, usage = server.gauge, server.host.usage()
+    gauge, usage = server.memory, server.host.usage()
     used = gauge.used_bytes()
     beside = overhead(server)
     tables: dict[bytes, Reply] = {
@@ -110,7 +110,7 @@ def memory_stats(ctx: Context) -> Reply:
 @command("MEMORY DOCTOR", group="server", since="4.0.0", tips=OF_EVERY_SHARD)
 def memory_doctor(ctx: Context) -> Reply:
     """Says what looks wrong about the use of memory."""
-    gauge, options = ctx.server.gauge, ctx.server.options
+    gauge, options = ctx.server.memory, ctx.server.options
     used, resident = gauge.used_bytes(), ctx.server.host.usage().rss_bytes
     if used < SMALL_BYTES:
         return Verbatim(b"There is too little data here to find fault with how it is kept.\n")
@@ -137,7 +137,7 @@ def memory_malloc_stats(ctx: Context) -> Reply:
     allocated, usage = ctx.server.host.allocated(), ctx.server.host.usage()
     return Verbatim(
         f"python_small_objects:{allocated.small_blocks}\n"
-        f"python_small_object_bytes_average:{ctx.server.gauge.small_object_bytes:.1f}\n"
+        f"python_small_object_bytes_average:{ctx.server.memory.small_object_bytes:.1f}\n"
         f"c_library_bytes:{allocated.large_bytes}\n"
         f"resident_bytes:{usage.rss_bytes}\n".encode()
     )

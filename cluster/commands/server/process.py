@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from starling.cluster.commands.arguments import integer
 from starling.cluster.server.context import Context
-from starling.cluster.server.scripting import busy
+from starling.cluster.server.scripting import busy_error
 from starling.cluster.session.waiters import Waiter
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import SYNTAX, CommandError
@@ -62,7 +62,7 @@ def shutdown(ctx: Context, *words: bytes) -> Reply:
         raise CommandError("ERR SHUTDOWN FAILOVER is only supported in cluster mode.")
     running = ctx.server.scripting.running
     if running is not None and b"NOSAVE" not in options:
-        raise CommandError(busy(running))  # the data are half written
+        raise CommandError(busy_error(running))  # the data are half written
     save = True if b"SAVE" in options else False if b"NOSAVE" in options else None
     now, force, failover = (word in options for word in (b"NOW", b"FORCE", b"FAILOVER"))
     if host.shutdown(save=save, now=now, force=force, failover=failover):
@@ -71,7 +71,7 @@ def shutdown(ctx: Context, *words: bytes) -> Reply:
         return NO_REPLY
     waiter = Waiter(ctx.session, ctx.db.index, (), lambda: ErrorReply(_NOT_ENDED.encode()))
     ctx.server.waiters.add(waiter)
-    host.when_shutdown_called_off(lambda: ctx.server.runner.end_wait(waiter))
+    host.on_shutdown_aborted(lambda: ctx.server.runner.end_wait(waiter))
     return LATER
 
 

@@ -9,7 +9,7 @@ from starling.cluster.commands.arguments import integer
 from starling.cluster.commands.helptext import help_of, wrong_subcommand
 from starling.cluster.commands.server.latency_graph import graph
 from starling.cluster.server.context import Context
-from starling.cluster.server.durations import buckets
+from starling.cluster.server.latency import buckets
 from starling.cluster.spec.command import command, container
 from starling.cluster.spec.errors import CommandError
 from starling.protocol.resp.types import OK, Reply, Verbatim

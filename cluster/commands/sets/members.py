@@ -119,7 +119,7 @@ def _pop(ctx: Context, key: bytes) -> Reply:
         return None
     member = value.take_one(ctx.server.random)
     # Which one is for this node to say: a replica is told its name.
-    ctx.instead = [[b"SREM", key, member] if len(value) else [b"DEL", key]]
+    ctx.rewritten = [[b"SREM", key, member] if len(value) else [b"DEL", key]]
     removed(ctx, key, b"spop", 1, value)
     return member
 

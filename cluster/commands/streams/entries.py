@@ -100,7 +100,7 @@ def _added(
     if is_rewritten and ctx.server.propagates():
         argv = [*ctx.argv]
         argv[options.id_at] = id_
-        ctx.instead = [options.rewritten(argv, stream), *told]
+        ctx.rewritten = [options.rewritten(argv, stream), *told]
 
 
 @command("XTRIM", f"key trim={{{_TRIM}}} {REFERENCES}", group="stream", since="5.0.0", flags="WRITE",
@@ -122,7 +122,7 @@ def _trim(ctx: Context, key: bytes) -> int:
     deleted, told = trim_stream(key, stream, trim, options.references)
     if deleted:
         ctx.changed(key, b"xtrim", deleted)
-        ctx.instead = told or [options.rewritten([*ctx.argv], stream)]
+        ctx.rewritten = told or [options.rewritten([*ctx.argv], stream)]
     return deleted
 
 
@@ -198,7 +198,7 @@ def xsetid(ctx: Context, key: bytes, top: bytes, *options: bytes) -> Reply:
         stream.entries_added = entries_added
     if max_deleted_id:
         stream.max_deleted_id = max_deleted_id
-    ctx.noted(key, b"xsetid")
+    ctx.metadata_changed(key, b"xsetid")
     return OK
 
 

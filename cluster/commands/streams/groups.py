@@ -58,7 +58,7 @@ def create(ctx: Context, key: bytes, name: bytes, last: bytes, *words: bytes) ->
     elif name in stream.groups:
         raise CommandError("BUSYGROUP Consumer Group name already exists")
     else:
-        ctx.noted(key, b"xgroup-create")
+        ctx.metadata_changed(key, b"xgroup-create")
     stream.groups[name] = Group(id_, entries_read)
     return OK
 
@@ -73,7 +73,7 @@ def set_id(ctx: Context, key: bytes, name: bytes, last: bytes, *words: bytes) ->
         raise wrong_subcommand(ctx)
     group.last_id = stream.last_id if is_word(last, b"$") else loose_id(last)
     group.entries_read = entries_read
-    ctx.noted(key, b"xgroup-setid")
+    ctx.metadata_changed(key, b"xgroup-setid")
     return OK
 
 
@@ -85,7 +85,7 @@ def destroy(ctx: Context, key: bytes, name: bytes) -> Reply:
     if stream.groups.pop(name, None) is None:
         return 0
     stream.news += 1
-    ctx.noted(key, b"xgroup-destroy")
+    ctx.metadata_changed(key, b"xgroup-destroy")
     ctx.server.waiters.touch((ctx.db.index, key))
     return 1
 
@@ -109,7 +109,7 @@ def delete_consumer(ctx: Context, key: bytes, name: bytes, consumer: bytes) -> R
     if consumer not in group.consumers:
         return 0
     pending = group.remove_consumer(consumer)
-    ctx.noted(key, b"xgroup-delconsumer")
+    ctx.metadata_changed(key, b"xgroup-delconsumer")
     return pending
 
 
@@ -136,7 +136,7 @@ def xack(ctx: Context, key: bytes, name: bytes, *ids: bytes) -> Reply:
 
 def add_consumer(ctx: Context, key: bytes, group: Group, name: bytes) -> Consumer:
     """Makes a consumer that is not there, and tells of it."""
-    ctx.noted(key, b"xgroup-createconsumer")
+    ctx.metadata_changed(key, b"xgroup-createconsumer")
     return group.add_consumer(name, ctx.now_ms)
 
 

@@ -19,8 +19,9 @@ from starling.cluster.node.clients.setslot_batch import SetslotBatch
 from starling.cluster.node.clients.traffic import Traffic
 from starling.cluster.node.log import Log, Throttle
 from starling.cluster.node.world import Link, PortKind, World
-from starling.cluster.server.client_line import describe
-from starling.cluster.server.context import Context, Server
+from starling.cluster.server.client_info import describe
+from starling.cluster.server.context import Context
+from starling.cluster.server.server import Server
 from starling.cluster.session.session import Kind, Session
 from starling.cluster.spec.options import Options
 from starling.cluster.store.clock import Clock
@@ -246,7 +247,7 @@ class ClientConnection:
         self.session.by_tls = self._by_tls
         self.session.buffers = self.buffers
         self._reader.authenticated = self.session.authenticated
-        self._reader.on_pipeline = self.session.context.expect
+        self._reader.on_pipeline = self.session.context.prefetch_keys
         self._clients.connections[self.session.id] = self
         if self._clients.memory.limit_bytes:
             self._clients.memory.join(self)
@@ -543,7 +544,7 @@ class ClientConnection:
     def _reply(self, reply: Reply, argv: list[bytes], out: bytearray) -> None:
         """Into `out`, or among what waits."""
         acks, now_ms = self._acks, self._clients.host.world.now_ms()
-        need = acks.need(self.session, argv, reply, self._began_offset, now_ms)
+        need = acks.requirement_for(self.session, argv, reply, self._began_offset, now_ms)
         if need is None and not self._held.size_bytes:
             encode(reply, self.session.protocol, out)
             return
@@ -552,12 +553,12 @@ class ClientConnection:
         self._held.add(data, need)
         acks.wait(self)
 
-    def release(self, *, gives_up: bool = False) -> None:
+    def release(self, *, abort: bool = False) -> None:
         """Sends the replies that have waited for long enough."""
         acks = self._acks
         now_ms = self._clients.host.world.now_ms()
         was_full = self._held.size_bytes >= HELD_BYTES_PAUSE
-        ends_ms = now_ms + (self._clients.host.options.cluster_write_acks_timeout_ms if gives_up else 0)
+        ends_ms = now_ms + (self._clients.host.options.cluster_write_acks_timeout_ms if abort else 0)
         data = self._held.take(acks.acknowledged, acks.confirmed, acks.leased_ms(), ends_ms)
         if data:
             self._clients.host.before_reply()

@@ -15,8 +15,8 @@ from collections.abc import Iterable
 from typing import Protocol
 
 from starling.cluster.node.log import Log
-from starling.cluster.server.client_line import describe
-from starling.cluster.server.context import Server
+from starling.cluster.server.client_info import describe
+from starling.cluster.server.server import Server
 from starling.cluster.session.session import Kind, Session
 from starling.cluster.spec.options import Options
 

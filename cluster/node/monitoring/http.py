@@ -20,7 +20,7 @@ from starling.cluster.node.clients.addresses import is_local
 from starling.cluster.node.monitoring.readiness import why_not_ready
 from starling.cluster.node.monitoring.scrapes import Scrapes
 from starling.cluster.node.world import Link, Timer, World
-from starling.cluster.server.context import Server
+from starling.cluster.server.server import Server
 
 REQUEST_BYTES_MAX = 8192
 CONNECTION_MS = 10_000

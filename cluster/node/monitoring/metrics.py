@@ -19,7 +19,8 @@ from prometheus_client.samples import Sample
 
 from starling.cluster.commands.cluster.nodes import info_fields
 from starling.cluster.commands.server.info import SECTIONS
-from starling.cluster.server.context import Context, Server
+from starling.cluster.server.context import Context
+from starling.cluster.server.server import Server
 from starling.cluster.session.session import Session
 from starling.cluster.spec.command import CommandStats
 

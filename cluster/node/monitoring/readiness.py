@@ -8,7 +8,7 @@ the data that it has.
 
 from __future__ import annotations
 
-from starling.cluster.server.context import Server
+from starling.cluster.server.server import Server
 
 
 def why_not_ready(server: Server) -> str:
@@ -18,7 +18,7 @@ def why_not_ready(server: Server) -> str:
         return "it is loading its data"
     if core is not None and not (core.members or core.me.owned):
         return "it has not joined a cluster"
-    if replication.is_void or replication.syncing:
+    if replication.data_discarded or replication.syncing:
         return "it is being given a full copy of its primary's data"
     if replication.primary is None and (core is None or not core.me.is_replica):
         return ""

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator
 
 from starling.cluster.node.monitoring.metrics import exposition
 from starling.cluster.node.world import World
-from starling.cluster.server.context import Server
+from starling.cluster.server.server import Server
 
 SLICE_NS = 2_000_000
 FRESH_MS = 1000

@@ -19,7 +19,7 @@ from dataclasses import replace
 from starling.cluster.node.os.descriptors import read_file
 from starling.cluster.node.os.heap import Heap
 from starling.cluster.node.os.tally import begin_tally, tallied_bytes
-from starling.cluster.server.gauge import Allocated
+from starling.cluster.server.memory_accounting import Allocated
 
 REST_PER_COST = 20
 """A count is kept for so many times what it took."""
@@ -67,7 +67,7 @@ class OsMemory:
             each_bytes = HANDSHAKE_BYTES_MAX if counted.has_libraries else HANDSHAKE_OWN_BYTES_MAX
             self._kept = replace(
                 counted,
-                strangers_bytes_max=self._handshakes() * each_bytes,
+                handshake_bytes_max=self._handshakes() * each_bytes,
                 kept_until_ns=end_ns + REST_PER_COST * (end_ns - start_ns),
             )
         return self._kept

@@ -44,8 +44,8 @@ from starling.cluster.node.os.tls_link import TlsLink
 from starling.cluster.node.os.tls_listener import TlsListener
 from starling.cluster.node.os.turns import SocketLink, Turns
 from starling.cluster.node.world import ChildAccount, Endpoint, Guests, Link, PortKind
-from starling.cluster.server.context import Usage
-from starling.cluster.server.gauge import Allocated
+from starling.cluster.server.host import Usage
+from starling.cluster.server.memory_accounting import Allocated
 from starling.cluster.spec.options import Options
 
 _UNIX_BACKLOG = 511
@@ -426,8 +426,8 @@ class OsWorld:
     def forget_forks(self) -> None:
         self._forks = self._last_fork_us = 0
 
-    def allocated(self, *, anew: bool = False) -> Allocated:
-        return self._memory.allocated(anew=anew)
+    def allocated(self, *, force: bool = False) -> Allocated:
+        return self._memory.allocated(force=force)
 
     def release_memory(self) -> None:
         self._memory.release()

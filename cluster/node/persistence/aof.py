@@ -17,7 +17,7 @@ from starling.cluster.node.log import Log, Throttle
 from starling.cluster.node.persistence.aof_folder import TEMPORARY_INCREMENT, AofFolder
 from starling.cluster.node.persistence.aof_positions import PositionAnnotations
 from starling.cluster.node.world import AppendFile, World
-from starling.cluster.server.context import Server
+from starling.cluster.server.server import Server
 from starling.protocol.aof_manifest import Manifest
 
 OFF: Final = "off"
@@ -38,7 +38,7 @@ class AppendOnly:
         self._log = log
         self._server = server
         self._options = server.options
-        self._journal = server.journal
+        self._aof_buffer = server.aof_buffer
         self._positions = PositionAnnotations(server)
         self._complain = Throttle(log, world.now_ms, ERROR_LOG_INTERVAL_MS)
         self._file: AppendFile | None = None
@@ -90,14 +90,14 @@ class AppendOnly:
             self._positions.files_match_memory()
             if old is not None:
                 old.close()
-            self._forget(self._journal.fed_bytes)
+            self._forget(self._aof_buffer.fed_bytes)
             self._log("notice", f"Creating AOF incr file {TEMPORARY_INCREMENT} on background rewrite")
             return
         self.flush(force=True)
-        if self._journal.pending:
-            self._held_at_bytes = self._journal.fed_bytes
+        if self._aof_buffer.pending:
+            self._held_at_bytes = self._aof_buffer.fed_bytes
             self._positions.file_begins()
-            self._journal.begin()
+            self._aof_buffer.begin()
             return
         self._settle()
         manifest = self.folder.manifest.copy()
@@ -142,10 +142,10 @@ class AppendOnly:
 
     def _forget(self, fed_bytes: int) -> None:
         """What was fed until then needs no file any more: a base has it, or is to have it."""
-        journal = self._journal
-        del journal.pending[: fed_bytes - journal.taken_bytes]
-        journal.taken_bytes = fed_bytes
-        if not journal.pending:
+        aof_buffer = self._aof_buffer
+        del aof_buffer.pending[: fed_bytes - aof_buffer.taken_bytes]
+        aof_buffer.taken_bytes = fed_bytes
+        if not aof_buffer.pending:
             self._wrote()
 
     def adopt_increment(self, name: str) -> None:
@@ -161,9 +161,9 @@ class AppendOnly:
 
     def _open(self, name: str) -> None:
         self._file = self._world.open_append(self.folder.path(name))
-        self._journal.is_open = True
+        self._aof_buffer.is_open = True
         self._positions.file_begins()
-        self._journal.begin()
+        self._aof_buffer.begin()
 
     def _settle(self) -> None:
         """What has been written to the present file is on disk. Raises OSError.
@@ -201,8 +201,8 @@ class AppendOnly:
         self.put_on_disk()
         self._close()
         self.state = OFF
-        self._journal.is_open = False
-        self._journal.pending.clear()
+        self._aof_buffer.is_open = False
+        self._aof_buffer.pending.clear()
         self._server.replication.synced_offset = -1
         self._unsynced_bytes = 0
         self._write_error = self._sync_error = ""
@@ -212,8 +212,8 @@ class AppendOnly:
 
     def flush(self, *, force: bool = False) -> None:
         """Writes what is on its way; `force` does not wait for a busy disk."""
-        file, journal = self._file, self._journal
-        if file is None or not journal.pending or self.is_held:
+        file, aof_buffer = self._file, self._aof_buffer
+        if file is None or not aof_buffer.pending or self.is_held:
             return
         if not force and self._is_busy():
             return
@@ -221,14 +221,14 @@ class AppendOnly:
             self._world.stall(self._server.faults.aof_flush_delay_us)
         try:
             self._positions.append()
-            data = bytes(journal.pending)
+            data = bytes(aof_buffer.pending)
             file.write(data)
         except RESOURCE_ERRORS as error:
             self._write_failed(error)
             return
-        journal.pending.clear()
-        journal.taken_bytes += len(data)
-        self._written = (journal.taken_bytes, self._server.replication.offset)
+        aof_buffer.pending.clear()
+        aof_buffer.taken_bytes += len(data)
+        self._written = (aof_buffer.taken_bytes, self._server.replication.offset)
         self._unsynced_bytes += len(data)
         self.size_bytes += len(data)
         self._wrote()
@@ -295,12 +295,12 @@ class AppendOnly:
     def _is_on_disk(self, written: tuple[int, int]) -> None:
         """So many bytes of the journal, and so much of the replication stream, are in the file, fsynced."""
         if self.state == ON:
-            self._journal.synced_bytes, self._server.replication.synced_offset = written
-            self._server.replication.attachments.look()
+            self._aof_buffer.synced_bytes, self._server.replication.synced_offset = written
+            self._server.replication.attachments.wake_waiters()
 
     def _told(self) -> None:
         """Whether writes are to be refused."""
-        self._journal.error = self._write_error or self._sync_error
+        self._aof_buffer.error = self._write_error or self._sync_error
         self._server.refresh()
 
     # time
@@ -310,7 +310,7 @@ class AppendOnly:
         now_ms = self._world.now_ms()
         if self._file is not None:
             self._positions.append_if_renamed()
-        if self._journal.pending and (not self._write_error or now_ms >= self._retry_ms):
+        if self._aof_buffer.pending and (not self._write_error or now_ms >= self._retry_ms):
             self.flush()
         if (
             self._file is not None
@@ -330,8 +330,8 @@ class AppendOnly:
                 self._synced(error_text(error), written)
         elif self._file is not None and not self._unsynced_bytes and not self._syncing and self.is_well:
             # Whatever the stream has brought since (a PING) changed nothing that would have to be written.
-            self._written = (self._journal.fed_bytes, self._server.replication.offset)
-            if not self._journal.pending:
+            self._written = (self._aof_buffer.fed_bytes, self._server.replication.offset)
+            if not self._aof_buffer.pending:
                 self._is_on_disk(self._written)
 
     def _synced(self, failure: str, written: tuple[int, int]) -> None:

@@ -16,7 +16,7 @@ from starling.cluster.node.persistence.aof_folder import AofFolder, AofFolderErr
 from starling.cluster.node.persistence.delays import pause, slowed
 from starling.cluster.node.persistence.loading import LoadError, Work
 from starling.cluster.node.world import World
-from starling.cluster.server.context import Server
+from starling.cluster.server.server import Server
 from starling.cluster.store import dump
 from starling.protocol.aof import AofReader, CorruptAof, Remark
 from starling.protocol.aof_manifest import AofFile
@@ -115,7 +115,9 @@ class AofLoader:
         self._log("notice", f"Reading RDB {'base file' if is_base else 'preamble'} on AOF loading...")
         # Expired keys as well: commands that follow were written when they were still there.
         options = self._server.options
-        loader = dump.Loader(self._server.databases, [], limits=options, checksum=self._server.checks_files)
+        loader = dump.Loader(
+            self._server.databases, [], limits=options, checksum=self._server.verifies_checksums
+        )
         try:
             while part:
                 loader.feed(part)
@@ -127,8 +129,8 @@ class AofLoader:
             raise LoadError(
                 f"Error reading the RDB preamble of the AOF file {file.name}, AOF loading aborted: {error}"
             ) from error
-        self._server.keep_libraries(loader.libraries)
-        self._server.keep_slot_state(loader.aux)
+        self._server.restore_libraries(loader.libraries)
+        self._server.restore_slot_state(loader.aux)
         version = loader.aux.get(b"redis-ver", b"unknown").decode()
         self._log("notice", f"Loading RDB produced by version {version}")
         self._log("notice", "RDB is base AOF")

@@ -6,7 +6,7 @@ the writes that it covers, so a file that is cut off anywhere never claims more 
 
 from __future__ import annotations
 
-from starling.cluster.server.context import Server
+from starling.cluster.server.server import Server
 from starling.protocol.aof import position_line
 from starling.protocol.position import Position
 
@@ -15,7 +15,7 @@ class PositionAnnotations:
     """Appends annotations to the AOF buffer, on cluster nodes that replicate or have replicas."""
 
     def __init__(self, server: Server) -> None:
-        self._journal = server.journal
+        self._aof_buffer = server.aof_buffer
         self._replication = server.replication
         self._is_clustered = server.core is not None
         self._data_generation = 0
@@ -38,9 +38,9 @@ class PositionAnnotations:
             return
         position, last = replication.position(), self._last
         if position.id != last.id:
-            self._journal.pending += position_line(position.encode())
+            self._aof_buffer.pending += position_line(position.encode())
         elif position.offset != last.offset:
-            self._journal.pending += position_line(b"%d" % position.offset)
+            self._aof_buffer.pending += position_line(b"%d" % position.offset)
         self._last = position
 
     def append_if_renamed(self) -> None:

@@ -15,7 +15,7 @@ from starling.cluster.node.persistence.accounts import AOF
 from starling.cluster.node.persistence.aof import OFF, ON, WAITING, AppendOnly
 from starling.cluster.node.persistence.rdb import Disk
 from starling.cluster.node.world import BY_SIGNAL, STOPPED, Child, World
-from starling.cluster.server.context import Server
+from starling.cluster.server.server import Server
 from starling.cluster.store.rewrite import rewrite
 from starling.protocol.aof import timestamp_line
 
@@ -109,7 +109,7 @@ class Rewriter:
         self.is_scheduled = False
         self._aof.stop()
 
-    def begin_anew(self) -> None:
+    def change_replication_id(self) -> None:
         """Other data has taken the place of all that the files say (a full copy of a primary's)."""
         if self._aof.state != OFF:
             self.switch_off()
@@ -297,7 +297,7 @@ class Rewriter:
                 "aof_current_size": aof.size_bytes,
                 "aof_base_size": self.base_bytes,
                 "aof_pending_rewrite": 0,
-                "aof_buffer_length": len(self._server.journal.pending),
+                "aof_buffer_length": len(self._server.aof_buffer.pending),
                 "aof_pending_bio_fsync": aof.syncs_pending,
                 "aof_delayed_fsync": aof.delayed_syncs,
             }

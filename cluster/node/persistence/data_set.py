@@ -15,7 +15,7 @@ from starling.cluster.node.persistence.loading import LoadError, Loading, Work
 from starling.cluster.node.persistence.rdb import Disk
 from starling.cluster.node.world import World
 from starling.cluster.replication.replication import Replication
-from starling.cluster.server.context import Server
+from starling.cluster.server.server import Server
 from starling.protocol.position import AUX_FIELD, Position, parse_position
 
 ID_CHARACTERS = 40
@@ -112,11 +112,11 @@ class DataSet:
         if len(history) != ID_CHARACTERS or not offset.isdigit() or not database.isdigit():
             return
         if self._starts_as_replica():
-            replication.go_on(history, int(offset))
+            replication.resume_as_replica(history, int(offset))
             if int(database) < len(host.server.databases):
                 host.engine.apply([b"SELECT", database])
             return
-        replication.succeed(history, int(offset), host.world.unix_ms())
+        replication.resume_as_primary(history, int(offset), host.world.unix_ms())
         for index, key in host.disk.expired_keys:
             host.engine.propagate(index, [b"DEL", key])
 

@@ -12,7 +12,7 @@ from typing import Protocol, TypeAlias
 from starling.cluster.node.errors import error_text
 from starling.cluster.node.log import Log
 from starling.cluster.node.world import Timer, World
-from starling.cluster.server.context import Server
+from starling.cluster.server.server import Server
 
 SLICE_NS = 5_000_000
 LOG_INTERVAL_MS = 5000
@@ -67,7 +67,7 @@ class Loading:
         self._is_starved = False
         self._since_ms = self._world.unix_ms()
         self._logged_ms = self._world.now_ms()
-        self._server.loads_aside = serves_meanwhile
+        self._server.async_loading = serves_meanwhile
         self._server.loading = True
         self._slice()
 
@@ -87,7 +87,7 @@ class Loading:
             self._timer = None
         if isinstance(work, Generator):
             work.close()
-        self._server.loading = self._server.loads_aside = False
+        self._server.loading = self._server.async_loading = False
 
     def _soon(self) -> None:
         self._timer = self._world.call_at(self._world.now_ms(), self._slice)
@@ -120,7 +120,7 @@ class Loading:
 
     def _end(self, error: LoadError | None) -> None:
         self._work = None
-        self._server.loading = self._server.loads_aside = False
+        self._server.loading = self._server.async_loading = False
         self._done(error)
 
     def _tell(self) -> None:
@@ -142,7 +142,7 @@ class Loading:
         """What INFO persistence tells of it."""
         if self._work is None:
             return {}
-        progress, aside = self._progress, self._server.loads_aside
+        progress, aside = self._progress, self._server.async_loading
         left = max(1, progress.total_bytes - progress.loaded_bytes)
         elapsed_s = self._world.unix_ms() // 1000 - self._since_ms // 1000
         return {

@@ -11,7 +11,7 @@ from starling.cluster.node.persistence.delays import slowed
 from starling.cluster.node.persistence.loading import LoadError, Work
 from starling.cluster.node.world import BY_SIGNAL, STOPPED, Child, World
 from starling.cluster.replication.primary import DATA, FUNCTIONS, RDB_PARTS
-from starling.cluster.server.context import Server
+from starling.cluster.server.server import Server
 from starling.cluster.store import dump
 from starling.protocol.rdb.records import CorruptFile
 
@@ -98,7 +98,7 @@ class Disk:
             self.expired_keys,
             limits=self._options,
             alive_at_ms=alive_at_ms,
-            checksum=self._server.checks_files,
+            checksum=self._server.verifies_checksums,
         )
         try:
             self.total_bytes = self._world.files.size_bytes(name) or 0
@@ -117,8 +117,8 @@ class Disk:
             self._server.leftovers.add_databases([each.take_out() for each in self._server.databases])
             raise LoadError(f"{name}: {error_text(error)}") from error
         self.aux = loader.aux
-        self._server.keep_slot_state(loader.aux)
-        self._server.keep_libraries(loader.libraries)
+        self._server.restore_slot_state(loader.aux)
+        self._server.restore_libraries(loader.libraries)
         self.keys_loaded = loader.keys_loaded
         self._told_of_load(loader, started_ms)
 

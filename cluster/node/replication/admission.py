@@ -6,7 +6,7 @@ from starling.cluster.core.core import Core
 from starling.cluster.core.orders import ReplicaReported
 from starling.cluster.node.replication.host import ReplicaHost
 from starling.cluster.replication.primary import Replica
-from starling.cluster.server.context import Server
+from starling.cluster.server.server import Server
 from starling.protocol.position import Content, DataReport, Position
 from starling.protocol.psync import COMPARING_DATA
 
@@ -56,7 +56,7 @@ def describe_data(server: Server) -> DataReport:
     assert core is not None
     slots = server.databases[0].filled_slots()
     primary = core.primary()
-    is_live = primary is not None and core.synced and not server.replication.is_void
+    is_live = primary is not None and core.synced and not server.replication.data_discarded
     if primary is not None and not is_live:
         # After CLUSTER REPLICATE, a replica holds another shard's keys until its first sync.
         ours = sum(

@@ -25,7 +25,7 @@ from starling.cluster.node.persistence.loading import LoadError, Loading, Work
 from starling.cluster.node.persistence.rdb import Disk
 from starling.cluster.node.world import AppendFile, Link, World
 from starling.cluster.replication.replication import Replication
-from starling.cluster.server.context import Server
+from starling.cluster.server.server import Server
 from starling.cluster.spec.options import Options
 from starling.cluster.store import dump
 from starling.cluster.store.clock import Clock
@@ -90,7 +90,7 @@ class FileCopy:
         # A file left by a failed attempt would be appended to, and its older snapshot would be loaded.
         host.world.files.remove(self._name)
         self._file: AppendFile | None = host.world.open_append(self._name)
-        self._seal = Seal(checksum=host.server.checks_files)
+        self._seal = Seal(checksum=host.server.verifies_checksums)
         self._is_abandoned = False
         self.is_loading = False
 
@@ -148,7 +148,7 @@ class FileCopy:
             return
         self.is_loading = True
         host.log("notice", "MASTER <-> REPLICA sync: Flushing old data")
-        host.replication.void()
+        host.replication.discard_data()
         old = taken_out(host)
         host.log("notice", "MASTER <-> REPLICA sync: Loading DB in memory")
         host.loading.begin(self._work(old), host.disk, self._loaded)
@@ -177,7 +177,9 @@ class SocketCopy:
         self._link = link
         self._done = done
         self._fresh = [Keyspace(host.clock, each.index) for each in host.server.databases]
-        self._loader = dump.Loader(self._fresh, [], limits=host.options, checksum=host.server.checks_files)
+        self._loader = dump.Loader(
+            self._fresh, [], limits=host.options, checksum=host.server.verifies_checksums
+        )
         self._is_whole = False
         self._is_held = False
         self._taken_bytes = 0
@@ -247,8 +249,8 @@ class SocketCopy:
             mine.swap(fresh)
         host.log("notice", "MASTER <-> REPLICA sync: Discarding old DB in background")
         host.server.leftovers.add_databases(old)
-        host.server.keep_libraries(self._loader.libraries)
-        host.server.keep_slot_state(self._loader.aux)
+        host.server.restore_libraries(self._loader.libraries)
+        host.server.restore_slot_state(self._loader.aux)
         self._done(self._loader.aux, "")
 
 
@@ -259,7 +261,7 @@ def taken_out(host: CopyHost, fresh: Sequence[Keyspace] = ()) -> list[Keyspace]:
     for database in server.databases:
         index = database.index
         old.append(database.take_out())
-        server.exchanged(index, partial(_lives_in, fresh[index : index + 1]))
+        server.database_replaced(index, partial(_lives_in, fresh[index : index + 1]))
     server.tracking.flushed()
     return old
 

@@ -31,7 +31,7 @@ class FailoverHost(Protocol):
     log: Log
     replication: Replication
 
-    def follow(self, primary: tuple[str, int] | None) -> None: ...
+    def replicate_from(self, primary: tuple[str, int] | None) -> None: ...
 
     def pause_writes(self, until_ms: int) -> None: ...
 
@@ -80,7 +80,7 @@ class Failover:
 
     def _hand_over(self, target: tuple[str, int]) -> None:
         self._host.replication.failover_state = FAILING_OVER
-        self._host.follow(target)
+        self._host.replicate_from(target)
 
     def answered(self, *, accepted: bool) -> None:
         """The target has taken the role, or refuses it."""
@@ -96,7 +96,7 @@ class Failover:
         was_failing_over = host.replication.failover_state == FAILING_OVER
         host.replication.failover_state = NO_FAILOVER
         if was_failing_over:
-            host.follow(None)
+            host.replicate_from(None)
         self._clear()
 
     def _clear(self) -> None:

@@ -20,15 +20,15 @@ from starling.cluster.node.world import Link
 from starling.cluster.replication.replica import (
     AckDue,
     Apply,
-    CopyBegins,
-    CopyEnds,
-    CopyPart,
     DropReplicas,
     Effect,
     FailoverAnswered,
     Hangup,
+    Log,
     PrimaryLink,
-    Say,
+    SnapshotBegins,
+    SnapshotChunk,
+    SnapshotEnds,
     Write,
 )
 from starling.cluster.session.session import Session
@@ -202,13 +202,13 @@ class Following:
             case Write(data):
                 if self._link is not None:
                     self._link.write(data)
-            case Say(level, text):
+            case Log(level, text):
                 self._host.log(level, text)
-            case CopyBegins(length):
+            case SnapshotBegins(length):
                 self._begin_copy(length, is_our_history=effect.is_our_history)
-            case CopyPart(data):
+            case SnapshotChunk(data):
                 self._take_part(data)
-            case CopyEnds():
+            case SnapshotEnds():
                 if self._copy is not None:
                     if self._link is not None:
                         self._link.pause_reading()
@@ -223,7 +223,7 @@ class Following:
         was_sound = not replication.divergence.error
         try:
             if self._session is not None:
-                self._session.context.expect(commands)
+                self._session.context.prefetch_keys(commands)
             apply = host.engine.apply
             for argv in commands:
                 apply(argv)
@@ -259,7 +259,7 @@ class Following:
                 host, self._link, self._copied, length=length, is_our_history=is_our_history
             )
         except OSError as error:
-            self._machine.copy_failed(
+            self._machine.full_sync_failed(
                 "Opening the temp file needed for MASTER <-> REPLICA synchronization: "
                 f"{error.strerror or error}"
             )
@@ -274,7 +274,7 @@ class Following:
         try:
             self._copy.take(data)
         except OSError as error:
-            self._machine.copy_failed(
+            self._machine.full_sync_failed(
                 "Write error or short write writing to the DB dump file needed for MASTER <-> REPLICA "
                 f"synchronization: {error.strerror or error}"
             )
@@ -290,7 +290,7 @@ class Following:
         if self._link is not None:
             self._link.resume_reading()
         if failure:
-            self._machine.copy_failed(f"Failed trying to load the MASTER synchronization DB: {failure}")
+            self._machine.full_sync_failed(f"Failed trying to load the MASTER synchronization DB: {failure}")
         else:
             host.engine.restart_stream()
             database = aux.get(b"repl-stream-db", b"0")

@@ -24,7 +24,7 @@ from starling.cluster.node.persistence.rdb import Disk
 from starling.cluster.node.world import Child, World
 from starling.cluster.replication.primary import DATA, RDB_PARTS, SEND_BULK, WAIT_BGSAVE, Replica
 from starling.cluster.replication.replication import Replication
-from starling.cluster.server.context import Server
+from starling.cluster.server.server import Server
 from starling.cluster.spec.options import Options
 from starling.protocol.psync import FullResync
 
@@ -154,9 +154,9 @@ class FullCopies:
         self._flush()
         parts = waiting[0].replica.rdb_parts
         waiting = [each for each in waiting if each.replica.rdb_parts == parts]
-        takes_eof = all(each.replica.takes_eof for each in waiting)
+        supports_eof = all(each.replica.supports_eof for each in waiting)
         # Our RDB file is never to have less than all.
-        streams = parts != RDB_PARTS or (self._host.options.repl_diskless_sync and takes_eof)
+        streams = parts != RDB_PARTS or (self._host.options.repl_diskless_sync and supports_eof)
         copy = FullCopy(waiting, b"%040x" % self._host.world.random.getrandbits(160), parts)
         if streams:
             self._begin_stream(copy)
@@ -171,7 +171,7 @@ class FullCopies:
         able = []
         for each in waiting:
             replica = each.replica
-            if replica.takes_field_ends or replica.rdb_only or DATA not in replica.rdb_parts:
+            if replica.supports_field_expiry or replica.rdb_only or DATA not in replica.rdb_parts:
                 able.append(each)
                 continue
             self._host.log(
@@ -205,7 +205,7 @@ class FullCopies:
 
     def _begin_stream(self, copy: FullCopy) -> None:
         host, self._copy = self._host, copy
-        host.replication.copy_begins()
+        host.replication.full_sync_started()
         host.log("notice", "Starting BGSAVE for SYNC with target: replicas sockets")
         account = host.disk.account()
 
@@ -279,7 +279,7 @@ class FullCopies:
             host.disk.when_idle(self.begin_soon)
             return
         self._copy = copy
-        host.replication.copy_begins()
+        host.replication.full_sync_started()
         host.log("notice", "Starting BGSAVE for SYNC with target: disk")
         failure = host.disk.save_in_background(lambda failure: self._saved(copy, failure))
         if failure:

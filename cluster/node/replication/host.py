@@ -13,7 +13,7 @@ from starling.cluster.node.persistence.rdb import Disk
 from starling.cluster.node.replication.failover import Failover
 from starling.cluster.node.world import World
 from starling.cluster.replication.replication import Replication
-from starling.cluster.server.context import Server
+from starling.cluster.server.server import Server
 from starling.cluster.spec.options import Options
 from starling.cluster.store.clock import Clock
 
@@ -34,7 +34,7 @@ class ReplicaHost(Protocol):
     loading: Loading
     failover: Failover
 
-    def follow(self, primary: tuple[str, int] | None) -> None: ...
+    def replicate_from(self, primary: tuple[str, int] | None) -> None: ...
 
     def is_unchanged_since_start(self) -> bool:
         """Whether the data is still what was loaded from disk."""

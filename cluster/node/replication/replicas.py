@@ -42,7 +42,7 @@ class ReplicaLinks:
 
     # following
 
-    def follow(self, host: str, port: int) -> None:
+    def replicate_from(self, host: str, port: int) -> None:
         """Replicate from there."""
         if self._replication.primary == (host, port):
             return
@@ -53,7 +53,7 @@ class ReplicaLinks:
                 "master: I may be able to synchronize with the new master with just a partial transfer.",
             )
         self._hang_up()
-        self._replication.follow(host, port, self._host.world.unix_ms())
+        self._replication.replicate_from(host, port, self._host.world.unix_ms())
         self.connect((host, port))
 
     def connect(self, primary: tuple[str, int], *, is_resumed: bool = False) -> None:
@@ -215,7 +215,7 @@ class ReplicaLinks:
         self._host.log("notice", f"Replica {outlet.replica.address} asks for synchronization")
         self.flush()
         outlet.replica.old_protocol = kind == "SYNC"
-        answer, reason = replication.answer(outlet.replica, history, offset)
+        answer, reason = replication.answer_psync(outlet.replica, history, offset)
         if kind == "PSYNC":
             self._host.log("notice", reason)
         session.kind = Kind.REPLICA
@@ -246,7 +246,7 @@ class ReplicaLinks:
             return b"NOMASTERLINK Can't SYNC while not connected with my master"
         if replication.divergence.error:
             return b"NOMASTERLINK Can't SYNC: I could not apply a command from my master"
-        if replica.rdb_parts != RDB_PARTS and not replica.takes_eof:
+        if replica.rdb_parts != RDB_PARTS and not replica.supports_eof:
             return b"ERR Filtered replica requires EOF capability"
         host = self._host
         return wrong_primary(host.server.core, replica) or older_data(host, replica, history, offset)
@@ -258,7 +258,7 @@ class ReplicaLinks:
             return b"ERR PSYNC FAILOVER can't be sent to a master."
         if history.lower() != self._replication.id.encode():
             return b"ERR PSYNC FAILOVER replid must match my replid."
-        self._host.follow(None)
+        self._host.replicate_from(None)
         self._host.log("notice", f"MASTER MODE enabled (failover request from 'addr={session.address}')")
         return b""
 
@@ -332,9 +332,9 @@ class ReplicaLinks:
                 return b"REPLCONF ip-address provided by replica instance is too long: %d bytes" % len(value)
             replica.announced_host = value.decode("latin-1")
         elif word == b"capa":
-            replica.takes_eof |= value.lower() == b"eof"
-            replica.takes_new_id |= value.lower() == b"psync2"
-            replica.takes_field_ends |= value.lower() == FIELD_ENDS
+            replica.supports_eof |= value.lower() == b"eof"
+            replica.supports_psync2 |= value.lower() == b"psync2"
+            replica.supports_field_expiry |= value.lower() == FIELD_ENDS
         elif word == b"rdb-filter-only":
             return _note_parts(replica, value)
         else:

@@ -25,7 +25,8 @@ from starling.cluster.engine.engine import Engine
 from starling.cluster.node.errors import run_guarded
 from starling.cluster.node.world import Link, Timer, World
 from starling.cluster.replication.replication import Replication
-from starling.cluster.server.context import Migration, Server
+from starling.cluster.server.host import Migration
+from starling.cluster.server.server import Server
 from starling.cluster.server.slot_state import FENCE, RETURNING, fence_token
 from starling.cluster.session.session import Session
 from starling.cluster.spec.options import Options
@@ -310,7 +311,7 @@ class Transfer:
 
     def _finish(self) -> None:
         server = self._host.server
-        if server.replication.holds_still and server.replication.primary is None:
+        if server.replication.offset_frozen and server.replication.primary is None:
             # A manual failover has fixed the offset at which the replica takes over. It would miss our DEL.
             self._host.world.call_at(self._host.world.now_ms() + PAUSED_RETRY_MS, self._finish)
             return
@@ -319,7 +320,7 @@ class Transfer:
         reply = self._delete_moved()
         server.in_transfer.difference_update(self._request.keys)
         self._session.finish(reply)
-        self._host.engine.retry_parked()
+        self._host.engine.retry_postponed()
         self._host.after_requests()
 
     def _delete_moved(self) -> Reply:
@@ -337,7 +338,7 @@ class Transfer:
         if gone:
             server.dirty += len(gone)
             for key in gone:
-                server.touched(database.index, key, b"del")
+                server.key_changed(database.index, key, b"del")
             self._host.engine.propagate(database.index, [b"DEL", *gone])
         if self._moved:
             self._session.write_offset = replication.offset

@@ -17,7 +17,7 @@ _LOOKED_AT: Final = 10
 
 
 @dataclass(slots=True)
-class Entry:
+class AclLogEntry:
     """`reason` is "command", "key", "channel" or "auth"; `context` "toplevel", "multi" or "lua"; `name` what
     was denied."""
 
@@ -30,13 +30,13 @@ class Entry:
     count: int = 1
 
 
-class Denials:
+class AclLog:
     """The latest first."""
 
     def __init__(self) -> None:
-        self.entries: list[Entry] = []
+        self.entries: list[AclLogEntry] = []
 
-    def add(self, new: Entry, entries_max: int) -> None:
+    def add(self, new: AclLogEntry, entries_max: int) -> None:
         what = (new.reason, new.context, new.name, new.username)
         for entry in self.entries[:_LOOKED_AT]:
             known = (entry.reason, entry.context, entry.name, entry.username)

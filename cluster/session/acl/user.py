@@ -115,7 +115,7 @@ class User:
     # questions
 
     @property
-    def rights(self) -> User | None:
+    def restricted_user(self) -> User | None:
         """What its clients' requests are checked by: itself, or None where it may do all."""
         return None if any(selector.is_unlimited for selector in self.selectors) else self
 
@@ -124,7 +124,7 @@ class User:
         """Whether anyone is let in as this user."""
         return self.enabled and not self.needs_password
 
-    def knows(self, password: bytes) -> bool:
+    def accepts_password(self, password: bytes) -> bool:
         """Whether this lets someone in as this user."""
         if not self.enabled:
             return False

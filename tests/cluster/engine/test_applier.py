@@ -15,7 +15,7 @@ def apply(served: EngineHarness, *commands: str) -> None:
 
 def replica() -> EngineHarness:
     served = EngineHarness()
-    served.replication.follow("127.0.0.1", 7000, 0)
+    served.replication.replicate_from("127.0.0.1", 7000, 0)
     served.engine.role_changed()
     return served
 
@@ -75,11 +75,11 @@ def library(name: str) -> bytes:
 
 def test_libraries_of_functions_come_with_the_stream_and_go_into_our_file() -> None:
     served = replica()
-    journal = served.server.journal
-    journal.is_open = True
+    aof_buffer = served.server.aof_buffer
+    aof_buffer.is_open = True
     served.engine.apply([b"FUNCTION", b"LOAD", library("mine")])
     served.engine.apply([b"FUNCTION", b"LOAD", library("other")])
-    assert bytes(journal.pending).count(b"\r\nFUNCTION\r\n") == 2
+    assert bytes(aof_buffer.pending).count(b"\r\nFUNCTION\r\n") == 2
     apply(served, "FUNCTION DELETE mine")
     assert served.server.scripting.libraries.codes() == [library("other")]
 

@@ -2,7 +2,7 @@ from __future__ import annotations
 
 import pytest
 
-from starling.cluster.engine.entries import Entry
+from starling.cluster.engine.command_table import CommandEntry
 from starling.cluster.server.context import Context
 from starling.cluster.spec.options import Options
 from starling.protocol.resp.types import LATER, NO_REPLY, OK, ErrorReply
@@ -128,7 +128,7 @@ def test_a_key_in_transfer_parks_who_touches_it(argv: tuple[str, ...]) -> None:
     assert served.call("SET", "other", "v") == OK
     assert served.call(*argv) is LATER
     served.server.in_transfer.clear()
-    served.engine.retry_parked()
+    served.engine.retry_postponed()
     assert len(served.client.got) == 1
 
 
@@ -139,7 +139,7 @@ def test_a_transaction_that_touches_a_key_in_transfer_is_parked() -> None:
     served.server.in_transfer.add(b"k")
     assert served.call("EXEC") is LATER
     served.server.in_transfer.clear()
-    served.engine.retry_parked()
+    served.engine.retry_postponed()
     assert served.client.got == [[OK]]
 
 
@@ -191,5 +191,5 @@ def test_every_entry_finds_its_handler() -> None:
     table = EngineHarness().engine._table
     for spec in table.specs.values():
         found = table.get(spec.name.encode())
-        assert isinstance(found, Entry)
+        assert isinstance(found, CommandEntry)
         assert found.is_container or callable(found.handler)

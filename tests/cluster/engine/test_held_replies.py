@@ -1,14 +1,14 @@
 from __future__ import annotations
 
-from starling.cluster.engine.held_replies import READ_REFUSAL, WRITE_REFUSAL, HeldReplies, Need
+from starling.cluster.engine.held_replies import READ_REFUSAL, WRITE_REFUSAL, AckRequirement, HeldReplies
 
 
-def write(offset: int, until_ms: int = 100) -> Need:
-    return Need(offset, 0, until_ms, writes=True)
+def write(offset: int, until_ms: int = 100) -> AckRequirement:
+    return AckRequirement(offset, 0, until_ms, writes=True)
 
 
-def read(offset: int, asked_ms: int = 0, until_ms: int = 100) -> Need:
-    return Need(offset, asked_ms, until_ms, writes=False)
+def read(offset: int, asked_ms: int = 0, until_ms: int = 100) -> AckRequirement:
+    return AckRequirement(offset, asked_ms, until_ms, writes=False)
 
 
 def test_replies_leave_in_order_and_none_before_the_one_ahead_of_it() -> None:

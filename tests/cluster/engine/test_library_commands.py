@@ -317,8 +317,8 @@ def swap_two(ctx):
     one, other = ctx.server.databases[:2]
     ctx.db.typed_target(b"l", List).push([b"pushed"], True)
     one.swap(other)
-    ctx.exchanged(one)
-    ctx.exchanged(other)
+    ctx.database_replaced(one)
+    ctx.database_replaced(other)
 
 
 @pytest.mark.parametrize("size", [3, 200])

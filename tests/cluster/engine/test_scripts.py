@@ -29,7 +29,7 @@ def test_replicas_get_what_a_script_has_done_and_not_the_script() -> None:
 
 def test_a_script_may_keep_writes_from_replicas_and_from_the_file() -> None:
     served = EngineHarness(Options())
-    served.server.journal.is_open = True
+    served.server.aof_buffer.is_open = True
     served.feeds()
     script = """
     redis.set_repl(redis.REPL_AOF) redis.call('set', 'aof', 1)
@@ -38,7 +38,7 @@ def test_a_script_may_keep_writes_from_replicas_and_from_the_file() -> None:
     """
     served.call("EVAL", script, 0)
     assert served.feeds() == stream("SELECT 0", "MULTI", "set replica 1", "EXEC")
-    assert bytes(served.server.journal.pending) == stream("SELECT 0", "MULTI", "set aof 1", "EXEC")
+    assert bytes(served.server.aof_buffer.pending) == stream("SELECT 0", "MULTI", "set aof 1", "EXEC")
     served.call("SET", "b", 1)
     assert served.feeds() == stream("SET b 1")
 

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from starling.cluster.engine.entries import Entry, Table
+from starling.cluster.engine.command_table import CommandEntry, CommandTable
 from starling.cluster.engine.touched import keys_of
 from starling.cluster.server.statistics import Statistics
 
-TABLE = Table(Statistics())
+TABLE = CommandTable(Statistics())
 
 
-def _found(*argv: bytes) -> tuple[Entry, list[bytes]]:
+def _found(*argv: bytes) -> tuple[CommandEntry, list[bytes]]:
     entry = TABLE.find(argv)
     assert entry is not None
     return entry, list(argv)

@@ -92,7 +92,7 @@ def test_a_new_role_ends_waits_and_connections() -> None:
     served = EngineHarness()
     waiting = Client(served)
     waiting.call("BLPOP", "k", 0)
-    served.replication.follow("127.0.0.1", 7000, 0)
+    served.replication.replicate_from("127.0.0.1", 7000, 0)
     served.engine.role_changed()
     assert waiting.got == [
         b"UNBLOCKED force unblock from blocking operation, instance state changed (master -> replica?)"

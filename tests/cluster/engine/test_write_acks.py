@@ -260,7 +260,7 @@ def test_writes_wait_for_a_new_primarys_first_replica() -> None:
     cluster.until(lambda: new() is not None, 10_000)
     host = new()
     assert host is not None
-    assert host.node.server.lacks_in_sync
+    assert host.node.server.lacks_in_sync_replicas
     assert Raw(cluster, host).send("SET b 1", wait_ms=500) == b"+OK\r\n"
 
 

@@ -161,7 +161,7 @@ def test_a_migrate_that_ends_during_a_manual_failover_loses_nothing():
     run.until(lambda: bool(run.source.node.transfers.running))
     run.third.world.pause()
     assert run.source_replica.call("CLUSTER", "FAILOVER") == b"OK"
-    run.until(lambda: run.source.node.replication.holds_still)
+    run.until(lambda: run.source.node.replication.offset_frozen)
     offset = run.source.node.replication.offset
     run.target.world.resume()
     run.until(lambda: not run.source.node.transfers.running)

@@ -53,21 +53,21 @@ def test_the_loops_lag_is_measured() -> None:
 
 def test_a_replica_says_so_in_its_log() -> None:
     single = Single()
-    single.node.follow(("10.0.0.9", 7000))
+    single.node.replicate_from(("10.0.0.9", 7000))
     single.node.log("notice", "something")
     assert ":S " in single.world.lines[-1]
-    single.node.follow(None)
+    single.node.replicate_from(None)
     single.node.log("notice", "something")
     assert ":M " in single.world.lines[-1]
 
 
 def test_the_core_counts_no_link_while_a_files_data_are_behind() -> None:
     node = Single().node
-    node.replication.follow("10.0.0.2", 7000, 0)
-    node.replication.go_on("a" * 40, 500)
+    node.replication.replicate_from("10.0.0.2", 7000, 0)
+    node.replication.resume_as_replica("a" * 40, 500)
     node.replication.link.state = CONNECTED
     found = [node.replication_status().link_up]
-    node.replication.continued(500)
+    node.replication.partial_sync_accepted(500)
     found.append(node.replication_status().link_up)
     assert found == [False, True]
 

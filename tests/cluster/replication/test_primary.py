@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from starling.cluster.replication.primary import ONLINE, Replica, Replicas, Waiter
+from starling.cluster.replication.primary import ONLINE, AckWaiter, Replica, Replicas
 
 
 def replicas(count: int) -> Replicas:
@@ -12,7 +12,7 @@ def replicas(count: int) -> Replicas:
 def waiting(group: Replicas, offset: int, count: int, *, alive: bool = True) -> list[int]:
     replies: list[int] = []
     group.waiters.append(
-        Waiter(
+        AckWaiter(
             lambda: group.acknowledged_by(offset) >= count,
             lambda: replies.append(group.acknowledged_by(offset)),
             lambda: alive,
@@ -68,5 +68,5 @@ def test_what_is_on_disk_is_told_beside_what_has_been_applied() -> None:
 def test_a_wait_whose_client_has_gone_is_dropped_unanswered() -> None:
     group = replicas(1)
     replies = waiting(group, 50, 1, alive=False)
-    group.look()
+    group.wake_waiters()
     assert (replies, group.waiters) == ([], [])

@@ -8,14 +8,14 @@ from typing import TypeVar
 from starling.cluster.replication.replica import (
     AckDue,
     Apply,
-    CopyBegins,
-    CopyEnds,
-    CopyPart,
     DropReplicas,
     Effect,
     Hangup,
+    Log,
     PrimaryLink,
-    Say,
+    SnapshotBegins,
+    SnapshotChunk,
+    SnapshotEnds,
     Write,
 )
 from starling.cluster.replication.replication import Replication
@@ -38,7 +38,7 @@ class Link:
         for name, value in options.items():
             self.options.set(name.replace("_", "-"), [str(value)])
         self.replication = Replication(self.options, random.Random(5))
-        self.replication.follow("10.0.0.1", 6379, 900)
+        self.replication.replicate_from("10.0.0.1", 6379, 900)
         self.machine = PrimaryLink(self.replication, self.options, 950)
         self.effects: list[Effect] = []
         self.machine.connected(1000)
@@ -57,7 +57,7 @@ class Link:
         return [each.data for each in self.effects if isinstance(each, Write)]
 
     def said(self) -> list[str]:
-        return [each.text for each in self.effects if isinstance(each, Say)]
+        return [each.text for each in self.effects if isinstance(each, Log)]
 
     def online(self, offset: int = 100) -> Link:
         """Past a full copy, at this offset."""
@@ -115,13 +115,15 @@ def test_a_full_copy_of_known_length() -> None:
     link = Link()
     link.receive(b"+PONG\r\n+OK\r\n+OK\r\n")
     effects = link.receive(b"+FULLRESYNC %b 100\r\n" % HISTORY.encode())
-    assert only(effects, Say)[0].text == f"Full resync from master: {HISTORY}:100"
+    assert only(effects, Log)[0].text == f"Full resync from master: {HISTORY}:100"
     assert link.receive(b"\n\n") == []
     effects = link.receive(b"$6\r\nabc")
-    assert [CopyBegins(6, False), CopyPart(b"abc")] == [each for each in effects if not isinstance(each, Say)]
+    assert [SnapshotBegins(6, False), SnapshotChunk(b"abc")] == [
+        each for each in effects if not isinstance(each, Log)
+    ]
     assert link.replication.info_fields(1000)["master_sync_left_bytes"] == 3
     effects = link.receive(b"def" + SET)
-    assert [CopyPart(b"def"), CopyEnds()] == [each for each in effects if not isinstance(each, Say)]
+    assert [SnapshotChunk(b"def"), SnapshotEnds()] == [each for each in effects if not isinstance(each, Log)]
     assert link.replication.link_state == "sync"
     link.machine.loaded(2000)
     effects = link.take()
@@ -137,15 +139,15 @@ def test_a_full_copy_that_ends_with_a_marker() -> None:
     link.receive(b"+PONG\r\n+OK\r\n+OK\r\n+FULLRESYNC %b 0\r\n$EOF:%b\r\n" % (HISTORY.encode(), marker))
     link.receive(b"abc" + marker[:20])
     link.receive(marker[20:])
-    assert b"".join(each.data for each in only(link.effects, CopyPart)) == b"abc"
-    assert link.effects[-1] == CopyEnds()
+    assert b"".join(each.data for each in only(link.effects, SnapshotChunk)) == b"abc"
+    assert link.effects[-1] == SnapshotEnds()
 
 
 def test_a_short_break_is_continued() -> None:
     link = Link().online()
     link.receive(SET)
     link.machine.closed(3000, "reset")
-    assert "Caching the disconnected master state." in only(link.take(), Say)[-1].text
+    assert "Caching the disconnected master state." in only(link.take(), Log)[-1].text
     assert link.replication.link.down_since_ms == 3000
     link.machine = PrimaryLink(link.replication, link.options, 4000)
     link.machine.connected(4000)
@@ -260,6 +262,6 @@ def test_a_copy_that_does_not_load_changes_no_history() -> None:
     link = Link()
     own = link.replication.id
     link.receive(b"+PONG\r\n+OK\r\n+OK\r\n+FULLRESYNC %b 9\r\n$1\r\nx" % HISTORY.encode())
-    link.machine.copy_failed("at 0: wrong signature")
+    link.machine.full_sync_failed("at 0: wrong signature")
     assert link.take()[-1] == Hangup()
     assert (link.replication.id, link.replication.offset) == (own, 0)

@@ -84,7 +84,7 @@ def test_what_scripts_have_left_goes_when_none_runs() -> None:
 
 def test_coroutines_do_not_hide_how_long_a_script_runs(monkeypatch: pytest.MonkeyPatch) -> None:
     local = Local()
-    monkeypatch.setattr(local.engine._script_calls, "give_way", lambda: b"ERR enough")
+    monkeypatch.setattr(local.engine._script_calls, "yield_to_loop", lambda: b"ERR enough")
     script = "for i = 1, 100 do coroutine.wrap(function() for i = 1, 5000 do end end)() end"
     reply = local.call("EVAL", script, 0)
     assert type(reply) is ErrorReply and reply.startswith(b"ERR enough")
@@ -97,7 +97,7 @@ def test_a_script_killed_at_any_instruction_leaves_others_alone(monkeypatch: pyt
     monkeypatch.setattr(runtime, "HOOK_STEPS", 1)
     local = Local()
     looks: Iterator[bytes | None] = repeat(None)
-    monkeypatch.setattr(local.engine._script_calls, "give_way", lambda: next(looks))
+    monkeypatch.setattr(local.engine._script_calls, "yield_to_loop", lambda: next(looks))
     assert local.call("EVAL", "return 5", 0) == 5
     script = """
     local made = coroutine.wrap(function() return {{1, 2}, {pcall(error, 'x')}} end)()

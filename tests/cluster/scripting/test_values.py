@@ -42,7 +42,7 @@ def test_a_small_table_with_more_items_than_memory_is_given_up(monkeypatch: pyte
 
 def test_a_script_may_be_killed_while_its_reply_is_made(monkeypatch: pytest.MonkeyPatch) -> None:
     local = Local()
-    monkeypatch.setattr(local.engine._script_calls, "give_way", lambda: b"ERR enough")
+    monkeypatch.setattr(local.engine._script_calls, "yield_to_loop", lambda: b"ERR enough")
     reply = local.call("EVAL", "local t = {1} for i = 1, 15 do t = {t, t} end return t", 0)
     assert reply == ErrorReply(b"ERR enough")
 

@@ -42,7 +42,7 @@ def test_of_an_emptied_database_each_key_counts_and_whoever_watches_one_is_told(
 def test_exchanged_keys_break_who_watches_them(served: EngineHarness, context: Context) -> None:
     served.call("SET", "k", "v")
     served.call("WATCH", "k")
-    context.exchanged(context.db)
+    context.database_replaced(context.db)
     assert (served.server.dirty, served.client.session.watch_broken) == (1, True)
 
 
@@ -58,13 +58,17 @@ def test_pauses_have_reasons_of_their_own_and_end_by_themselves(served: EngineHa
     server = served.server
     server.pause("client", NOW_MS + 100, everything=True)
     server.pause("failover", NOW_MS + 200, everything=False)
-    assert (server.paused(writes=False), server.paused(writes=True), server.calm) == (True, True, False)
+    assert (server.paused(writes=False), server.paused(writes=True), server.fast_path_allowed) == (
+        True,
+        True,
+        False,
+    )
     server.unpause("client")
     assert (server.paused(writes=False), server.paused(writes=True)) == (False, True)
-    assert server.replication.holds_still
+    assert server.replication.offset_frozen
     served.clock.now_ms += 200
     server.refresh()
-    assert (server.paused(writes=True), server.calm) == (False, True)
+    assert (server.paused(writes=True), server.fast_path_allowed) == (False, True)
 
 
 def test_nothing_expires_by_itself_while_writes_are_paused(served: EngineHarness) -> None:
@@ -77,6 +81,6 @@ def test_nothing_expires_by_itself_while_writes_are_paused(served: EngineHarness
 
 def test_loading_is_not_calm(served: EngineHarness) -> None:
     served.server.loading = True
-    assert not served.server.calm
+    assert not served.server.fast_path_allowed
     served.server.loading = False
-    assert served.server.calm
+    assert served.server.fast_path_allowed

@@ -33,10 +33,10 @@ def test_the_stream_is_the_backlogs_up_to_its_size_and_the_replicas_beyond() -> 
 
 def test_all_is_in_the_total() -> None:
     local = Local()
-    local.server.journal.is_open = True
+    local.server.aof_buffer.is_open = True
     local.call("SET", "key", "value", "PX", 1000)
     found = overhead(local.server)
     assert found.clients == local.session.memory_bytes() > SESSION_BYTES
-    assert found.append_only == len(local.server.journal.pending) > len(encode_command([b"SET", b"key"]))
+    assert found.append_only == len(local.server.aof_buffer.pending) > len(encode_command([b"SET", b"key"]))
     assert found.tables > 0
     assert found.total == found.clients + found.append_only + found.tables

@@ -25,7 +25,7 @@ def test_requests_a_second_follow_the_last_samples() -> None:
 
 def test_a_long_request_is_kept_short() -> None:
     statistics = Statistics()
-    statistics.slow_request([b"x" * 200] * 40, 5, 1, "a:1", b"name", 10)
+    statistics.add_slowlog_entry([b"x" * 200] * 40, 5, 1, "a:1", b"name", 10)
     words = statistics.slow[0].argv
     assert (len(words), words[0], words[-1]) == (
         32,
@@ -37,7 +37,7 @@ def test_a_long_request_is_kept_short() -> None:
 def test_the_slow_log_keeps_the_newest() -> None:
     statistics = Statistics()
     for number in range(5):
-        statistics.slow_request([b"%d" % number], 5, 1, "a:1", b"", 3)
+        statistics.add_slowlog_entry([b"%d" % number], 5, 1, "a:1", b"", 3)
     assert [entry.id for entry in statistics.slow] == [4, 3, 2]
 
 
@@ -45,15 +45,15 @@ def test_spikes_one_a_second_and_so_many_seconds() -> None:
     statistics = Statistics()
     for unix_s in range(LATENCY_SAMPLES_MAX + 10):
         for spike_ms in (3, 9, 5):
-            statistics.late("command", unix_s, spike_ms)
+            statistics.add_latency_sample("command", unix_s, spike_ms)
     samples = statistics.latency["command"]
     assert (len(samples), samples[-1]) == (LATENCY_SAMPLES_MAX, (LATENCY_SAMPLES_MAX + 9, 9))
 
 
 def test_a_reset_keeps_what_is_history() -> None:
     statistics = Statistics()
-    statistics.slow_request([b"x"], 5, 1, "a:1", b"", 3)
-    statistics.late("command", 1, 3)
+    statistics.add_slowlog_entry([b"x"], 5, 1, "a:1", b"", 3)
+    statistics.add_latency_sample("command", 1, 3)
     statistics.of("get").calls = 3
     statistics.of("get").durations[1] = 3
     statistics.count_error(b"ERR x")

@@ -19,7 +19,7 @@ def test_each_monitor_is_shown_it() -> None:
     monitors.add(watching)
     monitors.show(1_500_000_000_000_042, asking, [b"GET", b"k"])
     assert got == [b'1500000000.000042 [3 10.0.0.1:5] "GET" "k"']
-    assert not watching.plain
+    assert not watching.fast_path_allowed
     monitors.forget(watching)
     monitors.show(1, asking, [b"PING"])
     assert len(got) == 1

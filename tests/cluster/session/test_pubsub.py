@@ -34,7 +34,7 @@ def test_a_subscriber_is_one_as_long_as_it_listens() -> None:
     assert kind(one) is Kind.PUBSUB
     pubsub.unsubscribe_pattern(one, b"b*")
     assert kind(one) is Kind.NORMAL
-    assert one.plain
+    assert one.fast_path_allowed
 
 
 def test_forgetting_a_client_leaves_nothing_behind() -> None:

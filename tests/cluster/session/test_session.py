@@ -24,10 +24,10 @@ def session() -> Session:
 def test_whatever_the_gates_must_see_is_not_plain(field: str, value: object) -> None:
     one = session()
     one.refresh()
-    assert one.plain
+    assert one.fast_path_allowed
     setattr(one, field, value)
     one.refresh()
-    assert not one.plain
+    assert not one.fast_path_allowed
 
 
 def test_finish_gives_the_late_reply() -> None:
@@ -45,4 +45,4 @@ def test_leaving_a_transaction() -> None:
     for name, value in inside.items():
         setattr(one, name, value)
     one.forget_transaction()
-    assert (one.queue, one.queue_failed, one.plain) == (None, False, True)
+    assert (one.queue, one.queue_failed, one.fast_path_allowed) == (None, False, True)

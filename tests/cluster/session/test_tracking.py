@@ -14,7 +14,7 @@ def tracking(served: EngineHarness, *options: str) -> Client:
 
 
 def told(client: Client) -> list[Reply]:
-    client.engine._server.tracking.settle()
+    client.engine._server.tracking.flush_invalidations()
     got = [push[1] for push in client.got if isinstance(push, Push)]
     client.got.clear()
     return got

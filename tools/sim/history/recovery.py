@@ -126,6 +126,6 @@ class Recovery:
                 return f"cluster_state:fail at {host.host}"
             if core.me.primary_id in ids and not host.node.replication.link_up:
                 return f"master_link_status:down at {host.host}"
-            if core.me.owned and host.node.server.lacks_in_sync:
+            if core.me.owned and host.node.server.lacks_in_sync_replicas:
                 return f"too few replicas in sync at {host.host}"
         return "" if self._admin.is_idle else "add-node does not end"

@@ -12,8 +12,8 @@ from typing import NoReturn
 
 from starling.cluster.node.errors import RESOURCE_ERRORS, error_text
 from starling.cluster.node.world import STOPPED, ChildAccount, Endpoint, Guests, Link, PortKind
-from starling.cluster.server.context import Usage
-from starling.cluster.server.gauge import Allocated
+from starling.cluster.server.host import Usage
+from starling.cluster.server.memory_accounting import Allocated
 from starling.cluster.spec.options import Options
 from starling.tools.sim.clock import Event, Simulation
 from starling.tools.sim.nodes.disk import SimAppendFile, SimDisk, SimFiles

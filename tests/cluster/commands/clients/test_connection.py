@@ -45,7 +45,7 @@ def test_reset_makes_a_connection_new() -> None:
     assert served.call("RESET") == b"RESET"
     session = served.client.session
     assert (session.protocol, session.name, session.database, session.queue) == (2, b"", 0, None)
-    assert (session.channels, session.watched, session.plain) == (set(), {}, True)
+    assert (session.channels, session.watched, session.fast_path_allowed) == (set(), {}, True)
     served.call("SET", "k", "v")
     assert len(served.server.databases[0]) == 1
 

@@ -8,7 +8,7 @@ import pytest
 
 from starling.cluster.core.core import Core
 from starling.cluster.core.peers import Peer
-from starling.cluster.server.context import BusLink
+from starling.cluster.server.host import BusLink
 from starling.protocol.resp.types import ErrorReply, Reply, Verbatim
 from tests.support.local import Local
 

@@ -18,14 +18,14 @@ class Followed(Local):
     def __init__(self, *, cluster: bool = False) -> None:
         super().__init__(cluster=cluster)
         self.followed: list[tuple[str, int] | None] = []
-        setattr(self.host, "follow", self._follow)  # noqa: B010
+        setattr(self.host, "replicate_from", self._follow)  # noqa: B010
 
     def _follow(self, primary: tuple[str, int] | None) -> None:
         self.followed.append(primary)
         if primary is None:
             self.replication.promote(self.now_ms)
         else:
-            self.replication.follow(*primary, self.now_ms)
+            self.replication.replicate_from(*primary, self.now_ms)
 
 
 def with_replica(local: Local, *, ack_offset: int = 0) -> Replica:

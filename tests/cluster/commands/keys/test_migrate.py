@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from starling.cluster.commands.keys.migrate import migrate_keys
-from starling.cluster.server.context import Migration
+from starling.cluster.server.host import Migration
 from starling.cluster.session.session import Session
 from starling.protocol.resp.types import LATER, ErrorReply
 from tests.support.local import Local

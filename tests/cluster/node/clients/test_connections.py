@@ -223,4 +223,4 @@ def test_the_reader_shows_pipelines_to_the_store() -> None:
     single.connect().send(b"PING\r\n")
     (connection,) = single.node.clients
     (reader,) = (each for each in gc.get_referents(connection) if isinstance(each, RequestReader))
-    assert reader.on_pipeline == connection.session.context.expect
+    assert reader.on_pipeline == connection.session.context.prefetch_keys

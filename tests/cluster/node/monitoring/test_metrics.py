@@ -1,7 +1,7 @@
 from __future__ import annotations
 
 from starling.cluster.node.monitoring.metrics import SAMPLES_AT_ONCE, exposition
-from starling.cluster.server.context import Server
+from starling.cluster.server.server import Server
 from starling.protocol.resp.types import Verbatim
 from starling.tools.sim.nodes.cluster import SimCluster
 from tests.cluster.node.monitoring.asking import Key, key, values

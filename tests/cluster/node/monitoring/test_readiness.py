@@ -50,7 +50,7 @@ def test_a_replica_that_is_cut_off_from_a_living_primary_is_not_ready() -> None:
     cluster.until(lambda: not why_not_ready(server), 10_000)
     primary.call("CONFIG", "SET", "requirepass", "new")
     replica.node.replicas.stop()
-    server.replication.follow("10.0.0.1", 7000, server.clock.now_ms)
+    server.replication.replicate_from("10.0.0.1", 7000, server.clock.now_ms)
     cluster.until(lambda: bool(why_not_ready(server)), 10_000)
     assert why_not_ready(server) == NOT_IN_STEP
 
@@ -58,12 +58,12 @@ def test_a_replica_that_is_cut_off_from_a_living_primary_is_not_ready() -> None:
 def test_a_single_replica_is_ready_once_it_has_what_its_primary_has() -> None:
     single = Single()
     replication = single.node.server.replication
-    single.node.follow((HOST, 7001))
+    single.node.replicate_from((HOST, 7001))
     assert why_not_ready(single.node.server) == NOT_IN_STEP
     replication.link.state = "sync"
     assert why_not_ready(single.node.server) == COPYING
     replication.link.state = "connected"
-    replication.go_on("a" * 40, 5)
+    replication.resume_as_replica("a" * 40, 5)
     assert why_not_ready(single.node.server) == NOT_IN_STEP
-    replication.continued(5)
+    replication.partial_sync_accepted(5)
     assert why_not_ready(single.node.server) == ""

@@ -138,13 +138,13 @@ def test_a_handshake_ends_in_time(secured: OsWorld, monkeypatch: pytest.MonkeyPa
 
 def test_what_handshakes_hold_is_told_apart_until_they_end(secured: OsWorld) -> None:
     listener = secured.listen("127.0.0.1", 0, Recorder, tls="clients")
-    before, client = secured.allocated(anew=True), Recorder()
+    before, client = secured.allocated(force=True), Recorder()
     silent = [socket.create_connection(("127.0.0.1", listener.port)) for _ in range(40)]
     secured.connect("127.0.0.1", listener.port, client, by_tls=True)
     run_until(secured, lambda: client.link is not None)
     held_bytes = len(silent) * (HANDSHAKE_BYTES_MAX if before.has_libraries else HANDSHAKE_OWN_BYTES_MAX)
-    run_until(secured, lambda: secured.allocated(anew=True).strangers_bytes_max == held_bytes)
+    run_until(secured, lambda: secured.allocated(force=True).handshake_bytes_max == held_bytes)
     assert secured.allocated().large_bytes - before.large_bytes < len(silent) * (100 << 10)
     for each in silent:
         each.close()
-    run_until(secured, lambda: not secured.allocated(anew=True).strangers_bytes_max)
+    run_until(secured, lambda: not secured.allocated(force=True).handshake_bytes_max)

@@ -42,7 +42,7 @@ class Shard(SimCluster):
         node = host.node
         if node.core.me.is_replica:
             return node.core.is_ok and node.replication.link_up
-        return node.core.is_ok and not node.server.lacks_in_sync
+        return node.core.is_ok and not node.server.lacks_in_sync_replicas
 
     def write(self, count=3):
         for _ in range(count):

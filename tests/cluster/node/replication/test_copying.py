@@ -161,7 +161,7 @@ def test_a_copy_that_is_none_leaves_all_as_it_was(load: str, bad: bytes) -> None
     assert keys(single) == {b"old"}
     assert single.logged("Failed trying to load the MASTER synchronization DB")
     assert not single.disk.contents
-    assert not single.node.replication.is_void
+    assert not single.node.replication.data_discarded
 
 
 def test_a_copy_with_a_right_checksum_that_does_not_load_leaves_nothing_to_go_on_from() -> None:
@@ -172,7 +172,7 @@ def test_a_copy_with_a_right_checksum_that_does_not_load_leaves_nothing_to_go_on
     primary.send(b"+FULLRESYNC %b 100\r\n$%d\r\n" % (HISTORY, len(bad)) + bad)
     assert keys(single) == set()
     replication = single.node.replication
-    assert replication.is_void
+    assert replication.data_discarded
     assert replication.offset == 0
     assert single.node.replication_status().void
     voided = replication.id.encode()
@@ -180,7 +180,7 @@ def test_a_copy_with_a_right_checksum_that_does_not_load_leaves_nothing_to_go_on
     assert primary.asked[-1] == voided != HISTORY
     primary.send(b"+FULLRESYNC %b 100\r\n$%d\r\n" % (HISTORY, len(NEW)) + NEW)
     assert keys(single) == {b"new"}
-    assert not replication.is_void
+    assert not replication.data_discarded
 
 
 def test_an_empty_node_may_load_from_the_socket() -> None:

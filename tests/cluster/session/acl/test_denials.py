@@ -1,14 +1,14 @@
 from __future__ import annotations
 
-from starling.cluster.session.acl.denials import Denials, Entry
+from starling.cluster.session.acl.denials import AclLog, AclLogEntry
 
 
-def entry(name: bytes, at_ms: int) -> Entry:
-    return Entry("key", "toplevel", name, b"ann", b"id=1", at_ms)
+def entry(name: bytes, at_ms: int) -> AclLogEntry:
+    return AclLogEntry("key", "toplevel", name, b"ann", b"id=1", at_ms)
 
 
 def test_the_same_again_is_counted_for_a_minute() -> None:
-    denials = Denials()
+    denials = AclLog()
     for name, at_ms in ((b"a", 0), (b"b", 1), (b"a", 60_000), (b"b", 60_002)):
         denials.add(entry(name, at_ms), 100)
     assert [(each.name, each.count, each.at_ms) for each in denials.entries] == [
@@ -19,7 +19,7 @@ def test_the_same_again_is_counted_for_a_minute() -> None:
 
 
 def test_only_so_many_are_kept() -> None:
-    denials = Denials()
+    denials = AclLog()
     for number in range(9):
         denials.add(entry(b"%d" % number, 0), 3)
     assert [each.name for each in denials.entries] == [b"8", b"7", b"6"]

@@ -28,13 +28,18 @@ def allowed(user: User, request: str) -> bool:
 
 def test_passwords() -> None:
     user = made("on >one >two")
-    assert [user.knows(word) for word in (b"one", b"two", b"three", b"")] == [True, True, False, False]
+    assert [user.accepts_password(word) for word in (b"one", b"two", b"three", b"")] == [
+        True,
+        True,
+        False,
+        False,
+    ]
     user.change(b"<one")
-    assert not user.knows(b"one")
+    assert not user.accepts_password(b"one")
     user.change(b"nopass")
-    assert user.knows(b"anything")
+    assert user.accepts_password(b"anything")
     user.change(b"off")
-    assert not user.knows(b"anything")
+    assert not user.accepts_password(b"anything")
     assert hash_of(b"two") not in user.rules()
     with pytest.raises(RuleError, match="does not exist"):
         user.change(b"<two")
@@ -65,10 +70,10 @@ def test_a_change_counts_at_once() -> None:
 
 
 def test_who_may_do_everything() -> None:
-    assert made("+@all ~* &*").rights is None
-    assert made("(+@all ~* &*)").rights is None
-    assert made("+@all ~*").rights is not None
-    assert made("+@all ~* &* -get").rights is not None
+    assert made("+@all ~* &*").restricted_user is None
+    assert made("(+@all ~* &*)").restricted_user is None
+    assert made("+@all ~*").restricted_user is not None
+    assert made("+@all ~* &* -get").restricted_user is not None
 
 
 def test_parentheses_over_several_words() -> None:

@@ -27,7 +27,7 @@ def test_who_is_logged_in_keeps_hold_of_the_user() -> None:
     users.replace("user ann on nopass", "users.acl")
     assert users.get(b"ann") is ann
     assert ann is not None
-    assert ann.knows(b"")
+    assert ann.accepts_password(b"")
 
 
 def test_the_default_user_stays() -> None:
@@ -36,9 +36,9 @@ def test_the_default_user_stays() -> None:
     assert not users.remove(b"nobody")
     users.require_password("secret")
     users.require_password("other")
-    assert [users.default.knows(word) for word in (b"secret", b"other")] == [False, True]
+    assert [users.default.accepts_password(word) for word in (b"secret", b"other")] == [False, True]
     users.require_password("")
-    assert users.default.knows(b"anything")
+    assert users.default.accepts_password(b"anything")
 
 
 def test_a_file_goes_back_and_forth() -> None:

@@ -1,6 +1,6 @@
 from __future__ import annotations
 
-from starling.cluster.server.journal import Journal
+from starling.cluster.server.aof_buffer import AofBuffer
 from starling.cluster.spec.options import Options
 from starling.cluster.store.clock import Clock
 from starling.protocol.resp.pieces import encode_command
@@ -9,63 +9,63 @@ from tests.support.engine_harness import EngineHarness
 SELECT = [encode_command([b"SELECT", b"%d" % number]) for number in range(4)]
 
 
-def open_journal(**settings: str) -> tuple[Clock, Journal]:
+def open_journal(**settings: str) -> tuple[Clock, AofBuffer]:
     options = Options()
     for name, value in settings.items():
         options.set(name.replace("_", "-"), [value])
     clock = Clock(5_000)
-    journal = Journal(clock, options)
-    journal.is_open = True
-    return clock, journal
+    aof_buffer = AofBuffer(clock, options)
+    aof_buffer.is_open = True
+    return clock, aof_buffer
 
 
 def test_a_closed_one_takes_nothing() -> None:
-    _, journal = open_journal()
-    journal.is_open = False
-    journal.feed(b"x")
-    assert not journal.pending
+    _, aof_buffer = open_journal()
+    aof_buffer.is_open = False
+    aof_buffer.feed(b"x")
+    assert not aof_buffer.pending
 
 
 def test_each_file_names_its_databases() -> None:
-    _, journal = open_journal()
+    _, aof_buffer = open_journal()
     for database in (0, 0, 3, 0):
-        journal.feed(b"x", database)
-    journal.begin()
-    journal.feed(b"x")
-    assert journal.pending == SELECT[0] + b"xx" + SELECT[3] + b"x" + SELECT[0] + b"x" + SELECT[0] + b"x"
+        aof_buffer.feed(b"x", database)
+    aof_buffer.begin()
+    aof_buffer.feed(b"x")
+    assert aof_buffer.pending == SELECT[0] + b"xx" + SELECT[3] + b"x" + SELECT[0] + b"x" + SELECT[0] + b"x"
 
 
 def test_the_time_once_a_second_if_wanted() -> None:
-    clock, journal = open_journal(aof_timestamp_enabled="yes")
+    clock, aof_buffer = open_journal(aof_timestamp_enabled="yes")
     for now_ms in (5_000, 5_999, 6_000):
         clock.now_ms = now_ms
-        journal.feed(b"x")
-    assert journal.pending == b"#TS:5\r\n" + SELECT[0] + b"xx#TS:6\r\nx"
+        aof_buffer.feed(b"x")
+    assert aof_buffer.pending == b"#TS:5\r\n" + SELECT[0] + b"xx#TS:6\r\nx"
 
 
 def test_writes_are_refused_while_it_cannot_be_written() -> None:
     served = EngineHarness()
-    served.server.journal.error = "No space left on device"
+    served.server.aof_buffer.error = "No space left on device"
     served.server.refresh()
     expected = b"-MISCONF Errors writing to the AOF file: No space left on device\r\n"
     assert served.client.raw("SET", "a", "1") == expected
     assert served.client.raw("PING") == expected
     assert served.client.raw("GET", "a") == b"$-1\r\n"
-    served.server.journal.error = ""
+    served.server.aof_buffer.error = ""
     served.server.refresh()
     assert served.client.raw("SET", "a", "1") == b"+OK\r\n"
 
 
 def test_transactions_are_wrapped_and_files_are_not_journaled_again() -> None:
     served = EngineHarness()
-    journal = served.server.journal
-    journal.is_open = True
+    aof_buffer = served.server.aof_buffer
+    aof_buffer.is_open = True
     for words in (["MULTI"], ["SET", "a", "1"], ["GET", "a"], ["SET", "b", "2"], ["EXEC"]):
         served.call(*words)
     commands = [[b"MULTI"], [b"SET", b"a", b"1"], [b"SET", b"b", b"2"], [b"EXEC"]]
-    assert journal.pending == SELECT[0] + b"".join(map(encode_command, commands))
-    journal.pending.clear()
+    assert aof_buffer.pending == SELECT[0] + b"".join(map(encode_command, commands))
+    aof_buffer.pending.clear()
     served.engine.replay([b"SET", b"c", b"3"])
-    assert not journal.pending
+    assert not aof_buffer.pending
     served.engine.apply([b"SET", b"d", b"4"])
-    assert journal.pending == encode_command([b"SET", b"d", b"4"])
+    assert aof_buffer.pending == encode_command([b"SET", b"d", b"4"])

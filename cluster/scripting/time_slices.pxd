@@ -1,4 +1,4 @@
-cdef class Turns:
+cdef class TimeSlicer:
     cdef object _stopwatch_ns, _soon, _worker, _done
     cdef list _results
     cdef long long _ends_ns

@@ -2,7 +2,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from starling.cluster.scripting.turns import GAVE_WAY, SLICE_NS, Turns
+from starling.cluster.scripting.time_slices import GAVE_WAY, SLICE_NS, TimeSlicer
 
 
 class Loop:
@@ -11,7 +11,7 @@ class Loop:
     def __init__(self) -> None:
         self.now_ns = 0
         self.calls: list[Callable[[], None]] = []
-        self.turns = Turns(lambda: self.now_ns, self.calls.append)
+        self.turns = TimeSlicer(lambda: self.now_ns, self.calls.append)
         self.done: list[object] = []
 
     def run(self, steps: int) -> object:
@@ -21,7 +21,7 @@ class Loop:
             for _ in range(steps):
                 self.now_ns += SLICE_NS
                 if self.turns.is_over():
-                    self.turns.give_way()
+                    self.turns.yield_to_loop()
             return steps
 
         return self.turns.run(job, self.done.append)

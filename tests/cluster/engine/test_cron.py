@@ -2,8 +2,8 @@ from __future__ import annotations
 
 from itertools import pairwise
 
-from starling.cluster.engine.upkeep import STEP_KEYS
-from starling.cluster.server.gauge import Allocated
+from starling.cluster.engine.cron import STEP_KEYS
+from starling.cluster.server.memory_accounting import Allocated
 from tests.cluster.node.single import Single, fill, slow
 
 KEYS = 20 * STEP_KEYS

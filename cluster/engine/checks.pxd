@@ -1,7 +1,7 @@
 cimport cython
 
-from starling.cluster.engine.entries cimport Entry, common_slot
-from starling.cluster.server.context cimport Server
+from starling.cluster.engine.command_table cimport CommandEntry, common_slot
+from starling.cluster.server.server cimport Server
 from starling.cluster.session.session cimport Session
 
 
@@ -33,5 +33,5 @@ cpdef object loaded(Server server, Request request)
 cpdef object idle(Server server, Request request)
 cpdef object data_from_client(Server server, Request request)
 cpdef object unpaused(Server server, Request request)
-@cython.locals(entry=Entry, slot=cython.int, common=cython.int)
+@cython.locals(entry=CommandEntry, slot=cython.int, common=cython.int)
 cpdef bint may_run_together(list queued, object serving) except -1

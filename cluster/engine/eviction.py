@@ -13,8 +13,8 @@ from __future__ import annotations
 from functools import cache
 
 from starling.cluster.engine.propagate import Propagation
-from starling.cluster.server.context import Server
-from starling.cluster.server.gauge import ESTIMATED_BYTES_MIN
+from starling.cluster.server.memory_accounting import ESTIMATED_BYTES_MIN
+from starling.cluster.server.server import Server
 from starling.cluster.store.eviction import Evictor
 from starling.cluster.store.footprint import estimated_bytes
 
@@ -39,7 +39,7 @@ LEFTOVER_STEPS = 10
 """Of what keys have left behind, a request gives up so much, which takes as long as its evictions would."""
 
 
-class Room:
+class Eviction:
     """Keeps one node's memory below its maxmemory."""
 
     def __init__(self, server: Server, propagation: Propagation) -> None:
@@ -57,7 +57,7 @@ class Room:
         """Evicts what it must, as far as one request may; False when memory stays over and the policy leaves
         nothing to evict."""
         server = self._server
-        gauge, limit_bytes = server.gauge, server.options.maxmemory
+        gauge, limit_bytes = server.memory, server.options.maxmemory
         if (
             gauge.written_bytes < self._spare_bytes
             and limit_bytes == self._spare_below_bytes
@@ -106,10 +106,10 @@ class Room:
             size = estimated_bytes(key, database.evict(key), SAMPLED_MEMBERS)
             freed += size
             count += 1
-            server.touched(database.index, key, b"evicted")
+            server.key_changed(database.index, key, b"evicted")
             if propagates:
                 self._propagation.add(database.index, [word, key])
-        server.gauge.freed(freed)
+        server.memory.freed(freed)
         server.statistics.evicted_keys += count
         if self._propagation.pending:
             self._propagation.flush(together=False)

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from starling.cluster.server.gauge import (
+from starling.cluster.server.memory_accounting import (
     RECOUNTS_AHEAD_NS,
     SMALL_OBJECT_BYTES,
     UNCOUNTED_TABLES_BYTES_MAX,
     WRITE_BYTES,
     Allocated,
-    Gauge,
+    MemoryAccounting,
 )
 from starling.cluster.store.clock import Clock
 from starling.cluster.store.keyspace import Keyspace
@@ -22,14 +22,14 @@ class Process:
         self.told = START
         self.asked_anew = 0
 
-    def allocated(self, *, anew: bool = False) -> Allocated:
-        self.asked_anew += anew
+    def allocated(self, *, force: bool = False) -> Allocated:
+        self.asked_anew += force
         return self.told
 
 
-def gauge(*databases: Keyspace) -> tuple[Gauge, Process]:
+def gauge(*databases: Keyspace) -> tuple[MemoryAccounting, Process]:
     process = Process()
-    return Gauge(process, Clock(), databases), process
+    return MemoryAccounting(process, Clock(), databases), process
 
 
 def test_what_was_there_at_the_start_does_not_count() -> None:
@@ -68,7 +68,7 @@ def test_only_so_much_is_estimated_before_memory_is_counted_anew() -> None:
 
 def test_what_waits_for_others_is_not_limited() -> None:
     process, waiting = Process(), [3000]
-    measured = Gauge(process, Clock(), (), lambda: waiting[0])
+    measured = MemoryAccounting(process, Clock(), (), lambda: waiting[0])
     process.told = Allocated(1000, 60_000)
     assert (measured.used_bytes(), measured.limited_bytes()) == (10_000, 7000)
     waiting[0] = 0  # it has gone, but is still in what was counted
@@ -79,7 +79,7 @@ def test_what_waits_for_others_is_not_limited() -> None:
 
 def test_luas_heap_is_not_ours_to_make_smaller() -> None:
     process = Process()
-    measured = Gauge(process, Clock(), (), lua_bytes=lambda: 4000)
+    measured = MemoryAccounting(process, Clock(), (), lua_bytes=lambda: 4000)
     process.told = Allocated(1000, 60_000)
     assert (measured.used_bytes(), measured.limited_bytes()) == (6000, 6000)
     process.told = Allocated(1000, 60_000, has_libraries=False)
@@ -141,7 +141,7 @@ def test_all_keys_may_be_in_one_slot() -> None:
 def test_the_process_is_not_asked_while_it_keeps_its_count_unless_much_is_written() -> None:
     _, process = gauge()
     now_ns = [0]
-    measured = Gauge(process, Clock(stopwatch_ns=lambda: now_ns[0]), ())
+    measured = MemoryAccounting(process, Clock(stopwatch_ns=lambda: now_ns[0]), ())
     process.told = Allocated(1000, 51_000, kept_until_ns=10)
     assert measured.used_bytes() == 1000
     process.told = Allocated(1000, 52_000, kept_until_ns=20)
@@ -155,7 +155,7 @@ def test_the_process_is_not_asked_while_it_keeps_its_count_unless_much_is_writte
 
 def test_counts_out_of_turn_take_a_bounded_share_of_the_time() -> None:
     process, now_ns = Process(), 0
-    measured = Gauge(process, Clock(0, lambda: now_ns), ())
+    measured = MemoryAccounting(process, Clock(0, lambda: now_ns), ())
     for now_ns, counts in ((0, 4), (RECOUNTS_AHEAD_NS // 2, 6), (100 * RECOUNTS_AHEAD_NS, 10)):
         for _ in range(20):
             process.told = Allocated(0, 0, kept_until_ns=now_ns + RECOUNTS_AHEAD_NS // 4)

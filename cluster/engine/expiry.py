@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import partial
 
 from starling.cluster.engine.propagate import Propagation
-from starling.cluster.server.context import Server
+from starling.cluster.server.server import Server
 
 
 def tell_of_ends(server: Server, propagation: Propagation) -> None:
@@ -18,7 +18,7 @@ def tell_of_ends(server: Server, propagation: Propagation) -> None:
 def _key_expired(server: Server, propagation: Propagation, database: int, key: bytes) -> None:
     server.watches.expired((database, key))
     server.waiters.touch((database, key))
-    server.events.tell(database, b"expired", key)
+    server.events.notify(database, b"expired", key)
     server.tracking.changed(key, None)
     word = b"UNLINK" if server.options.lazyfree_lazy_expire else b"DEL"
     propagation.add(database, [word, key])
@@ -27,7 +27,7 @@ def _key_expired(server: Server, propagation: Propagation, database: int, key: b
 def _fields_expired(
     server: Server, propagation: Propagation, database: int, key: bytes, fields: list[bytes], emptied: bool
 ) -> None:
-    server.touched(database, key, b"hexpired")
+    server.key_changed(database, key, b"hexpired")
     if emptied:
-        server.events.tell(database, b"del", key)
+        server.events.notify(database, b"del", key)
     propagation.add(database, [b"HDEL", key, *fields])

@@ -5,7 +5,7 @@ from starling.protocol.keyslot cimport key_slot
 
 
 @cython.final
-cdef class Entry:
+cdef class CommandEntry:
     cdef public CommandStats stats
     cdef public object spec, handler
     cdef public str name
@@ -20,7 +20,7 @@ cdef class Entry:
     cpdef int slot(self, list argv) except -3
 
 
-cdef class Table:
+cdef class CommandTable:
     cdef public dict specs, hot
     cdef dict _entries
     cdef object _statistics, _adapt_library_command

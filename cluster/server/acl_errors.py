@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from typing import Final
 
-from starling.cluster.server.client_line import describe
-from starling.cluster.server.context import Server
-from starling.cluster.session.acl.denials import Entry
+from starling.cluster.server.client_info import describe
+from starling.cluster.server.server import Server
+from starling.cluster.session.acl.denials import AclLogEntry
 from starling.cluster.session.acl.selector import Denial, Reason
 from starling.cluster.session.session import Session
 from starling.cluster.spec.command import CommandSpec
@@ -66,18 +66,18 @@ def denied_in_script(server: Server, client: Session, spec: CommandSpec, argv: l
 def _denial(
     server: Server, session: Session, spec: CommandSpec, argv: list[bytes], context: str
 ) -> Denial | None:
-    found = session.rights.denial(spec, argv) if session.rights is not None else None
+    found = session.restricted_user.denial(spec, argv) if session.restricted_user is not None else None
     if found is not None:
         what = spec.name.encode() if found.reason is Reason.COMMAND else argv[found.place]
-        note_denial(server, session, found.reason.name.lower(), context, what, session.user)
+        log_denial(server, session, found.reason.name.lower(), context, what, session.user)
     return found
 
 
-def note_denial(
+def log_denial(
     server: Server, session: Session, reason: str, context: str, what: bytes, username: str
 ) -> None:
     """For ACL LOG."""
-    entry = Entry(
+    entry = AclLogEntry(
         reason,
         context,
         what,
@@ -85,4 +85,4 @@ def note_denial(
         describe(session.context, session).rstrip(b"\n"),
         server.clock.now_ms,
     )
-    server.denials.add(entry, server.options.acllog_max_len)
+    server.acl_log.add(entry, server.options.acllog_max_len)

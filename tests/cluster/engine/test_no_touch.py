@@ -1,4 +1,4 @@
-"""The twin of cluster/engine/untouched.py."""
+"""The twin of cluster/engine/no_touch.py."""
 
 from __future__ import annotations
 

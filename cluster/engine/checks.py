@@ -9,12 +9,12 @@ from collections.abc import Callable, Sequence
 from typing import Final
 
 from starling.cluster.core.routing import DOWN
-from starling.cluster.engine.entries import NO_KEYS, SEVERAL_SLOTS, Entry, common_slot
+from starling.cluster.engine.command_table import NO_KEYS, SEVERAL_SLOTS, CommandEntry, common_slot
 from starling.cluster.engine.touched import keys_of
 from starling.cluster.engine.write_acks import is_unused
-from starling.cluster.server.context import Server
-from starling.cluster.server.denied import denied
-from starling.cluster.server.scripting import busy
+from starling.cluster.server.acl_errors import denied
+from starling.cluster.server.scripting import busy_error
+from starling.cluster.server.server import Server
 from starling.cluster.session.session import Kind, Session
 from starling.cluster.spec.errors import LOADING
 from starling.protocol.resp.types import LATER, ErrorReply, Reply
@@ -36,8 +36,8 @@ class Request:
         server: Server,
         session: Session,
         argv: list[bytes],
-        entry: Entry,
-        queued: list[tuple[Entry, list[bytes]]],
+        entry: CommandEntry,
+        queued: list[tuple[CommandEntry, list[bytes]]],
     ) -> None:
         self.session = session
         self.argv = argv
@@ -55,7 +55,7 @@ class Request:
         return flag in self.flags and not [1 for flags in self.queued_flags if flag not in flags]
 
 
-def _flags(server: Server, entry: Entry, argv: list[bytes]) -> frozenset[str]:
+def _flags(server: Server, entry: CommandEntry, argv: list[bytes]) -> frozenset[str]:
     """A script that says what it does is checked by that, in place of what EVAL might do."""
     declared = server.scripting.declared_flags(entry.name, argv[1]) if entry.runs_scripts else None
     if declared is None:
@@ -164,15 +164,15 @@ def verified(server: Server, request: Request) -> Reply:
 
 
 def memory(server: Server, request: Request) -> Reply:
-    if not server.near_limit or server.scripting.is_halted:
+    if not server.near_limit or server.scripting.is_suspended:
         return OPEN
     adds = request.any("denyoom")
-    if not server.make_room() and (
+    if not server.perform_evictions() and (
         adds or (request.session.queue is not None and request.entry.name not in UNQUEUED)
     ):
         return ErrorReply(OOM)
     if adds:
-        server.gauge.wrote(request.argv)
+        server.memory.wrote(request.argv)
     return OPEN
 
 
@@ -184,13 +184,13 @@ def tracked(server: Server, request: Request) -> Reply:  # noqa: ARG001 - a Gate
 
 def savable(server: Server, request: Request) -> Reply:
     """PING is refused as well, so that whoever watches the node hears of it."""
-    failed = server.save_failed or server.journal.error
+    failed = server.save_failed or server.aof_buffer.error
     if not failed or server.replication.primary is not None:
         return OPEN
     if not request.any("write") and request.entry.name != "ping":
         return OPEN
-    if server.journal.error:
-        return ErrorReply(b"MISCONF Errors writing to the AOF file: " + server.journal.error.encode())
+    if server.aof_buffer.error:
+        return ErrorReply(b"MISCONF Errors writing to the AOF file: " + server.aof_buffer.error.encode())
     return ErrorReply(
         b"MISCONF Redis is configured to save RDB snapshots, but it's currently unable to persist to disk. "
         b"Commands that may modify the data set are disabled, because this instance is configured to report "
@@ -201,8 +201,8 @@ def savable(server: Server, request: Request) -> Reply:
 
 def enough_replicas(server: Server, request: Request) -> Reply:
     options = server.options
-    if server.lacks_in_sync and request.any("write") and not is_unused(server):
-        if server.awaits_in_sync:
+    if server.lacks_in_sync_replicas and request.any("write") and not is_unused(server):
+        if server.awaits_in_sync_replicas:
             return LATER
         return ErrorReply(b"NOREPLICAS Not enough good replicas to write.")
     if (
@@ -247,7 +247,7 @@ def fresh(server: Server, request: Request) -> Reply:
 def loaded(server: Server, request: Request) -> Reply:
     if not server.loading:
         return OPEN
-    if not request.any("no_async_loading") if server.loads_aside else request.every("loading"):
+    if not request.any("no_async_loading") if server.async_loading else request.every("loading"):
         return OPEN
     return ErrorReply(LOADING.encode())
 
@@ -255,9 +255,9 @@ def loaded(server: Server, request: Request) -> Reply:
 def idle(server: Server, request: Request) -> Reply:
     """Whether there is no script that has been running for long."""
     running = server.scripting.running
-    if running is None or not server.scripting.is_halted or request.every("allow_busy"):
+    if running is None or not server.scripting.is_suspended or request.every("allow_busy"):
         return OPEN
-    return ErrorReply(busy(running))
+    return ErrorReply(busy_error(running))
 
 
 def data_from_client(server: Server, request: Request) -> Reply:  # noqa: ARG001 - a Gate
@@ -281,7 +281,7 @@ def unpaused(server: Server, request: Request) -> Reply:
     if server.paused(writes=request.any("write") or request.any("may_replicate")):
         return LATER
     # SETSLOT writes to the replication stream, which stands still during a manual failover.
-    if server.replication.holds_still and request.entry.name == "cluster|setslot":
+    if server.replication.offset_frozen and request.entry.name == "cluster|setslot":
         return LATER
     # A script may touch keys that it does not name.
     if server.in_transfer and (request.any("runs_scripts") or _touches_transfer(server, request)):
@@ -298,7 +298,7 @@ def _touches_transfer(server: Server, request: Request) -> bool:
     return not server.in_transfer.isdisjoint(keys)
 
 
-def may_run_together(queued: list[tuple[Entry, list[bytes]]], serving: Sequence[int] | None) -> bool:
+def may_run_together(queued: list[tuple[CommandEntry, list[bytes]]], serving: Sequence[int] | None) -> bool:
     """Whether the gates have nothing to say to an EXEC on a calm node: all that is queued is for keys,
     nothing runs scripts, and the keys are in one slot that is `serving` everyone. What has no keys may
     change how this client is served (ASKING)."""

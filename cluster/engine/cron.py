@@ -8,19 +8,19 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from starling.cluster.engine.eviction import Eviction
 from starling.cluster.engine.propagate import Propagation
-from starling.cluster.engine.room import Room
-from starling.cluster.server.context import Server
+from starling.cluster.server.server import Server
 from starling.cluster.store.keyspace import Keyspace
 
 STEP_KEYS = 100
 """So many of each database expire in a step."""
 
 
-class Upkeep:
+class EngineCron:
     """Of one node."""
 
-    def __init__(self, server: Server, room: Room, propagation: Propagation) -> None:
+    def __init__(self, server: Server, room: Eviction, propagation: Propagation) -> None:
         self._server = server
         self._room = room
         self._propagation = propagation
@@ -42,7 +42,7 @@ class Upkeep:
     def _step(self) -> bool:
         """Whether there is more to do."""
         server = self._server
-        if server.scripting.is_halted:  # its request is half done
+        if server.scripting.is_suspended:  # its request is half done
             return False
         if server.near_limit:
             self._room.make()

@@ -38,7 +38,7 @@ def named(renamed: tuple[tuple[str, ...], ...]) -> dict[bytes, CommandSpec]:
     return specs
 
 
-class Entry:
+class CommandEntry:
     """A command or subcommand, with what each request of it needs at hand."""
 
     __slots__ = (
@@ -89,7 +89,7 @@ class Entry:
         self.first = spec.name.count("|") + 1
         self.is_container = spec.handler is None
         """Whether only its subcommands do anything."""
-        self.subcommands: dict[bytes, Entry] = {}
+        self.subcommands: dict[bytes, CommandEntry] = {}
         if spec.handler is not None:
             self.handler = spec.handler
 
@@ -110,14 +110,14 @@ class Entry:
                 return SEVERAL_SLOTS
         return slot
 
-    def find(self, argv: Sequence[bytes]) -> Entry | None:
+    def find(self, argv: Sequence[bytes]) -> CommandEntry | None:
         """Itself, or the subcommand that a request names; None for an unknown one."""
         if not self.subcommands or len(argv) < 2:
             return self
         return self.subcommands.get(argv[1].lower())
 
 
-class Table:
+class CommandTable:
     """All commands of one node, under their names in this node's configuration.
 
     A command's declaration is evaluated when it is first asked for, not for all of them at each start.
@@ -128,17 +128,17 @@ class Table:
         self,
         statistics: Statistics,
         renamed: tuple[tuple[str, ...], ...] = (),
-        adapt_library_command: Callable[[Entry], None] | None = None,
+        adapt_library_command: Callable[[CommandEntry], None] | None = None,
     ) -> None:
         self._statistics = statistics
         self._adapt_library_command = adapt_library_command
         self.specs = named(renamed)
         """Every command under its name here."""
-        self._entries: dict[bytes, Entry] = {}
-        self.hot: dict[bytes, Entry] = {}
+        self._entries: dict[bytes, CommandEntry] = {}
+        self.hot: dict[bytes, CommandEntry] = {}
         """What the hot path may serve of what was asked for, in the spellings of clients: GET and get."""
 
-    def get(self, name: bytes) -> Entry | None:
+    def get(self, name: bytes) -> CommandEntry | None:
         """A top-level command, in any case."""
         name = name.lower()
         entry = self._entries.get(name)
@@ -148,7 +148,7 @@ class Table:
                 self.hot[intern_name(name)] = self.hot[intern_name(name.upper())] = entry
         return entry
 
-    def hot_subcommand(self, argv: Sequence[bytes]) -> Entry | None:
+    def hot_subcommand(self, argv: Sequence[bytes]) -> CommandEntry | None:
         """What the hot path may serve of the subcommands that were asked for."""
         container = self._entries.get(argv[0].lower())
         if container is None or len(argv) < 2:
@@ -156,14 +156,14 @@ class Table:
         entry = container.subcommands.get(argv[1].lower())
         return None if entry is None or "protected" in entry.flags else entry
 
-    def _entry(self, spec: CommandSpec) -> Entry:
-        entry = Entry(spec, self._statistics.of(spec.name))
+    def _entry(self, spec: CommandSpec) -> CommandEntry:
+        entry = CommandEntry(spec, self._statistics.of(spec.name))
         if spec not in BUILT_IN and not entry.is_container and self._adapt_library_command is not None:
             self._adapt_library_command(entry)
         entry.subcommands = {child: self._entry(each) for child, each in spec.subcommands.items()}
         return entry
 
-    def find(self, argv: Sequence[bytes]) -> Entry | None:
+    def find(self, argv: Sequence[bytes]) -> CommandEntry | None:
         """The command or subcommand that a request names."""
         entry = self.hot.get(argv[0])
         if entry is not None:

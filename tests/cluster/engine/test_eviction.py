@@ -1,4 +1,4 @@
-"""The twin of cluster/engine/room.py: evictions as clients and replicas see them."""
+"""The twin of cluster/engine/eviction.py: evictions as clients and replicas see them."""
 
 from __future__ import annotations
 
@@ -6,8 +6,8 @@ from dataclasses import replace
 
 import pytest
 
-from starling.cluster.engine.room import AHEAD_BYTES, KEYS_MIN, evictions_max
-from starling.cluster.server.gauge import Allocated
+from starling.cluster.engine.eviction import AHEAD_BYTES, KEYS_MIN, evictions_max
+from starling.cluster.server.memory_accounting import Allocated
 from starling.cluster.store.footprint import estimated_bytes
 from starling.cluster.store.table import Slot
 from starling.protocol.resp.types import OK
@@ -149,7 +149,7 @@ def test_far_below_the_limit_no_request_is_slowed() -> None:
     local = limited("allkeys-lru", 1)
     local.call("CONFIG", "SET", "maxmemory", "10gb")
     assert not local.server.near_limit
-    assert local.server.calm
+    assert local.server.fast_path_allowed
 
 
 def test_nothing_is_evicted_while_a_file_is_loaded() -> None:
@@ -216,7 +216,7 @@ def test_room_that_has_just_been_made_is_seen(policy: str, removal: str) -> None
     for number in range(4):
         local.call("SET", number, VALUE)
     counted_seldom(local)
-    local.server.gauge.used_bytes()
+    local.server.memory.used_bytes()
     local.call(*removal.split())
     assert local.call("SET", "a", VALUE) == local.call("SET", "b", VALUE) == OK
     assert local.call("EXISTS", "a", "b") == 2

@@ -8,14 +8,14 @@ Source: https://redis.io/docs/latest/commands/client-no-touch/
 
 from __future__ import annotations
 
-from starling.cluster.engine.entries import Entry
+from starling.cluster.engine.command_table import CommandEntry
 from starling.cluster.store import table
 from starling.cluster.store.keyspace import Keyspace
 
 Use = tuple[bytes, table.Entry, object, int, int]
 
 
-def uses(database: Keyspace, entry: Entry, argv: list[bytes]) -> list[Use]:
+def uses(database: Keyspace, entry: CommandEntry, argv: list[bytes]) -> list[Use]:
     """When and how often the keys of a request have been used; nothing for TOUCH, which means to touch."""
     if not entry.is_keyed or entry.name == "touch":
         return []

@@ -164,7 +164,7 @@ def test_a_redirect_inside_multi_fails_the_exec() -> None:
 
 def test_a_replica_serves_reads_and_refuses_writes() -> None:
     served = EngineHarness()
-    served.replication.follow("127.0.0.1", 7000, 0)
+    served.replication.replicate_from("127.0.0.1", 7000, 0)
     served.engine.role_changed()
     assert served.call("SET", "k", "v") == b"READONLY You can't write against a read only replica."
     assert served.call("GET", "k") is None
@@ -179,7 +179,7 @@ def test_a_readonly_exec_says_why() -> None:
     served = EngineHarness()
     served.call("MULTI")
     served.call("SET", "k", "v")
-    served.replication.follow("127.0.0.1", 7000, 0)
+    served.replication.replicate_from("127.0.0.1", 7000, 0)
     assert served.call("EXEC") == (
         b"EXECABORT Transaction discarded because of: READONLY You can't write against a read only replica."
     )

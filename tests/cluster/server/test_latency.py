@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from starling.cluster.server.durations import buckets, ordinary_usec, percentile_usec, shortened
+from starling.cluster.server.latency import buckets, percentile_usec, shortened, slow_threshold_usec
 from starling.cluster.spec.options import Options
 
 
@@ -21,7 +21,7 @@ from starling.cluster.spec.options import Options
 def test_ordinary_is_what_nobody_wants_to_hear_of(settings: dict[str, str], usec: int) -> None:
     options = Options()
     options.change(settings)
-    assert ordinary_usec(options) == usec
+    assert slow_threshold_usec(options) == usec
 
 
 def test_long_durations_share_few_entries() -> None:

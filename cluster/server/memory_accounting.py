@@ -78,19 +78,19 @@ class Allocated:
 
     small_blocks: int
     large_bytes: int
-    strangers_bytes_max: int = 0
+    handshake_bytes_max: int = 0
     """So much of it may belong to TLS handshakes."""
     kept_until_ns: int = 0
-    """By the clock's stopwatch: until then nothing is counted unless it is asked for `anew`."""
+    """By the clock's stopwatch: until then nothing is counted unless it is asked for `force`."""
     has_libraries: bool = True
     """Whether the bytes include what Lua and OpenSSL have."""
 
 
 class CountsMemory(Protocol):
-    def allocated(self, *, anew: bool = False) -> Allocated: ...
+    def allocated(self, *, force: bool = False) -> Allocated: ...
 
 
-class Gauge:
+class MemoryAccounting:
     """The memory of one node. `waiting_bytes` tells how much of it waits for replicas and files, `lua_bytes`
     how much Lua has been given."""
 
@@ -126,7 +126,7 @@ class Gauge:
         """Counted anew, as far as that may be; with what is estimated since."""
         is_vague = self._estimated_bytes > self._estimated_bytes_max
         if is_vague or self._clock.stopwatch_ns() >= self._counted.kept_until_ns:
-            self._take(self._host.allocated(anew=is_vague))
+            self._take(self._host.allocated(force=is_vague))
         used = max(0, self._counted_bytes + self._estimated_bytes)
         self.peak_bytes = max(self.peak_bytes, used)
         self._estimated_bytes_max = ESTIMATED_BYTES_MIN + used // ESTIMATED_SHARE
@@ -136,7 +136,7 @@ class Gauge:
         """Counts out of turn, unless that has taken too much time lately."""
         now_ns = self._clock.stopwatch_ns()
         if self._recounts_paid_ns < now_ns + RECOUNTS_AHEAD_NS:
-            self._take(self._host.allocated(anew=True))
+            self._take(self._host.allocated(force=True))
             self._recounts_paid_ns = max(0, self._recounts_paid_ns - now_ns) + self._counted.kept_until_ns
 
     def _take(self, counted: Allocated) -> None:
@@ -145,7 +145,7 @@ class Gauge:
             return
         self._counted = counted
         self._estimated_bytes = 0
-        self._waited_bytes = self._waiting_bytes() + counted.strangers_bytes_max
+        self._waited_bytes = self._waiting_bytes() + counted.handshake_bytes_max
         tables = min(sum([each.fixed_bytes() for each in self._databases]), UNCOUNTED_TABLES_BYTES_MAX)
         self._counts += 1
         moved = abs(counted.small_blocks - self._sampled_at_blocks)

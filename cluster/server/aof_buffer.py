@@ -10,7 +10,7 @@ from starling.protocol.resp.pieces import encode_command
 NO_DATABASE = -1
 
 
-class Journal:
+class AofBuffer:
     """The bytes for the file. `is_open` says that there is one; `error` says why it cannot be written at the
     moment: writes are refused meanwhile. Of all bytes ever fed, `taken_bytes` have been written to the file
     and `synced_bytes` are on disk for certain."""

@@ -1,6 +1,6 @@
 from __future__ import annotations
 
-from starling.cluster.server.client_line import describe
+from starling.cluster.server.client_info import describe
 from tests.support.local import Local
 
 

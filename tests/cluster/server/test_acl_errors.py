@@ -39,6 +39,6 @@ def test_a_script_may_do_what_its_user_may(local: Local) -> None:
 def test_it_is_noted(local: Local) -> None:
     local.call("DEL", "a")
     local.call("EVAL", "redis.call('get', 'b')", 0)
-    noted = [(each.context, each.reason, each.name) for each in local.server.denials.entries]
+    noted = [(each.context, each.reason, each.name) for each in local.server.acl_log.entries]
     assert noted == [("lua", "key", b"b"), ("toplevel", "command", b"del")]
-    assert b" user=ann " in local.server.denials.entries[0].client
+    assert b" user=ann " in local.server.acl_log.entries[0].client

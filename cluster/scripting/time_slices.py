@@ -22,7 +22,7 @@ _FRAMES_BETWEEN = 150
 GAVE_WAY: Final = object()
 
 
-class Turns:
+class TimeSlicer:
     """Runs jobs, one at a time. `soon` calls back with the loop's next turn."""
 
     def __init__(self, stopwatch_ns: Callable[[], int], soon: Callable[[Callable[[], None]], None]) -> None:
@@ -57,7 +57,7 @@ class Turns:
         """Whether the running job has used up its slice."""
         return self._stopwatch_ns() >= self._ends_ns
 
-    def give_way(self) -> None:
+    def yield_to_loop(self) -> None:
         """For the running job: returns when it may go on."""
         parent = getcurrent().parent
         assert parent is not None

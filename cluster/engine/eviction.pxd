@@ -1,7 +1,7 @@
 cimport cython
 
 from starling.cluster.engine.propagate cimport Propagation
-from starling.cluster.server.context cimport Server
+from starling.cluster.server.server cimport Server
 from starling.cluster.store.eviction cimport Evictor
 from starling.cluster.store.footprint cimport estimated_bytes
 from starling.cluster.store.keyspace cimport Keyspace
@@ -10,7 +10,7 @@ cdef Py_ssize_t WRITTEN_BYTES_PER_KEY, WRITTEN_KEYS_MAX
 
 
 @cython.final
-cdef class Room:
+cdef class Eviction:
     cdef Server _server
     cdef Propagation _propagation
     cdef Evictor _evictor

@@ -1,7 +1,7 @@
 from starling.cluster.store.clock cimport Clock
 
 
-cdef class Journal:
+cdef class AofBuffer:
     cdef public bint is_open
     cdef public str error
     cdef public bytearray pending

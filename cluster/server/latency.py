@@ -22,7 +22,7 @@ BUCKET_NS = 1024
 """The first bucket of LATENCY HISTOGRAM; each of the others is twice the one before."""
 
 
-def ordinary_usec(options: Options) -> int:
+def slow_threshold_usec(options: Options) -> int:
     """A command that takes less is only counted; 0 when none is only counted."""
     if not options.latency_tracking:
         return 0
