@@ -61,6 +61,7 @@ PYTHON = [
     "starling.cluster.server.memory_accounting",
     "starling.cluster.server.aof_buffer",
     "starling.cluster.server.scripting",
+    "starling.cluster.server.server",
     "starling.cluster.replication.replica",
     "starling.cluster.replication.replication",
     "starling.cluster.engine.applier",
