@@ -134,7 +134,7 @@ class Checker:
         position = 0
         with path.open("rb") as file:
             if file.read(len(MAGIC)) == MAGIC:
-                rdb = check_rdb(path, self.now_ms, self.say, may_go_on=True)
+                rdb = check_rdb(path, self.now_ms, self.say, allow_trailing_data=True)
                 if rdb.error is not None:
                     raise CheckFailed(f"RDB preamble of AOF file {path.name} is not sane, aborting.")
                 self.say("RDB preamble is OK, proceeding with AOF tail...")

@@ -27,8 +27,8 @@ class RdbFindings:
     error: CorruptFile | None = None
 
 
-def check_rdb(path: Path, now_ms: int, say: Say, *, may_go_on: bool = False) -> RdbFindings:
-    """Reads a whole file and tells what is in it. `may_go_on`: commands may follow, as in an old append only
+def check_rdb(path: Path, now_ms: int, say: Say, *, allow_trailing_data: bool = False) -> RdbFindings:
+    """Reads a whole file and tells what is in it. `allow_trailing_data`: commands may follow, as in an old append only
     file. Raises OSError.
     """
     data = path.read_bytes()
@@ -49,7 +49,7 @@ def check_rdb(path: Path, now_ms: int, say: Say, *, may_go_on: bool = False) -> 
                 found.expired += 0 < part.expire_ms < now_ms
     except BytesLeftOver as more:
         found.end = more.offset
-        found.error = None if may_go_on else more
+        found.error = None if allow_trailing_data else more
     except CorruptFile as error:
         found.error = error
     _conclude(found, data, say)

@@ -7,15 +7,15 @@ import sys
 
 def main(argv: list[str] | None = None) -> int:
     """Runs the command line and returns the exit code."""
-    words = sys.argv[1:] if argv is None else argv
-    if words[:1] == ["node"]:
+    args = sys.argv[1:] if argv is None else argv
+    if args[:1] == ["node"]:
         # A node's arguments are redis-server's, `--help` and all; and it starts without typer's import time.
         from starling.cluster.node.process import main as node_main
 
-        return node_main(words[1:])
+        return node_main(args[1:])
     from starling.tools.verbs import run
 
-    return run(words)
+    return run(args)
 
 
 if __name__ == "__main__":

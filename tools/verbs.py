@@ -42,9 +42,9 @@ def node() -> None:
     """Stands in the help only: tools.cli goes to the node before this module is loaded."""
 
 
-def run(words: list[str]) -> int:
+def run(args: list[str]) -> int:
     """Runs one verb; a failure is one line on stderr."""
-    if words[:1] == ["sim"]:
+    if args[:1] == ["sim"]:
         # It loads the whole server, for which the other verbs need not wait.
         from starling.tools.sim.subcommands import app as sim_app
 
@@ -52,7 +52,7 @@ def run(words: list[str]) -> int:
     # redis-py's clients log each attempt that fails, dozens a second: the terminal is for what a verb says.
     logging.getLogger("redis").addHandler(logging.NullHandler())
     try:
-        app(args=words, prog_name="starling")
+        app(args=args, prog_name="starling")
     except SystemExit as end:
         return end.code if isinstance(end.code, int) else 0
     except KeyboardInterrupt:

@@ -45,7 +45,7 @@ def test_what_follows_is_an_error_unless_it_may(file: Path) -> None:
     size = file.stat().st_size
     file.write_bytes(file.read_bytes() + b"more")
     assert check_rdb(file, NOW_MS, lambda _: None).error is not None
-    found = check_rdb(file, NOW_MS, lambda _: None, may_go_on=True)
+    found = check_rdb(file, NOW_MS, lambda _: None, allow_trailing_data=True)
     assert (found.error, found.end) == (None, size)
 
 

@@ -99,10 +99,10 @@ def test_what_is_named_is_declared(compose: dict[str, Any]) -> None:
 def test_six_nodes_listen_where_they_are_published_and_checked(compose: dict[str, Any]) -> None:
     assert len(nodes(compose)) == 6
     for service in nodes(compose).values():
-        words = shlex.split(service["command"])
-        port = words[words.index("--port") + 1]
-        assert words[0] == "node"
-        assert words[words.index("--cluster-enabled") + 1] == "yes"
+        args = shlex.split(service["command"])
+        port = args[args.index("--port") + 1]
+        assert args[0] == "node"
+        assert args[args.index("--cluster-enabled") + 1] == "yes"
         assert service["ports"] == [f"127.0.0.1:{port}:{port}"]
         check = service["healthcheck"]["test"][-1]
         assert f"('127.0.0.1', {port})" in check
@@ -113,9 +113,9 @@ def test_nobody_gets_in_without_a_password(compose: dict[str, Any]) -> None:
     for service in compose["services"].values():
         assert service["environment"]["REDISCLI_AUTH"].startswith("${STARLING_PASSWORD:?")
     for service in nodes(compose).values():
-        words = shlex.split(service["command"])
+        args = shlex.split(service["command"])
         for option in ("--requirepass", "--masterauth"):
-            assert words[words.index(option) + 1] == "${STARLING_PASSWORD}"
+            assert args[args.index(option) + 1] == "${STARLING_PASSWORD}"
     assert "protected-mode" not in (ROOT / "Dockerfile").read_text()
 
 
@@ -145,6 +145,6 @@ def test_the_build_context_has_everything_that_the_dockerfile_copies():
     copies = [
         line.split() for line in (ROOT / "Dockerfile").read_text().splitlines() if line.startswith("COPY ")
     ]
-    sources = [name for words in copies for name in words[1:-1]]
+    sources = [name for args in copies for name in args[1:-1]]
     assert "setup.py" in sources
     assert [name for name in sources if f"!{name}" not in allowed] == []

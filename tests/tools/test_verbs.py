@@ -24,11 +24,9 @@ def test_only_the_simulator_waits_for_the_server_to_load() -> None:
     subprocess.run([sys.executable, "-c", code], check=True)
 
 
-@pytest.mark.parametrize(
-    "words", [["frobnicate"], ["check"], ["reshard", "h:1", "--slots", "x", "--to", "y"]]
-)
-def test_a_wrong_command_line_is_exit_code_2(words: list[str], capsys: pytest.CaptureFixture[str]) -> None:
-    assert main(words) == 2
+@pytest.mark.parametrize("args", [["frobnicate"], ["check"], ["reshard", "h:1", "--slots", "x", "--to", "y"]])
+def test_a_wrong_command_line_is_exit_code_2(args: list[str], capsys: pytest.CaptureFixture[str]) -> None:
+    assert main(args) == 2
     assert "Usage" in capsys.readouterr().err
 
 

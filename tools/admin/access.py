@@ -48,7 +48,7 @@ def login_of(user: str | None, password: str | None) -> tuple[str, ...]:
     secret = password if password is not None else os.environ.get("REDISCLI_AUTH")
     if user is not None and secret is None:
         raise AdminError("a user needs a password: give --password, or set REDISCLI_AUTH")
-    return tuple(word for word in (user, secret) if word is not None)
+    return tuple(arg for arg in (user, secret) if arg is not None)
 
 
 def access(

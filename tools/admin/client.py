@@ -82,16 +82,16 @@ class Client:
         self._socket: socket.socket | None = None
         self._reader = hiredis.Reader()
 
-    def call(self, *words: Word, timeout_s: float | None = None) -> Any:
+    def call(self, *args: Word, timeout_s: float | None = None) -> Any:
         """One command's reply: bytes, int, None or a list. Raises ServerError and UnreachableError."""
-        (reply,) = self.pipeline([words], timeout_s=timeout_s)
+        (reply,) = self.pipeline([args], timeout_s=timeout_s)
         if isinstance(reply, ServerError):
             raise reply
         return reply
 
-    def text(self, *words: Word) -> str:
+    def text(self, *args: Word) -> str:
         """As `call`, for a reply that is text."""
-        reply = self.call(*words)
+        reply = self.call(*args)
         return reply.decode(errors="replace") if isinstance(reply, bytes) else str(reply)
 
     def pipeline(self, requests: Sequence[Sequence[Word]], *, timeout_s: float | None = None) -> list[Any]:
@@ -101,7 +101,7 @@ class Client:
         try:
             connection = self._connected()
             connection.settimeout(self._timeout_s if timeout_s is None else timeout_s)
-            connection.sendall(b"".join(_pack(words) for words in requests))
+            connection.sendall(b"".join(_pack(args) for args in requests))
             return [self._reply(connection) for _ in requests]
         except TimeoutError as error:
             self.close()
@@ -164,6 +164,6 @@ class Client:
         return ServerError(self.address, str(reply)) if isinstance(reply, hiredis.ReplyError) else reply
 
 
-def _pack(words: Sequence[Word]) -> bytes:
-    packed: bytes = hiredis.pack_command(tuple(words))  # type: ignore[arg-type]  # the stub: one word
+def _pack(args: Sequence[Word]) -> bytes:
+    packed: bytes = hiredis.pack_command(tuple(args))  # type: ignore[arg-type]  # the stub: one word
     return packed

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 
 from starling.tools.admin.client import Address, AdminError, Client, show
-from starling.tools.admin.story import Event, Sighting, Story, read_sighting
+from starling.tools.admin.story import Event, Sighting, Story, parse_observation
 from starling.tools.admin.topology import Cluster, Member, parse_nodes
 from starling.tools.output import complain
 
@@ -18,7 +18,7 @@ _HELD_MAX_S = 5.0
 _ASKED_AT_ONCE = 32
 
 
-class Witnesses:
+class EventReader:
     """The nodes of a cluster, each read on from where it was left. The ids that a node gives to events rise
     over its restarts too: one that comes back is simply read on. `names` has the nodes' addresses by id."""
 
@@ -79,7 +79,7 @@ class Witnesses:
 def sightings(client: Client, last_id: int) -> list[Sighting]:
     """What one node tells since its event `last_id`. Raises AdminError."""
     node_id, rows = client.call_all([("CLUSTER", "MYID"), ("CLUSTER", "EVENTS", "SINCE", last_id)])
-    return [read_sighting(node_id.decode(), row) for row in rows]
+    return [parse_observation(node_id.decode(), row) for row in rows]
 
 
 def _ask(client: Client, last_id: int) -> list[Sighting] | AdminError:
@@ -89,16 +89,16 @@ def _ask(client: Client, last_id: int) -> list[Sighting] | AdminError:
         return error
 
 
-def story(witnesses: Witnesses, *, follow: bool) -> Iterator[Event]:
+def stream_events(reader: EventReader, *, follow: bool) -> Iterator[Event]:
     """What has happened, and with `follow` what goes on to happen. That is told when nothing more has come
     for a moment: by then all who saw it have said so."""
     told = Story()
-    yield from told.add(witnesses.read())
+    yield from told.add(reader.read())
     held: list[Sighting] = []
     due_s = 0.0
     while follow:
         time.sleep(_POLL_S)
-        news = witnesses.read()
+        news = reader.read()
         if not held:
             due_s = time.monotonic() + _HELD_MAX_S
         held += news

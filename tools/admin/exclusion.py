@@ -21,17 +21,17 @@ from starling.tools.admin.waiting import wait_until
 Work = Literal["move", "repair"]
 
 _EXCLUDED: dict[Work, tuple[Work, ...]] = {"move": ("repair",), "repair": ("move", "repair")}
-_PATIENCE_S = 3.0
+_TIMEOUT_S = 3.0
 """A node may not have noticed yet that a tool has gone."""
 
 
 @contextmanager
-def undisturbed(cluster: Cluster, work: Work) -> Iterator[None]:
+def exclusive_operation(cluster: Cluster, work: Work) -> Iterator[None]:
     """Raises AdminError when another tool is at work that does not go together with this."""
     clients = [cluster.client(member) for member in cluster.primaries]
     try:
         _name(clients, f"starling-{work}")
-        wait_until("another tool to end", lambda: _rival(clients, work), _PATIENCE_S)
+        wait_until("another tool to end", lambda: _rival(clients, work), _TIMEOUT_S)
         yield
     finally:
         _name(clients, "")

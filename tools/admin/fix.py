@@ -17,12 +17,12 @@ from itertools import combinations, islice
 from starling.tools.admin.check import check
 from starling.tools.admin.client import AdminError
 from starling.tools.admin.conflicts import ConflictError, OnConflict
-from starling.tools.admin.exclusion import undisturbed
+from starling.tools.admin.exclusion import exclusive_operation
 from starling.tools.admin.form import view
 from starling.tools.admin.keyspace import count_in_slots
 from starling.tools.admin.progress import MoveProgress
 from starling.tools.admin.replicas import shortage
-from starling.tools.admin.retry import UnsettledError, require_serving, retry
+from starling.tools.admin.retry import UnstableClusterError, require_serving, retry
 from starling.tools.admin.slots import show_ranges
 from starling.tools.admin.topology import Cluster, Member
 from starling.tools.admin.transfer import SLOTS_AT_ONCE, Transfer, set_slots
@@ -46,7 +46,7 @@ def fix(
     """Closes every open slot and finds an owner for every uncovered one, following failovers that happen
     meanwhile. Raises ConflictError after repairing all other slots. Raises AdminError while another tool
     moves slots, and if an owner of slots can't be reached, unless it is to lose them."""
-    with undisturbed(cluster, "repair"):
+    with exclusive_operation(cluster, "repair"):
         cluster.reload()
         if not with_unreachable_primaries and (reason := _owner_down(cluster, [*cluster.absent.values()])):
             raise AdminError(reason)
@@ -76,7 +76,7 @@ class _Repair:
             if not self._round():
                 return
             self._cluster.reload()
-        raise UnsettledError("slots keep being opened: is another tool moving slots?")
+        raise UnstableClusterError("slots keep being opened: is another tool moving slots?")
 
     def _say(self, text: str) -> None:
         if text not in self._reported:
@@ -114,11 +114,11 @@ class _Repair:
         cluster = self._cluster
         listed = [member for members in cluster.views.values() for member in members]
         if not self._forced and (reason := _owner_down(cluster, listed)):
-            raise UnsettledError(reason)
+            raise UnstableClusterError(reason)
         for one, other in combinations(cluster.primaries, 2):
             for slot in one.slots & other.slots:
                 if one.migrating.get(slot) != other.id and other.migrating.get(slot) != one.id:
-                    raise UnsettledError(f"{one.title} and {other.title} both claim slot {slot}")
+                    raise UnstableClusterError(f"{one.title} and {other.title} both claim slot {slot}")
 
     def _find_successors(self, holders: Holders) -> None:
         """On Redis, MIGRATING goes on naming a target that has failed over. Its successor has the keys."""
@@ -158,13 +158,13 @@ class _Repair:
         if node_id in by_id:
             node_id = by_id[node_id].primary_id or node_id
         if node_id in cluster.absent and not self._forced:
-            raise UnsettledError(
+            raise UnstableClusterError(
                 f"slot {slot} is migrating to {cluster.absent[node_id].title}, which can't be reached and "
                 "may have some of its keys: start it. --with-unreachable-primaries goes on without those keys"
             )
         target = by_id.get(node_id)
         if target and not target.is_primary:
-            raise UnsettledError(f"the shard of {target.title} is failing over")
+            raise UnstableClusterError(f"the shard of {target.title} is failing over")
         return target if target and target.id != owner.id else None
 
     def _move(self, moves: dict[tuple[str, str], list[int]]) -> None:
@@ -209,7 +209,7 @@ class _Repair:
     def _require_unchanged(self) -> None:
         for member in self._cluster.members:
             if view(self._cluster.client(member))[0] != member:
-                raise UnsettledError(f"the role or the slots of {member.title} are changing")
+                raise UnstableClusterError(f"the role or the slots of {member.title} are changing")
 
     def _cover(self, slots: list[int]) -> None:
         cluster = self._cluster
@@ -239,7 +239,7 @@ class _Repair:
         for members in cluster.views.values():
             for member in members:
                 if member.id in replicas and member.slots & slots:
-                    raise UnsettledError(f"the shard of {member.title} is failing over")
+                    raise UnstableClusterError(f"the shard of {member.title} is failing over")
         self._require_unchanged()
 
 

@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 
 from starling.tools.admin.client import Address, AdminError, Client, ServerError, Word, numeric, show
-from starling.tools.admin.plan import Seat
+from starling.tools.admin.plan import Assignment
 from starling.tools.admin.topology import Member, parse_nodes
 from starling.tools.admin.waiting import InVainError, wait_until
 
@@ -40,42 +40,49 @@ def view(client: Client) -> list[Member]:
 
 
 def form(
-    seats: Sequence[Seat],
+    assignments: Sequence[Assignment],
     clients: dict[Address, Client],
     *,
     timeout_s: float = 60.0,
     meet_timeout_s: float | None = None,
-    tell: Callable[[str], None] | None = None,
+    report: Callable[[str], None] | None = None,
 ) -> None:
     """Gives out slots, makes all nodes meet, attaches the replicas, and waits until every node is content.
 
     Each node gets a config epoch of its own before the meeting, so that no two claims can ever be of equal
     rank.
     Raises AdminError, also when it takes longer than `timeout_s`, or the meeting than `meet_timeout_s`. Nodes
-    that could not meet are empty again. `tell` is for who watches.
+    that could not meet are empty again. `report` is for who watches.
     """
-    for epoch, one in enumerate(seats, 1):
+    for epoch, one in enumerate(assignments, 1):
         _prepare(clients[one.address], one, epoch)
     ids = {address: clients[address].text("CLUSTER", "MYID") for address in clients}
     own = set(ids.values())
-    orders = {ids[one.address]: _order_to_meet(clients[one.address]) for one in seats}
+    orders = {ids[one.address]: _order_to_meet(clients[one.address]) for one in assignments}
     try:
-        _gather([clients[one.address] for one in seats], orders, meet_timeout_s or timeout_s, tell)
+        _gather([clients[one.address] for one in assignments], orders, meet_timeout_s or timeout_s, report)
     except BaseException:
         with suppress(AdminError):
             # Nodes with slots would be refused at the next try, and those with a config epoch get no other.
             _call_at_once([(client, ("CLUSTER", "RESET", "HARD")) for client in clients.values()])
         raise
-    followed = {ids[one.address]: ids[one.primary] for one in seats if one.primary is not None}
+    followed = {ids[one.address]: ids[one.primary] for one in assignments if one.primary is not None}
     _call_at_once(
-        [(clients[one.address], ("CLUSTER", "REPLICATE", ids[one.primary])) for one in seats if one.primary]
+        [
+            (clients[one.address], ("CLUSTER", "REPLICATE", ids[one.primary]))
+            for one in assignments
+            if one.primary
+        ]
     )
     wait_until(
-        "all nodes to report cluster_state:ok", lambda: _all_content(clients, own, followed), timeout_s, tell
+        "all nodes to report cluster_state:ok",
+        lambda: _all_content(clients, own, followed),
+        timeout_s,
+        report,
     )
 
 
-def _prepare(client: Client, one: Seat, epoch: int) -> None:
+def _prepare(client: Client, one: Assignment, epoch: int) -> None:
     if one.slots is not None:
         client.call("CLUSTER", "ADDSLOTSRANGE", *one.slots)
     client.call("CLUSTER", "SET-CONFIG-EPOCH", epoch)
@@ -96,7 +103,7 @@ def _gather(
     clients: Sequence[Client],
     orders: dict[str, tuple[str, str, str, int, int]],
     timeout_s: float,
-    tell: Callable[[str], None] | None,
+    report: Callable[[str], None] | None,
 ) -> None:
     """Makes the first node meet all others, and waits until each knows all. `orders` are by the nodes' ids.
 
@@ -118,15 +125,19 @@ def _gather(
             del waiting[0]
         return reason if waiting else ""
 
-    wait_until_met("all nodes to know each other", missing, timeout_s, tell, next(iter(orders.values()))[4])
+    wait_until_met("all nodes to know each other", missing, timeout_s, report, next(iter(orders.values()))[4])
 
 
 def wait_until_met(
-    what: str, missing: Callable[[], str], timeout_s: float, tell: Callable[[str], None] | None, bus_port: int
+    what: str,
+    missing: Callable[[], str],
+    timeout_s: float,
+    report: Callable[[str], None] | None,
+    bus_port: int,
 ) -> None:
     """As wait_until(), and the error says what may keep nodes apart. `bus_port` is that of one of them."""
     try:
-        wait_until(what, missing, timeout_s, tell)
+        wait_until(what, missing, timeout_s, report)
     except InVainError as error:
         raise AdminError(
             f"{error}. Nodes meet at their bus ports, such as {bus_port}: a firewall may close those, and "
@@ -172,8 +183,8 @@ def link_is_up(client: Client) -> bool:
     return "master_link_status:up" in client.text("INFO", "replication")
 
 
-def wait_until_content(
-    clients: dict[Address, Client], *, timeout_s: float = 60.0, tell: Callable[[str], None] | None = None
+def wait_until_healthy(
+    clients: dict[Address, Client], *, timeout_s: float = 60.0, report: Callable[[str], None] | None = None
 ) -> None:
     """Waits until every node says cluster_state:ok, sees all others well, and its replicas are in step.
 
@@ -186,4 +197,4 @@ def wait_until_content(
         seen = {member.id: member.primary_id for member in first if member.primary_id}
         return _all_met([*clients.values()], ids) or _all_content(clients, ids, seen)
 
-    wait_until("all nodes to report cluster_state:ok", missing, timeout_s, tell)
+    wait_until("all nodes to report cluster_state:ok", missing, timeout_s, report)

@@ -63,7 +63,7 @@ def new_secret() -> str:
     return secrets.token_hex(32)
 
 
-def give_secret(node: Client, secret: str | bytes, report: Callable[[str], None]) -> None:
+def set_secret(node: Client, secret: str | bytes, report: Callable[[str], None]) -> None:
     """Sets it, and saves it in the node's config file: one that starts without it is heard by nobody."""
     node.call("CONFIG", "SET", "cluster-secret", secret)
     try:
@@ -83,7 +83,7 @@ def _share_secret(member: Client, newcomer: Client, report: Callable[[str], None
         return False  # Redis has none, and some services do not let anyone ask.
     if not secret or newcomer.call("CONFIG", "GET", name) == [name, secret]:
         return False
-    give_secret(newcomer, secret, report)
+    set_secret(newcomer, secret, report)
     return True
 
 
@@ -126,7 +126,7 @@ def _follows(client: Client, replica_id: str, primary_id: str) -> bool:
     return any(member.id == replica_id and member.primary_id == primary_id for member in view(client))
 
 
-def poorest_primary(cluster: Cluster) -> Member:
+def primary_with_fewest_replicas(cluster: Cluster) -> Member:
     """The primary with slots that has the fewest replicas. Raises AdminError when there is none."""
     owning = [member for member in cluster.primaries if member.slots]
     if not owning:
@@ -156,7 +156,7 @@ def del_node(cluster: Cluster, member: Member, report: Callable[[str], None]) ->
     if not others:
         raise AdminError(f"{member.title} is the only node")
     for replica in cluster.replicas_of(member):
-        primary = poorest_primary(cluster)
+        primary = primary_with_fewest_replicas(cluster)
         report(f"{replica.title} now replicates {primary.title}")
         cluster.client(replica).call("CLUSTER", "REPLICATE", primary.id)
         replica.primary_id = primary.id

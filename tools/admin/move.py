@@ -8,12 +8,12 @@ from itertools import groupby
 
 from starling.tools.admin.client import AdminError, show
 from starling.tools.admin.conflicts import ConflictError
-from starling.tools.admin.exclusion import undisturbed
+from starling.tools.admin.exclusion import exclusive_operation
 from starling.tools.admin.form import view
 from starling.tools.admin.keyspace import count_in_slots
 from starling.tools.admin.plan import Move
 from starling.tools.admin.progress import MoveProgress
-from starling.tools.admin.retry import UnsettledError, retry
+from starling.tools.admin.retry import UnstableClusterError, retry
 from starling.tools.admin.slots import show_ranges
 from starling.tools.admin.topology import Cluster, Member
 from starling.tools.admin.transfer import BATCH_KEYS, SLOTS_AT_ONCE, Transfer, set_slots
@@ -41,7 +41,7 @@ def move_slots(
 ) -> None:
     """Moves the slots, several at once, and follows failovers of either side. Raises MoveError, which names
     the open slots and what to do next, and AdminError while the cluster is being repaired."""
-    with undisturbed(cluster, "move"):
+    with exclusive_operation(cluster, "move"):
         _Mover(cluster, Transfer(cluster, progress, batch), moves).run()
 
 
@@ -117,14 +117,16 @@ class _Mover:
             # A replica that was reset is a primary too, but it has not taken over.
             primaries = [member for member in primaries if member.slots or member.id == planned_id]
         if not primaries:
-            raise UnsettledError(f"the shard of {self._planned[planned_id].title} has no reachable primary")
+            raise UnstableClusterError(
+                f"the shard of {self._planned[planned_id].title} has no reachable primary"
+            )
         primary = max(primaries, key=lambda member: member.epoch)
         known = (*cluster.members, *cluster.absent.values())
         others = set().union(*(ids for ids in self._shards.values() if ids is not shard))
         shard.update({member.id for member in known if member.primary_id == primary.id} - others)
         now = view(cluster.client(primary))[0]
         if now.id != primary.id or not now.is_primary:
-            raise UnsettledError(f"{primary.title} is no longer a primary")
+            raise UnstableClusterError(f"{primary.title} is no longer a primary")
         primary.slots, primary.migrating, primary.importing = now.slots, now.migrating, now.importing
         return primary
 
@@ -143,7 +145,7 @@ class _Mover:
             is_ours = other in self._shards[target_id]
             return "" if is_ours else f"Hash slot {slot} is already migrating to {other}"
         if slot in self._opened and self._cluster.owner(slot) is None:
-            raise UnsettledError(f"no reachable primary owns slot {slot}")
+            raise UnstableClusterError(f"no reachable primary owns slot {slot}")
         return f"{source.title} is not the owner of hash slot {slot}"
 
     def _withdraw(self, slots: list[int], target: Member) -> None:

@@ -59,7 +59,7 @@ def balance(owned: Mapping[str, set[int]], weights: Mapping[str, float]) -> list
 
 
 @dataclass
-class Seat:
+class Assignment:
     """A node's place in a new cluster: a primary's range of slots, or the primary that a replica follows."""
 
     address: Address
@@ -67,7 +67,7 @@ class Seat:
     primary: Address | None = None
 
 
-def seat(addresses: Sequence[Address], replicas: int) -> list[Seat]:
+def seat(addresses: Sequence[Address], replicas: int) -> list[Assignment]:
     """Places for all nodes of a new cluster; a replica stands on another host than its primary where it can.
 
     Raises AdminError when the nodes do not suffice for three primaries.
@@ -81,8 +81,9 @@ def seat(addresses: Sequence[Address], replicas: int) -> list[Seat]:
             f"{3 * (replicas + 1)} nodes, and {len(addresses)} are given"
         )
     dealt = _deal(addresses)
-    seats = [
-        Seat(address, slots=share) for address, share in zip(dealt[:count], even_shares(count), strict=True)
+    assignments = [
+        Assignment(address, slots=share)
+        for address, share in zip(dealt[:count], even_shares(count), strict=True)
     ]
     followers: dict[Address, list[Address]] = {address: [] for address in dealt[:count]}
     followed: dict[Address, Address] = {}
@@ -90,7 +91,7 @@ def seat(addresses: Sequence[Address], replicas: int) -> list[Seat]:
         followed[address] = _best_primary(address, followers)
         followers[followed[address]].append(address)
     _part_from_neighbours(followed)
-    return [*seats, *(Seat(address, primary=primary) for address, primary in followed.items())]
+    return [*assignments, *(Assignment(address, primary=primary) for address, primary in followed.items())]
 
 
 def _deal(addresses: Sequence[Address]) -> list[Address]:

@@ -29,20 +29,20 @@ _STALE_TOPOLOGY = (
 _FROM_TARGET = "ERR Target instance replied with error: "
 
 
-class UnsettledError(AdminError):
+class UnstableClusterError(AdminError):
     """The cluster is in a state, such as a failover, in which it is not safe to go on yet."""
 
 
 def require_serving(cluster: Cluster, member: Member) -> None:
-    """Raises UnsettledError unless the node reports cluster_state:ok."""
+    """Raises UnstableClusterError unless the node reports cluster_state:ok."""
     if cluster_info(cluster.client(member)).get("cluster_state") != "ok":
-        raise UnsettledError(f"{member.title} reports that the cluster is down")
+        raise UnstableClusterError(f"{member.title} reports that the cluster is down")
 
 
 def is_transient(error: AdminError) -> bool:
     """Whether a later attempt may succeed. The failed command may or may not have taken effect."""
     if not isinstance(error, ServerError):
-        return isinstance(error, UnreachableError | UnsettledError)
+        return isinstance(error, UnreachableError | UnstableClusterError)
     code = error.reply.removeprefix(_FROM_TARGET).split(" ", 1)[0]
     return code in _TRANSIENT_CODES or any(text in error.reply for text in _STALE_TOPOLOGY)
 

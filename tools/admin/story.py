@@ -20,7 +20,7 @@ from typing import Any, NamedTuple
 from starling.tools.admin.slots import ranges
 
 WIDTH = 80
-TOGETHER_MS = 10_000
+MERGE_WINDOW_MS = 10_000
 """Slots that go on moving the same way are one event, as on each node."""
 _LISTED = 3
 
@@ -63,13 +63,13 @@ _ORDER = {event: place for place, event in enumerate(_KINDS)}
 class Sighting(NamedTuple):
     """An event as one node tells it: `fields` are those of CLUSTER EVENTS, but for its id and the slots."""
 
-    seer: str
+    observer: str
     id: int
     fields: dict[str, Any]
     slots: frozenset[int] = frozenset()
 
 
-def read_sighting(seer: str, reply: list[Any]) -> Sighting:
+def parse_observation(observer: str, reply: list[Any]) -> Sighting:
     """Reads one event of a node's reply to CLUSTER EVENTS."""
     words = _plain(reply)
     fields = dict(zip(words[::2], words[1::2], strict=True))
@@ -77,7 +77,7 @@ def read_sighting(seer: str, reply: list[Any]) -> Sighting:
     slots = {
         slot for first, last in zip(bounds[::2], bounds[1::2], strict=True) for slot in range(first, last + 1)
     }
-    return Sighting(seer, fields.pop("id"), fields, frozenset(slots))
+    return Sighting(observer, fields.pop("id"), fields, frozenset(slots))
 
 
 def _plain(reply: Any) -> Any:
@@ -95,12 +95,12 @@ class Event:
     slots: set[int] = field(default_factory=set)
     last_ms: int = 0
 
-    def seen(self, sighting: Sighting) -> None:
+    def seen(self, observation: Sighting) -> None:
         """One more node tells it, perhaps with more details."""
-        self.last_ms = max(self.last_ms, sighting.fields["time"])
-        self.fields = sighting.fields | self.fields
-        if sighting.seer not in self.seen_by:
-            self.seen_by.append(sighting.seer)
+        self.last_ms = max(self.last_ms, observation.fields["time"])
+        self.fields = observation.fields | self.fields
+        if observation.observer not in self.seen_by:
+            self.seen_by.append(observation.observer)
 
     def as_json(self, text: str) -> str:
         """One line for machines, with the fields of CLUSTER EVENTS."""
@@ -119,54 +119,54 @@ class Story:
     def add(self, sightings: Iterable[Sighting]) -> list[Event]:
         """What is new in these, in order."""
         events: list[Event] = []
-        for sighting in sorted(sightings, key=_place):
-            (self._moved if sighting.slots else self._said)(sighting, events)
+        for observation in sorted(sightings, key=_place):
+            (self._moved if observation.slots else self._said)(observation, events)
         return events
 
-    def _said(self, sighting: Sighting, events: list[Event]) -> None:
-        fields = sighting.fields
+    def _said(self, observation: Sighting, events: list[Event]) -> None:
+        fields = observation.fields
         kind = _KINDS.get(fields["event"], _Kind(""))
         subject = (kind.subject or fields["event"], fields.get("node", ""))
         last = self._last.get(subject)
-        if last is None or not _has_equal(last, sighting, "event", kind.detail):
+        if last is None or not _has_equal(last, observation, "event", kind.detail):
             last = self._last[subject] = Event(fields)
             events.append(last)
-        last.seen(sighting)
+        last.seen(observation)
 
-    def _moved(self, sighting: Sighting, events: list[Event]) -> None:
+    def _moved(self, observation: Sighting, events: list[Event]) -> None:
         news = set()
         is_known: dict[int, bool] = {}  # Thousands of slots have few moves.
-        for slot in sighting.slots:
+        for slot in observation.slots:
             move = self._moves.get(slot)
             if id(move) not in is_known:
-                is_known[id(move)] = move is not None and _has_equal(move, sighting, "node")
+                is_known[id(move)] = move is not None and _has_equal(move, observation, "node")
                 if move is not None and is_known[id(move)]:
-                    move.seen(sighting)
+                    move.seen(observation)
             if not is_known[id(move)]:
                 news.add(slot)
         if not news:
             return
-        event = next((event for event in reversed(events) if _goes_on(event, sighting, news)), None)
+        event = next((event for event in reversed(events) if _goes_on(event, observation, news)), None)
         if event is None:
-            event = Event(sighting.fields)
+            event = Event(observation.fields)
             events.append(event)
-        event.seen(sighting)
+        event.seen(observation)
         event.slots |= news
         self._moves |= dict.fromkeys(news, event)
 
 
-def _place(sighting: Sighting) -> tuple[int, int, int]:
-    return sighting.fields["time"], _ORDER.get(sighting.fields["event"], len(_ORDER)), sighting.id
+def _place(observation: Sighting) -> tuple[int, int, int]:
+    return observation.fields["time"], _ORDER.get(observation.fields["event"], len(_ORDER)), observation.id
 
 
-def _has_equal(event: Event, sighting: Sighting, *names: str) -> bool:
-    return all(event.fields.get(name) == sighting.fields.get(name) for name in names)
+def _has_equal(event: Event, observation: Sighting, *names: str) -> bool:
+    return all(event.fields.get(name) == observation.fields.get(name) for name in names)
 
 
-def _goes_on(event: Event, sighting: Sighting, news: set[int]) -> bool:
+def _goes_on(event: Event, observation: Sighting, news: set[int]) -> bool:
     """Slots that were in the event and are news again have been elsewhere meanwhile."""
-    same_way = _has_equal(event, sighting, "event", "node", "from") and event.slots.isdisjoint(news)
-    return same_way and sighting.fields["time"] - event.last_ms <= TOGETHER_MS
+    same_way = _has_equal(event, observation, "event", "node", "from") and event.slots.isdisjoint(news)
+    return same_way and observation.fields["time"] - event.last_ms <= MERGE_WINDOW_MS
 
 
 def sentence(event: Event, names: Mapping[str, str]) -> str:
@@ -185,7 +185,7 @@ def sentence(event: Event, names: Mapping[str, str]) -> str:
         epoch=fields["epoch"],
         address=fields.get("address", ""),
         voters=f" by the votes of {voters}" if voters else "",
-        seen_by=_listed([name(seer) for seer in event.seen_by]),
+        seen_by=_listed([name(observer) for observer in event.seen_by]),
         slots=_slots(event.slots),
     )
 

@@ -15,7 +15,7 @@ from starling.tools.admin.conflicts import Conflict, OnConflict, read_copy
 from starling.tools.admin.form import view
 from starling.tools.admin.keyspace import checked, count_in_slots, databases, in_database
 from starling.tools.admin.progress import MoveProgress
-from starling.tools.admin.retry import UnsettledError, require_serving
+from starling.tools.admin.retry import UnstableClusterError, require_serving
 from starling.tools.admin.topology import Cluster, Member
 
 BATCH_KEYS = 100
@@ -56,7 +56,7 @@ class Transfer:
 
     def run(self, slots: Sequence[int], source: Member, target: Member) -> None:
         """Moves the slots, except those with a conflict, which stay open. The `slots` of both members must be
-        current. Raises ServerError, UnreachableError and UnsettledError."""
+        current. Raises ServerError, UnreachableError and UnstableClusterError."""
         self.conflicts = {name: one for name, one in self.conflicts.items() if one.slot not in slots}
         self.open(slots, source, target)
         # If a slot was handed over and its source then failed over, what the new source has is out of date.
@@ -155,7 +155,7 @@ class Transfer:
         if self._on_conflict is not OnConflict.KEEP_OWNER and not self._is_own_leftover(conflict, source):
             ours, theirs = read_copy(giver, database, key), read_copy(taker, database, key)
             if ours is None or theirs is None:
-                raise UnsettledError(f"key {conflict} changed while its copies were compared")
+                raise UnstableClusterError(f"key {conflict} changed while its copies were compared")
             if ours != theirs:
                 if self._on_conflict is OnConflict.KEEP_IMPORTER:
                     checked(in_database(giver, database, [("DEL", key)]))
@@ -180,7 +180,7 @@ class Transfer:
         now = view(self._cluster.client(source))[0]
         for slot in slots:
             if now.id != source.id or slot not in now.slots or now.migrating.get(slot) != target.id:
-                raise UnsettledError(f"{source.title} no longer migrates slot {slot} to {target.title}")
+                raise UnstableClusterError(f"{source.title} no longer migrates slot {slot} to {target.title}")
 
     def _hand_over(self, slots: Sequence[int], source: Member, target: Member) -> None:
         """The target is first. If the source were first and the target then failed, nobody would own the

@@ -25,7 +25,7 @@ from starling.tools.admin.client import (
     show,
 )
 from starling.tools.admin.conflicts import OnConflict
-from starling.tools.admin.events import TIMEOUT_S, Witnesses, story
+from starling.tools.admin.events import TIMEOUT_S, EventReader, stream_events
 from starling.tools.admin.fix import fix as fix_cluster
 from starling.tools.admin.form import form, require_empty, resolve
 from starling.tools.admin.keyspace import database_sizes
@@ -123,11 +123,11 @@ def events(
     access: Access,
 ) -> None:
     """Tells what has happened to the cluster: failures, elections, slots that moved (Starling's only)."""
-    witnesses = Witnesses(Cluster(parse_address(where), access, timeout_s=TIMEOUT_S))
+    reader = EventReader(Cluster(parse_address(where), access, timeout_s=TIMEOUT_S))
     page = Page()
     try:
-        for event in story(witnesses, follow=follow):
-            text = sentence(event, witnesses.names)
+        for event in stream_events(reader, follow=follow):
+            text = sentence(event, reader.names)
             for line in [event.as_json(text)] if as_json else page.lines(event, text):
                 say(line)
     except KeyboardInterrupt:
@@ -149,11 +149,11 @@ def create(
 ) -> None:
     """Makes a cluster of empty nodes; a replica goes to another host than its primary where it can."""
     # By their numbers, one host under two names is one host.
-    seats = plan.seat([resolve(parse_address(node)) for node in nodes], replicas)
-    clients = {one.address: Client(one.address, access) for one in seats}
+    assignments = plan.seat([resolve(parse_address(node)) for node in nodes], replicas)
+    clients = {one.address: Client(one.address, access) for one in assignments}
     for client in clients.values():
         require_empty(client)
-    for one in seats:
+    for one in assignments:
         role = f"replica of {show(one.primary)}" if one.primary else f"primary of slots {one.slots}"
         say(f"{show(one.address)} {role}")
         if one.primary and one.primary[0] == one.address[0]:
@@ -162,10 +162,10 @@ def create(
     if secret:
         word = membership.new_secret()
         for client in clients.values():
-            membership.give_secret(client, word, say)
+            membership.set_secret(client, word, say)
         say("All nodes have a new cluster-secret")
-    form(seats, clients, meet_timeout_s=_MEET_TIMEOUT_S, tell=say)
-    say(f"[OK] {len(seats)} nodes, cluster_state:ok")
+    form(assignments, clients, meet_timeout_s=_MEET_TIMEOUT_S, report=say)
+    say(f"[OK] {len(assignments)} nodes, cluster_state:ok")
 
 
 @app.command()
@@ -341,7 +341,7 @@ def add_node(
     if primary_id is not None:
         primary = _primary(cluster, primary_id)
     elif replica:
-        primary = membership.poorest_primary(cluster)
+        primary = membership.primary_with_fewest_replicas(cluster)
     node_id = membership.add_node(cluster, parse_address(node), primary, say)
     role = f"replica of {primary.title}" if primary else "primary without slots"
     say(f"[OK] {node} {node_id} joined as a {role}")

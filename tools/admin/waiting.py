@@ -19,10 +19,10 @@ class InVainError(AdminError):
 
 
 def wait_until(
-    what: str, missing: Callable[[], str], timeout_s: float, tell: Callable[[str], None] | None = None
+    what: str, missing: Callable[[], str], timeout_s: float, report: Callable[[str], None] | None = None
 ) -> None:
     """Polls until `missing` has nothing more to name; a node that still loads its data is asked again. Raises
-    InVainError with what it last named, and what `missing` raises. `tell` is for who watches: it is called
+    InVainError with what it last named, and what `missing` raises. `report` is for who watches: it is called
     when that takes long."""
     deadline_s = time.monotonic() + timeout_s
     tell_at_s = time.monotonic() + _TELL_AFTER_S
@@ -30,8 +30,8 @@ def wait_until(
     while reason := _unless_loading(missing):
         if time.monotonic() > deadline_s:
             raise InVainError(f"waited {timeout_s:.0f} s in vain for {what}: {reason}")
-        if tell is not None and time.monotonic() >= tell_at_s:
-            tell(f"waiting for {what}: {reason}")
+        if report is not None and time.monotonic() >= tell_at_s:
+            report(f"waiting for {what}: {reason}")
             tell_at_s = time.monotonic() + _TELL_EVERY_S
         time.sleep(max(_POLL_S, _PAUSES * (time.thread_time() - begun_s)))
         begun_s = time.thread_time()

@@ -11,9 +11,17 @@ from contextlib import ExitStack
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from starling.tools.bench.figures import Plan, Rows, in_turns
 from starling.tools.bench.load import CLIENTS, KEYS, PIPELINES, Load, fill_strings
-from starling.tools.bench.servers import CLUSTER, LOAD_CORE, Subject, follow, info, own_all_slots, running
+from starling.tools.bench.results import Plan, Rows, run_rounds
+from starling.tools.bench.servers import (
+    CLUSTER,
+    LOAD_CORE,
+    RunningServer,
+    info,
+    own_all_slots,
+    replicate,
+    running,
+)
 from starling.tools.up.ports import free_port
 from starling.tools.up.tls import tls_files
 
@@ -21,57 +29,57 @@ _DATA_BYTES = 10_000_000
 _USER = ("bench", "secret")
 _RULES = ("on", f">{_USER[1]}", "~key:*", "%R~other:*", "&*", "+@all")
 
-Opening = Callable[[Subject, ExitStack], Subject]
+Opening = Callable[[RunningServer, ExitStack], RunningServer]
 """Prepares a server; what it starts for that ends with the stack."""
 
 
-def _as_it_is(subject: Subject, stack: ExitStack) -> Subject:  # noqa: ARG001 - an Opening
-    return subject
+def _as_it_is(server: RunningServer, stack: ExitStack) -> RunningServer:  # noqa: ARG001 - an Opening
+    return server
 
 
-def _in_resp3(subject: Subject, stack: ExitStack) -> Subject:  # noqa: ARG001 - an Opening
-    return replace(subject, access=("-3",))
+def _in_resp3(server: RunningServer, stack: ExitStack) -> RunningServer:  # noqa: ARG001 - an Opening
+    return replace(server, access=("-3",))
 
 
-def _with_replica(subject: Subject, stack: ExitStack) -> Subject:
-    replica = stack.enter_context(running(subject.program, core=LOAD_CORE))
-    subject.client.call("CONFIG", "SET", "repl-diskless-sync-delay", 0)
-    follow(replica, subject)
-    return subject
+def _with_replica(server: RunningServer, stack: ExitStack) -> RunningServer:
+    replica = stack.enter_context(running(server.program, core=LOAD_CORE))
+    server.client.call("CONFIG", "SET", "repl-diskless-sync-delay", 0)
+    replicate(replica, server)
+    return server
 
 
-def _with_little_memory(subject: Subject, stack: ExitStack) -> Subject:  # noqa: ARG001 - an Opening
+def _with_little_memory(server: RunningServer, stack: ExitStack) -> RunningServer:  # noqa: ARG001 - an Opening
     """There is room for about half of the keys."""
-    limit = int(info(subject.client, "memory")["used_memory"]) + _DATA_BYTES // 2
-    subject.client.call("CONFIG", "SET", "maxmemory", limit, "maxmemory-policy", "allkeys-lru")
-    return subject
+    limit = int(info(server.client, "memory")["used_memory"]) + _DATA_BYTES // 2
+    server.client.call("CONFIG", "SET", "maxmemory", limit, "maxmemory-policy", "allkeys-lru")
+    return server
 
 
-def as_user(subject: Subject, stack: ExitStack) -> Subject:  # noqa: ARG001 - an Opening
+def as_user(server: RunningServer, stack: ExitStack) -> RunningServer:  # noqa: ARG001 - an Opening
     """The same server for a user with key patterns."""
-    subject.client.call("ACL", "SETUSER", _USER[0], *_RULES)
-    return replace(subject, access=("--user", _USER[0], "-a", _USER[1]))
+    server.client.call("ACL", "SETUSER", _USER[0], *_RULES)
+    return replace(server, access=("--user", _USER[0], "-a", _USER[1]))
 
 
-def _by_tls(subject: Subject, stack: ExitStack) -> Subject:
+def _by_tls(server: RunningServer, stack: ExitStack) -> RunningServer:
     files = tls_files(Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="starling-bench-"))))
     port = free_port()
     settings = files.options(port)
     wanted = [name for name in settings if name.endswith("-file")] + ["tls-port"]
-    subject.client.call("CONFIG", "SET", *(word for name in wanted for word in (name, settings[name])))
-    return replace(subject, access=("-p", str(port), *files.words()))
+    server.client.call("CONFIG", "SET", *(arg for name in wanted for arg in (name, settings[name])))
+    return replace(server, access=("-p", str(port), *files.words()))
 
 
-def _in_a_cluster(subject: Subject, stack: ExitStack) -> Subject:  # noqa: ARG001 - an Opening
-    own_all_slots(subject)
-    return subject
+def _in_a_cluster(server: RunningServer, stack: ExitStack) -> RunningServer:  # noqa: ARG001 - an Opening
+    own_all_slots(server)
+    return server
 
 
 @dataclass(frozen=True)
 class Condition:
     """What differs from 50 clients who send values of 3 bytes to a server that keeps nothing."""
 
-    how: str
+    label: str
     opening: Opening = _as_it_is
     options: tuple[str, ...] = ()
     """The server's."""
@@ -81,20 +89,20 @@ class Condition:
 
 
 VALUES = (Condition("100 bytes", value_bytes=100), Condition("10,000 bytes", value_bytes=10_000))
-CLIENT_KINDS = (
+CLIENT_SETUPS = (
     Condition("RESP3", _in_resp3),
     Condition("1 client", clients=1),
     Condition("1000 clients", clients=1000),
 )
-SERVER_KINDS = (
+SERVER_SETUPS = (
     Condition("memory full", _with_little_memory, value_bytes=100),
     Condition("in cluster mode", _in_a_cluster, CLUSTER, ("SET", "GET", "DEL")),
 )
-KEPT = (
+DURABILITY = (
     Condition("appendfsync everysec", options=("--appendonly", "yes"), commands=("SET",)),
     Condition("one replica", _with_replica, commands=("SET",)),
 )
-GUARDED = (Condition("by a user with key patterns", as_user), Condition("by TLS", _by_tls))
+SECURITY = (Condition("by a user with key patterns", as_user), Condition("by TLS", _by_tls))
 
 
 def run_conditions(plan: Plan, conditions: tuple[Condition, ...]) -> Rows:
@@ -107,20 +115,20 @@ def run_conditions(plan: Plan, conditions: tuple[Condition, ...]) -> Rows:
 def _run(plan: Plan, condition: Condition, stack: ExitStack) -> Rows:
     value = "x" * condition.value_bytes
     keys = min(KEYS, _DATA_BYTES // condition.value_bytes)
-    subjects = []
+    servers = []
     for program in plan.programs:
-        subject = stack.enter_context(running(program, *condition.options))
-        subjects.append(condition.opening(subject, stack))
-        fill_strings(subject.client, keys, value)
+        server = stack.enter_context(running(program, *condition.options))
+        servers.append(condition.opening(server, stack))
+        fill_strings(server.client, keys, value)
     for command in condition.commands:
         words = [command, "key:__rand_int__", *([value] if command == "SET" else [])]
-        for ending, pipeline in PIPELINES.items():
+        for suffix, pipeline in PIPELINES.items():
             load = Load(
-                f"{command}, {condition.how}{ending}",
+                f"{command}, {condition.label}{suffix}",
                 words,
                 plan.seconds,
                 pipeline=pipeline,
                 clients=condition.clients,
                 keys=keys,
             )
-            yield from in_turns(plan, subjects, load)
+            yield from run_rounds(plan, servers, load)

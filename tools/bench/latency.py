@@ -9,42 +9,42 @@ from contextlib import ExitStack
 from dataclasses import replace
 
 from starling.tools.admin.client import AdminError
-from starling.tools.bench.figures import Plan, Reading, Rows, in_turns
 from starling.tools.bench.load import TIMEOUT_S, Load
-from starling.tools.bench.servers import LOAD_CORE, Subject, on_core, running
+from starling.tools.bench.results import Plan, Reading, Rows, run_rounds
+from starling.tools.bench.servers import LOAD_CORE, RunningServer, on_core, running
 from starling.tools.up.processes import environment
 
 REQUESTS = {"SET": ("SET", "key", "abc"), "GET": ("GET", "key")}
-TIMES_LONGER = 2
+DURATION_FACTOR = 2
 """A percentile needs longer runs than an average."""
-TIMES_MORE = 5
+ROUNDS_FACTOR = 5
 """And more rounds: on a virtual machine the p99 of one and the same server differs tenfold between them."""
 
 
 def run_latency(plan: Plan) -> Rows:
     """All servers get the same rate: half of what the slowest can do for clients that wait."""
     with ExitStack() as stack:
-        subjects = [stack.enter_context(running(program)) for program in plan.programs]
-        for name, words in REQUESTS.items():
-            load = Load(name, words, plan.seconds)
-            half = min(load(subject)[0].value for subject in subjects) / 2
+        servers = [stack.enter_context(running(program)) for program in plan.programs]
+        for name, args in REQUESTS.items():
+            load = Load(name, args, plan.seconds)
+            half = min(load(server)[0].value for server in servers) / 2
 
-            def read(subject: Subject, name: str = name, half: float = half) -> list[Reading]:
+            def read(server: RunningServer, name: str = name, half: float = half) -> list[Reading]:
                 return paced(
-                    subject, f"{name}, {half:,.0f}/s", half, plan.seconds * TIMES_LONGER, REQUESTS[name]
+                    server, f"{name}, {half:,.0f}/s", half, plan.seconds * DURATION_FACTOR, REQUESTS[name]
                 )
 
-            yield from in_turns(replace(plan, rounds=plan.rounds * TIMES_MORE), subjects, read)
+            yield from run_rounds(replace(plan, rounds=plan.rounds * ROUNDS_FACTOR), servers, read)
 
 
 def paced(
-    subject: Subject, title: str, requests_per_s: float, seconds: float, request: Sequence[str]
+    server: RunningServer, title: str, requests_per_s: float, seconds: float, request: Sequence[str]
 ) -> list[Reading]:
     """p50 and p99. Raises AdminError."""
-    words = [str(subject.port), str(requests_per_s), str(seconds), *request]
+    args = [str(server.port), str(requests_per_s), str(seconds), *request]
     with on_core(LOAD_CORE):
         ended = subprocess.run(
-            [sys.executable, "-P", "-m", "starling.tools.bench.paced", *words],
+            [sys.executable, "-P", "-m", "starling.tools.bench.paced", *args],
             env=environment(),
             capture_output=True,
             text=True,

@@ -9,8 +9,8 @@ from dataclasses import dataclass
 from itertools import chain, islice
 
 from starling.tools.admin.client import AdminError, Client, Word
-from starling.tools.bench.figures import Reading
-from starling.tools.bench.servers import LOAD_CORE, Subject, cpu_s, on_core
+from starling.tools.bench.results import Reading
+from starling.tools.bench.servers import LOAD_CORE, RunningServer, cpu_s, on_core
 
 CLIENTS = 50
 KEYS = 100_000
@@ -19,10 +19,10 @@ PIPELINES = {"": 1, ", 16 at a time": 16}
 """What a title ends with, and how many requests a client sends before it waits."""
 TIMEOUT_S = 60
 _GROWTH_MAX = 20
-_AT_ONCE = 5000
+_BATCH_SIZE = 5000
 
 
-def leave_alone(subject: Subject, count: int) -> None:
+def no_preparation(server: RunningServer, count: int) -> None:
     """Needs nothing before a run."""
 
 
@@ -39,38 +39,38 @@ class Load:
     """Requests of one kind, as many as it takes to last for `seconds`. How many that are is remembered for
     each server.
 
-    In `words`, `__rand_int__` becomes one of `keys` numbers. `prepare` is given the server and the number of
+    In `args`, `__rand_int__` becomes one of `keys` numbers. `prepare` is given the server and the number of
     requests before each run.
     """
 
     def __init__(
         self,
         title: str,
-        words: Sequence[str],
+        args: Sequence[str],
         seconds: float,
         *,
         pipeline: int = 1,
         clients: int = CLIENTS,
         keys: int = KEYS,
-        prepare: Callable[[Subject, int], None] = leave_alone,
+        prepare: Callable[[RunningServer, int], None] = no_preparation,
     ) -> None:
         self._title = title
-        self._words = words
+        self._words = args
         self._seconds = seconds
         self._smallest = clients * pipeline
         self._options = ["-P", str(pipeline), "-c", str(clients), "-r", str(keys), "--csv"]
         self._prepare = prepare
         self._counts: dict[str, int] = {}
 
-    def __call__(self, subject: Subject) -> list[Reading]:
+    def __call__(self, server: RunningServer) -> list[Reading]:
         """One measurement. The shortest run, of one request or pipeline a client, is subtracted: by TLS, most
         of it is handshakes. Raises AdminError when redis-benchmark fails."""
-        first = self._run(subject, self._smallest)
-        wanted = self._counts.get(subject.name) or self._longer(first.count, first.seconds)
+        first = self._run(server, self._smallest)
+        wanted = self._counts.get(server.name) or self._longer(first.count, first.seconds)
         while True:
-            run = self._run(subject, first.count + wanted)
+            run = self._run(server, first.count + wanted)
             count, seconds = run.count - first.count, run.seconds - first.seconds
-            self._counts[subject.name] = wanted = self._longer(count, seconds)
+            self._counts[server.name] = wanted = self._longer(count, seconds)
             if seconds >= self._seconds / 2:
                 cpu_s = max(run.cpu_s - first.cpu_s, 0.0)
                 return [Reading(self._title, count / seconds, cpu_s=cpu_s / count)]
@@ -80,20 +80,20 @@ class Load:
         times = self._seconds / max(seconds, 0.001)
         return max(int(count * min(times, _GROWTH_MAX)), self._smallest)
 
-    def _run(self, subject: Subject, count: int) -> _Run:
-        self._prepare(subject, count)
-        before_s = cpu_s(subject.client)
-        words = ["-p", str(subject.port), *subject.access, "-n", str(count), *self._options, *self._words]
-        row = run_benchmark(words)
-        return _Run(count, count / float(row["rps"]), cpu_s(subject.client) - before_s)
+    def _run(self, server: RunningServer, count: int) -> _Run:
+        self._prepare(server, count)
+        before_s = cpu_s(server.client)
+        args = ["-p", str(server.port), *server.access, "-n", str(count), *self._options, *self._words]
+        row = run_benchmark(args)
+        return _Run(count, count / float(row["rps"]), cpu_s(server.client) - before_s)
 
 
-def run_benchmark(words: Sequence[str]) -> dict[str, str]:
+def run_benchmark(args: Sequence[str]) -> dict[str, str]:
     """The one row that redis-benchmark gives for one kind of requests. Raises AdminError."""
     try:
         with on_core(LOAD_CORE):
             ended = subprocess.run(
-                ["redis-benchmark", *words], capture_output=True, text=True, timeout=TIMEOUT_S
+                ["redis-benchmark", *args], capture_output=True, text=True, timeout=TIMEOUT_S
             )
     except FileNotFoundError as error:
         raise AdminError("redis-benchmark is not installed (Debian: apt install redis-tools)") from error
@@ -117,7 +117,7 @@ def read_csv(text: str) -> dict[str, str]:
 def fill(client: Client, requests: Iterable[Sequence[Word]]) -> None:
     """Sends requests, thousands at a time. Raises AdminError where one is refused."""
     left = iter(requests)
-    while some := list(islice(left, _AT_ONCE)):
+    while some := list(islice(left, _BATCH_SIZE)):
         client.call_all(some)
 
 
@@ -129,5 +129,5 @@ def fill_strings(client: Client, count: int, value: str = "abc") -> None:
 def fill_by(client: Client, command: Sequence[Word], groups: Iterable[Sequence[Word]]) -> None:
     """Sends a command for one key, with thousands of groups of words behind it."""
     left = iter(groups)
-    while some := list(islice(left, _AT_ONCE)):
+    while some := list(islice(left, _BATCH_SIZE)):
         client.call(*command, *chain.from_iterable(some))

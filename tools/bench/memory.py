@@ -8,14 +8,14 @@ from functools import partial
 from pathlib import Path
 
 from starling.tools.admin.client import Client
-from starling.tools.bench.figures import Plan, Reading, Rows, in_turns
 from starling.tools.bench.load import TIMEOUT_S, fill
+from starling.tools.bench.results import Plan, Reading, Rows, run_rounds
 from starling.tools.bench.servers import Program, running
 
 _FIVE = range(5)
 
 
-def held_bytes(pid: int) -> int:
+def pss_bytes(pid: int) -> int:
     """What a process and its children hold; pages that they share count once."""
     family = [pid, *map(int, Path(f"/proc/{pid}/task/{pid}/children").read_text().split())]
     kib = 0
@@ -33,12 +33,12 @@ def _strings(value_bytes: int, client: Client, keys: int) -> None:
 
 
 def _hashes(client: Client, keys: int) -> None:
-    pairs = [word for at in _FIVE for word in (f"field:{at}", "value")]
+    pairs = [arg for at in _FIVE for arg in (f"field:{at}", "value")]
     fill(client, (("HSET", f"key:{number}", *pairs) for number in range(keys)))
 
 
 def _sorted_sets(client: Client, keys: int) -> None:
-    pairs = [word for at in _FIVE for word in (str(at), f"member:{at}")]
+    pairs = [arg for at in _FIVE for arg in (str(at), f"member:{at}")]
     fill(client, (("ZADD", f"key:{number}", *pairs) for number in range(keys)))
 
 
@@ -57,9 +57,9 @@ def run_memory(plan: Plan) -> Rows:
         def read(
             program: Program, title: str = title, make: Callable[[Client, int], None] = make
         ) -> list[Reading]:
-            with running(program) as subject:
-                before = held_bytes(subject.pid)
-                make(subject.client, plan.keys)
-                return [Reading(title, (held_bytes(subject.pid) - before) / plan.keys, " bytes")]
+            with running(program) as server:
+                before = pss_bytes(server.pid)
+                make(server.client, plan.keys)
+                return [Reading(title, (pss_bytes(server.pid) - before) / plan.keys, " bytes")]
 
-        yield from in_turns(replace(plan, rounds=1), plan.programs, read)
+        yield from run_rounds(replace(plan, rounds=1), plan.programs, read)

@@ -22,9 +22,9 @@ from starling.protocol.resp.pieces import encode_command
 CONNECTIONS = 50
 
 
-def latencies_s(port: int, requests_per_s: float, seconds: float, words: Sequence[bytes]) -> list[float]:
+def latencies_s(port: int, requests_per_s: float, seconds: float, args: Sequence[bytes]) -> list[float]:
     """Of all requests, sorted. All must get the same answer. Raises OSError."""
-    request = encode_command(words)
+    request = encode_command(args)
     with socket.create_connection(("127.0.0.1", port)) as connection:
         connection.sendall(request)
         answer = connection.recv(1 << 16)
@@ -69,13 +69,11 @@ def _send_all(
     return found
 
 
-def main(words: Sequence[str]) -> None:
+def main(args: Sequence[str]) -> None:
     """Prints what the module's text says."""
     gc.disable()
-    port, requests_per_s, seconds, *request = words
-    found_s = latencies_s(
-        int(port), float(requests_per_s), float(seconds), [word.encode() for word in request]
-    )
+    port, requests_per_s, seconds, *request = args
+    found_s = latencies_s(int(port), float(requests_per_s), float(seconds), [arg.encode() for arg in request])
     print(*(f"{found_s[len(found_s) * percent // 100] * 1000:.4f}" for percent in (50, 99)))
 
 

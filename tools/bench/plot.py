@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from starling.tools.bench.load import PIPELINES
-from starling.tools.bench.table import INTERPRETED_RATIO, RATIO, Cells, Table
+from starling.tools.bench.table import PURE_PYTHON_RATIO, RATIO, Cells, Table
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -31,10 +31,10 @@ def lines_of(section: Sequence[Cells]) -> Lines:
     """One line for each figure; what is sent sixteen at a time is on that of what is sent alone."""
     lines: dict[str, dict[str, float]] = {}
     for cells in section[1:]:
-        title, ending = cells[0].removesuffix(_SIXTEEN), _SIXTEEN if cells[0].endswith(_SIXTEEN) else _ALONE
-        for name, column in (("Starling", RATIO), ("interpreted", INTERPRETED_RATIO)):
+        title, suffix = cells[0].removesuffix(_SIXTEEN), _SIXTEEN if cells[0].endswith(_SIXTEEN) else _ALONE
+        for name, column in (("Starling", RATIO), ("interpreted", PURE_PYTHON_RATIO)):
             if cells[column]:
-                lines.setdefault(title, {})[name + ending] = float(cells[column])
+                lines.setdefault(title, {})[name + suffix] = float(cells[column])
     return lines
 
 

@@ -14,20 +14,20 @@ from types import FrameType
 from typing import NoReturn
 
 from starling.hot_path import FORM
-from starling.tools.bench.figures import Plan, Row
+from starling.tools.bench.results import Plan, Row
 from starling.tools.bench.sections import Section
 from starling.tools.bench.servers import REFERENCE, redis_server
 
 _ENDINGS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 
-def run(section: Section, plan: Plan, tell: Callable[[Row], None]) -> str:
+def run(section: Section, plan: Plan, report: Callable[[Row], None]) -> str:
     """Tells each row as it comes. Whatever goes wrong ends this section only, and is the result, in one
     line."""
     try:
         with closing(section.run(plan)) as rows:
             for row in rows:
-                tell(row)
+                report(row)
     except Exception as error:
         if _is_interrupt(error):
             raise KeyboardInterrupt from error
@@ -41,7 +41,7 @@ def _is_interrupt(error: BaseException | None) -> bool:
 
 
 @contextmanager
-def ending_once() -> Iterator[None]:
+def single_interrupt() -> Iterator[None]:
     """Ctrl-C, SIGTERM and SIGHUP raise KeyboardInterrupt, but once: servers are being ended when the next
     comes."""
 

@@ -6,9 +6,9 @@ from contextlib import ExitStack
 from dataclasses import dataclass
 from functools import partial
 
-from starling.tools.bench.figures import Plan, Reading, Rows, in_turns
 from starling.tools.bench.load import KEYS, Load, fill
-from starling.tools.bench.servers import Subject, running
+from starling.tools.bench.results import Plan, Reading, Rows, run_rounds
+from starling.tools.bench.servers import RunningServer, running
 
 
 @dataclass(frozen=True)
@@ -32,19 +32,19 @@ SCRIPTS = (
 def run_scripts(plan: Plan) -> Rows:
     """CPU time a call."""
     with ExitStack() as stack:
-        subjects = [stack.enter_context(running(program)) for program in plan.programs]
+        servers = [stack.enter_context(running(program)) for program in plan.programs]
         for script in SCRIPTS:
-            for subject in subjects:
-                name = subject.client.text("SCRIPT", "LOAD", script.text)
-            words = ("EVALSHA", name, "1", "lock:__rand_int__", "token")
-            load = Load(script.name, words, plan.seconds, prepare=take_locks)
-            yield from in_turns(plan, subjects, partial(_cpu_of, load))
+            for server in servers:
+                name = server.client.text("SCRIPT", "LOAD", script.text)
+            args = ("EVALSHA", name, "1", "lock:__rand_int__", "token")
+            load = Load(script.name, args, plan.seconds, prepare=take_locks)
+            yield from run_rounds(plan, servers, partial(_cpu_of, load))
 
 
-def _cpu_of(load: Load, subject: Subject) -> list[Reading]:
-    return [Reading(each.title, each.cpu_s * 1e6, " us CPU") for each in load(subject)]
+def _cpu_of(load: Load, server: RunningServer) -> list[Reading]:
+    return [Reading(each.title, each.cpu_s * 1e6, " us CPU") for each in load(server)]
 
 
-def take_locks(subject: Subject, count: int) -> None:  # noqa: ARG001 - what Load calls
+def take_locks(server: RunningServer, count: int) -> None:  # noqa: ARG001 - what Load calls
     """Takes those again that the calls have released."""
-    fill(subject.client, (("SET", f"lock:{number:012}", "token") for number in range(KEYS)))
+    fill(server.client, (("SET", f"lock:{number:012}", "token") for number in range(KEYS)))

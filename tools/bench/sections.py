@@ -6,19 +6,26 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
 
-from starling.tools.bench.conditions import CLIENT_KINDS, GUARDED, KEPT, SERVER_KINDS, VALUES, run_conditions
+from starling.tools.bench.acl import run_acl
+from starling.tools.bench.commands import run_commands
+from starling.tools.bench.conditions import (
+    CLIENT_SETUPS,
+    DURABILITY,
+    SECURITY,
+    SERVER_SETUPS,
+    VALUES,
+    run_conditions,
+)
 from starling.tools.bench.failover import run_failover
-from starling.tools.bench.figures import Plan, Rows
-from starling.tools.bench.following import run_following
-from starling.tools.bench.kinds import run_kinds
 from starling.tools.bench.latency import run_latency
 from starling.tools.bench.memory import run_memory
-from starling.tools.bench.promised import run_promised
+from starling.tools.bench.replica_cost import run_replica_cost
+from starling.tools.bench.results import Plan, Rows
 from starling.tools.bench.scripts import run_scripts
 from starling.tools.bench.slots import run_slots
 from starling.tools.bench.snapshots import run_snapshots
-from starling.tools.bench.start import run_start
-from starling.tools.bench.users import run_users
+from starling.tools.bench.startup import run_startup
+from starling.tools.bench.write_acks import run_write_acks
 
 
 @dataclass(frozen=True)
@@ -31,21 +38,21 @@ class Section:
 
 
 def _run_kept(plan: Plan) -> Rows:
-    yield from run_conditions(plan, KEPT)
-    yield from run_following(plan)
-    yield from run_promised(plan)
+    yield from run_conditions(plan, DURABILITY)
+    yield from run_replica_cost(plan)
+    yield from run_write_acks(plan)
 
 
 def _run_guarded(plan: Plan) -> Rows:
-    yield from run_conditions(plan, GUARDED)
-    yield from run_users(plan)
+    yield from run_conditions(plan, SECURITY)
+    yield from run_acl(plan)
 
 
 SECTIONS = {
-    "requests": Section("Requests", run_kinds, 160),
+    "requests": Section("Requests", run_commands, 160),
     "values": Section("Larger values", partial(run_conditions, conditions=VALUES), 45),
-    "clients": Section("Other clients", partial(run_conditions, conditions=CLIENT_KINDS), 110),
-    "servers": Section("Other servers", partial(run_conditions, conditions=SERVER_KINDS), 50),
+    "clients": Section("Other clients", partial(run_conditions, conditions=CLIENT_SETUPS), 110),
+    "servers": Section("Other servers", partial(run_conditions, conditions=SERVER_SETUPS), 50),
     "guarded": Section("Guarded", _run_guarded, 80),
     "kept": Section("Kept writes", _run_kept, 50),
     "scripts": Section("Scripts", run_scripts, 40),
@@ -54,5 +61,5 @@ SECTIONS = {
     "snapshots": Section("Snapshots and copies", run_snapshots, 90),
     "slots": Section("Slots that move", run_slots, 50),
     "failover": Section("Failover", run_failover, 55),
-    "start": Section("Start", run_start, 20),
+    "start": Section("Start", run_startup, 20),
 }

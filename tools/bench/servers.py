@@ -20,7 +20,7 @@ from starling.tools.up.ports import free_port
 from starling.tools.up.processes import NODE_COMMAND, Place, environment, wait_until_serving
 
 SERVER_CORE, LOAD_CORE = 0, 1
-PATIENCE_S = 30.0
+WAIT_TIMEOUT_S = 30.0
 _QUIET = ("--save", "", "--appendonly", "no", "--bind", HOST, "--enable-debug-command", "yes")
 CLUSTER = ("--cluster-enabled", "yes")
 
@@ -35,7 +35,7 @@ class Program:
 
 REFERENCE = "redis-server"
 STARLING = Program("Starling", NODE_COMMAND)
-INTERPRETED = Program("interpreted", ("env", f"{VARIABLE}=interpreted", *NODE_COMMAND))
+PURE_PYTHON = Program("interpreted", ("env", f"{VARIABLE}=interpreted", *NODE_COMMAND))
 
 
 def redis_server() -> Program:
@@ -47,7 +47,7 @@ def redis_server() -> Program:
 
 
 @dataclass(frozen=True)
-class Subject:
+class RunningServer:
     """A running server. `access` are the options by which redis-benchmark gets in."""
 
     program: Program
@@ -78,7 +78,7 @@ def on_core(core: int | None) -> Iterator[None]:
 
 
 @contextmanager
-def home() -> Iterator[Path]:
+def server_folder() -> Iterator[Path]:
     """A temporary folder for servers. Whatever still runs there in the end is killed: children of servers,
     and one that was being started when Ctrl-C came."""
     with tempfile.TemporaryDirectory(prefix="starling-bench-") as name:
@@ -102,7 +102,7 @@ def _end_strays(folder: Path) -> None:
     for process in found:
         with suppress(psutil.Error):
             process.kill()
-    psutil.wait_procs(found, PATIENCE_S)
+    psutil.wait_procs(found, WAIT_TIMEOUT_S)
 
 
 @contextmanager
@@ -111,12 +111,12 @@ def started(
 ) -> Iterator[tuple[Place, subprocess.Popen[bytes]]]:
     """A server that may not listen yet. It keeps nothing, does not hear our Ctrl-C, and is killed in the
     end."""
-    with home() as folder:
-        place = Place(folder, free_port())
-        words = [*program.command, "--port", str(place.port), "--dir", str(folder), *_QUIET, *options]
-        with place.log.open("wb") as log, on_core(core):
+    with server_folder() as folder:
+        node_dir = Place(folder, free_port())
+        args = [*program.command, "--port", str(node_dir.port), "--dir", str(folder), *_QUIET, *options]
+        with node_dir.log.open("wb") as log, on_core(core):
             process = subprocess.Popen(
-                words,
+                args,
                 cwd=folder,
                 stdin=subprocess.DEVNULL,
                 stdout=log,
@@ -125,33 +125,33 @@ def started(
                 start_new_session=True,
             )
         try:
-            yield place, process
+            yield node_dir, process
         finally:
             process.kill()
             process.wait()
 
 
 @contextmanager
-def running(program: Program, *options: str, core: int | None = SERVER_CORE) -> Iterator[Subject]:
+def running(program: Program, *options: str, core: int | None = SERVER_CORE) -> Iterator[RunningServer]:
     """A server that answers."""
-    with started(program, options, core) as (place, process):
-        client = Client((HOST, place.port))
+    with started(program, options, core) as (node_dir, process):
+        client = Client((HOST, node_dir.port))
         try:
-            wait_until_serving(client, place, lambda: process.poll() is not None)
-            yield Subject(program, place.port, client, process.pid)
+            wait_until_serving(client, node_dir, lambda: process.poll() is not None)
+            yield RunningServer(program, node_dir.port, client, process.pid)
         finally:
             client.close()
 
 
-def own_all_slots(subject: Subject) -> None:
+def own_all_slots(server: RunningServer) -> None:
     """Makes a cluster of one node."""
-    subject.client.call("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
+    server.client.call("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
 
     def missing() -> str:
-        state = cluster_info(subject.client)["cluster_state"]
+        state = cluster_info(server.client)["cluster_state"]
         return "" if state == "ok" else f"cluster_state:{state}"
 
-    wait_until(f"{subject.name} to be a cluster", missing, PATIENCE_S)
+    wait_until(f"{server.name} to be a cluster", missing, WAIT_TIMEOUT_S)
 
 
 def info(client: Client, section: str) -> dict[str, str]:
@@ -167,10 +167,10 @@ def cpu_s(client: Client, *, with_children: bool = False) -> float:
     return sum(float(fields[f"used_cpu_{name}"]) for name in names)
 
 
-def follow(replica: Subject, primary: Subject) -> None:
+def replicate(replica: RunningServer, primary: RunningServer) -> None:
     """Makes a replica and waits until it has all."""
     replica.client.call("REPLICAOF", HOST, primary.port)
-    wait_until("the replica to follow", lambda: link_is_down(replica.client), PATIENCE_S)
+    wait_until("the replica to follow", lambda: link_is_down(replica.client), WAIT_TIMEOUT_S)
 
 
 def link_is_down(replica: Client) -> str:
@@ -179,7 +179,7 @@ def link_is_down(replica: Client) -> str:
 
 
 @dataclass(frozen=True)
-class Nodes:
+class BenchCluster:
     """A running cluster."""
 
     program: Program
@@ -192,7 +192,7 @@ class Nodes:
 
 
 @contextmanager
-def cluster(program: Program, replicas: int, node_timeout_ms: int) -> Iterator[Nodes]:
+def cluster(program: Program, replicas: int, node_timeout_ms: int) -> Iterator[BenchCluster]:
     """Three primaries, each with so many replicas."""
     options = {
         "save": "",
@@ -200,11 +200,11 @@ def cluster(program: Program, replicas: int, node_timeout_ms: int) -> Iterator[N
         "shutdown-on-sigterm": "default",
         "repl-diskless-sync-delay": "0",
     }
-    with home() as folder:
+    with server_folder() as folder:
         layout = Layout(free_port(3 * (replicas + 1)), 3, replicas, options)
         local = LocalCluster(folder, layout, program.command)
         try:
             local.up()
-            yield Nodes(program, local)
+            yield BenchCluster(program, local)
         finally:
             local.down()

@@ -20,9 +20,9 @@ from starling.tools.admin.move import move_slots
 from starling.tools.admin.progress import progress
 from starling.tools.admin.topology import Cluster, Member
 from starling.tools.admin.waiting import wait_until
-from starling.tools.bench.figures import Plan, Reading, Rows, in_turns
 from starling.tools.bench.load import TIMEOUT_S, fill
-from starling.tools.bench.servers import PATIENCE_S, Nodes, cluster
+from starling.tools.bench.results import Plan, Reading, Rows, run_rounds
+from starling.tools.bench.servers import WAIT_TIMEOUT_S, BenchCluster, cluster
 from starling.tools.up.local import HOST
 
 SLOTS = 200
@@ -40,17 +40,19 @@ def run_slots(plan: Plan) -> Rows:
                     _fill(each)
             for tool, move in (("redis-cli", _by_redis_cli), ("starling reshard", _by_starling)):
 
-                def read(nodes: Nodes, move: Move = move, title: str = f"{content}, {tool}") -> list[Reading]:
+                def read(
+                    nodes: BenchCluster, move: Move = move, title: str = f"{content}, {tool}"
+                ) -> list[Reading]:
                     return [Reading(title, SLOTS / _timed(nodes, move))]
 
-                yield from in_turns(plan, clusters, read)
+                yield from run_rounds(plan, clusters, read)
 
 
 Move = Callable[[Cluster, Member, Member], None]
 
 
-def _timed(nodes: Nodes, move: Move) -> float:
-    wait_until("all nodes to agree about the last move", lambda: _ailment(nodes), PATIENCE_S)
+def _timed(nodes: BenchCluster, move: Move) -> float:
+    wait_until("all nodes to agree about the last move", lambda: _problem(nodes), WAIT_TIMEOUT_S)
     known = _known(nodes)
     source, *_, target = sorted(known.primaries, key=lambda member: -len(member.slots))
     began_s = time.monotonic()
@@ -60,11 +62,11 @@ def _timed(nodes: Nodes, move: Move) -> float:
     return seconds
 
 
-def _known(nodes: Nodes) -> Cluster:
+def _known(nodes: BenchCluster) -> Cluster:
     return Cluster((HOST, nodes.local.layout.port))
 
 
-def _ailment(nodes: Nodes) -> str:
+def _problem(nodes: BenchCluster) -> str:
     known = _known(nodes)
     health = check(known)
     known.close()
@@ -76,8 +78,8 @@ def _by_redis_cli(known: Cluster, source: Member, target: Member) -> None:
     if program is None:
         raise AdminError("redis-cli is not installed (Debian: apt install redis-tools)")
     where = f"{known.entry[0]}:{known.entry[1]}"
-    words = ["--cluster-from", source.id, "--cluster-to", target.id, "--cluster-slots", str(SLOTS)]
-    command = [program, "--cluster", "reshard", where, *words, "--cluster-yes"]
+    args = ["--cluster-from", source.id, "--cluster-to", target.id, "--cluster-slots", str(SLOTS)]
+    command = [program, "--cluster", "reshard", where, *args, "--cluster-yes"]
     # By a pipe, whose end is noticed at once: subprocess looks for a process's end only every 50 ms.
     subprocess.run(command, stdout=subprocess.PIPE, check=True, timeout=TIMEOUT_S)
 
@@ -87,7 +89,7 @@ def _by_starling(known: Cluster, source: Member, target: Member) -> None:
     move_slots(known, moving, progress(Console(quiet=True), keys=0, slots=SLOTS))
 
 
-def _fill(nodes: Nodes) -> None:
+def _fill(nodes: BenchCluster) -> None:
     known = _known(nodes)
     keys = [f"key:{number}" for number in range(KEYS)]
     for member in known.primaries:

@@ -10,24 +10,24 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
-from starling.tools.bench.figures import Plan, Reading, Rows, in_turns
 from starling.tools.bench.load import TIMEOUT_S
-from starling.tools.bench.memory import held_bytes
-from starling.tools.bench.servers import Program, Subject, cpu_s, info, link_is_down, running
+from starling.tools.bench.memory import pss_bytes
+from starling.tools.bench.results import Plan, Reading, Rows, run_rounds
+from starling.tools.bench.servers import Program, RunningServer, cpu_s, info, link_is_down, running
 from starling.tools.up.local import HOST
 from starling.tools.up.processes import environment
 
 VALUE_BYTES = 100
-LOOK_S = 0.02
+POLL_S = 0.02
 
 
 @contextmanager
 def pinged(port: int) -> Iterator[list[float]]:
     """The longest wait for the answer to a PING, in ms, to be read behind the block."""
     found: list[float] = []
-    words = [sys.executable, "-P", "-m", "starling.tools.bench.ping", str(port)]
+    args = [sys.executable, "-P", "-m", "starling.tools.bench.ping", str(port)]
     with subprocess.Popen(
-        words,
+        args,
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
         text=True,
@@ -47,8 +47,8 @@ def watch(pids: list[int], is_over: Callable[[], bool]) -> tuple[float, float]:
     while not is_over():
         if time.monotonic() - began_s > TIMEOUT_S:
             raise TimeoutError(f"not over after {TIMEOUT_S} s")
-        most = max(most, sum(map(held_bytes, pids)))
-        time.sleep(LOOK_S)
+        most = max(most, sum(map(pss_bytes, pids)))
+        time.sleep(POLL_S)
     return time.monotonic() - began_s, most / 1e6
 
 
@@ -56,20 +56,20 @@ def run_snapshots(plan: Plan) -> Rows:
     """One program at a time, so that the two nodes of a full sync have the machine to themselves."""
 
     def read(program: Program) -> list[Reading]:
-        with running(program, core=None) as subject, running(program, core=None) as replica:
-            subject.client.call("DEBUG", "POPULATE", plan.keys, "key", VALUE_BYTES, timeout_s=TIMEOUT_S)
-            return [*background_save(subject), load(subject), *full_sync(subject, replica)]
+        with running(program, core=None) as server, running(program, core=None) as replica:
+            server.client.call("DEBUG", "POPULATE", plan.keys, "key", VALUE_BYTES, timeout_s=TIMEOUT_S)
+            return [*background_save(server), load(server), *full_sync(server, replica)]
 
-    yield from in_turns(plan, plan.programs, read)
+    yield from run_rounds(plan, plan.programs, read)
 
 
-def background_save(subject: Subject) -> list[Reading]:
+def background_save(server: RunningServer) -> list[Reading]:
     """BGSAVE of what is there."""
-    client, before_s = subject.client, cpu_s(subject.client, with_children=True)
-    with pinged(subject.port) as waits_ms:
+    client, before_s = server.client, cpu_s(server.client, with_children=True)
+    with pinged(server.port) as waits_ms:
         client.call("BGSAVE", timeout_s=TIMEOUT_S)
         seconds, most_mb = watch(
-            [subject.pid], lambda: info(client, "persistence")["rdb_bgsave_in_progress"] == "0"
+            [server.pid], lambda: info(client, "persistence")["rdb_bgsave_in_progress"] == "0"
         )
     spent_s = cpu_s(client, with_children=True) - before_s
     return [
@@ -79,20 +79,20 @@ def background_save(subject: Subject) -> list[Reading]:
     ]
 
 
-def load(subject: Subject) -> Reading:
+def load(server: RunningServer) -> Reading:
     """The file that BGSAVE has made."""
-    before_s, began_s = cpu_s(subject.client), time.monotonic()
-    subject.client.call("DEBUG", "RELOAD", "NOSAVE", timeout_s=TIMEOUT_S)
-    return Reading("load", time.monotonic() - began_s, " s", cpu_s(subject.client) - before_s)
+    before_s, began_s = cpu_s(server.client), time.monotonic()
+    server.client.call("DEBUG", "RELOAD", "NOSAVE", timeout_s=TIMEOUT_S)
+    return Reading("load", time.monotonic() - began_s, " s", cpu_s(server.client) - before_s)
 
 
-def full_sync(subject: Subject, replica: Subject) -> list[Reading]:
+def full_sync(server: RunningServer, replica: RunningServer) -> list[Reading]:
     """To an empty node; CPU time and memory of both."""
-    both = (subject, replica)
-    subject.client.call("CONFIG", "SET", "repl-diskless-sync-delay", 0)
+    both = (server, replica)
+    server.client.call("CONFIG", "SET", "repl-diskless-sync-delay", 0)
     before_s = sum(cpu_s(each.client, with_children=True) for each in both)
-    with pinged(subject.port) as waits_ms:
-        replica.client.call("REPLICAOF", HOST, subject.port)
+    with pinged(server.port) as waits_ms:
+        replica.client.call("REPLICAOF", HOST, server.port)
         seconds, most_mb = watch([each.pid for each in both], lambda: not link_is_down(replica.client))
     spent_s = sum(cpu_s(each.client, with_children=True) for each in both) - before_s
     return [

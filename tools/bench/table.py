@@ -8,16 +8,16 @@ from pathlib import Path
 from typing import TypeAlias
 
 from starling.tools.admin.client import AdminError
-from starling.tools.bench.figures import Row
-from starling.tools.bench.servers import INTERPRETED, REFERENCE, STARLING
+from starling.tools.bench.results import Row
+from starling.tools.bench.servers import PURE_PYTHON, REFERENCE, STARLING
 
 Cells: TypeAlias = tuple[str, ...]
 """A line of the table, as text."""
 Table: TypeAlias = Mapping[str, Sequence[Cells]]
 """Its sections by their titles; the first line of each is its heading."""
 
-COLUMNS: Cells = ("", STARLING.name, REFERENCE, "ratio", "CPU ratio", INTERPRETED.name, "ratio")
-RATIO, INTERPRETED_RATIO = 3, 6
+COLUMNS: Cells = ("", STARLING.name, REFERENCE, "ratio", "CPU ratio", PURE_PYTHON.name, "ratio")
+RATIO, PURE_PYTHON_RATIO = 3, 6
 _WIDTHS = (58, 14, 14, 7, 11, 14, 7)
 BEGIN, END = "<!-- figures: written by starling bench --write -->", "<!-- end of figures -->"
 
@@ -29,8 +29,8 @@ def cells(row: Row) -> Cells:
         *(_figure(row.middle(name), row.unit) for name in (STARLING.name, REFERENCE)),
         _ratio(row.ratio(STARLING.name)),
         _ratio(row.cpu_ratio(STARLING.name)),
-        _figure(row.middle(INTERPRETED.name), row.unit),
-        _ratio(row.ratio(INTERPRETED.name)),
+        _figure(row.middle(PURE_PYTHON.name), row.unit),
+        _ratio(row.ratio(PURE_PYTHON.name)),
     )
 
 
@@ -103,7 +103,7 @@ def write(path: Path, machine: str, table: Table) -> None:
     before, _, after = _split(path)
     lines = [each for section in table.values() for each in section]
     # Nobody measures the interpreted form each time.
-    width = len(COLUMNS) if any(each[INTERPRETED_RATIO] for each in lines) else INTERPRETED_RATIO - 1
+    width = len(COLUMNS) if any(each[PURE_PYTHON_RATIO] for each in lines) else PURE_PYTHON_RATIO - 1
     ruler = ("---", *["--:"] * (len(COLUMNS) - 1))
     rows = [f"| {' | '.join(each[:width])} |" for each in (COLUMNS, ruler, *lines)]
     text = [BEGIN, f"{machine}.", "", f"![The ratios of this table]({plot_of(path).name})", "", *rows, END]

@@ -15,10 +15,10 @@ import typer
 
 from starling.hot_path import IS_COMPILED
 from starling.tools.bench import plot, table
-from starling.tools.bench.figures import Plan, Row
-from starling.tools.bench.run import ending_once, machine, run
+from starling.tools.bench.results import Plan, Row
+from starling.tools.bench.run import machine, run, single_interrupt
 from starling.tools.bench.sections import SECTIONS, Section
-from starling.tools.bench.servers import INTERPRETED, STARLING, redis_server
+from starling.tools.bench.servers import PURE_PYTHON, STARLING, redis_server
 from starling.tools.drawing import require_matplotlib
 from starling.tools.output import say
 
@@ -64,17 +64,17 @@ def bench(
     if write is not None:
         table.require_page(write)
         require_matplotlib()
-    programs = [STARLING, redis_server(), *([INTERPRETED] if interpreted and IS_COMPILED else [])]
+    programs = [STARLING, redis_server(), *([PURE_PYTHON] if interpreted and IS_COMPILED else [])]
     plan = Plan(programs, 1, 0.1, 30_000) if quick else Plan(programs, 5, 0.3, 1_000_000)
-    tell = _ignore if as_json else say
-    tell(machine())
-    tell(table.line(table.COLUMNS if len(programs) > 2 else table.COLUMNS[: table.INTERPRETED_RATIO - 1]))
+    report = _ignore if as_json else say
+    report(machine())
+    report(table.line(table.COLUMNS if len(programs) > 2 else table.COLUMNS[: table.PURE_PYTHON_RATIO - 1]))
     readings = {}
-    share = (_QUICK if quick else 1) * (_WITH_INTERPRETED if INTERPRETED in programs else 1)
-    with ending_once():
+    share = (_QUICK if quick else 1) * (_WITH_INTERPRETED if PURE_PYTHON in programs else 1)
+    with single_interrupt():
         for name in names:
-            ends_s = time.monotonic() + SECTIONS[name].limit_s * share
-            readings[name], lines = _measure(SECTIONS[name], replace(plan, ends_s=ends_s), tell)
+            deadline_s = time.monotonic() + SECTIONS[name].limit_s * share
+            readings[name], lines = _measure(SECTIONS[name], replace(plan, deadline_s=deadline_s), report)
             if write is not None:
                 _write(write, SECTIONS[name].title, lines)
     if as_json:
@@ -86,22 +86,22 @@ def _ignore(line: str) -> None:
 
 
 def _measure(
-    section: Section, plan: Plan, tell: Callable[[str], None]
+    section: Section, plan: Plan, report: Callable[[str], None]
 ) -> tuple[dict[str, object], list[table.Cells]]:
     """One section, as JSON and as lines of the table."""
     rows: list[Row] = []
     lines = [table.heading(section.title, f"{datetime.now(UTC):%Y-%m-%d}")]
-    tell(f"\n{section.title}")
+    report(f"\n{section.title}")
 
     def add(row: Row) -> None:
         rows.append(row)
         lines.append(table.cells(row))
-        tell(table.line(lines[-1]))
+        report(table.line(lines[-1]))
 
     reason = run(section, plan, add)
     if reason:
         lines.append(table.remark(reason))
-        tell(reason)
+        report(reason)
     return {"rows": [asdict(row) for row in rows], "failure": reason}, lines
 
 

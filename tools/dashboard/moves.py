@@ -9,9 +9,9 @@ from typing import Any, NamedTuple
 
 from starling.tools.admin.client import Client
 from starling.tools.admin.slots import ranges
-from starling.tools.admin.story import TOGETHER_MS, Event
+from starling.tools.admin.story import MERGE_WINDOW_MS, Event
 from starling.tools.admin.topology import parse_nodes
-from starling.tools.live.nodes import Node
+from starling.tools.live.monitor import NodeStatus
 
 _MEMBERS_MAX = 200
 """A node tells only of itself which slots are open, in a line for each member. With more of them it costs too
@@ -28,13 +28,13 @@ class _Open(NamedTuple):
 
 
 class Moves:
-    """`ask` is called by the nodes' threads, each for its own node."""
+    """`poll` is called by the nodes' threads, each for its own node."""
 
     def __init__(self) -> None:
         self._open: dict[str, _Open] = {}
         self._seen_s: dict[tuple[str, str], float] = {}
 
-    def ask(self, node: Node, client: Client) -> None:
+    def poll(self, node: NodeStatus, client: Client) -> None:
         """Raises AdminError."""
         if node.number("cluster_known_nodes") > _MEMBERS_MAX or node.fields.get("role") == "slave":
             return
@@ -48,7 +48,7 @@ class Moves:
         self._open[me.id] = found
         self._seen_s |= {(me.id, target_id): time.monotonic() for target_id in found.slots}
 
-    def picture(self, events: Sequence[Event]) -> list[dict[str, Any]]:
+    def to_json(self, events: Sequence[Event]) -> list[dict[str, Any]]:
         """Ready for JSON: for each two nodes what is open, and how many slots have gone the same way."""
         now_s = time.monotonic()
         found = []
@@ -70,7 +70,7 @@ class Moves:
 
 def _moved(events: Sequence[Event], source_id: str, target_id: str) -> int:
     """Of the event that goes on as long as slots move the same way."""
-    since_ms = time.time() * 1000 - TOGETHER_MS
+    since_ms = time.time() * 1000 - MERGE_WINDOW_MS
     for event in reversed(events):
         is_same_way = (event.fields.get("from"), event.fields.get("node")) == (source_id, target_id)
         if is_same_way and event.slots and event.last_ms >= since_ms:

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from typing import Any, NamedTuple, TypeAlias
 
 from starling.tools.admin.client import Address, Client, ServerError
-from starling.tools.live.nodes import Node
+from starling.tools.live.monitor import NodeStatus
 
 _KEPT = 500
 """More than all nodes tell at once: what one tells last must not push out what another has yet to tell."""
@@ -40,14 +40,14 @@ class Rumor:
 
 
 class Rumors:
-    """The latest rumors. `ask` reads on from where a node was left; it is called by the nodes' threads."""
+    """The latest rumors. `poll` reads on from where a node was left; it is called by the nodes' threads."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
         self._last_ids: dict[Address, int] = {}
         self._rumors: dict[_Key, Rumor] = {}
 
-    def ask(self, node: Node, client: Client) -> None:
+    def poll(self, node: NodeStatus, client: Client) -> None:
         """Raises AdminError."""
         last_id = self._last_ids.get(node.address, 0)
         if last_id < 0:
@@ -72,7 +72,7 @@ class Rumors:
                     del self._rumors[next(iter(self._rumors))]
             self._rumors[key].tellings.setdefault(hearer, telling)
 
-    def picture(self, names: Mapping[str, str], alive: int) -> list[dict[str, Any]]:
+    def to_json(self, names: Mapping[str, str], alive: int) -> list[dict[str, Any]]:
         """Ready for JSON: the latest of each kind about each node, in order, and who heard it from whom after
         how many ms. `alive` is how many nodes answer now."""
         with self._lock:

@@ -54,16 +54,20 @@ def _read_page() -> dict[str, bytes]:
 
 
 class PageServer(ThreadingHTTPServer):
-    """A thread for each request, and for each open page. `look` gives a slot closely, ready for JSON. Port 0
+    """A thread for each request, and for each open page. `inspect_slot` gives a slot closely, ready for JSON. Port 0
     is any free one. Raises AdminError where the port can't be had."""
 
     daemon_threads = True
 
     def __init__(
-        self, port: int, feed: Feed, look: Callable[[str], Mapping[str, Any]], play: Play | None = None
+        self,
+        port: int,
+        feed: Feed,
+        inspect_slot: Callable[[str], Mapping[str, Any]],
+        play: Play | None = None,
     ) -> None:
         self.feed = feed
-        self.look = look
+        self.inspect_slot = inspect_slot
         self.play = play
         self.token = secrets.token_urlsafe()
         self.files = _read_page()
@@ -143,7 +147,7 @@ class _Request(BaseHTTPRequestHandler):
 
     def _slot(self, text: str) -> None:
         try:
-            found = self.server.look(text)
+            found = self.server.inspect_slot(text)
         except AdminError as error:
             self._refuse(HTTPStatus.CONFLICT, str(error))
         else:

@@ -7,7 +7,7 @@ from typing import Any
 from starling.protocol.keyslot import key_slot
 from starling.tools.admin.client import AdminError, show
 from starling.tools.admin.slots import SLOT_COUNT
-from starling.tools.live.nodes import Nodes
+from starling.tools.live.monitor import ClusterMonitor
 
 _KEYS_MAX = 100
 _SHOWN_MAX = 10
@@ -15,17 +15,17 @@ _LATELY_S = 10
 _AROUND = 20
 
 
-def look(nodes: Nodes, text: str) -> dict[str, Any]:
+def inspect_slot(monitor: ClusterMonitor, text: str) -> dict[str, Any]:
     """What its primary says of a slot, ready for JSON. `text` is its number or a key in it (`{7}` is the key
     7). Of at most 100 keys it asks how much memory they take and when they were used. Raises AdminError."""
     slot = int(text) if text.isdecimal() else key_slot(text.encode())
     if slot >= SLOT_COUNT:
         raise AdminError(f"Slots are numbered from 0 to {SLOT_COUNT - 1}")
-    owner = next((member for member in nodes.members if slot in member.slots), None)
+    owner = next((member for member in monitor.members if slot in member.slots), None)
     if owner is None:
         raise AdminError(f"Nobody serves slot {slot}")
     around = range(max(0, slot - _AROUND), min(SLOT_COUNT, slot + _AROUND + 1))
-    client = nodes.client(owner)
+    client = monitor.client(owner)
     try:
         (keys,) = client.call_all([("CLUSTER", "GETKEYSINSLOT", slot, _KEYS_MAX)])
         counts = client.call_all([("CLUSTER", "COUNTKEYSINSLOT", each) for each in around])

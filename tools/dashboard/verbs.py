@@ -49,32 +49,32 @@ def dashboard(
         _serve(port, entry, access, None)
         return
     # The other verbs need not wait for this.
-    from starling.tools.play.begin import playing
+    from starling.tools.play.session import play_session
 
     for number in (signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, signal.default_int_handler)
-    with playing(entry, access) as (first, played):
+    with play_session(entry, access) as (first, played):
         _serve(port, first, access, played)
 
 
 def _serve(port: int, entry: Address, access: Access, play: Play | None) -> None:
     """Until Ctrl-C."""
     from starling.tools.dashboard.feed import Feed
-    from starling.tools.dashboard.picture import Picture
+    from starling.tools.dashboard.page_state import PageState
     from starling.tools.dashboard.server import PageServer
-    from starling.tools.dashboard.slot import look
-    from starling.tools.live.nodes import TIMEOUT_S
+    from starling.tools.dashboard.slot import inspect_slot
+    from starling.tools.live.monitor import TIMEOUT_S
 
-    picture = Picture(entry, lambda address: Client(address, access, timeout_s=TIMEOUT_S), play)
-    server = PageServer(port, Feed(), partial(look, picture.nodes), play)
+    page_state = PageState(entry, lambda address: Client(address, access, timeout_s=TIMEOUT_S), play)
+    server = PageServer(port, Feed(), partial(inspect_slot, page_state.monitor), play)
     threading.Thread(target=server.serve_forever, daemon=True).start()
     try:
         say(f"The cluster is shown at {server.url}")
         while True:
-            picture.nodes.is_resting = not server.feed.readers
+            page_state.monitor.is_idle = not server.feed.readers
             if server.feed.readers:
-                server.feed.publish(picture.parts())
+                server.feed.publish(page_state.parts())
             time.sleep(_PUBLISH_S)
     except KeyboardInterrupt:
         server.shutdown()
-        picture.nodes.end()
+        page_state.monitor.stop()

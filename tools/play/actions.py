@@ -11,16 +11,16 @@ NODE: Argument = {"name": "node", "kind": "node"}
 PRIMARY: Argument = {"name": "node", "kind": "primary"}
 
 
-class Deed(NamedTuple):
+class ActionSpec(NamedTuple):
     """`lines` are those of a scenario, with the arguments' names in braces; `new` is the number that the next
-    node will have. `suits` says of which nodes it can be asked: those that are running, paused or dead."""
+    node will have. `valid_states` says of which nodes it can be asked: those that are running, paused or dead."""
 
     title: str
     hint: str
     arguments: list[Argument]
     lines: tuple[str, ...]
-    suits: frozenset[str] = frozenset()
-    needs_own: bool = False
+    valid_states: frozenset[str] = frozenset()
+    needs_own_cluster: bool = False
     """Only in a cluster that was started to play with."""
 
     def described(self, name: str) -> Action:
@@ -35,50 +35,50 @@ def _number(name: str, title: str, default: int, most: int) -> Argument:
 RUNNING, PAUSED, DEAD = "running", "paused", "dead"
 _ALIVE = frozenset({RUNNING})
 DEEDS = {
-    "kill": Deed(
+    "kill": ActionSpec(
         "Kill", "kill -9: the process ends at once and tells nobody", [NODE], ("kill {node}",), _ALIVE
     ),
-    "pause": Deed(
+    "pause": ActionSpec(
         "Stop", "SIGSTOP: it stands still, as a machine that hangs", [NODE], ("pause {node}",), _ALIVE
     ),
-    "resume": Deed(
+    "resume": ActionSpec(
         "Wake", "SIGCONT: it goes on, and does not know that it slept", [NODE], ("resume {node}",),
         frozenset({PAUSED}),
     ),
-    "restart": Deed(
+    "restart": ActionSpec(
         "Restart", "Kills it if it runs, and starts it with what it has on disk", [NODE], ("restart {node}",),
         frozenset({RUNNING, PAUSED, DEAD}),
     ),
-    "move-slots": Deed(
+    "move-slots": ActionSpec(
         "Move slots", "To the primary with the fewest; clients go on",
         [PRIMARY, _number("count", "slots", 500, SLOT_COUNT)], ("move-slots {count} {node}",), _ALIVE,
     ),
-    "add-replica": Deed(
+    "add-replica": ActionSpec(
         "Add a replica", "An empty node joins and copies this one", [PRIMARY], ("add-node {node}",), _ALIVE,
-        needs_own=True,
+        needs_own_cluster=True,
     ),
-    "add-shard": Deed(
+    "add-shard": ActionSpec(
         "Add a primary", "Two empty nodes join: a primary without slots, and its replica", [],
-        ("add-node", "add-node node {new}"), needs_own=True,
+        ("add-node", "add-node node {new}"), needs_own_cluster=True,
     ),
-    "remove": Deed(
+    "remove": ActionSpec(
         "Remove", "It leaves the cluster; its slots go to others first", [NODE], ("remove-node {node}",),
-        _ALIVE, needs_own=True,
+        _ALIVE, needs_own_cluster=True,
     ),
-    "partition": Deed(
+    "partition": ActionSpec(
         "Cut the network", "These nodes and all others no longer reach each other; clients reach all",
-        [{"name": "nodes", "kind": "nodes", "title": "on one side"}], ("partition {nodes}",), needs_own=True,
+        [{"name": "nodes", "kind": "nodes", "title": "on one side"}], ("partition {nodes}",), needs_own_cluster=True,
     ),
-    "delay": Deed(
+    "delay": ActionSpec(
         "Slow the network down", "What nodes send to each other arrives so much later",
-        [_number("ms", "ms", 50, 10_000)], ("delay {ms}",), needs_own=True,
+        [_number("ms", "ms", 50, 10_000)], ("delay {ms}",), needs_own_cluster=True,
     ),
-    "drop": Deed(
+    "drop": ActionSpec(
         "Lose packets", "This part of what nodes send to each other is lost",
-        [_number("percent", "%", 5, 100)], ("drop {percent}e-2",), needs_own=True,
+        [_number("percent", "%", 5, 100)], ("drop {percent}e-2",), needs_own_cluster=True,
     ),
-    "rebalance": Deed("Spread slots evenly", "Over all primaries; clients go on", [], ("rebalance",)),
-    "heal": Deed(
+    "rebalance": ActionSpec("Spread slots evenly", "Over all primaries; clients go on", [], ("rebalance",)),
+    "heal": ActionSpec(
         "Heal", "Undoes all faults, waits until the cluster is well, and counts what is lost", [], ("heal",)
     ),
 }  # fmt: skip

@@ -48,7 +48,9 @@ class ClusterPlay:
     def __init__(self, cluster: RunningCluster, pages: Sequence[Page]) -> None:
         self._cluster = cluster
         self._is_own = is_own = isinstance(cluster, Cluster)
-        self._deeds = {name: deed for name, deed in DEEDS.items() if is_own or not deed.needs_own}
+        self._deeds = {
+            name: action for name, action in DEEDS.items() if is_own or not action.needs_own_cluster
+        }
         self._pages = {page.name: page for page in pages if is_own}
         self._load = Load(cluster)
         self._player = Player(cluster, self._hear)
@@ -98,7 +100,7 @@ class ClusterPlay:
     def describe(self) -> Description:
         """As the page wants it."""
         return {
-            "actions": [deed.described(name) for name, deed in self._deeds.items()],
+            "actions": [action.described(name) for name, action in self._deeds.items()],
             "scenes": [
                 {"name": page.name, "title": page.title, "captions": [part.caption for part in page.parts]}
                 for page in self._pages.values()
@@ -120,7 +122,7 @@ class ClusterPlay:
             "scene": self._playing(),
             "offers": {
                 show(node.admin.address): [
-                    name for name, deed in self._deeds.items() if _condition(node) in deed.suits
+                    name for name, action in self._deeds.items() if _condition(node) in action.valid_states
                 ]
                 for node in list(self._cluster.nodes)
             },
@@ -166,13 +168,13 @@ class ClusterPlay:
             self._scene = None
             with self._turn("heal", TIMEOUT_S):
                 self._heal()
-        elif deed := self._deeds.get(name):
-            with self._turn(deed.title):
+        elif action := self._deeds.get(name):
+            with self._turn(action.title):
                 words = {
-                    one["name"]: self._word(one, arguments.get(one["name"], "")) for one in deed.arguments
+                    one["name"]: self._word(one, arguments.get(one["name"], "")) for one in action.arguments
                 }
                 words["new"] = str(len(self._cluster.nodes) + 1)
-                for step in read_scenario([line.format(**words) for line in deed.lines]):
+                for step in read_scenario([line.format(**words) for line in action.lines]):
                     self._play_step(step)
         else:
             raise AdminError(f"there is no action '{name}'")

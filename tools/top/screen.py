@@ -18,8 +18,8 @@ from starling.tools.admin.slots import SLOT_COUNT
 from starling.tools.admin.story import Event, Page, sentence
 from starling.tools.admin.topology import Member
 from starling.tools.live import actions
-from starling.tools.live.nodes import Nodes
-from starling.tools.live.rows import Row, rows_of
+from starling.tools.live.monitor import ClusterMonitor
+from starling.tools.live.rows import NodeRow, rows_of
 from starling.tools.top.table import COLUMNS, Column, ordered, short
 
 _REFRESH_S = 0.5
@@ -53,7 +53,7 @@ class Question(ModalScreen[bool]):
 
 
 class Top(App[None]):
-    """Shows what `nodes` knows; it never waits for a node itself."""
+    """Shows what `monitor` knows; it never waits for a node itself."""
 
     ENABLE_COMMAND_PALETTE = False
     CSS = """
@@ -71,9 +71,9 @@ class Top(App[None]):
         Binding("ctrl+c", "quit", show=False, priority=True),
     ]
 
-    def __init__(self, nodes: Nodes) -> None:
+    def __init__(self, monitor: ClusterMonitor) -> None:
         super().__init__()
-        self._cluster = nodes
+        self._cluster = monitor
         self._shown: tuple[list[Event], Size, bool] | None = None
         self._sorted_by = next(column for column in COLUMNS if column.title == "role")
 
@@ -110,7 +110,7 @@ class Top(App[None]):
         self.screen_stack[0].query_one("#summary", Static).update(_summary(self._cluster, rows), layout=False)
         self._show_events()
 
-    def _show_rows(self, rows: list[Row], chosen: str) -> None:
+    def _show_rows(self, rows: list[NodeRow], chosen: str) -> None:
         """Whoever was chosen stays so, wherever it stands now."""
         table = self._table
         if [row.id for row in rows] != [key.value for key in table.rows]:
@@ -128,7 +128,7 @@ class Top(App[None]):
 
     def _show_events(self) -> None:
         pane = self.screen_stack[0].query_one("#events", Static)
-        events, size, has_none = self._cluster.events, pane.content_size, self._cluster.keep_no_events
+        events, size, has_none = self._cluster.events, pane.content_size, self._cluster.events_unsupported
         if self._shown != (shown := (events, size, has_none)):
             self._shown = shown
             text = Text(_NO_EVENTS, "dim") if has_none else _latest(events, size, self._cluster.names)
@@ -156,7 +156,7 @@ class Top(App[None]):
 
     def action_ask(self, name: str) -> None:
         """Asks whether to do it to the chosen node, and does it."""
-        plan: Callable[[Nodes, Member], actions.Action] = getattr(actions, name)
+        plan: Callable[[ClusterMonitor, Member], actions.Action] = getattr(actions, name)
         chosen = self._chosen_id()
         member = next((member for member in self._cluster.members if member.id == chosen), None)
         if member is None:
@@ -181,7 +181,7 @@ class Top(App[None]):
             self.call_from_thread(self.notify, str(error), severity="error", markup=False)
 
 
-def _cell_of(row: Row, column: Column) -> Text:
+def _cell_of(row: NodeRow, column: Column) -> Text:
     text = column.text(row)
     if column.title != "state":
         return _cell(column, text)
@@ -208,9 +208,9 @@ def _latest(events: list[Event], size: Size, names: Mapping[str, str]) -> Text:
     return Text()
 
 
-def _summary(nodes: Nodes, rows: list[Row]) -> Text:
-    fields = nodes.teller.fields
-    if nodes.are_silent:
+def _summary(monitor: ClusterMonitor, rows: list[NodeRow]) -> Text:
+    fields = monitor.reference_node.fields
+    if monitor.all_unreachable:
         return Text("no node answers", _BAD)
     if not fields:
         return Text("asking the nodes ...", "dim")

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import Any, NamedTuple
 
 from starling.tools.admin.client import show
-from starling.tools.live.rows import Row, place_of
+from starling.tools.live.rows import NodeRow, address_sort_key
 
 
 def short(number: int | None, step: int = 1000) -> str:
@@ -25,23 +25,23 @@ class Column(NamedTuple):
     """`order` is what rows are sorted by, the least first."""
 
     title: str
-    text: Callable[[Row], str]
-    order: Callable[[Row], Any]
+    text: Callable[[NodeRow], str]
+    order: Callable[[NodeRow], Any]
     is_number: bool = True
 
 
-def _most_first(name: str) -> Callable[[Row], int]:
+def _most_first(name: str) -> Callable[[NodeRow], int]:
     return lambda row: -1 * (-1 if getattr(row, name) is None else getattr(row, name))
 
 
 COLUMNS = (
-    Column("node", lambda row: show(row.node), lambda row: place_of(row.node), is_number=False),
+    Column("node", lambda row: show(row.node), lambda row: address_sort_key(row.node), is_number=False),
     Column("state", lambda row: row.state, lambda row: row.state == "ok", is_number=False),
     Column(
         "role",
         lambda row: f"replica of {_place(row)}" if row.primary else "primary",
         # Replicas stand below their primary.
-        lambda row: (place_of(row.primary or row.node), row.primary is not None),
+        lambda row: (address_sort_key(row.primary or row.node), row.primary is not None),
         is_number=False,
     ),
     Column("slots", lambda row: "" if row.slots is None else str(row.slots), _most_first("slots")),
@@ -52,7 +52,7 @@ COLUMNS = (
 )
 
 
-def _place(row: Row) -> str:
+def _place(row: NodeRow) -> str:
     """What tells the primary's address from the replica's own."""
     assert row.primary is not None
     (host, port), (own_host, own_port) = row.primary, row.node
@@ -61,6 +61,6 @@ def _place(row: Row) -> str:
     return host if port == own_port else show(row.primary)
 
 
-def ordered(rows: list[Row], column: Column) -> list[Row]:
+def ordered(rows: list[NodeRow], column: Column) -> list[NodeRow]:
     """Sorted by a column, and by address where that is equal."""
-    return sorted(rows, key=lambda row: (column.order(row), place_of(row.node)))
+    return sorted(rows, key=lambda row: (column.order(row), address_sort_key(row.node)))

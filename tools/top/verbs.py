@@ -21,11 +21,13 @@ def top(where: Where, *, access: Access) -> None:
     if not (sys.stdin.isatty() and sys.stdout.isatty()):
         raise AdminError("`top` needs a terminal; `info` and `events` do not")
     # The other verbs need not wait for textual.
-    from starling.tools.live.nodes import TIMEOUT_S, Nodes
+    from starling.tools.live.monitor import TIMEOUT_S, ClusterMonitor
     from starling.tools.top.screen import Top
 
-    nodes = Nodes(parse_address(where), lambda address: Client(address, access, timeout_s=TIMEOUT_S))
-    screen = Top(nodes)
+    monitor = ClusterMonitor(
+        parse_address(where), lambda address: Client(address, access, timeout_s=TIMEOUT_S)
+    )
+    screen = Top(monitor)
     screen.run()
     # Nothing is left to do, and Python cleans up after Textual for longer than a user waits for the prompt.
     sys.stdout.flush()

@@ -74,9 +74,9 @@ class ForkServer:
             raise BrokenPipeError
         return json.loads(reply)
 
-    def start(self, words: Sequence[str], folder: Path, log: Path) -> ForkedNode:
+    def start(self, args: Sequence[str], folder: Path, log: Path) -> ForkedNode:
         """Starts a node in a session of its own, as this command would. Raises BrokenPipeError."""
-        return ForkedNode(self, self.ask([words, str(folder.absolute()), str(log.absolute())]))
+        return ForkedNode(self, self.ask([args, str(folder.absolute()), str(log.absolute())]))
 
     def has_ended(self) -> bool:
         """Whether somebody has killed it."""
@@ -135,12 +135,12 @@ def serve() -> list[str]:
     while line := sys.stdin.readline():
         request = json.loads(line)
         if isinstance(request, list):
-            words, folder, log = request
+            args, folder, log = request
             os.chdir(folder)  # a node is known by its folder, from its first moment
             reply: int | None = os.fork()
             if not reply:
                 _settle(log)
-                return list(words)
+                return list(args)
         else:
             pid, status = os.waitpid(request, os.WNOHANG)
             reply = os.waitstatus_to_exitcode(status) if pid else None
@@ -169,15 +169,15 @@ def main() -> int:
     from starling.tools import cli
 
     gc.freeze()  # the collector would write to all that the copies share
-    words = serve()
-    if not words:
+    args = serve()
+    if not args:
         return 0
     name = getthreadtitle()
-    setproctitle(" ".join(words))
+    setproctitle(" ".join(args))
     setthreadtitle(name)  # `killall python` finds it by this
     # DEBUG RESTART starts it again by these.
-    sys.orig_argv = words
-    sys.argv = [cli.__file__, *words[words.index("node") :]]
+    sys.orig_argv = args
+    sys.argv = [cli.__file__, *args[args.index("node") :]]
     return cli.main()
 
 

@@ -10,7 +10,7 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 
 from starling.tools.admin.client import Access, Address, AdminError, Client
-from starling.tools.admin.form import form, wait_until_content
+from starling.tools.admin.form import form, wait_until_healthy
 from starling.tools.admin.plan import seat
 from starling.tools.up.fork_server import Process
 from starling.tools.up.ports import require_free
@@ -23,7 +23,7 @@ _TIMEOUT_MS_A_NODE = 300
 """The node-timeout of more than 16 nodes: they share this machine's processors, and one that waits for
 its turn is not dead."""
 _LAYOUT = "cluster.json"
-_PATIENCE_S = 60.0
+_TIMEOUT_S = 60.0
 """So long a node may take to answer. A hundred that start on a few processors wait for each other."""
 
 
@@ -64,7 +64,7 @@ class LocalCluster:
     """The nodes of one folder. `command` starts a node; its arguments are redis-server's. A new cluster is
     given the `secret`, if there is one. `login` is what stands behind AUTH, where that is not the nodes'
     requirepass. `asked` are those of the layout's options that were given for this start: they alone count
-    for more than a node's config file. `tell` is for who watches it start."""
+    for more than a node's config file. `report` is for who watches it start."""
 
     def __init__(
         self,
@@ -75,7 +75,7 @@ class LocalCluster:
         secret: str = "",
         login: tuple[str, ...] = (),
         asked: Mapping[str, str] | None = None,
-        tell: Callable[[str], None] | None = None,
+        report: Callable[[str], None] | None = None,
     ) -> None:
         self.folder = folder.resolve()
         self.layout = layout
@@ -83,34 +83,34 @@ class LocalCluster:
         self._command = command
         self.secret = secret
         self._asked = asked or {}
-        self._tell = tell
+        self._report = report
         self.tls = self._tls_of(self.places[0])
-        accesses = [self._access_to(place, login) for place in self.places]
+        accesses = [self._access_to(node_dir, login) for node_dir in self.places]
         self.access = accesses[0]
         self.clients = {
-            (HOST, place.port): Client((HOST, place.port), access, timeout_s=_PATIENCE_S)
-            for place, access in zip(self.places, accesses, strict=True)
+            (HOST, node_dir.port): Client((HOST, node_dir.port), access, timeout_s=_TIMEOUT_S)
+            for node_dir, access in zip(self.places, accesses, strict=True)
         }
         self.processes: dict[int, Process] = {}
 
-    def _setting(self, place: Place, name: str) -> str:
+    def _setting(self, node_dir: Place, name: str) -> str:
         """What the operator has chosen for a node, in whichever way; "" for nothing."""
-        kept = place.saved(name) if place.settles(name) else self.layout.options.get(name, "")
+        kept = node_dir.saved(name) if node_dir.overrides(name) else self.layout.options.get(name, "")
         return self._asked.get(name, kept)
 
-    def _tls_of(self, place: Place) -> TlsFiles | None:
+    def _tls_of(self, node_dir: Place) -> TlsFiles | None:
         """The files that were made for the cluster, unless a node has been given others."""
         if not self.layout.tls:
             return None
         made = tls_files(self.folder)
         return TlsFiles(
-            place.folder / (self._setting(place, "tls-ca-cert-file") or made.authority),
-            place.folder / (self._setting(place, "tls-cert-file") or made.certificate),
-            place.folder / (self._setting(place, "tls-key-file") or made.key),
+            node_dir.folder / (self._setting(node_dir, "tls-ca-cert-file") or made.authority),
+            node_dir.folder / (self._setting(node_dir, "tls-cert-file") or made.certificate),
+            node_dir.folder / (self._setting(node_dir, "tls-key-file") or made.key),
         )
 
-    def _access_to(self, place: Place, login: tuple[str, ...]) -> Access:
-        password, tls = self._setting(place, "requirepass"), self._tls_of(place)
+    def _access_to(self, node_dir: Place, login: tuple[str, ...]) -> Access:
+        password, tls = self._setting(node_dir, "requirepass"), self._tls_of(node_dir)
         return Access(login or ((password,) if password else ()), tls.context() if tls else None)
 
     def up(self, *, timeout_s: float = 60.0) -> None:
@@ -118,94 +118,96 @@ class LocalCluster:
 
         Raises AdminError, and has stopped what it started, when a port is taken or a node does not come up.
         """
-        missing = [place for place in self.places if place.pid() is None]
+        missing = [node_dir for node_dir in self.places if node_dir.pid() is None]
         if not missing:
             raise AdminError(f"the cluster in {self.folder} is running already (port {self.layout.port})")
-        for place in missing:
-            require_free(place.port)
+        for node_dir in missing:
+            require_free(node_dir.port)
         is_new = read_layout(self.folder) is None
-        if self.secret and not is_new and not all(place.has_secret() for place in self.places):
+        if self.secret and not is_new and not all(node_dir.has_secret() for node_dir in self.places):
             raise AdminError(
                 f"the cluster in {self.folder} was made without a secret: give it one by CONFIG SET "
                 "cluster-secret and CONFIG REWRITE on all nodes"
             )
         try:
-            for place in missing:
+            for node_dir in missing:
                 if is_new and self.secret:
                     # Not among the arguments, which every user of this machine can see.
-                    place.configure(f"cluster-secret {self.secret}\n")
-                elif not place.config.exists():
-                    place.configure("")  # CONFIG REWRITE needs a file
-            for place in missing:
-                self.start(place)
-            for place in missing:
-                self.wait_until_serving(place)
+                    node_dir.configure(f"cluster-secret {self.secret}\n")
+                elif not node_dir.config.exists():
+                    node_dir.configure("")  # CONFIG REWRITE needs a file
+            for node_dir in missing:
+                self.start(node_dir)
+            for node_dir in missing:
+                self.wait_until_serving(node_dir)
             self._gather(is_new, timeout_s)
-            for place in missing:
-                if any(place.settles(name) for name in self._asked):
+            for node_dir in missing:
+                if any(node_dir.overrides(name) for name in self._asked):
                     # Else the file would have the last word again at the next start.
-                    self.client(place).call("CONFIG", "REWRITE")
+                    self.client(node_dir).call("CONFIG", "REWRITE")
         except BaseException:
             self._stop(missing)
             if is_new:
                 self._clear_traces()
             raise
 
-    def start(self, place: Place) -> None:
+    def start(self, node_dir: Place) -> None:
         """Starts one node, with its data if it has any."""
-        files = self._tls_of(place)
-        tls = files.options(place.port) if files else {}
+        files = self._tls_of(node_dir)
+        tls = files.options(node_dir.port) if files else {}
         usual = {**self.defaults(), **self.layout.options}
         # What the operator has saved by CONFIG REWRITE, or written there, is not to be undone.
-        unsettled = {name: value for name, value in usual.items() if not place.settles(name)}
-        self.processes[place.port] = start(place, {**tls, **unsettled, **self._asked}, self._command)
+        unsettled = {name: value for name, value in usual.items() if not node_dir.overrides(name)}
+        self.processes[node_dir.port] = start(node_dir, {**tls, **unsettled, **self._asked}, self._command)
 
     def defaults(self) -> dict[str, str]:
         """The options of nodes of which nothing else is said."""
         timeout_ms = max(int(DEFAULTS["cluster-node-timeout"]), _TIMEOUT_MS_A_NODE * len(self.places))
         return {**DEFAULTS, "cluster-node-timeout": str(timeout_ms)}
 
-    def wait_until_serving(self, place: Place, *, timeout_s: float = _PATIENCE_S) -> None:
+    def wait_until_serving(self, node_dir: Place, *, timeout_s: float = _TIMEOUT_S) -> None:
         """Waits for one node that has been started. Raises AdminError."""
-        process = self.processes[place.port]
+        process = self.processes[node_dir.port]
         wait_until_serving(
-            self.client(place),
-            place,
+            self.client(node_dir),
+            node_dir,
             lambda: process.poll() is not None,
             timeout_s=timeout_s,
             advice="(`up` takes the password from --password, --option requirepass=PASSWORD "
             "or REDISCLI_AUTH)",
         )
 
-    def client(self, place: Place) -> Client:
+    def client(self, node_dir: Place) -> Client:
         """The connection to one node."""
-        return self.clients[(HOST, place.port)]
+        return self.clients[(HOST, node_dir.port)]
 
     def _gather(self, is_new: bool, timeout_s: float) -> None:
         if not is_new:
-            wait_until_content(self.clients, timeout_s=timeout_s, tell=self._tell)
+            wait_until_healthy(self.clients, timeout_s=timeout_s, report=self._report)
         else:
             addresses: list[Address] = [(HOST, port) for port in self.layout.ports]
-            form(seat(addresses, self.layout.replicas), self.clients, timeout_s=timeout_s, tell=self._tell)
+            form(
+                seat(addresses, self.layout.replicas), self.clients, timeout_s=timeout_s, report=self._report
+            )
         layout = self.folder / _LAYOUT
         layout.touch(mode=0o600)  # a password may be among the options
         layout.write_text(json.dumps(asdict(self.layout), indent=2) + "\n")
 
     def _clear_traces(self) -> None:
         """A cluster that was never whole has no data; half a membership would only stop the next start."""
-        for place in self.places:
-            for name in ("nodes.conf", "dump.rdb", place.config.name):
-                (place.folder / name).unlink(missing_ok=True)
+        for node_dir in self.places:
+            for name in ("nodes.conf", "dump.rdb", node_dir.config.name):
+                (node_dir.folder / name).unlink(missing_ok=True)
 
     def down(self) -> int:
         """Stops every node that runs and says how many did. Raises AdminError."""
         return self._stop(self.places)
 
     def _stop(self, places: Sequence[Place]) -> int:
-        for place in places:
-            self.client(place).close()
+        for node_dir in places:
+            self.client(node_dir).close()
         stopped = stop(places)
-        for place in places:
-            if place.port in self.processes:
-                self.processes[place.port].wait()
+        for node_dir in places:
+            if node_dir.port in self.processes:
+                self.processes[node_dir.port].wait()
         return len(stopped)

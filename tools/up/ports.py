@@ -15,8 +15,8 @@ from starling.tools.admin.client import AdminError
 BUS_OFFSET = 10000
 LAST = 65535 - BUS_OFFSET
 FIRST = 11_000
-SHARE = 600
-SHARES = 16
+BLOCK_SIZE = 600
+BLOCK_COUNT = 16
 
 _start: int | None = None
 _next = 0
@@ -44,12 +44,12 @@ def free_port(count: int = 1) -> int:
     until they are used. None is given twice before all of a share were.
     """
     global _start, _next
-    if count > SHARE:
-        raise AdminError(f"{count} nodes are too many: there are ports for {SHARE}")
+    if count > BLOCK_SIZE:
+        raise AdminError(f"{count} nodes are too many: there are ports for {BLOCK_SIZE}")
     if _start is None:
-        _start, _next = FIRST + _claimed() * SHARE, random.randrange(SHARE)
-    for _ in range(SHARE):
-        if _next + count > SHARE:
+        _start, _next = FIRST + _claimed() * BLOCK_SIZE, random.randrange(BLOCK_SIZE)
+    for _ in range(BLOCK_SIZE):
+        if _next + count > BLOCK_SIZE:
             _next = 0
         first = _start + _next
         try:
@@ -67,7 +67,7 @@ def _claimed() -> int:
     """A share that is this process's until it ends, with which the lock goes. Another's server at the port of
     a node that is down for a moment would answer its clients in its place, and be told what they take for
     kept."""
-    for share in range(SHARES):
+    for share in range(BLOCK_COUNT):
         path = Path(tempfile.gettempdir()) / f"starling-ports-{share}.lock"
         with contextlib.suppress(OSError):
             lock = os.open(path, os.O_CREAT | os.O_WRONLY, 0o600)
@@ -77,4 +77,4 @@ def _claimed() -> int:
                 os.close(lock)
                 continue
             return share
-    raise AdminError(f"{SHARES} processes have all the ports")
+    raise AdminError(f"{BLOCK_COUNT} processes have all the ports")

@@ -65,12 +65,12 @@ class Place:
     def saved(self, directive: str) -> str:
         """The first word of what the config file says last of a directive; "" where it says nothing."""
         for line in reversed(self._config_lines()):
-            words = split_words(line.encode()) or []
-            if len(words) > 1 and words[0].lower() == directive.encode():
-                return words[1].decode(errors="replace")
+            args = split_words(line.encode()) or []
+            if len(args) > 1 and args[0].lower() == directive.encode():
+                return args[1].decode(errors="replace")
         return ""
 
-    def settles(self, directive: str) -> bool:
+    def overrides(self, directive: str) -> bool:
         """Whether the config file says what this one is. CONFIG REWRITE leaves out what has Redis's default:
         after it a directive without a line is settled as well."""
         beginnings = (_REWRITE_MARK.lower(), f"{directive.lower()} ")
@@ -106,19 +106,19 @@ def _is_ours(pid: int, folder: Path) -> bool:
     return True
 
 
-def start(place: Place, options: Mapping[str, str], command: Sequence[str] = NODE_COMMAND) -> Process:
+def start(node_dir: Place, options: Mapping[str, str], command: Sequence[str] = NODE_COMMAND) -> Process:
     """Starts a node in its folder and writes the pidfile. It outlives us and does not hear our Ctrl-C."""
-    place.folder.mkdir(parents=True, exist_ok=True)
-    words = [*command, *([str(place.config)] if place.config.exists() else [])]
-    words += ["--port", str(place.port), "--dir", str(place.folder), "--cluster-enabled", "yes"]
+    node_dir.folder.mkdir(parents=True, exist_ok=True)
+    args = [*command, *([str(node_dir.config)] if node_dir.config.exists() else [])]
+    args += ["--port", str(node_dir.port), "--dir", str(node_dir.folder), "--cluster-enabled", "yes"]
     for name, value in options.items():
-        words += [f"--{name}", *value.split(" ")]
+        args += [f"--{name}", *value.split(" ")]
     with _signals_waiting():
         if _can_fork(command):
-            process: Process = _fork_server_now().start(words, place.folder, place.log)
+            process: Process = _fork_server_now().start(args, node_dir.folder, node_dir.log)
         else:
-            process = _execute(words, place)
-        place.pidfile.write_text(f"{process.pid}\n")
+            process = _execute(args, node_dir)
+        node_dir.pidfile.write_text(f"{process.pid}\n")
     return process
 
 
@@ -149,11 +149,11 @@ def _can_fork(command: Sequence[str]) -> bool:
     return CAN_FORK and tuple(command) == NODE_COMMAND
 
 
-def _execute(words: Sequence[str], place: Place) -> Process:
-    with place.log.open("ab") as log:
+def _execute(args: Sequence[str], node_dir: Place) -> Process:
+    with node_dir.log.open("ab") as log:
         return subprocess.Popen(
-            words,
-            cwd=place.folder,
+            args,
+            cwd=node_dir.folder,
             stdin=subprocess.DEVNULL,
             stdout=log,
             stderr=log,
@@ -183,14 +183,19 @@ def environment() -> dict[str, str]:
 
 
 def wait_until_serving(
-    client: Client, place: Place, has_ended: Callable[[], bool], *, timeout_s: float = 30.0, advice: str = ""
+    client: Client,
+    node_dir: Place,
+    has_ended: Callable[[], bool],
+    *,
+    timeout_s: float = 30.0,
+    advice: str = "",
 ) -> None:
     """Waits until a node answers PING. Raises AdminError with its last log line when it ended instead, and
     when it does not let us in: then with `advice`, on how it would."""
 
     def missing() -> str:
         if has_ended():
-            raise AdminError(f"the node at port {place.port} did not start: {last_lines(place.log)}")
+            raise AdminError(f"the node at port {node_dir.port} did not start: {last_lines(node_dir.log)}")
         try:
             client.call("PING")
         except ServerError as error:
@@ -201,7 +206,7 @@ def wait_until_serving(
             return str(error)
         return ""
 
-    wait_until(f"the node at port {place.port} to answer", missing, timeout_s)
+    wait_until(f"the node at port {node_dir.port} to answer", missing, timeout_s)
 
 
 def last_lines(log: Path) -> str:
@@ -217,18 +222,20 @@ def stop(places: Sequence[Place], timeout_s: float = STOP_TIMEOUT_S) -> list[Pla
     """Ends the nodes with SIGTERM, all at once, and waits; returns those that ran. Raises AdminError for one
     that stays.
     """
-    running = [(place, pid) for place in places if (pid := place.pid()) is not None]
+    running = [(node_dir, pid) for node_dir in places if (pid := node_dir.pid()) is not None]
     for _, pid in running:
         os.kill(pid, signal.SIGTERM)
     deadline_s = time.monotonic() + timeout_s
-    for place, pid in running:
-        while place.pid() == pid:
+    for node_dir, pid in running:
+        while node_dir.pid() == pid:
             if time.monotonic() > deadline_s:
-                raise AdminError(f"the node at port {place.port} (pid {pid}) does not stop; see {place.log}")
+                raise AdminError(
+                    f"the node at port {node_dir.port} (pid {pid}) does not stop; see {node_dir.log}"
+                )
             _reap(pid)
             time.sleep(0.02)
-        place.pidfile.unlink(missing_ok=True)
-    return [place for place, _ in running]
+        node_dir.pidfile.unlink(missing_ok=True)
+    return [node_dir for node_dir, _ in running]
 
 
 def _reap(pid: int) -> None:

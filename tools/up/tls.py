@@ -40,7 +40,7 @@ class TlsFiles:
     def words(self) -> list[str]:
         """The options by which redis-cli and `starling` connect."""
         files = {"--cacert": self.authority, "--cert": self.certificate, "--key": self.key}
-        return ["--tls", *(word for option, path in files.items() for word in (option, str(path)))]
+        return ["--tls", *(arg for option, path in files.items() for arg in (option, str(path)))]
 
 
 def tls_files(cluster: Path) -> TlsFiles:

@@ -27,7 +27,7 @@ app = typer.Typer()
 
 _PORT, _PRIMARIES, _REPLICAS = 7000, 3, 1
 _WATCH_S = 0.5
-_PATIENCE_S = 30.0
+_TIMEOUT_S = 30.0
 
 Folder = Annotated[Path, typer.Option("--dir", help="Where the nodes keep their files.")]
 
@@ -62,7 +62,7 @@ def up(
     layout = _layout(folder, primaries, replicas, port, asked, tls=tls)
     login = login_of(user, password) if user or password or "requirepass" not in layout.options else ()
     cluster = LocalCluster(
-        folder, layout, secret=new_secret() if secret else "", login=login, asked=asked, tell=say
+        folder, layout, secret=new_secret() if secret else "", login=login, asked=asked, report=say
     )
     # Nodes that went on before they are a cluster would be unknown to `down`.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
@@ -127,11 +127,11 @@ def _layout(
 
 def _show(cluster: LocalCluster, took_s: float) -> None:
     table = Table("node", "role", "slots", "id", "pid")
-    for place, members in _views(cluster):
+    for node_dir, members in _views(cluster):
         me, by_id = members[0], {member.id: member for member in members}
         primary = by_id.get(me.primary_id or "")
         role = f"replica of {show(primary.address)}" if primary else "primary"
-        table.add_row(f"{HOST}:{place.port}", role, show_ranges(me.slots), me.id[:8], str(place.pid()))
+        table.add_row(f"{HOST}:{node_dir.port}", role, show_ranges(me.slots), me.id[:8], str(node_dir.pid()))
     out.print(table)
     say(f"cluster_state:ok, {len(cluster.places)} nodes, ready after {took_s:.1f} s")
     words = ["redis-cli", "-c", "-p", str(cluster.layout.port), *(cluster.tls.words() if cluster.tls else [])]
@@ -143,10 +143,12 @@ def _views(cluster: LocalCluster) -> list[tuple[Place, list[Member]]]:
     found: dict[Place, list[Member]] = {}
 
     def missing() -> str:
-        found.update((place, view(cluster.client(place))) for place in cluster.places if place not in found)
+        found.update(
+            (node_dir, view(cluster.client(node_dir))) for node_dir in cluster.places if node_dir not in found
+        )
         return ""
 
-    wait_until("the nodes to tell who they are", missing, _PATIENCE_S)
+    wait_until("the nodes to tell who they are", missing, _TIMEOUT_S)
     return [*found.items()]
 
 

@@ -1,11 +1,11 @@
 from __future__ import annotations
 
 from starling.tools.admin.check import check
-from tests.tools.admin.flock import three, with_replicas
+from tests.tools.admin.fake_cluster import three_primaries, with_replicas
 
 
 def test_a_sound_cluster() -> None:
-    health = check(three().cluster(1))
+    health = check(three_primaries().cluster(1))
     assert health.is_sound
     assert health.lines() == [
         "[OK] All nodes agree about slots configuration.",
@@ -14,25 +14,25 @@ def test_a_sound_cluster() -> None:
 
 
 def test_a_slot_without_owner() -> None:
-    flock = three()
-    flock.nodes[2].slots.discard(6000)
-    health = check(flock.cluster(1))
+    fake = three_primaries()
+    fake.nodes[2].slots.discard(6000)
+    health = check(fake.cluster(1))
     assert not health.is_sound
     assert "[ERR] Not all 16384 slots are covered by nodes: [6000]." in health.lines()
 
 
 def test_an_open_slot() -> None:
-    flock = three()
-    flock.nodes[1].migrating[5] = flock.nodes[2].id
-    flock.nodes[2].importing[5] = flock.nodes[1].id
-    health = check(flock.cluster(1))
+    fake = three_primaries()
+    fake.nodes[1].migrating[5] = fake.nodes[2].id
+    fake.nodes[2].importing[5] = fake.nodes[1].id
+    health = check(fake.cluster(1))
     assert not health.is_sound
     assert "[WARNING] The following slots are open: 5." in health.lines()
     assert len(health.open_slots[5]) == 2
 
 
 def test_disagreement() -> None:
-    cluster = three().cluster(1)
+    cluster = three_primaries().cluster(1)
     cluster.views[cluster.members[0].id][1].slots.discard(6000)
     health = check(cluster)
     assert not health.agreed
@@ -40,24 +40,24 @@ def test_disagreement() -> None:
 
 
 def test_a_node_that_has_failed_is_named_though_the_cluster_is_sound() -> None:
-    flock = with_replicas()
-    flock.nodes[4].is_down = True
-    flock.nodes[4].flags.add("fail")
-    health = check(flock.cluster(1))
+    fake = with_replicas()
+    fake.nodes[4].is_down = True
+    fake.nodes[4].flags.add("fail")
+    health = check(fake.cluster(1))
     assert health.is_sound
     assert "[WARNING] 127.0.0.1:4 is marked fail" in "\n".join(health.lines())
 
 
 def test_a_node_that_loads_its_data_is_asked_another_time() -> None:
-    flock = three()
-    flock.fail_once[(3, "CLUSTER NODES")] = "LOADING Redis is loading the dataset in memory"
-    health = check(flock.cluster(1))
+    fake = three_primaries()
+    fake.fail_once[(3, "CLUSTER NODES")] = "LOADING Redis is loading the dataset in memory"
+    health = check(fake.cluster(1))
     assert "[WARNING] 127.0.0.1:3 loads its data" in health.lines()
 
 
 def test_a_silent_node() -> None:
-    flock = three()
-    flock.nodes[3].is_down = True
-    health = check(flock.cluster(1))
+    fake = three_primaries()
+    fake.nodes[3].is_down = True
+    health = check(fake.cluster(1))
     assert not health.is_sound
     assert any("Connection refused" in line for line in health.lines())

@@ -19,12 +19,12 @@ def test_a_repair_goes_with_no_other_work_and_moves_go_with_each_other(
     source, target, _ = starling_cluster.primaries()
     fix = ["fix", show(source.admin.address)]
     with closing(topology.Cluster(target.admin.address)) as others:
-        with exclusion.undisturbed(others, "repair"):
+        with exclusion.exclusive_operation(others, "repair"):
             assert main(fix) == 1
             with pytest.raises(AdminError, match="a repair of slots is under way"):
                 starling_cluster.move_slots(1, source, target)
         assert main(fix) == 0
-        with exclusion.undisturbed(others, "move"):
+        with exclusion.exclusive_operation(others, "move"):
             assert main(fix) == 1
             assert "a move of slots is under way" in capsys.readouterr().err
             starling_cluster.move_slots(1, source, target)

@@ -9,67 +9,67 @@ import pytest
 from starling.tools.admin.check import check
 from starling.tools.admin.move import MoveError, count_keys, move_slots
 from starling.tools.admin.plan import Move
-from tests.tools.admin.flock import HOST, Counted, Flock, three, with_replicas
+from tests.tools.admin.fake_cluster import HOST, CountingProgress, FakeCluster, three_primaries, with_replicas
 
 
-def moves(flock: Flock, *slots: int) -> list[Move]:
-    return [Move(slot, flock.nodes[1].id, flock.nodes[2].id) for slot in slots]
+def moves(fake: FakeCluster, *slots: int) -> list[Move]:
+    return [Move(slot, fake.nodes[1].id, fake.nodes[2].id) for slot in slots]
 
 
 def test_keys_and_slots_arrive() -> None:
-    flock, progress = three(), Counted()
-    cluster = flock.cluster(1)
-    assert count_keys(cluster, moves(flock, 0, 1, 100)) == 10
-    move_slots(cluster, moves(flock, 0, 1, 100), progress, batch=2)
-    assert {0, 1, 100} <= flock.nodes[2].slots
-    assert not {0, 1, 100} & flock.nodes[1].slots
-    assert len(flock.keys(2)) == 10
-    assert len(flock.keys(1)) == 5
+    fake, progress = three_primaries(), CountingProgress()
+    cluster = fake.cluster(1)
+    assert count_keys(cluster, moves(fake, 0, 1, 100)) == 10
+    move_slots(cluster, moves(fake, 0, 1, 100), progress, batch=2)
+    assert {0, 1, 100} <= fake.nodes[2].slots
+    assert not {0, 1, 100} & fake.nodes[1].slots
+    assert len(fake.keys(2)) == 10
+    assert len(fake.keys(1)) == 5
     assert (progress.keys, progress.slots) == (10, 3)
-    assert not flock.nodes[1].migrating
-    assert not flock.nodes[2].importing
+    assert not fake.nodes[1].migrating
+    assert not fake.nodes[2].importing
 
 
 def test_the_target_opens_first_and_learns_of_its_ownership_first() -> None:
-    flock = three()
-    move_slots(flock.cluster(1), moves(flock, 0), Counted())
-    assert flock.sent("CLUSTER SETSLOT") == [2, 1, 2, 1, 3]
-    assert flock.sent("CLUSTER SETSLOT 0 NODE") == [2, 1, 3]
+    fake = three_primaries()
+    move_slots(fake.cluster(1), moves(fake, 0), CountingProgress())
+    assert fake.sent("CLUSTER SETSLOT") == [2, 1, 2, 1, 3]
+    assert fake.sent("CLUSTER SETSLOT 0 NODE") == [2, 1, 3]
 
 
 def test_a_primary_without_slots_gets_the_first_one_alone() -> None:
-    flock = three()
-    flock.nodes[2].slots.clear()
-    move_slots(flock.cluster(1), moves(flock, 0, 1, 2), Counted())
-    orders = [line.split()[2:4] for port, line in flock.log if port == 2 and "CLUSTER SETSLOT" in line]
+    fake = three_primaries()
+    fake.nodes[2].slots.clear()
+    move_slots(fake.cluster(1), moves(fake, 0, 1, 2), CountingProgress())
+    orders = [line.split()[2:4] for port, line in fake.log if port == 2 and "CLUSTER SETSLOT" in line]
     assert orders == [[slot, way] for slots in ("0", "12") for way in ("IMPORTING", "NODE") for slot in slots]
 
 
 def test_a_different_copy_at_the_target_is_kept_and_an_identical_one_is_no_obstacle() -> None:
-    flock = three()
-    flock.nodes[2].keys = {0: {b"0:1": b"other"}, 1: {b"1:1": b"v"}}
+    fake = three_primaries()
+    fake.nodes[2].keys = {0: {b"0:1": b"other"}, 1: {b"1:1": b"v"}}
     with pytest.raises(MoveError, match=r"slots \[0\] stopped .* '0:1' \(slot 0.* 1 of 2 slots have moved"):
-        move_slots(flock.cluster(1), moves(flock, 0, 1), Counted())
-    assert flock.nodes[1].keys[0] == {b"0:1": b"v"}
-    assert flock.nodes[2].keys[0][b"0:1"] == b"other"
-    assert 1 in flock.nodes[2].slots
+        move_slots(fake.cluster(1), moves(fake, 0, 1), CountingProgress())
+    assert fake.nodes[1].keys[0] == {b"0:1": b"v"}
+    assert fake.nodes[2].keys[0][b"0:1"] == b"other"
+    assert 1 in fake.nodes[2].slots
 
 
 @pytest.mark.parametrize("fails_over", [False, True])
 def test_the_leftover_of_our_own_migrate_is_replaced_unless_the_source_has_changed(fails_over):
-    flock = with_replicas()
-    flock.fail_once[(1, "MIGRATE")] = "IOERR error or timeout reading to target instance"
+    fake = with_replicas()
+    fake.fail_once[(1, "MIGRATE")] = "IOERR error or timeout reading to target instance"
 
     def store_a_copy(port, line):
-        if line.startswith("MIGRATE") and flock.fail_once:
-            flock.nodes[2].keys = {0: {b"0:1": b"old"}}
-        elif fails_over and not flock.fail_once and not flock.nodes[1].is_down:
-            flock.fail_over(1, keeps_marks=False)
+        if line.startswith("MIGRATE") and fake.fail_once:
+            fake.nodes[2].keys = {0: {b"0:1": b"old"}}
+        elif fails_over and not fake.fail_once and not fake.nodes[1].is_down:
+            fake.fail_over(1, keeps_marks=False)
 
-    flock.before = store_a_copy
+    fake.before = store_a_copy
     with pytest.raises(MoveError, match="two different copies") if fails_over else nullcontext():
-        move_slots(flock.cluster(1), moves(flock, 0), Counted())
-    assert flock.nodes[2].keys[0][b"0:1"] == (b"old" if fails_over else b"v")
+        move_slots(fake.cluster(1), moves(fake, 0), CountingProgress())
+    assert fake.nodes[2].keys[0][b"0:1"] == (b"old" if fails_over else b"v")
 
 
 @pytest.mark.usefixtures("no_pauses")
@@ -77,124 +77,124 @@ def test_the_leftover_of_our_own_migrate_is_replaced_unless_the_source_has_chang
 @pytest.mark.parametrize("victim", [1, 2])
 def test_a_failover_before_any_step_is_ridden_out(victim, keeps_marks):
     calm = with_replicas()
-    move_slots(calm.cluster(1), moves(calm, 0, 1), Counted())
+    move_slots(calm.cluster(1), moves(calm, 0, 1), CountingProgress())
     for at in [at for at, (_, line) in enumerate(calm.log) if re.search("SETSLOT|MIGRATE|GETKEYS", line)]:
-        flock = with_replicas()
-        flock.before = lambda *_, at=at, flock=flock: (
-            len(flock.log) == at + 1 and flock.fail_over(victim, keeps_marks=keeps_marks)
+        fake = with_replicas()
+        fake.before = lambda *_, at=at, fake=fake: (
+            len(fake.log) == at + 1 and fake.fail_over(victim, keeps_marks=keeps_marks)
         )
-        move_slots(flock.cluster(1), moves(flock, 0, 1), Counted())
-        target = flock.nodes[5 if victim == 2 else 2]
+        move_slots(fake.cluster(1), moves(fake, 0, 1), CountingProgress())
+        target = fake.nodes[5 if victim == 2 else 2]
         assert {0, 1} <= target.slots
-        assert len(flock.keys(target.port)) == 10
-        assert check(flock.cluster(3)).is_sound
+        assert len(fake.keys(target.port)) == 10
+        assert check(fake.cluster(3)).is_sound
 
 
 @pytest.mark.usefixtures("no_retries")
 def test_a_source_that_is_empty_because_it_restarted_does_not_hand_over():
-    flock = three()
-    flock.nodes[1].keys, flock.nodes[1].state = {}, "fail"
+    fake = three_primaries()
+    fake.nodes[1].keys, fake.nodes[1].state = {}, "fail"
     with pytest.raises(MoveError, match="reports that the cluster is down"):
-        move_slots(flock.cluster(1), moves(flock, 0), Counted())
-    assert not flock.sent("CLUSTER SETSLOT 0 NODE")
+        move_slots(fake.cluster(1), moves(fake, 0), CountingProgress())
+    assert not fake.sent("CLUSTER SETSLOT 0 NODE")
 
 
 def test_a_refused_setslot_does_not_close_slots_that_clients_already_use():
-    flock = three()
+    fake = three_primaries()
 
     def rival(port, line):
         if "1 MIGRATING" in line:
-            flock.nodes[1].migrating[1] = flock.nodes[3].id
-            flock.serving(0, b"new")[b"new"] = b"v"
+            fake.nodes[1].migrating[1] = fake.nodes[3].id
+            fake.serving(0, b"new")[b"new"] = b"v"
 
-    flock.before = rival
+    fake.before = rival
     with pytest.raises(MoveError, match=r"Hash slot 1 is already migrating .* 1 of 2 have moved"):
-        move_slots(flock.cluster(1), moves(flock, 0, 1), Counted())
-    assert b"new" in flock.serving(0, b"new")
-    assert not flock.nodes[2].importing
+        move_slots(fake.cluster(1), moves(fake, 0, 1), CountingProgress())
+    assert b"new" in fake.serving(0, b"new")
+    assert not fake.nodes[2].importing
 
 
 def test_keys_of_all_databases_move():
-    flock = three()
-    flock.nodes[1].other_databases = {1: {0: {b"a": b"1"}}, 3: {0: {b"a": b"3"}, 100: {b"b": b"3"}}}
-    expected = deepcopy(flock.nodes[1].other_databases)
-    assert count_keys(flock.cluster(1), moves(flock, 0, 100)) == 8
-    move_slots(flock.cluster(1), moves(flock, 0, 100), Counted())
-    assert flock.nodes[2].other_databases == expected
-    assert not any(flock.selected.values())
+    fake = three_primaries()
+    fake.nodes[1].other_databases = {1: {0: {b"a": b"1"}}, 3: {0: {b"a": b"3"}, 100: {b"b": b"3"}}}
+    expected = deepcopy(fake.nodes[1].other_databases)
+    assert count_keys(fake.cluster(1), moves(fake, 0, 100)) == 8
+    move_slots(fake.cluster(1), moves(fake, 0, 100), CountingProgress())
+    assert fake.nodes[2].other_databases == expected
+    assert not any(fake.selected.values())
 
 
 def test_another_primary_that_fails_does_not_stop_the_move() -> None:
-    flock = three()
-    cluster = flock.cluster(1)
-    flock.nodes[3].is_down = True
-    move_slots(cluster, moves(flock, 0), Counted())
-    assert 0 in flock.nodes[2].slots
+    fake = three_primaries()
+    cluster = fake.cluster(1)
+    fake.nodes[3].is_down = True
+    move_slots(cluster, moves(fake, 0), CountingProgress())
+    assert 0 in fake.nodes[2].slots
 
 
 @pytest.mark.usefixtures("no_retries")
 def test_a_failure_names_the_slot_and_the_way_on() -> None:
-    flock = three()
-    flock.before = lambda _, line: line.startswith("MIGRATE") and setattr(flock.nodes[2], "is_down", True)
+    fake = three_primaries()
+    fake.before = lambda _, line: line.startswith("MIGRATE") and setattr(fake.nodes[2], "is_down", True)
     with pytest.raises(
         MoveError,
         match=r"slots \[1-2\] stopped .* gave up .* IOERR .* 0 of 2 slots .*starling fix 127\.0\.0\.1:1",
     ):
-        move_slots(flock.cluster(1), moves(flock, 1, 2), Counted())
-    assert flock.nodes[1].migrating
+        move_slots(fake.cluster(1), moves(fake, 1, 2), CountingProgress())
+    assert fake.nodes[1].migrating
 
 
 def test_the_source_is_told_where_the_target_is_as_it_knows_it() -> None:
     """By localhost, as we may have been told, it would mean itself."""
-    flock = three()
-    cluster = flock.cluster(1)
-    cluster.find(flock.nodes[2].id).address = ("localhost", 2)
-    move_slots(cluster, moves(flock, 0), Counted())
-    assert any(f"MIGRATE {HOST} 2 " in line for _, line in flock.log)
+    fake = three_primaries()
+    cluster = fake.cluster(1)
+    cluster.find(fake.nodes[2].id).address = ("localhost", 2)
+    move_slots(cluster, moves(fake, 0), CountingProgress())
+    assert any(f"MIGRATE {HOST} 2 " in line for _, line in fake.log)
 
 
 def test_slots_that_somebody_else_moves_are_left_alone() -> None:
-    flock = three()
-    flock.nodes[1].migrating[2] = flock.nodes[3].id
+    fake = three_primaries()
+    fake.nodes[1].migrating[2] = fake.nodes[3].id
     with pytest.raises(MoveError, match=r"Hash slot 2 is already migrating .* 0 of 3 have moved"):
-        move_slots(flock.cluster(1), moves(flock, 1, 2, 3), Counted())
-    assert flock.nodes[1].migrating == {2: flock.nodes[3].id}
-    assert not flock.nodes[2].importing
+        move_slots(fake.cluster(1), moves(fake, 1, 2, 3), CountingProgress())
+    assert fake.nodes[1].migrating == {2: fake.nodes[3].id}
+    assert not fake.nodes[2].importing
 
 
 def test_a_replica_that_falls_behind_for_a_moment_does_not_end_the_move() -> None:
-    flock = three()
-    flock.fail_once[(1, "MIGRATE")] = "ERR Target instance replied with error: NOREPLICAS Not enough good ..."
-    move_slots(flock.cluster(1), moves(flock, 0, 1), Counted())
-    assert {0, 1} <= flock.nodes[2].slots
-    assert len(flock.keys(2)) == 10
+    fake = three_primaries()
+    fake.fail_once[(1, "MIGRATE")] = "ERR Target instance replied with error: NOREPLICAS Not enough good ..."
+    move_slots(fake.cluster(1), moves(fake, 0, 1), CountingProgress())
+    assert {0, 1} <= fake.nodes[2].slots
+    assert len(fake.keys(2)) == 10
 
 
 def test_a_source_that_loads_its_data_is_asked_again() -> None:
-    flock, progress = three(), Counted()
-    cluster = flock.cluster(1)
-    flock.fail_once[(1, "MIGRATE")] = "LOADING Redis is loading the dataset in memory"
-    move_slots(cluster, moves(flock, 0), progress)
-    assert 0 in flock.nodes[2].slots
-    assert progress.keys == len(flock.keys(2)) == 5
+    fake, progress = three_primaries(), CountingProgress()
+    cluster = fake.cluster(1)
+    fake.fail_once[(1, "MIGRATE")] = "LOADING Redis is loading the dataset in memory"
+    move_slots(cluster, moves(fake, 0), progress)
+    assert 0 in fake.nodes[2].slots
+    assert progress.keys == len(fake.keys(2)) == 5
 
 
 def test_a_key_that_came_late_is_moved_before_the_source_lets_go() -> None:
-    flock = three()
-    flock.fail_once[(1, "CLUSTER SETSLOT 0 NODE")] = "ERR Can't assign hashslot 0 ... while I still hold keys"
-    move_slots(flock.cluster(1), moves(flock, 0), Counted())
-    assert flock.sent("CLUSTER SETSLOT 0 NODE") == [2, 1, 2, 1, 3]
+    fake = three_primaries()
+    fake.fail_once[(1, "CLUSTER SETSLOT 0 NODE")] = "ERR Can't assign hashslot 0 ... while I still hold keys"
+    move_slots(fake.cluster(1), moves(fake, 0), CountingProgress())
+    assert fake.sent("CLUSTER SETSLOT 0 NODE") == [2, 1, 2, 1, 3]
 
 
 def test_a_former_replica_that_is_a_primary_without_slots_is_no_successor():
-    flock = with_replicas()
-    flock.fail_once[(1, "MIGRATE")] = "IOERR error or timeout reading to target instance"
+    fake = with_replicas()
+    fake.fail_once[(1, "MIGRATE")] = "IOERR error or timeout reading to target instance"
 
     def detach(port, line):
         if line.startswith("MIGRATE"):
-            flock.nodes[5].primary_id, flock.nodes[5].epoch = None, 99
+            fake.nodes[5].primary_id, fake.nodes[5].epoch = None, 99
 
-    flock.before = detach
-    move_slots(flock.cluster(1), moves(flock, 0), Counted())
-    assert len(flock.nodes[2].keys[0]) == 5
-    assert not flock.nodes[5].importing
+    fake.before = detach
+    move_slots(fake.cluster(1), moves(fake, 0), CountingProgress())
+    assert len(fake.nodes[2].keys[0]) == 5
+    assert not fake.nodes[5].importing

@@ -59,21 +59,25 @@ def test_a_balance_needs_a_weight() -> None:
 
 
 def test_seats_of_one_host() -> None:
-    seats = seat([("h", port) for port in range(6)], replicas=1)
-    assert [one.slots for one in seats[:3]] == [(0, 5460), (5461, 10922), (10923, 16383)]
-    assert [one.primary for one in seats[3:]] == [("h", 0), ("h", 1), ("h", 2)]
+    assignments = seat([("h", port) for port in range(6)], replicas=1)
+    assert [one.slots for one in assignments[:3]] == [(0, 5460), (5461, 10922), (10923, 16383)]
+    assert [one.primary for one in assignments[3:]] == [("h", 0), ("h", 1), ("h", 2)]
 
 
 def test_a_replica_sits_on_another_host() -> None:
-    seats = seat([(host, port) for host in "abc" for port in (1, 2)], replicas=1)
-    primaries = [one.address for one in seats if one.slots]
+    assignments = seat([(host, port) for host in "abc" for port in (1, 2)], replicas=1)
+    primaries = [one.address for one in assignments if one.slots]
     assert sorted(host for host, _ in primaries) == ["a", "b", "c"]
-    assert all(one.primary and one.primary[0] != one.address[0] for one in seats if not one.slots)
+    assert all(one.primary and one.primary[0] != one.address[0] for one in assignments if not one.slots)
 
 
 def test_spare_nodes_become_further_replicas() -> None:
-    seats = seat([("h", port) for port in range(7)], replicas=1)
-    assert Counter(one.primary for one in seats if one.primary) == {("h", 0): 2, ("h", 1): 1, ("h", 2): 1}
+    assignments = seat([("h", port) for port in range(7)], replicas=1)
+    assert Counter(one.primary for one in assignments if one.primary) == {
+        ("h", 0): 2,
+        ("h", 1): 1,
+        ("h", 2): 1,
+    }
 
 
 @pytest.mark.parametrize(("count", "replicas"), [(2, 0), (5, 1)])

@@ -4,18 +4,18 @@ from typing import Any
 
 import pytest
 
-from starling.tools.admin.story import WIDTH, Event, Page, Sighting, Story, read_sighting, sentence
+from starling.tools.admin.story import WIDTH, Event, Page, Sighting, Story, parse_observation, sentence
 
 NAMES = {letter * 40: f"10.0.0.{number}:7000" for number, letter in enumerate("abcdef", 1)}
 
 
 def saw(
-    seer: str, time_ms: int, event: str, node: str = "", *, slots: range = range(0), **more: Any
+    observer: str, time_ms: int, event: str, node: str = "", *, slots: range = range(0), **more: Any
 ) -> Sighting:
     fields = {"time": time_ms, "epoch": 7, "event": event, **more}
     if node:
         fields["node"] = node * 40
-    return Sighting(seer * 40, 1, fields, frozenset(slots))
+    return Sighting(observer * 40, 1, fields, frozenset(slots))
 
 
 def brief(events: list[Event]) -> list[tuple[int, str, str]]:
@@ -27,7 +27,7 @@ def brief(events: list[Event]) -> list[tuple[int, str, str]]:
 
 def test_a_reply_is_read() -> None:
     reply = [b"id", 5, b"time", 9, b"event", b"slots", b"slots", [0, 1, 3, 3], b"voters", [b"x"]]
-    assert read_sighting("a", reply) == Sighting(
+    assert parse_observation("a", reply) == Sighting(
         "a", 5, {"time": 9, "event": "slots", "voters": ["x"]}, frozenset({0, 1, 3})
     )
 

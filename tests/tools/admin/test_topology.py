@@ -6,7 +6,7 @@ import pytest
 
 from starling.tools.admin.client import AdminError
 from starling.tools.admin.topology import parse_nodes
-from tests.tools.admin.flock import HOST, FlockCluster, three
+from tests.tools.admin.fake_cluster import HOST, FakeTopology, three_primaries
 
 NODES = """\
 07c3 127.0.0.1:30004@31004,hostname4 slave e7d1 0 1426238317239 4 connected
@@ -37,27 +37,27 @@ def test_what_cannot_be_read_is_said(text: str) -> None:
 
 
 def test_each_node_is_asked_for_its_own_view() -> None:
-    flock = three()
-    flock.nodes[2].importing = {5: flock.nodes[1].id}
-    cluster = flock.cluster(1)
+    fake = three_primaries()
+    fake.nodes[2].importing = {5: fake.nodes[1].id}
+    cluster = fake.cluster(1)
     assert [member.address[1] for member in cluster.members] == [1, 2, 3]
-    assert cluster.members[1].importing == {5: flock.nodes[1].id}
+    assert cluster.members[1].importing == {5: fake.nodes[1].id}
     assert cluster.lost == {}
 
 
 def test_a_silent_node_is_lost_not_fatal() -> None:
-    flock = three()
-    flock.nodes[3].is_down = True
-    cluster = flock.cluster(1)
+    fake = three_primaries()
+    fake.nodes[3].is_down = True
+    cluster = fake.cluster(1)
     assert [member.address[1] for member in cluster.members] == [1, 2]
-    assert "Connection refused" in cluster.lost[flock.nodes[3].id]
+    assert "Connection refused" in cluster.lost[fake.nodes[3].id]
 
 
 def test_nodes_are_found_by_id_beginning_or_address() -> None:
-    flock = three()
-    cluster = flock.cluster(1)
-    assert cluster.find("127.0.0.1:2").id == flock.nodes[2].id
-    assert cluster.find(flock.nodes[3].id).id == flock.nodes[3].id
+    fake = three_primaries()
+    cluster = fake.cluster(1)
+    assert cluster.find("127.0.0.1:2").id == fake.nodes[2].id
+    assert cluster.find(fake.nodes[3].id).id == fake.nodes[3].id
     with pytest.raises(AdminError, match="more than one"):
         cluster.find("0000000")
     with pytest.raises(AdminError, match="no node"):
@@ -71,27 +71,27 @@ def test_any_name_of_a_host_names_its_nodes(monkeypatch: pytest.MonkeyPatch) -> 
         return [(0, 0, 0, "", (each, port)) for each in (["::1", HOST] if host == "localhost" else [host])]
 
     monkeypatch.setattr(socket, "getaddrinfo", lookup)
-    flock = three()
-    flock.nodes[3].is_down = True
-    cluster = FlockCluster(flock, ("localhost", 1))
+    fake = three_primaries()
+    fake.nodes[3].is_down = True
+    cluster = FakeTopology(fake, ("localhost", 1))
     for name, port in (("localhost:1", 1), (f"{HOST}:1", 1), ("localhost:2", 2), (f"{HOST}:2", 2)):
-        assert cluster.find(name).id == flock.nodes[port].id
-    assert cluster.find("localhost:3", with_absent=True).id == flock.nodes[3].id
+        assert cluster.find(name).id == fake.nodes[port].id
+    assert cluster.find("localhost:3", with_absent=True).id == fake.nodes[3].id
     for name in ("localhost:4", "elsewhere:1"):
         with pytest.raises(AdminError, match=f"'{name}' is no node"):
             cluster.find(name)
 
 
 def test_of_two_owners_the_higher_epoch_counts() -> None:
-    flock = three()
-    flock.nodes[3].slots.add(0)
-    owner = flock.cluster(1).owner(0)
+    fake = three_primaries()
+    fake.nodes[3].slots.add(0)
+    owner = fake.cluster(1).owner(0)
     assert owner is not None
-    assert owner.id == flock.nodes[3].id
+    assert owner.id == fake.nodes[3].id
 
 
 def test_a_node_without_cluster_mode_is_named() -> None:
-    flock = three()
-    flock.fail_once[(1, "CLUSTER NODES")] = "ERR This instance has cluster support disabled"
+    fake = three_primaries()
+    fake.fail_once[(1, "CLUSTER NODES")] = "ERR This instance has cluster support disabled"
     with pytest.raises(AdminError, match=r"127\.0\.0\.1:1 is not configured as a cluster node"):
-        flock.cluster(1)
+        fake.cluster(1)

@@ -6,41 +6,41 @@ import pytest
 
 from starling.tools.admin import progress, verbs
 from starling.tools.cli import main
-from tests.tools.admin.flock import HOST, Flock, Node, three
+from tests.tools.admin.fake_cluster import HOST, FakeCluster, FakeNode, three_primaries
 
 
 @pytest.fixture
-def flock(monkeypatch: pytest.MonkeyPatch) -> Flock:
+def fake(monkeypatch: pytest.MonkeyPatch) -> FakeCluster:
     """The verbs talk to these objects in place of a network."""
-    found = three()
+    found = three_primaries()
     monkeypatch.setattr(verbs, "Cluster", lambda address, access, **_: found.cluster(address[1]))
     monkeypatch.setattr(verbs, "Client", lambda address, access: found.client(address))
     return found
 
 
-def test_check_of_a_sound_cluster(flock: Flock, capsys: pytest.CaptureFixture[str]) -> None:
+def test_check_of_a_sound_cluster(fake: FakeCluster, capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["check", "127.0.0.1:1"]) == 0
     text = capsys.readouterr().out
-    assert f"primary {flock.nodes[2].id} 127.0.0.1:2 5462 slots [5461-10922]" in text
+    assert f"primary {fake.nodes[2].id} 127.0.0.1:2 5462 slots [5461-10922]" in text
     assert "[OK] All 16384 slots covered." in text
 
 
-def test_check_of_an_unsound_one(flock: Flock, capsys: pytest.CaptureFixture[str]) -> None:
-    flock.nodes[1].slots.discard(7)
+def test_check_of_an_unsound_one(fake: FakeCluster, capsys: pytest.CaptureFixture[str]) -> None:
+    fake.nodes[1].slots.discard(7)
     assert main(["check", "127.0.0.1:1"]) == 1
     assert "[7]" in capsys.readouterr().out
 
 
-def test_info(flock: Flock, capsys: pytest.CaptureFixture[str]) -> None:
+def test_info(fake: FakeCluster, capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["info", "127.0.0.1:1"]) == 0
     text = capsys.readouterr().out
     assert "5461" in text
     assert "15 keys in 3 primaries" in text
 
 
-def test_events(flock: Flock, capsys: pytest.CaptureFixture[str]) -> None:
-    flock.tell(1, 1000, "fail", node=flock.nodes[3].id)
-    flock.tell(2, 1001, "fail", node=flock.nodes[3].id)
+def test_events(fake: FakeCluster, capsys: pytest.CaptureFixture[str]) -> None:
+    fake.add_event(1, 1000, "fail", node=fake.nodes[3].id)
+    fake.add_event(2, 1001, "fail", node=fake.nodes[3].id)
     assert main(["events", "127.0.0.1:1"]) == 0
     day, line = capsys.readouterr().out.splitlines()
     assert day.endswith("    nodes")
@@ -51,19 +51,19 @@ def test_events(flock: Flock, capsys: pytest.CaptureFixture[str]) -> None:
         "time": 1000,
         "epoch": 7,
         "event": "fail",
-        "node": flock.nodes[3].id,
-        "seen-by": [flock.nodes[1].id, flock.nodes[2].id],
+        "node": fake.nodes[3].id,
+        "seen-by": [fake.nodes[1].id, fake.nodes[2].id],
         "text": "127.0.0.1:3 is FAIL",
     }
 
 
 def test_events_end_by_ctrl_c(
-    flock: Flock, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+    fake: FakeCluster, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def interrupt(_: float) -> None:
         raise KeyboardInterrupt
 
-    flock.tell(1, 1000, "cluster-ok")
+    fake.add_event(1, 1000, "cluster-ok")
     monkeypatch.setattr("starling.tools.admin.events.time.sleep", interrupt)
     assert main(["events", "127.0.0.1:1", "--follow"]) == 0
     captured = capsys.readouterr()
@@ -72,43 +72,43 @@ def test_events_end_by_ctrl_c(
 
 
 def test_no_slots_go_to_a_primary_that_would_take_no_writes(
-    flock: Flock, capsys: pytest.CaptureFixture[str]
+    fake: FakeCluster, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    flock.nodes[2].write_acks = 1
-    words = ["reshard", "127.0.0.1:1", "--to", f"{HOST}:2", "--slots", "3", "--yes"]
-    assert main(words) == 1
+    fake.nodes[2].write_acks = 1
+    args = ["reshard", "127.0.0.1:1", "--to", f"{HOST}:2", "--slots", "3", "--yes"]
+    assert main(args) == 1
     assert "as cluster-write-acks is 1 and it has no replica: add a replica" in capsys.readouterr().err
-    assert not flock.sent("CLUSTER SETSLOT")
-    flock.nodes[4] = Node(4, primary_id=flock.nodes[2].id, known={1, 2, 3, 4})
-    flock.nodes[1].known.add(4)
-    assert main(words) == 0
+    assert not fake.sent("CLUSTER SETSLOT")
+    fake.nodes[4] = FakeNode(4, primary_id=fake.nodes[2].id, known={1, 2, 3, 4})
+    fake.nodes[1].known.add(4)
+    assert main(args) == 0
 
 
-def test_reshard(flock: Flock, capsys: pytest.CaptureFixture[str]) -> None:
-    words = ["reshard", "127.0.0.1:1", "--from", f"{HOST}:1", "--to", f"{HOST}:2", "--slots", "3", "--yes"]
-    assert main(words) == 0
+def test_reshard(fake: FakeCluster, capsys: pytest.CaptureFixture[str]) -> None:
+    args = ["reshard", "127.0.0.1:1", "--from", f"{HOST}:1", "--to", f"{HOST}:2", "--slots", "3", "--yes"]
+    assert main(args) == 0
     text = capsys.readouterr().out
     assert "[0-2]" in text
     assert "[OK] 3 slots moved" in text
-    assert {0, 1, 2} <= flock.nodes[2].slots
+    assert {0, 1, 2} <= fake.nodes[2].slots
 
 
-def test_reshard_from_all(flock: Flock) -> None:
-    assert main(["reshard", "127.0.0.1:1", "--to", flock.nodes[2].id, "--slots", "100", "-y"]) == 0
-    assert [len(flock.nodes[port].slots) for port in (1, 2, 3)] == [5411, 5562, 5411]
+def test_reshard_from_all(fake: FakeCluster) -> None:
+    assert main(["reshard", "127.0.0.1:1", "--to", fake.nodes[2].id, "--slots", "100", "-y"]) == 0
+    assert [len(fake.nodes[port].slots) for port in (1, 2, 3)] == [5411, 5562, 5411]
 
 
 def test_reshard_of_an_unsound_cluster_changes_nothing(
-    flock: Flock, capsys: pytest.CaptureFixture[str]
+    fake: FakeCluster, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    flock.nodes[1].migrating[0] = flock.nodes[2].id
+    fake.nodes[1].migrating[0] = fake.nodes[2].id
     assert main(["reshard", "127.0.0.1:1", "--to", f"{HOST}:2", "--slots", "1", "-y"]) == 1
     assert "Nothing was changed" in capsys.readouterr().err
-    assert flock.sent("CLUSTER SETSLOT") == []
+    assert fake.sent("CLUSTER SETSLOT") == []
 
 
 @pytest.mark.parametrize(
-    ("words", "complaint"),
+    ("args", "complaint"),
     [
         (["--to", f"{HOST}:9", "--slots", "1", "-y"], "is no node of this cluster"),
         (["--to", f"{HOST}:2", "--from", f"{HOST}:2", "--slots", "1", "-y"], "cannot give slots to itself"),
@@ -116,95 +116,97 @@ def test_reshard_of_an_unsound_cluster_changes_nothing(
     ],
 )
 def test_reshard_refuses(
-    flock: Flock, capsys: pytest.CaptureFixture[str], words: list[str], complaint: str
+    fake: FakeCluster, capsys: pytest.CaptureFixture[str], args: list[str], complaint: str
 ) -> None:
-    assert main(["reshard", "127.0.0.1:1", *words]) == 1
+    assert main(["reshard", "127.0.0.1:1", *args]) == 1
     error = capsys.readouterr().err
     assert complaint in error
     assert error.count("\n") == 1
 
 
 def test_without_a_terminal_yes_must_be_given(
-    flock: Flock, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+    fake: FakeCluster, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("sys.stdin.isatty", lambda: False, raising=False)
     assert main(["reshard", "127.0.0.1:1", "--to", f"{HOST}:2", "--slots", "1"]) == 1
     assert "--yes" in capsys.readouterr().err
-    assert flock.sent("CLUSTER SETSLOT") == []
+    assert fake.sent("CLUSTER SETSLOT") == []
 
 
-def test_rebalance(flock: Flock, capsys: pytest.CaptureFixture[str]) -> None:
+def test_rebalance(fake: FakeCluster, capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["rebalance", "127.0.0.1:1", "--weight", f"{HOST}:1=0", "--yes"]) == 0
-    assert [len(flock.nodes[port].slots) for port in (1, 2, 3)] == [0, 8192, 8192]
-    assert len(flock.keys(2)) + len(flock.keys(3)) == 15
+    assert [len(fake.nodes[port].slots) for port in (1, 2, 3)] == [0, 8192, 8192]
+    assert len(fake.keys(2)) + len(fake.keys(3)) == 15
     assert main(["rebalance", "127.0.0.1:2", "--yes"]) == 0
     assert "Nothing to do" in capsys.readouterr().out
 
 
-def test_weight_0_drains_a_primary_below_the_threshold(flock: Flock) -> None:
+def test_weight_0_drains_a_primary_below_the_threshold(fake: FakeCluster) -> None:
     assert main(["rebalance", "127.0.0.1:1", "--weight", f"{HOST}:1=0", "--threshold", "500", "--yes"]) == 0
-    assert not flock.nodes[1].slots
+    assert not fake.nodes[1].slots
 
 
 @pytest.mark.parametrize("weight", ["", "x", "-1", "nan", "inf", "1e308"])
-def test_rebalance_refuses_weights(flock: Flock, weight: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_rebalance_refuses_weights(
+    fake: FakeCluster, weight: str, capsys: pytest.CaptureFixture[str]
+) -> None:
     assert main(["rebalance", "127.0.0.1:1", "--weight", f"{HOST}:1={weight}", "--yes"]) == 1
     assert capsys.readouterr().err.count("\n") == 1
     assert main(["rebalance", "127.0.0.1:1", "--weight", "1", "--yes"]) == 1
 
 
-def test_fix(flock: Flock, capsys: pytest.CaptureFixture[str]) -> None:
-    flock.nodes[1].migrating[0] = flock.nodes[2].id
-    flock.nodes[2].importing[0] = flock.nodes[1].id
+def test_fix(fake: FakeCluster, capsys: pytest.CaptureFixture[str]) -> None:
+    fake.nodes[1].migrating[0] = fake.nodes[2].id
+    fake.nodes[2].importing[0] = fake.nodes[1].id
     assert main(["fix", "127.0.0.1:1"]) == 0
     assert "going on with the move" in capsys.readouterr().out
 
 
 def test_fix_says_how_many_slots_are_left(
-    flock: Flock, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+    fake: FakeCluster, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(progress, "_LINE_EVERY_S", 0)
-    flock.nodes[2].slots -= {6000, 6001}
+    fake.nodes[2].slots -= {6000, 6001}
     assert main(["fix", "127.0.0.1:1"]) == 0
     assert "moved 2/2 slots" in capsys.readouterr().out
 
 
-def test_nodes_come_and_go(flock: Flock, capsys: pytest.CaptureFixture[str]) -> None:
-    flock.nodes[9] = Node(9, known={9})
+def test_nodes_come_and_go(fake: FakeCluster, capsys: pytest.CaptureFixture[str]) -> None:
+    fake.nodes[9] = FakeNode(9, known={9})
     assert main(["add-node", f"{HOST}:9", f"{HOST}:1", "--replica"]) == 0
-    assert flock.nodes[9].primary_id == flock.nodes[1].id
+    assert fake.nodes[9].primary_id == fake.nodes[1].id
     assert main(["failover", f"{HOST}:9", "--force"]) == 0
     assert main(["del-node", f"{HOST}:2", f"{HOST}:1"]) == 0
-    assert flock.nodes[1].known == {1}
+    assert fake.nodes[1].known == {1}
     assert main(["failover", f"{HOST}:9", "--force", "--takeover"]) == 1
     assert "exclude each other" in capsys.readouterr().err
 
 
-def test_create(flock: Flock, capsys: pytest.CaptureFixture[str]) -> None:
-    for port, node in flock.nodes.items():
-        flock.nodes[port] = Node(node.port, known={port})
+def test_create(fake: FakeCluster, capsys: pytest.CaptureFixture[str]) -> None:
+    for port, node in fake.nodes.items():
+        fake.nodes[port] = FakeNode(node.port, known={port})
     assert main(["create", f"{HOST}:1", f"{HOST}:2", f"{HOST}:3", "--yes"]) == 0
     assert "[OK] 3 nodes, cluster_state:ok" in capsys.readouterr().out
     assert main(["create", f"{HOST}:1", f"{HOST}:2", f"{HOST}:3", "--yes"]) == 1
     assert "is not empty" in capsys.readouterr().err
 
 
-def test_a_host_with_two_names_is_one_host(flock: Flock, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_host_with_two_names_is_one_host(fake: FakeCluster, capsys: pytest.CaptureFixture[str]) -> None:
     for port in range(1, 7):
-        flock.nodes[port] = Node(port, known={port})
-    places = [f"{'localhost' if port % 2 else HOST}:{port}" for port in flock.nodes]
+        fake.nodes[port] = FakeNode(port, known={port})
+    places = [f"{'localhost' if port % 2 else HOST}:{port}" for port in fake.nodes]
     assert main(["create", *places, f"{HOST}:1", "--yes"]) == 1
     assert "an address is given twice" in capsys.readouterr().err
     assert main(["create", *places, "--replicas", "1", "--yes"]) == 0
     assert capsys.readouterr().out.count("is on the same host as its primary") == 3
 
 
-def test_call(flock: Flock, capsys: pytest.CaptureFixture[str]) -> None:
+def test_call(fake: FakeCluster, capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["call", "127.0.0.1:1", "DBSIZE"]) == 0
     assert capsys.readouterr().out.splitlines() == ["127.0.0.1:1: 15", "127.0.0.1:2: 0", "127.0.0.1:3: 0"]
-    flock.fail_once[(2, "DBSIZE")] = "ERR no"
+    fake.fail_once[(2, "DBSIZE")] = "ERR no"
     assert main(["call", "127.0.0.1:1", "DBSIZE", "--only-primaries"]) == 1
     assert "127.0.0.1:2: (error) ERR no" in capsys.readouterr().out
-    flock.nodes[3].is_down = True
+    fake.nodes[3].is_down = True
     assert main(["call", "127.0.0.1:1", "DBSIZE"]) == 1, "a node that did not get the command is no success"
     assert "not asked: cannot talk to 127.0.0.1:3: Connection refused" in capsys.readouterr().out

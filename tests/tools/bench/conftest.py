@@ -9,13 +9,13 @@ from typing import Any
 import pytest
 
 from starling.tools.admin.client import Client, Word
-from starling.tools.bench import conditions, kinds, load, scripts, users
-from starling.tools.bench.figures import Plan
+from starling.tools.bench import acl, commands, conditions, load, scripts
+from starling.tools.bench.results import Plan
 from starling.tools.bench.servers import REFERENCE, Program
 from starling.tools.up.processes import NODE_COMMAND
 from tests.support.local import Local
 
-PLAYS_REDIS = Program(REFERENCE, NODE_COMMAND)
+REDIS_STAND_IN = Program(REFERENCE, NODE_COMMAND)
 needs_redis_benchmark = pytest.mark.skipif(
     shutil.which("redis-benchmark") is None, reason="needs redis-benchmark"
 )
@@ -24,9 +24,9 @@ needs_redis_benchmark = pytest.mark.skipif(
 @pytest.fixture
 def plan(monkeypatch: pytest.MonkeyPatch) -> Plan:
     """One short round of one server, with little data."""
-    for module in (conditions, kinds, load, scripts, users):
+    for module in (conditions, commands, load, scripts, acl):
         monkeypatch.setattr(module, "KEYS", 100)
-    return Plan((PLAYS_REDIS,), 1, 0.01, 100)
+    return Plan((REDIS_STAND_IN,), 1, 0.01, 100)
 
 
 class LocalClient(Client):
@@ -38,4 +38,4 @@ class LocalClient(Client):
         self.local.options.enable_debug_command = "yes"
 
     def pipeline(self, requests: Sequence[Sequence[Word]], *, timeout_s: float | None = None) -> list[Any]:
-        return [self.local.call(*words) for words in requests]
+        return [self.local.call(*args) for args in requests]

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from starling.tools.bench.failover import NODE_TIMEOUT_MS, run_failover
-from starling.tools.bench.figures import Plan
+from starling.tools.bench.results import Plan
 from starling.tools.bench.servers import REFERENCE
 
 

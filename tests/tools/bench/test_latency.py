@@ -3,10 +3,10 @@ from __future__ import annotations
 import pytest
 
 from starling.tools.admin.client import AdminError
-from starling.tools.bench.figures import Plan
 from starling.tools.bench.latency import paced, run_latency
-from starling.tools.bench.servers import REFERENCE, Subject
-from tests.tools.bench.conftest import PLAYS_REDIS, LocalClient, needs_redis_benchmark
+from starling.tools.bench.results import Plan
+from starling.tools.bench.servers import REFERENCE, RunningServer
+from tests.tools.bench.conftest import REDIS_STAND_IN, LocalClient, needs_redis_benchmark
 
 
 @needs_redis_benchmark
@@ -21,4 +21,4 @@ def test_two_percentiles_of_each_request(plan: Plan) -> None:
 
 def test_a_client_that_fails_says_why() -> None:
     with pytest.raises(AdminError, match="refused"):
-        paced(Subject(PLAYS_REDIS, 1, LocalClient()), "any", 100, 0.1, ["PING"])
+        paced(RunningServer(REDIS_STAND_IN, 1, LocalClient()), "any", 100, 0.1, ["PING"])

@@ -8,8 +8,8 @@ import pytest
 from starling.tools.admin.client import AdminError
 from starling.tools.bench import load
 from starling.tools.bench.load import Load, fill, fill_by, read_csv, run_benchmark
-from starling.tools.bench.servers import Subject
-from tests.tools.bench.conftest import PLAYS_REDIS, LocalClient
+from starling.tools.bench.servers import RunningServer
+from tests.tools.bench.conftest import REDIS_STAND_IN, LocalClient
 
 CSV = (
     '"test","rps","avg_latency_ms","min_latency_ms","p50_latency_ms","p95_latency_ms",'
@@ -24,8 +24,8 @@ def test_what_connecting_takes_is_no_part_of_a_figure(monkeypatch: pytest.Monkey
     """Of a server with 100,000 requests a second."""
     counts: list[int] = []
 
-    def run(words: Sequence[str]) -> dict[str, str]:
-        counts.append(int(words[words.index("-n") + 1]))
+    def run(args: Sequence[str]) -> dict[str, str]:
+        counts.append(int(args[args.index("-n") + 1]))
         return {"rps": str(counts[-1] / (CONNECTING_S + counts[-1] / 100_000))}
 
     used_s = iter(range(100))
@@ -34,7 +34,7 @@ def test_what_connecting_takes_is_no_part_of_a_figure(monkeypatch: pytest.Monkey
     monkeypatch.setattr(load, "cpu_s", lambda _: next(used_s) // 2 * 0.5 + sum(counts) * CPU_S)
     requests = Load("SET", ["SET"], 0.5, prepare=lambda _, count: prepared.append(count))
     for _ in range(2):
-        (reading,) = requests(Subject(PLAYS_REDIS, 7000, LocalClient()))
+        (reading,) = requests(RunningServer(REDIS_STAND_IN, 7000, LocalClient()))
         assert reading.value == pytest.approx(100_000, rel=0.01)
         assert reading.cpu_s == pytest.approx(CPU_S, rel=0.01)
     assert prepared == counts

@@ -5,14 +5,14 @@ import os
 import pytest
 
 from starling.tools.bench import memory
-from starling.tools.bench.figures import Plan
-from starling.tools.bench.memory import CONTENTS, held_bytes, run_memory
+from starling.tools.bench.memory import CONTENTS, pss_bytes, run_memory
+from starling.tools.bench.results import Plan
 from starling.tools.bench.servers import REFERENCE
 from tests.tools.bench.conftest import LocalClient
 
 
 def test_what_a_process_holds() -> None:
-    assert held_bytes(os.getpid()) > 1_000_000
+    assert pss_bytes(os.getpid()) > 1_000_000
 
 
 @pytest.mark.parametrize("title", CONTENTS)

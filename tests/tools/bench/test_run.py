@@ -7,12 +7,12 @@ from collections.abc import Generator
 import pytest
 
 from starling.tools.admin.client import AdminError
-from starling.tools.bench.figures import Plan, Row
-from starling.tools.bench.run import ending_once, machine, run
+from starling.tools.bench.results import Plan, Row
+from starling.tools.bench.run import machine, run, single_interrupt
 from starling.tools.bench.sections import Section
-from tests.tools.bench.conftest import PLAYS_REDIS
+from tests.tools.bench.conftest import REDIS_STAND_IN
 
-PLAN = Plan((PLAYS_REDIS,), 1, 0.1, 1)
+PLAN = Plan((REDIS_STAND_IN,), 1, 0.1, 1)
 
 
 @pytest.mark.parametrize(
@@ -60,7 +60,7 @@ def test_a_failure_to_end_does_not_hide_an_interrupt() -> None:
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM, signal.SIGHUP])
 def test_a_second_interrupt_does_not_disturb_the_end(number: signal.Signals) -> None:
     before = signal.getsignal(number)
-    with pytest.raises(KeyboardInterrupt), ending_once():
+    with pytest.raises(KeyboardInterrupt), single_interrupt():
         try:
             os.kill(os.getpid(), number)
         finally:
@@ -70,6 +70,6 @@ def test_a_second_interrupt_does_not_disturb_the_end(number: signal.Signals) -> 
 
 
 def test_the_machine_has_a_line(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("starling.tools.bench.run.redis_server", lambda: PLAYS_REDIS)
+    monkeypatch.setattr("starling.tools.bench.run.redis_server", lambda: REDIS_STAND_IN)
     assert "\n" not in machine()
     assert "redis-server 7." in machine()

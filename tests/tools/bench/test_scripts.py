@@ -1,6 +1,6 @@
 from __future__ import annotations
 
-from starling.tools.bench.figures import Plan
+from starling.tools.bench.results import Plan
 from starling.tools.bench.scripts import SCRIPTS, run_scripts
 from starling.tools.bench.servers import REFERENCE
 from tests.tools.bench.conftest import needs_redis_benchmark

@@ -9,27 +9,35 @@ import pytest
 
 from starling.tools.admin.client import AdminError
 from starling.tools.bench import servers
-from starling.tools.bench.servers import Program, cpu_s, home, on_core, own_all_slots, redis_server, running
-from tests.tools.bench.conftest import PLAYS_REDIS
+from starling.tools.bench.servers import (
+    Program,
+    cpu_s,
+    on_core,
+    own_all_slots,
+    redis_server,
+    running,
+    server_folder,
+)
+from tests.tools.bench.conftest import REDIS_STAND_IN
 
 
 def test_a_server_and_its_children_are_gone_when_the_block_is_left() -> None:
-    with pytest.raises(KeyboardInterrupt), running(PLAYS_REDIS, *servers.CLUSTER) as subject:
-        own_all_slots(subject)
-        assert cpu_s(subject.client) > 0
-        folder = Path(subject.client.call("CONFIG", "GET", "dir")[1].decode())
-        subject.client.call("CONFIG", "SET", "rdb-key-save-delay", 1_000_000)
-        subject.client.call("SET", "key", "value")
-        subject.client.call("BGSAVE")
-        (child,) = psutil.Process(subject.pid).children()
+    with pytest.raises(KeyboardInterrupt), running(REDIS_STAND_IN, *servers.CLUSTER) as server:
+        own_all_slots(server)
+        assert cpu_s(server.client) > 0
+        folder = Path(server.client.call("CONFIG", "GET", "dir")[1].decode())
+        server.client.call("CONFIG", "SET", "rdb-key-save-delay", 1_000_000)
+        server.client.call("SET", "key", "value")
+        server.client.call("BGSAVE")
+        (child,) = psutil.Process(server.pid).children()
         raise KeyboardInterrupt
     assert not folder.exists()
-    assert not psutil.pid_exists(subject.pid)
+    assert not psutil.pid_exists(server.pid)
     assert psutil.wait_procs([child], timeout=10)[0] == [child]
 
 
 def test_nothing_goes_on_living_in_a_folder_that_goes() -> None:
-    with home() as folder:
+    with server_folder() as folder:
         # Its parent knows nothing of it, as when it was being started when Ctrl-C came.
         subprocess.run(["sh", "-c", "sleep 60 & echo $! >pid"], cwd=folder, check=True)
         stray = psutil.Process(int((folder / "pid").read_text()))

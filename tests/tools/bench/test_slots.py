@@ -3,7 +3,7 @@ from __future__ import annotations
 import pytest
 
 from starling.tools.bench import slots
-from starling.tools.bench.figures import Plan
+from starling.tools.bench.results import Plan
 from starling.tools.bench.servers import REFERENCE
 from tests.conftest import NO_SERVER, REQUIRED
 from tests.e2e.cluster import REDIS_CLI

@@ -5,7 +5,7 @@ import os
 import pytest
 
 from starling.tools.bench import snapshots
-from starling.tools.bench.figures import Plan
+from starling.tools.bench.results import Plan
 from starling.tools.bench.servers import REFERENCE
 from starling.tools.bench.snapshots import run_snapshots, watch
 

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from starling.tools.admin.client import AdminError
-from starling.tools.bench.figures import Reading, Row
+from starling.tools.bench.results import Reading, Row
 from starling.tools.bench.servers import REFERENCE, STARLING
 from starling.tools.bench.table import (
     BEGIN,

@@ -14,7 +14,7 @@ import pytest
 
 from starling.tools.admin.client import AdminError
 from starling.tools.bench import verbs
-from starling.tools.bench.figures import Plan, Reading, Row
+from starling.tools.bench.results import Plan, Reading, Row
 from starling.tools.bench.sections import Section
 from starling.tools.bench.table import BEGIN, END
 from starling.tools.cli import main

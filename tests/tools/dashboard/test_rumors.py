@@ -5,8 +5,8 @@ from typing import Any
 import pytest
 
 from starling.tools.dashboard.rumors import Rumors
-from starling.tools.live.nodes import Node
-from tests.tools.admin.flock import HOST, Flock, three
+from starling.tools.live.monitor import NodeStatus
+from tests.tools.admin.fake_cluster import HOST, FakeCluster, three_primaries
 
 
 @pytest.fixture(autouse=True)
@@ -14,21 +14,21 @@ def settled(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("starling.tools.dashboard.rumors._SETTLING_S", 0)
 
 
-def ask(rumors: Rumors, flock: Flock, *ports: int) -> None:
+def ask(rumors: Rumors, fake: FakeCluster, *ports: int) -> None:
     for port in ports:
-        rumors.ask(Node((HOST, port)), flock.client((HOST, port)))
+        rumors.poll(NodeStatus((HOST, port)), fake.client((HOST, port)))
 
 
 def test_the_way_of_a_rumor_is_put_together() -> None:
-    flock, rumors = three(), Rumors()
-    a, b, c = (flock.nodes[port].id for port in (1, 2, 3))
+    fake, rumors = three_primaries(), Rumors()
+    a, b, c = (fake.nodes[port].id for port in (1, 2, 3))
     fail = {"rumor": "fail", "node": "dead", "version": 7}
-    flock.nodes[2].rumors = [{"id": 5, "time": 1004, **fail, "from": a}]
-    flock.nodes[1].rumors = [{"id": 9, "time": 1000, **fail}]
-    ask(rumors, flock, 1, 2, 3)
-    flock.nodes[3].rumors = [{"id": 1, "time": 1009, **fail, "from": b}]
-    ask(rumors, flock, 1, 2, 3)
-    assert rumors.picture({"dead": "7000"}, 3) == [
+    fake.nodes[2].rumors = [{"id": 5, "time": 1004, **fail, "from": a}]
+    fake.nodes[1].rumors = [{"id": 9, "time": 1000, **fail}]
+    ask(rumors, fake, 1, 2, 3)
+    fake.nodes[3].rumors = [{"id": 1, "time": 1009, **fail, "from": b}]
+    ask(rumors, fake, 1, 2, 3)
+    assert rumors.to_json({"dead": "7000"}, 3) == [
         {
             "key": "fail dead 7",
             "kind": "fail",
@@ -41,17 +41,17 @@ def test_the_way_of_a_rumor_is_put_together() -> None:
 
 
 def test_each_is_read_on_from_where_it_was_left() -> None:
-    flock, rumors = three(), Rumors()
-    flock.nodes[1].rumors = [{"id": 5, "time": 1, "rumor": "member", "node": "x", "version": 1}]
-    ask(rumors, flock, 1, 1)
-    assert [line for _, line in flock.log if "RUMORS" in line] == ["CLUSTER RUMORS 0", "CLUSTER RUMORS 5"]
+    fake, rumors = three_primaries(), Rumors()
+    fake.nodes[1].rumors = [{"id": 5, "time": 1, "rumor": "member", "node": "x", "version": 1}]
+    ask(rumors, fake, 1, 1)
+    assert [line for _, line in fake.log if "RUMORS" in line] == ["CLUSTER RUMORS 0", "CLUSTER RUMORS 5"]
 
 
 def test_a_redis_server_is_asked_once() -> None:
-    flock, rumors = three(), Rumors()
-    flock.fail_once = {(1, "CLUSTER RUMORS"): "ERR unknown subcommand 'RUMORS'"}
-    ask(rumors, flock, 1, 1)
-    assert flock.sent("CLUSTER RUMORS") == [1]
+    fake, rumors = three_primaries(), Rumors()
+    fake.fail_once = {(1, "CLUSTER RUMORS"): "ERR unknown subcommand 'RUMORS'"}
+    ask(rumors, fake, 1, 1)
+    assert fake.sent("CLUSTER RUMORS") == [1]
 
 
 @pytest.mark.parametrize(
@@ -64,35 +64,35 @@ def test_a_redis_server_is_asked_once() -> None:
     ],
 )
 def test_what_is_said(fields: dict[str, Any], text: str) -> None:
-    flock, rumors = three(), Rumors()
-    flock.nodes[1].rumors = [{"id": 1, "time": 1, "node": "x", "version": 1, **fields}]
-    ask(rumors, flock, 1)
-    assert rumors.picture({"x": "7000"}, 3)[0]["text"] == text
+    fake, rumors = three_primaries(), Rumors()
+    fake.nodes[1].rumors = [{"id": 1, "time": 1, "node": "x", "version": 1, **fields}]
+    ask(rumors, fake, 1)
+    assert rumors.to_json({"x": "7000"}, 3)[0]["text"] == text
 
 
 def test_the_latest_about_a_node_that_says_most() -> None:
-    flock, rumors = three(), Rumors()
+    fake, rumors = three_primaries(), Rumors()
     told = {"node": "x", "time": 1}
-    flock.nodes[1].rumors = [
+    fake.nodes[1].rumors = [
         {"id": 1, "rumor": "member", "version": 1, **told},
         {"id": 2, "rumor": "member", "version": 2, **told},
         {"id": 3, "rumor": "claim", "version": 2, "slots": 1, **told},
         {"id": 4, "rumor": "claim", "version": 3, "slots": 2, **told},
     ]
-    ask(rumors, flock, 1)
-    assert [rumor["key"] for rumor in rumors.picture({}, 3)] == ["member x 1", "claim x 3"]
+    ask(rumors, fake, 1)
+    assert [rumor["key"] for rumor in rumors.to_json({}, 3)] == ["member x 1", "claim x 3"]
 
 
 def test_how_many_could_hear_is_that_of_the_time() -> None:
-    flock, rumors = three(), Rumors()
-    flock.nodes[1].rumors = [{"id": 1, "time": 1, "rumor": "member", "node": "x", "version": 1}]
-    ask(rumors, flock, 1)
-    assert [rumors.picture({}, alive)[0]["alive"] for alive in (2, 3)] == [2, 2]
+    fake, rumors = three_primaries(), Rumors()
+    fake.nodes[1].rumors = [{"id": 1, "time": 1, "rumor": "member", "node": "x", "version": 1}]
+    ask(rumors, fake, 1)
+    assert [rumors.to_json({}, alive)[0]["alive"] for alive in (2, 3)] == [2, 2]
 
 
 def test_only_the_latest_are_kept() -> None:
-    flock, rumors = three(), Rumors()
+    fake, rumors = three_primaries(), Rumors()
     told = {"rumor": "member", "version": 1}
-    flock.nodes[1].rumors = [{"id": at, "time": at, "node": str(at), **told} for at in range(1, 100)]
-    ask(rumors, flock, 1)
-    assert [rumor["time"] for rumor in rumors.picture({}, 3)] == list(range(80, 100))
+    fake.nodes[1].rumors = [{"id": at, "time": at, "node": str(at), **told} for at in range(1, 100)]
+    ask(rumors, fake, 1)
+    assert [rumor["time"] for rumor in rumors.to_json({}, 3)] == list(range(80, 100))

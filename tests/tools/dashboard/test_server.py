@@ -34,7 +34,7 @@ class Played:
         self.acts.append((name, arguments))
 
 
-def look(text: str) -> dict[str, Any]:
+def inspect_slot(text: str) -> dict[str, Any]:
     if text == "x":
         raise AdminError("no such slot")
     return {"slot": text}
@@ -47,7 +47,7 @@ def play() -> Played:
 
 @pytest.fixture
 def server(play: Played) -> Iterator[PageServer]:
-    with PageServer(0, Feed(), look, play) as served:
+    with PageServer(0, Feed(), inspect_slot, play) as served:
         thread = threading.Thread(target=served.serve_forever, args=(0.01,))
         thread.start()
         yield served
@@ -139,11 +139,11 @@ def test_a_port_in_use_is_named(server: PageServer) -> None:
     with pytest.raises(
         AdminError, match=rf"^port {server.server_port} .* cannot be used: Address already in use$"
     ):
-        PageServer(server.server_port, Feed(), look)
+        PageServer(server.server_port, Feed(), inspect_slot)
 
 
 def test_without_play_it_only_looks() -> None:
-    with PageServer(0, Feed(), look) as server:
+    with PageServer(0, Feed(), inspect_slot) as server:
         threading.Thread(target=server.serve_forever, args=(0.01,)).start()
         assert 'name="token" content=""' in ask(server, "/")[1]
         assert ask(server, "/play", "POST", "{}", X_Token=server.token)[0] == 404

@@ -6,4 +6,4 @@ import pytest
 @pytest.fixture(autouse=True)
 def quick(monkeypatch: pytest.MonkeyPatch) -> None:
     """The nodes are asked more often."""
-    monkeypatch.setattr("starling.tools.live.nodes._POLL_S", 0.2)
+    monkeypatch.setattr("starling.tools.live.monitor._POLL_S", 0.2)

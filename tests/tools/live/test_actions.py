@@ -7,36 +7,36 @@ import pytest
 from starling.tools.admin.client import AdminError
 from starling.tools.live import actions
 from starling.tools.live.processes import Process, is_paused
-from tests.tools.live.watched import flock_of_four, member_at, wait_for, watched
+from tests.tools.live.helpers import four_nodes, member_at, monitored, wait_for
 
 
 def test_failover_goes_to_the_replica_of_a_primary() -> None:
-    flock = flock_of_four()
-    with watched(flock) as nodes:
+    fake = four_nodes()
+    with monitored(fake) as monitor:
         for port in (1, 4):
-            action = actions.failover(nodes, member_at(nodes, port))
+            action = actions.failover(monitor, member_at(monitor, port))
             assert action.question == "Make 127.0.0.1:4 the primary of its shard?"
         with pytest.raises(AdminError, match="has no replica"):
-            actions.failover(nodes, member_at(nodes, 2))
+            actions.failover(monitor, member_at(monitor, 2))
         action.run()
-    assert flock.sent("CLUSTER FAILOVER") == [4]
+    assert fake.sent("CLUSTER FAILOVER") == [4]
 
 
 def test_signals_go_to_a_process_of_this_machine_only() -> None:
-    with watched(flock_of_four()) as nodes, subprocess.Popen(["sleep", "100"]) as process:
-        member = member_at(nodes, 1)
+    with monitored(four_nodes()) as monitor, subprocess.Popen(["sleep", "100"]) as process:
+        member = member_at(monitor, 1)
         for plan in (actions.pause, actions.wake, actions.kill):
             with pytest.raises(AdminError, match="no process of this machine is known"):
-                plan(nodes, member)
-        node = nodes.of(member)
+                plan(monitor, member)
+        node = monitor.of(member)
         node.process = Process(process.pid)
         with pytest.raises(AdminError, match="not paused"):
-            actions.wake(nodes, member)
-        actions.pause(nodes, member).run()
-        wait_for(lambda: nodes.state(member) == "paused")
-        actions.wake(nodes, member).run()
+            actions.wake(monitor, member)
+        actions.pause(monitor, member).run()
+        wait_for(lambda: monitor.state(member) == "paused")
+        actions.wake(monitor, member).run()
         wait_for(lambda: not is_paused(node.process))
-        action = actions.kill(nodes, member)
+        action = actions.kill(monitor, member)
         assert action.question == f"Kill 127.0.0.1:1 (SIGKILL to process {process.pid})?"
         action.run()
         assert process.wait() == -9

@@ -9,7 +9,7 @@ import pytest
 
 from starling.tools.admin.client import Client
 from starling.tools.live.processes import is_paused, paused_process_at, process_of
-from tests.tools.live.watched import wait_for
+from tests.tools.live.helpers import wait_for
 
 _SERVER = """
 import socket

@@ -1,13 +1,13 @@
 from __future__ import annotations
 
-from starling.tools.live.rows import place_of, rows_of
-from tests.tools.live.watched import flock_of_four, member_at, watched
+from starling.tools.live.rows import address_sort_key, rows_of
+from tests.tools.live.helpers import four_nodes, member_at, monitored
 
 
 def test_figures_of_those_who_answer() -> None:
-    flock = flock_of_four()
-    with watched(flock) as nodes:
-        rows = {row.node[1]: row for row in rows_of(nodes)}
+    fake = four_nodes()
+    with monitored(fake) as monitor:
+        rows = {row.node[1]: row for row in rows_of(monitor)}
         assert (rows[1].slots, rows[1].keys, rows[1].memory_bytes, rows[1].lag_bytes) == (
             5461,
             15,
@@ -15,8 +15,8 @@ def test_figures_of_those_who_answer() -> None:
             None,
         )
         assert (rows[4].slots, rows[4].primary, rows[4].lag_bytes) == (None, rows[1].node, 3000)
-        nodes.of(member_at(nodes, 1)).error = "silent"
-        row = rows_of(nodes)[0]
+        monitor.of(member_at(monitor, 1)).error = "silent"
+        row = rows_of(monitor)[0]
         assert (row.state, row.slots, row.keys, row.requests) == ("silent", 5461, None, None)
 
 
@@ -29,4 +29,4 @@ def test_addresses_are_sorted_as_people_count() -> None:
         ("redis-1.local", 1),
         ("::1", 1),
     ]
-    assert sorted(addresses, key=place_of)[-3:] == addresses[1:4]
+    assert sorted(addresses, key=address_sort_key)[-3:] == addresses[1:4]

@@ -10,9 +10,9 @@ WORDS = {"node": "node 1", "nodes": "node 1 node 2", "count": "5", "ms": "20", "
 
 @pytest.mark.parametrize("name", DEEDS)
 def test_each_action_is_a_scenario(name: str) -> None:
-    deed = DEEDS[name]
-    assert read_scenario([line.format(**WORDS) for line in deed.lines])
-    assert bool(deed.suits) == any(one["kind"] in ("node", "primary") for one in deed.arguments)
+    action = DEEDS[name]
+    assert read_scenario([line.format(**WORDS) for line in action.lines])
+    assert bool(action.valid_states) == any(one["kind"] in ("node", "primary") for one in action.arguments)
 
 
 def test_a_percentage() -> None:

@@ -12,18 +12,18 @@ from textual.widgets import DataTable, Static
 
 from starling.tools.admin.client import Word
 from starling.tools.live import actions
-from starling.tools.live.nodes import Nodes
+from starling.tools.live.monitor import ClusterMonitor
 from starling.tools.top.screen import Question, Top
-from tests.tools.admin.flock import HOST, Flock, FlockClient
-from tests.tools.live.watched import flock_of_four, watched
+from tests.tools.admin.fake_cluster import HOST, FakeClient, FakeCluster
+from tests.tools.live.helpers import four_nodes, monitored
 
 
-def run(flock: Flock, use: Callable[[Top, Pilot[None]], Awaitable[None]]) -> None:
+def run(fake: FakeCluster, use: Callable[[Top, Pilot[None]], Awaitable[None]]) -> None:
     """Uses the screen, in 80 columns."""
 
     async def drive() -> None:
-        with watched(flock) as nodes:
-            top = Top(nodes)
+        with monitored(fake) as monitor:
+            top = Top(monitor)
             async with top.run_test(size=(80, 24)) as pilot:
                 await use(top, pilot)
 
@@ -54,8 +54,8 @@ async def until(pilot: Pilot[None], is_so: Callable[[], bool]) -> None:
 
 
 def test_what_is_shown() -> None:
-    flock = flock_of_four()
-    flock.tell(1, 1000, "fail", node=flock.nodes[3].id)
+    fake = four_nodes()
+    fake.add_event(1, 1000, "fail", node=fake.nodes[3].id)
 
     async def use(top: Top, pilot: Pilot[None]) -> None:
         assert lines(top)[1].split() == [
@@ -73,12 +73,12 @@ def test_what_is_shown() -> None:
         events = top.query_one("#events", Static)
         await until(pilot, lambda: "127.0.0.1:3 is FAIL" in str(events.render()))
         assert top.query_one(DataTable).virtual_size.width <= 80
-        flock.nodes[3].is_down = True
+        fake.nodes[3].is_down = True
         await until(pilot, lambda: "silent" in lines(top)[3])
         await pilot.press("q")
         assert not top.is_running
 
-    run(flock, use)
+    run(fake, use)
 
 
 def test_who_is_chosen_stays_so_when_the_order_changes() -> None:
@@ -89,31 +89,31 @@ def test_who_is_chosen_stays_so_when_the_order_changes() -> None:
         await pilot.press("f")
         assert question(top) == "Make 127.0.0.1:4 the primary of its shard?"
 
-    run(flock_of_four(), use)
+    run(four_nodes(), use)
 
 
 @pytest.mark.parametrize("kept", ["", "no events are told; only Starling's nodes keep them"])
 def test_nothing_is_said_of_nodes_before_they_have_answered(kept: str) -> None:
-    flock = flock_of_four()
+    fake = four_nodes()
     if kept:
-        flock.fail_once = {(port, "CLUSTER EVENTS"): "ERR unknown subcommand" for port in flock.nodes}
+        fake.fail_once = {(port, "CLUSTER EVENTS"): "ERR unknown subcommand" for port in fake.nodes}
     may_answer = threading.Event()
 
-    class Waiting(FlockClient):
+    class Waiting(FakeClient):
         def call_all(self, requests: Sequence[Sequence[Word]]) -> list[Any]:
             may_answer.wait()
             return super().call_all(requests)
 
     async def drive() -> None:
-        nodes = Nodes((HOST, 1), partial(Waiting, flock))
-        top = Top(nodes)
+        monitor = ClusterMonitor((HOST, 1), partial(Waiting, fake))
+        top = Top(monitor)
         async with top.run_test(size=(80, 24)) as pilot:
             summary, events = (top.query_one(name, Static) for name in ("#summary", "#events"))
             assert (str(summary.render()), str(events.render())) == ("asking the nodes ...", "")
             may_answer.set()
             await until(pilot, lambda: "cluster_state:ok" in str(summary.render()))
             await until(pilot, lambda: str(events.render()) == kept)
-        nodes.end()
+        monitor.stop()
 
     asyncio.run(drive())
 
@@ -129,7 +129,7 @@ def test_an_action_that_hangs_does_not_keep_the_user(monkeypatch: pytest.MonkeyP
     async def use(top: Top, pilot: Pilot[None]) -> None:
         await pilot.press("f", "y", "q")
 
-    ended = threading.Thread(target=run, args=(flock_of_four(), use))
+    ended = threading.Thread(target=run, args=(four_nodes(), use))
     ended.start()
     ended.join(10)
     is_over = not ended.is_alive()
@@ -139,7 +139,7 @@ def test_an_action_that_hangs_does_not_keep_the_user(monkeypatch: pytest.MonkeyP
 
 
 def test_an_action_is_asked_about_once() -> None:
-    flock = flock_of_four()
+    fake = four_nodes()
 
     async def use(top: Top, pilot: Pilot[None]) -> None:
         await pilot.press("down", "f")
@@ -147,18 +147,18 @@ def test_an_action_is_asked_about_once() -> None:
         await pilot.press("n")
         assert question(top) is None
         await pilot.press("f", "y")
-        await until(pilot, lambda: bool(flock.sent("CLUSTER FAILOVER")))
-        assert flock.sent("CLUSTER FAILOVER") == [4]
+        await until(pilot, lambda: bool(fake.sent("CLUSTER FAILOVER")))
+        assert fake.sent("CLUSTER FAILOVER") == [4]
         await until(pilot, lambda: "primary" in lines(top)[0] and ports(top)[:2] == ["2", "3"])
         await pilot.press("k")
         assert question(top) is None  # It has no process on this machine.
 
-    run(flock, use)
+    run(fake, use)
 
 
 def test_who_has_quit_gets_no_news() -> None:
-    with watched(flock_of_four()) as nodes:
-        top = Top(nodes)
+    with monitored(four_nodes()) as monitor:
+        top = Top(monitor)
 
         async def drive() -> None:
             async with top.run_test():

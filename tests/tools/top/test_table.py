@@ -4,7 +4,7 @@ import pytest
 
 from starling.tools.live.rows import rows_of
 from starling.tools.top.table import COLUMNS, ordered, short
-from tests.tools.live.watched import flock_of_four, watched
+from tests.tools.live.helpers import four_nodes, monitored
 
 
 @pytest.mark.parametrize(
@@ -20,10 +20,10 @@ def test_short_bytes() -> None:
 
 
 def test_rows_and_their_order() -> None:
-    flock = flock_of_four()
-    flock.nodes[2].flags.add("fail?")
-    with watched(flock) as nodes:
-        rows = rows_of(nodes)
+    fake = four_nodes()
+    fake.nodes[2].flags.add("fail?")
+    with monitored(fake) as monitor:
+        rows = rows_of(monitor)
     shown = {row.node[1]: [column.text(row) for column in COLUMNS] for row in rows}
     assert shown[1] == ["127.0.0.1:1", "ok", "primary", "5461", "15", "1.0M", "1.0k", ""]
     assert shown[4] == ["127.0.0.1:4", "ok", "replica of 1", "", "0", "4.0M", "4.0k", "3.0k"]

@@ -25,9 +25,9 @@ def test_the_other_verbs_do_not_wait_for_textual() -> None:
 def _seconds_to_end(port: int, key: bytes) -> float:
     """From when the terminal is given back until the process has ended."""
     fd, inside = os.openpty()
-    words = [sys.executable, "-m", "starling.tools.cli", "top", f"127.0.0.1:{port}"]
+    args = [sys.executable, "-m", "starling.tools.cli", "top", f"127.0.0.1:{port}"]
     own = os.environ | {"TERM": "xterm"}
-    with subprocess.Popen(words, stdin=inside, stdout=inside, stderr=inside, env=own):
+    with subprocess.Popen(args, stdin=inside, stdout=inside, stderr=inside, env=own):
         os.close(inside)
         shown, given_back_s = b"", 0.0
         while True:

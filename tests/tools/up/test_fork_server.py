@@ -19,10 +19,10 @@ from starling.tools.up.processes import NODE_COMMAND, Place, environment, start,
 pytestmark = [pytest.mark.e2e, pytest.mark.skipif(not CAN_FORK, reason="nodes are not forked here")]
 
 
-def _client(node: Process, place: Place) -> Client:
+def _client(node: Process, node_dir: Place) -> Client:
     """To a node that serves by now."""
-    client = Client(("127.0.0.1", place.port))
-    wait_until_serving(client, place, lambda: node.poll() is not None)
+    client = Client(("127.0.0.1", node_dir.port))
+    wait_until_serving(client, node_dir, lambda: node.poll() is not None)
     return client
 
 
@@ -38,11 +38,11 @@ def nodes(server: ForkServer, tmp_path: Path) -> Iterator[list[tuple[ForkedNode,
     """Two that serve."""
     first = free_port(2)
     found = []
-    for place in (Place(tmp_path / str(port), port) for port in (first, first + 1)):
-        place.folder.mkdir()
-        words = [*NODE_COMMAND, "--port", str(place.port), "--enable-debug-command", "yes", "--save", ""]
-        node = server.start([*words, "--cluster-enabled", "yes"], place.folder, place.log)
-        found.append((node, _client(node, place)))
+    for node_dir in (Place(tmp_path / str(port), port) for port in (first, first + 1)):
+        node_dir.folder.mkdir()
+        args = [*NODE_COMMAND, "--port", str(node_dir.port), "--enable-debug-command", "yes", "--save", ""]
+        node = server.start([*args, "--cluster-enabled", "yes"], node_dir.folder, node_dir.log)
+        found.append((node, _client(node, node_dir)))
     yield found
     for node, client in found:
         client.close()
@@ -64,12 +64,12 @@ def test_copies_are_processes_of_their_own(nodes: list[tuple[ForkedNode, Client]
 
 
 def test_a_copy_is_in_its_folder_from_the_first_moment(server: ForkServer, tmp_path: Path) -> None:
-    place = Place(tmp_path / "1", free_port())
-    place.folder.mkdir()
+    node_dir = Place(tmp_path / "1", free_port())
+    node_dir.folder.mkdir()
     for _ in range(10):
-        node = server.start([*NODE_COMMAND, "--port", str(place.port)], place.folder, place.log)
-        place.pidfile.write_text(str(node.pid))
-        assert stop([place]) == [place]
+        node = server.start([*NODE_COMMAND, "--port", str(node_dir.port)], node_dir.folder, node_dir.log)
+        node_dir.pidfile.write_text(str(node.pid))
+        assert stop([node_dir]) == [node_dir]
 
 
 def test_the_server_has_nothing_that_copies_could_not_use(nodes: list[tuple[ForkedNode, Client]]) -> None:
@@ -91,13 +91,13 @@ def test_exit_codes(nodes: list[tuple[ForkedNode, Client]]) -> None:
 
 def test_a_copy_can_start_itself_again(nodes: list[tuple[ForkedNode, Client]]) -> None:
     node, client = nodes[0]
-    words = psutil.Process(node.pid).cmdline()
+    args = psutil.Process(node.pid).cmdline()
     run_id = _run_id(client)
     with pytest.raises(UnreachableError):
         client.call("DEBUG", "RESTART")
     wait_until("the node to be back", lambda: "" if _run_id(client) not in ("", run_id) else "not yet", 20)
     assert node.poll() is None
-    assert " ".join(psutil.Process(node.pid).cmdline()) == " ".join(words).strip()
+    assert " ".join(psutil.Process(node.pid).cmdline()) == " ".join(args).strip()
 
 
 def _run_id(client: Client) -> str:
@@ -137,9 +137,9 @@ def test_after_ctrl_c_no_answer_is_taken_for_another(
 def test_a_killed_server_is_replaced(tmp_path: Path) -> None:
     parents = set()
     for port in (free_port(), free_port()):
-        place = Place(tmp_path / str(port), port)
-        node = start(place, {"save": ""})
-        client = _client(node, place)
+        node_dir = Place(tmp_path / str(port), port)
+        node = start(node_dir, {"save": ""})
+        client = _client(node, node_dir)
         parent = psutil.Process(node.pid).parent()
         assert parent is not None
         parents.add(parent.pid)

@@ -20,7 +20,9 @@ LAYOUT = Layout(port=7000, primaries=3, replicas=1, options={})
 
 def test_six_neighbouring_ports() -> None:
     assert LAYOUT.ports == [7000, 7001, 7002, 7003, 7004, 7005]
-    assert [place.folder.name for place in LAYOUT.places(Path("x"))] == [str(port) for port in LAYOUT.ports]
+    assert [node_dir.folder.name for node_dir in LAYOUT.places(Path("x"))] == [
+        str(port) for port in LAYOUT.ports
+    ]
 
 
 def test_no_layout_no_cluster(tmp_path: Path) -> None:
@@ -55,7 +57,7 @@ def test_a_node_that_does_not_start_ends_the_others(tmp_path: Path) -> None:
     with pytest.raises(AdminError, match="did not start: Bad directive"):
         cluster.up()
     assert all(process.poll() is not None for process in cluster.processes.values())
-    assert all(place.pid() is None for place in cluster.places)
+    assert all(node_dir.pid() is None for node_dir in cluster.places)
     assert read_layout(tmp_path) is None
 
 
@@ -85,8 +87,8 @@ def test_a_secret_for_a_cluster_that_was_made_without_is_refused(tmp_path: Path)
     layout = Layout(free_port(3), 3, 0, {})
     (tmp_path / "cluster.json").write_text(json.dumps(asdict(layout)))
     for text, expected in (("", "made without a secret"), ("cluster-secret s3cret\n", "did not start")):
-        for place in layout.places(tmp_path):
-            place.configure(text)
+        for node_dir in layout.places(tmp_path):
+            node_dir.configure(text)
         with pytest.raises(AdminError, match=expected):
             LocalCluster(tmp_path, layout, FAILURE, secret="new").up()
 
@@ -96,7 +98,7 @@ def test_nodes_of_a_new_cluster_find_its_secret_in_a_file(tmp_path: Path) -> Non
     cluster = LocalCluster(tmp_path, Layout(free_port(3), 3, 0, {}), command, secret="s3cret")
     with pytest.raises(AdminError, match="did not start: cluster-secret s3cret"):
         cluster.up()
-    assert not any(place.config.exists() for place in cluster.places)
+    assert not any(node_dir.config.exists() for node_dir in cluster.places)
 
 
 def test_a_line_in_a_nodes_own_file_counts_for_more_than_what_is_usual(tmp_path: Path) -> None:

@@ -7,7 +7,7 @@ import sys
 import pytest
 
 from starling.tools.admin.client import AdminError
-from starling.tools.up.ports import FIRST, SHARE, free_port, require_free
+from starling.tools.up.ports import BLOCK_SIZE, FIRST, free_port, require_free
 
 ASKS = "from starling.tools.up.ports import free_port; print(free_port(), flush=True); input()"
 
@@ -22,7 +22,7 @@ def test_no_two_processes_get_ports_of_one_share() -> None:
     finally:
         for other in others:
             other.communicate(b"\n")
-    assert len({(port - FIRST) // SHARE for port in ports}) == len(ports)
+    assert len({(port - FIRST) // BLOCK_SIZE for port in ports}) == len(ports)
 
 
 def test_neighbours_are_all_free() -> None:
@@ -62,4 +62,4 @@ def test_there_must_be_room_for_the_bus_port(port: int) -> None:
 
 def test_more_nodes_than_ports_are_refused() -> None:
     with pytest.raises(AdminError, match="601 nodes are too many"):
-        free_port(SHARE + 1)
+        free_port(BLOCK_SIZE + 1)

@@ -32,37 +32,37 @@ STUBBORN = (
 
 
 @pytest.fixture
-def place(tmp_path: Path) -> Place:
+def node_dir(tmp_path: Path) -> Place:
     return Place(tmp_path / "7000", 7000)
 
 
-def wait_for_output(place: Place) -> None:
-    while not place.log.read_text().endswith("\n"):
+def wait_for_output(node_dir: Place) -> None:
+    while not node_dir.log.read_text().endswith("\n"):
         time.sleep(0.01)
 
 
-def test_start_and_stop(place: Place) -> None:
-    process = start(place, {"cluster-node-timeout": "1000", "save": "900 1"}, SLEEPER)
-    wait_for_output(place)
-    assert place.pid() == process.pid
-    fixed = f"--port 7000 --dir {place.folder} --cluster-enabled yes"
-    assert place.log.read_text() == f"{fixed} --cluster-node-timeout 1000 --save 900 1\n"
-    assert stop([place]) == [place]
-    assert place.pid() is None
-    assert not place.pidfile.exists()
-    assert stop([place]) == []
+def test_start_and_stop(node_dir: Place) -> None:
+    process = start(node_dir, {"cluster-node-timeout": "1000", "save": "900 1"}, SLEEPER)
+    wait_for_output(node_dir)
+    assert node_dir.pid() == process.pid
+    fixed = f"--port 7000 --dir {node_dir.folder} --cluster-enabled yes"
+    assert node_dir.log.read_text() == f"{fixed} --cluster-node-timeout 1000 --save 900 1\n"
+    assert stop([node_dir]) == [node_dir]
+    assert node_dir.pid() is None
+    assert not node_dir.pidfile.exists()
+    assert stop([node_dir]) == []
     process.wait()
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
 def test_one_that_starts_when_we_are_ended_can_be_stopped(
-    place: Place, monkeypatch: pytest.MonkeyPatch, number: signal.Signals
+    node_dir: Place, monkeypatch: pytest.MonkeyPatch, number: signal.Signals
 ) -> None:
     execute = processes._execute
     started: list[Process] = []
 
-    def execute_and_be_ended(words: Sequence[str], place: Place) -> Process:
-        started.append(execute(words, place))
+    def execute_and_be_ended(args: Sequence[str], node_dir: Place) -> Process:
+        started.append(execute(args, node_dir))
         signal.raise_signal(number)
         return started[0]
 
@@ -71,58 +71,58 @@ def test_one_that_starts_when_we_are_ended_can_be_stopped(
     before = signal.signal(number, signal.default_int_handler)
     try:
         with pytest.raises(KeyboardInterrupt):
-            start(place, {}, SLEEPER)
+            start(node_dir, {}, SLEEPER)
     finally:
         signal.signal(number, before)
-    assert stop([place]) == [place]
+    assert stop([node_dir]) == [node_dir]
     started[0].wait()
 
 
-def test_a_config_file_comes_first_and_is_nobody_elses(place: Place) -> None:
-    place.configure("maxclients 10\n")
-    assert place.config.stat().st_mode & 0o777 == 0o600
-    assert place.folder.stat().st_mode & 0o777 == 0o700
-    start(place, {}, (sys.executable, "-c", "import sys; print(*sys.argv[1:], flush=True)")).wait()
-    assert place.log.read_text().startswith(f"{place.config} --port 7000 ")
+def test_a_config_file_comes_first_and_is_nobody_elses(node_dir: Place) -> None:
+    node_dir.configure("maxclients 10\n")
+    assert node_dir.config.stat().st_mode & 0o777 == 0o600
+    assert node_dir.folder.stat().st_mode & 0o777 == 0o700
+    start(node_dir, {}, (sys.executable, "-c", "import sys; print(*sys.argv[1:], flush=True)")).wait()
+    assert node_dir.log.read_text().startswith(f"{node_dir.config} --port 7000 ")
 
 
-def test_an_empty_value_stays_a_word(place: Place) -> None:
+def test_an_empty_value_stays_a_word(node_dir: Place) -> None:
     command = (sys.executable, "-c", "import sys; print(sys.argv[1:], flush=True)")
-    start(place, {"save": ""}, command).wait()
-    assert place.log.read_text().strip().endswith("'--save', '']")
+    start(node_dir, {"save": ""}, command).wait()
+    assert node_dir.log.read_text().strip().endswith("'--save', '']")
 
 
-def test_a_pid_of_another_program_is_not_ours(place: Place) -> None:
-    place.folder.mkdir()
+def test_a_pid_of_another_program_is_not_ours(node_dir: Place) -> None:
+    node_dir.folder.mkdir()
     for text in (str(os.getpid()), "nonsense", ""):
-        place.pidfile.write_text(text)
-        assert place.pid() is None
+        node_dir.pidfile.write_text(text)
+        assert node_dir.pid() is None
 
 
-def test_a_node_that_does_not_let_us_in_is_not_waited_for(place: Place) -> None:
+def test_a_node_that_does_not_let_us_in_is_not_waited_for(node_dir: Place) -> None:
     class Closed(Client):
-        def call(self, *words: object, **options: object) -> object:
+        def call(self, *args: object, **options: object) -> object:
             raise ServerError(self.address, "WRONGPASS invalid username-password pair or user is disabled.")
 
     with pytest.raises(AdminError, match=r"WRONGPASS .* is disabled\. Try another$"):
-        wait_until_serving(Closed(("127.0.0.1", 7000)), place, lambda: False, advice="Try another")
+        wait_until_serving(Closed(("127.0.0.1", 7000)), node_dir, lambda: False, advice="Try another")
 
 
-def test_one_that_does_not_stop_is_named(place: Place) -> None:
-    process = start(place, {}, STUBBORN)
-    wait_for_output(place)
+def test_one_that_does_not_stop_is_named(node_dir: Place) -> None:
+    process = start(node_dir, {}, STUBBORN)
+    wait_for_output(node_dir)
     with pytest.raises(AdminError, match=rf"port 7000 \(pid {process.pid}\) does not stop"):
-        stop([place], timeout_s=0)
+        stop([node_dir], timeout_s=0)
     process.send_signal(signal.SIGKILL)
     process.wait()
 
 
-def test_a_failed_start_gives_its_last_words(place: Place) -> None:
-    process = start(place, {}, FAILURE)
+def test_a_failed_start_gives_its_last_words(node_dir: Place) -> None:
+    process = start(node_dir, {}, FAILURE)
     with socket.create_server(("127.0.0.1", 0)) as silent:
         client = Client(silent.getsockname(), timeout_s=0.05)
         with pytest.raises(AdminError, match="port 7000 did not start: Bad directive"):
-            wait_until_serving(client, place, lambda: process.poll() is not None)
+            wait_until_serving(client, node_dir, lambda: process.poll() is not None)
 
 
 def test_last_words(tmp_path: Path) -> None:
@@ -132,9 +132,9 @@ def test_last_words(tmp_path: Path) -> None:
     assert last_lines(log) == "two three"
 
 
-def test_nothing_is_left_of_a_finished_process(place: Place) -> None:
+def test_nothing_is_left_of_a_finished_process(node_dir: Place) -> None:
     process = subprocess.Popen([sys.executable, "-c", ""])
     process.wait()
-    place.folder.mkdir()
-    place.pidfile.write_text(str(process.pid))
-    assert place.pid() is None
+    node_dir.folder.mkdir()
+    node_dir.pidfile.write_text(str(process.pid))
+    assert node_dir.pid() is None

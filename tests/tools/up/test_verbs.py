@@ -43,8 +43,8 @@ def test_what_is_not_said_is_the_default(tmp_path: Path, asked: list[Layout]) ->
 
 
 def test_what_is_said(tmp_path: Path, asked: list[Layout]) -> None:
-    words = ["--primaries", "4", "--replicas", "0", "--port", "7100", "--option", "cluster-node-timeout=1000"]
-    main(["up", "--detach", "--dir", str(tmp_path), *words])
+    args = ["--primaries", "4", "--replicas", "0", "--port", "7100", "--option", "cluster-node-timeout=1000"]
+    main(["up", "--detach", "--dir", str(tmp_path), *args])
     assert asked == [Layout(7100, 4, 0, {"cluster-node-timeout": "1000"})]
 
 
@@ -54,21 +54,21 @@ def test_a_folder_keeps_its_layout(tmp_path: Path, asked: list[Layout]) -> None:
     assert asked == [Layout(7100, 3, 0, {"save": "", "appendonly": "yes"})]
 
 
-@pytest.mark.parametrize("words", [["--port", "7000"], ["--primaries", "4"], ["--replicas", "1"]])
+@pytest.mark.parametrize("args", [["--port", "7000"], ["--primaries", "4"], ["--replicas", "1"]])
 def test_a_folder_is_not_two_clusters(
-    tmp_path: Path, asked: list[Layout], words: list[str], capsys: pytest.CaptureFixture[str]
+    tmp_path: Path, asked: list[Layout], args: list[str], capsys: pytest.CaptureFixture[str]
 ) -> None:
     keep(tmp_path)
-    assert main(["up", "--detach", "--dir", str(tmp_path), *words]) == 1
+    assert main(["up", "--detach", "--dir", str(tmp_path), *args]) == 1
     assert "give another --dir" in capsys.readouterr().err
     assert asked == []
 
 
 @pytest.mark.parametrize(
-    "words", [["--port", "0"], ["--port", "55534"], ["--primaries", "9" * 12], ["--replicas", "9" * 12]]
+    "args", [["--port", "0"], ["--port", "55534"], ["--primaries", "9" * 12], ["--replicas", "9" * 12]]
 )
-def test_there_are_only_so_many_ports(tmp_path: Path, asked: list[Layout], words: list[str]) -> None:
-    assert main(["up", "--detach", "--dir", str(tmp_path), *words]) != 0
+def test_there_are_only_so_many_ports(tmp_path: Path, asked: list[Layout], args: list[str]) -> None:
+    assert main(["up", "--detach", "--dir", str(tmp_path), *args]) != 0
     assert asked == []
 
 
@@ -105,22 +105,22 @@ def test_who_asks_for_a_secret_gets_one_of_its_own(tmp_path: Path, monkeypatch: 
 def test_a_start_that_is_ended_leaves_no_nodes(tmp_path: Path) -> None:
     layout = Layout(free_port(6), 3, 1, {})
     places = layout.places(tmp_path.resolve())
-    words = ["up", "--detach", "--dir", str(tmp_path), "--port", str(layout.port)]
-    command = [sys.executable, "-m", "starling.tools.cli", *words]
+    args = ["up", "--detach", "--dir", str(tmp_path), "--port", str(layout.port)]
+    command = [sys.executable, "-m", "starling.tools.cli", *args]
     with subprocess.Popen(command, env=environment()) as process:
-        wait_until("a node", lambda: "" if any(place.pid() for place in places) else "none", 30)
+        wait_until("a node", lambda: "" if any(node_dir.pid() for node_dir in places) else "none", 30)
         process.terminate()
-    assert [place.pid() for place in places] == [None] * 6
+    assert [node_dir.pid() for node_dir in places] == [None] * 6
 
 
-def starling(*words: str) -> int:
-    return subprocess.run([sys.executable, "-m", "starling.tools.cli", *words], env=environment()).returncode
+def starling(*args: str) -> int:
+    return subprocess.run([sys.executable, "-m", "starling.tools.cli", *args], env=environment()).returncode
 
 
 def test_a_cluster_whose_default_user_is_off_starts_again_for_another(tmp_path: Path) -> None:
     layout = Layout(free_port(6), 3, 1, {})
-    words = ["--detach", "--dir", str(tmp_path)]
-    assert not starling("up", *words, "--port", str(layout.port), "--option", "requirepass=p")
+    args = ["--detach", "--dir", str(tmp_path)]
+    assert not starling("up", *args, "--port", str(layout.port), "--option", "requirepass=p")
     for port in layout.ports:
         client = Client(("127.0.0.1", port), Access(("p",)))
         client.call("ACL", "SETUSER", "admin", "on", ">q", "~*", "&*", "+@all")
@@ -129,7 +129,7 @@ def test_a_cluster_whose_default_user_is_off_starts_again_for_another(tmp_path: 
         client.close()
     starling("down", "--dir", str(tmp_path))
     options = ["--option", "masteruser=admin", "--option", "masterauth=q"]
-    ended_with = starling("up", *words, *options, "--user", "admin", "--password", "q")
+    ended_with = starling("up", *args, *options, "--user", "admin", "--password", "q")
     starling("down", "--dir", str(tmp_path))
     assert not ended_with
 
@@ -137,11 +137,11 @@ def test_a_cluster_whose_default_user_is_off_starts_again_for_another(tmp_path: 
 def test_what_config_rewrite_has_saved_lasts_until_an_option_says_otherwise(tmp_path: Path) -> None:
     port = free_port(3)
     client = Client(("127.0.0.1", port))
-    words = ["--detach", "--dir", str(tmp_path)]
+    args = ["--detach", "--dir", str(tmp_path)]
 
     def told(*options: str) -> list[str]:
         client.close()
-        assert not starling("up", *words, *options)
+        assert not starling("up", *args, *options)
         return [client.call("CONFIG", "GET", name)[1].decode() for name in ("cluster-node-timeout", "save")]
 
     try:
@@ -169,17 +169,17 @@ def test_certificates_and_passwords_that_were_replaced_stay_so(
     tmp_path: Path, certificates: Certificates
 ) -> None:
     port = free_port(3)
-    words = ["--detach", "--dir", str(tmp_path)]
+    args = ["--detach", "--dir", str(tmp_path)]
     old = Access(("old",), tls_files(tmp_path).context())
     files = TlsFiles(certificates.authority, certificates.node.certificate, certificates.node.key)
     try:
-        assert not starling("up", *words, "--port", str(port), "--replicas", "0", "--tls", "-a", "old")
+        assert not starling("up", *args, "--port", str(port), "--replicas", "0", "--tls", "-a", "old")
         for each in range(port, port + 3):
             with closing(Client(("127.0.0.1", each), old)) as client:
                 client.call("CONFIG", "SET", "requirepass", "new", *chain(*certificates.options().items()))
                 client.call("CONFIG", "REWRITE")
         starling("down", "--dir", str(tmp_path))
-        assert not starling("up", *words)
+        assert not starling("up", *args)
         with closing(Client(("127.0.0.1", port), Access(("new",), files.context()))) as client:
             assert client.text("PING") == "PONG"
     finally:

@@ -3,11 +3,11 @@ from __future__ import annotations
 import pytest
 
 from starling.tools.admin.client import AdminError
-from starling.tools.bench.figures import Plan, Reading, in_turns
+from starling.tools.bench.results import Plan, Reading, run_rounds
 from starling.tools.bench.servers import REFERENCE, STARLING, Program
-from tests.tools.bench.conftest import PLAYS_REDIS
+from tests.tools.bench.conftest import REDIS_STAND_IN
 
-BOTH = (STARLING, PLAYS_REDIS)
+BOTH = (STARLING, REDIS_STAND_IN)
 
 
 @pytest.mark.parametrize(("unit", "ratio"), [("/s", 2.0), ("x", 2.0), (" ms", 0.5)])
@@ -24,7 +24,7 @@ def test_in_turns_and_the_medians_of_the_ratios(unit: str, ratio: float) -> None
             return [Reading("any", ours, unit, cpu_s=1.0)]
         return [Reading("any", rounds["theirs"], unit, cpu_s=3.0)]
 
-    (row,) = in_turns(Plan(BOTH, 3, 0, 0), BOTH, read)
+    (row,) = run_rounds(Plan(BOTH, 3, 0, 0), BOTH, read)
     assert asked == [STARLING.name, REFERENCE] * 3
     assert (row.middle(STARLING.name), row.middle(REFERENCE)) == (10.0, 5.0)
     assert row.ratio(STARLING.name) == ratio
@@ -33,7 +33,7 @@ def test_in_turns_and_the_medians_of_the_ratios(unit: str, ratio: float) -> None
 
 
 def test_a_row_for_each_reading() -> None:
-    rows = in_turns(Plan(BOTH, 2, 0, 0), BOTH, lambda _: [Reading("a", 1.0), Reading("b", 0.0, " MB")])
+    rows = run_rounds(Plan(BOTH, 2, 0, 0), BOTH, lambda _: [Reading("a", 1.0), Reading("b", 0.0, " MB")])
     assert [(row.title, row.unit, row.ratio(STARLING.name)) for row in rows] == [
         ("a", "/s", 1.0), ("b", " MB", None)
     ]  # fmt: skip
@@ -41,4 +41,4 @@ def test_a_row_for_each_reading() -> None:
 
 def test_without_time_left_no_row_is_begun() -> None:
     with pytest.raises(AdminError, match="want of time"):
-        in_turns(Plan(BOTH, 1, 0, 0, ends_s=0.0), BOTH, lambda _: [])
+        run_rounds(Plan(BOTH, 1, 0, 0, deadline_s=0.0), BOTH, lambda _: [])

@@ -23,7 +23,7 @@ class Plan:
     """How long one run of one kind of requests is to last."""
     keys: int
     """For what takes time or memory in proportion to the data."""
-    ends_s: float = math.inf
+    deadline_s: float = math.inf
     """On the monotonic clock: no further row is begun then, nor a further round."""
 
 
@@ -86,17 +86,17 @@ def _median(values: Iterator[float]) -> float | None:
     return median(found) if found else None
 
 
-def in_turns(
-    plan: Plan, subjects: Sequence[Measured], read: Callable[[Measured], Sequence[Reading]]
+def run_rounds(
+    plan: Plan, servers: Sequence[Measured], read: Callable[[Measured], Sequence[Reading]]
 ) -> list[Row]:
     """Reads all servers, one after the other, and again as often as there are rounds. Each gives the same
     readings in the same order. Raises AdminError when there is no time left."""
     found: list[dict[str, Sequence[Reading]]] = []
-    while len(found) < plan.rounds and time.monotonic() < plan.ends_s:
-        found.append({subject.name: read(subject) for subject in subjects})
+    while len(found) < plan.rounds and time.monotonic() < plan.deadline_s:
+        found.append({server.name: read(server) for server in servers})
     if not found:
         raise AdminError("the rest is left out, for want of time")
     return [
         Row(first.title, first.unit, [{name: each[name][place] for name in each} for each in found])
-        for place, first in enumerate(found[0][subjects[0].name])
+        for place, first in enumerate(found[0][servers[0].name])
     ]

@@ -7,11 +7,11 @@ from itertools import repeat
 from typing import Final
 
 from starling.tools.admin.client import Client
-from starling.tools.bench.figures import Plan, Rows, in_turns
-from starling.tools.bench.load import KEYS, PIPELINES, Load, fill, fill_by, fill_strings, leave_alone
-from starling.tools.bench.servers import Subject, running
+from starling.tools.bench.load import KEYS, PIPELINES, Load, fill, fill_by, fill_strings, no_preparation
+from starling.tools.bench.results import Plan, Rows, run_rounds
+from starling.tools.bench.servers import RunningServer, running
 
-KINDS: Final = {
+COMMANDS: Final = {
     "PING": "PING",
     "SET": "SET key:__rand_int__ abc",
     "GET": "GET key:__rand_int__",
@@ -29,17 +29,17 @@ KINDS: Final = {
 }
 
 
-def run_kinds(plan: Plan) -> Rows:
+def run_commands(plan: Plan) -> Rows:
     """On data that is there from the start, so that the first round meets what the last one does."""
     with ExitStack() as stack:
-        subjects = [stack.enter_context(running(program)) for program in plan.programs]
-        for subject in subjects:
-            make_data(subject.client, KEYS)
-        for name, words in KINDS.items():
-            prepare = {"RPOP": fill_queue, "SPOP": fill_pool}.get(name, leave_alone)
-            for ending, pipeline in PIPELINES.items():
-                load = Load(name + ending, words.split(), plan.seconds, pipeline=pipeline, prepare=prepare)
-                yield from in_turns(plan, subjects, load)
+        servers = [stack.enter_context(running(program)) for program in plan.programs]
+        for server in servers:
+            make_data(server.client, KEYS)
+        for name, args in COMMANDS.items():
+            prepare = {"RPOP": fill_queue, "SPOP": fill_pool}.get(name, no_preparation)
+            for suffix, pipeline in PIPELINES.items():
+                load = Load(name + suffix, args.split(), plan.seconds, pipeline=pipeline, prepare=prepare)
+                yield from run_rounds(plan, servers, load)
 
 
 def make_data(client: Client, count: int) -> None:
@@ -53,13 +53,13 @@ def make_data(client: Client, count: int) -> None:
     fill_by(client, ("HSET", "hash"), ((f"field:{number}", "abc") for number in numbers))
 
 
-def fill_queue(subject: Subject, count: int) -> None:
+def fill_queue(server: RunningServer, count: int) -> None:
     """What so many RPOPs take."""
-    subject.client.call("DEL", "queue")
-    fill_by(subject.client, ("RPUSH", "queue"), repeat(("abc",), count))
+    server.client.call("DEL", "queue")
+    fill_by(server.client, ("RPUSH", "queue"), repeat(("abc",), count))
 
 
-def fill_pool(subject: Subject, count: int) -> None:
+def fill_pool(server: RunningServer, count: int) -> None:
     """What so many SPOPs take."""
-    subject.client.call("DEL", "pool")
-    fill_by(subject.client, ("SADD", "pool"), ((f"member:{number}",) for number in range(count)))
+    server.client.call("DEL", "pool")
+    fill_by(server.client, ("SADD", "pool"), ((f"member:{number}",) for number in range(count)))

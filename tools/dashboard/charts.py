@@ -6,7 +6,7 @@ from collections import Counter, deque
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from starling.tools.live.rows import Row
+from starling.tools.live.rows import NodeRow
 
 _KEPT_S = 180
 _GAP_S = 5
@@ -15,14 +15,14 @@ _LINES_MAX = 10
 """Nobody can tell more of them apart, and to draw fifty takes a third of a second."""
 
 
-class Curves:
+class Charts:
     """The primaries' requests/s and memory, a point a second. The page has no memory of its own: it does not
     grow, and loses nothing when it is loaded again."""
 
     def __init__(self) -> None:
         self._points: deque[tuple[int, dict[str, tuple[int | None, int | None]]]] = deque()
 
-    def add(self, now_s: int, rows: Sequence[Row]) -> None:
+    def add(self, now_s: int, rows: Sequence[NodeRow]) -> None:
         """Takes a point for each primary with slots, once a second."""
         points = self._points
         while points and points[0][0] <= now_s - _KEPT_S:
@@ -32,7 +32,7 @@ class Curves:
         if not points or points[-1][0] != now_s:
             points.append((now_s, {row.id: (row.requests, row.memory_bytes) for row in rows if row.slots}))
 
-    def picture(self) -> dict[str, Any]:
+    def to_json(self) -> dict[str, Any]:
         """Ready for JSON: the times, and a line through them for those nodes that have most, with null where
         they have no point."""
         points = [points for _, points in self._points]

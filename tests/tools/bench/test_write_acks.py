@@ -9,10 +9,10 @@ from dataclasses import replace
 import pytest
 
 from starling.tools.admin.client import AdminError
-from starling.tools.bench.figures import Plan
-from starling.tools.bench.promised import run_promised, write_for
+from starling.tools.bench.results import Plan
 from starling.tools.bench.servers import STARLING, Program
-from tests.tools.bench.conftest import PLAYS_REDIS
+from starling.tools.bench.write_acks import run_write_acks, write_for
+from tests.tools.bench.conftest import REDIS_STAND_IN
 
 SECONDS = 0.3
 Serve = Callable[..., int]
@@ -61,7 +61,7 @@ def test_a_write_and_a_wait_are_one(answering: Serve) -> None:
 
 
 @pytest.mark.e2e
-@pytest.mark.parametrize("program", [STARLING, PLAYS_REDIS], ids=["cluster-write-acks", "WAIT"])
+@pytest.mark.parametrize("program", [STARLING, REDIS_STAND_IN], ids=["cluster-write-acks", "WAIT"])
 def test_a_primary_with_a_replica(plan: Plan, program: Program) -> None:
-    (row,) = run_promised(replace(plan, programs=(program,), seconds=SECONDS))
+    (row,) = run_write_acks(replace(plan, programs=(program,), seconds=SECONDS))
     assert (row.middle(program.name) or 0) > 0

@@ -7,33 +7,33 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
 from starling.tools.admin.topology import Member
-from starling.tools.live.nodes import Nodes
-from tests.tools.admin.flock import HOST, Flock, Node, three
+from starling.tools.live.monitor import ClusterMonitor
+from tests.tools.admin.fake_cluster import HOST, FakeCluster, FakeNode, three_primaries
 
 
-def flock_of_four() -> Flock:
+def four_nodes() -> FakeCluster:
     """Node 4 is a replica of node 1."""
-    flock = three()
-    flock.nodes[4] = Node(4, primary_id=flock.nodes[1].id)
-    for node in flock.nodes.values():
+    fake = three_primaries()
+    fake.nodes[4] = FakeNode(4, primary_id=fake.nodes[1].id)
+    for node in fake.nodes.values():
         node.known = {1, 2, 3, 4}
-    return flock
+    return fake
 
 
 @contextmanager
-def watched(flock: Flock) -> Iterator[Nodes]:
+def monitored(fake: FakeCluster) -> Iterator[ClusterMonitor]:
     """The nodes, after each has been heard."""
-    nodes = Nodes((HOST, 1), flock.client)
+    monitor = ClusterMonitor((HOST, 1), fake.client)
     try:
-        wait_for(lambda: all(nodes.of(member).fields for member in nodes.members))
-        yield nodes
+        wait_for(lambda: all(monitor.of(member).fields for member in monitor.members))
+        yield monitor
     finally:
-        nodes.end()
+        monitor.stop()
 
 
-def member_at(nodes: Nodes, port: int) -> Member:
+def member_at(monitor: ClusterMonitor, port: int) -> Member:
     """The order of the members is that of whichever node has told of them last."""
-    return next(member for member in nodes.members if member.address[1] == port)
+    return next(member for member in monitor.members if member.address[1] == port)
 
 
 def wait_for(is_so: Callable[[], bool]) -> None:

@@ -17,7 +17,7 @@ from starling.tools.testing.running import RunningCluster
 
 
 @contextmanager
-def playing(where: Address | None, access: Access) -> Iterator[tuple[Address, ClusterPlay]]:
+def play_session(where: Address | None, access: Access) -> Iterator[tuple[Address, ClusterPlay]]:
     """An address of the cluster, and what the page may do to it. At the end a cluster of its own is gone, and
     another one is healed. Raises AdminError."""
     if find_spec("redis") is None:

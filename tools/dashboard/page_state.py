@@ -11,18 +11,18 @@ from starling.tools.admin.client import Address, Client, show
 from starling.tools.admin.slots import ranges
 from starling.tools.admin.story import sentence
 from starling.tools.admin.topology import Member
-from starling.tools.dashboard.curves import Curves
+from starling.tools.dashboard.charts import Charts
 from starling.tools.dashboard.moves import Moves
 from starling.tools.dashboard.names import short_names
 from starling.tools.dashboard.play import Play
 from starling.tools.dashboard.rumors import Rumors
-from starling.tools.live.nodes import Node, Nodes
-from starling.tools.live.rows import Row, place_of, rows_of
+from starling.tools.live.monitor import ClusterMonitor, NodeStatus
+from starling.tools.live.rows import NodeRow, address_sort_key, rows_of
 
 _EVENTS_SHOWN = 50
 
 
-class Picture:
+class PageState:
     """Follows the cluster that `entry` belongs to. Raises AdminError when it does not tell of one."""
 
     def __init__(
@@ -30,38 +30,42 @@ class Picture:
     ) -> None:
         self._rumors = Rumors()
         self._moves = Moves()
-        self._curves = Curves()
+        self._charts = Charts()
         self._play = play
-        self.nodes = Nodes(entry, connect, self._ask_more)
+        self.monitor = ClusterMonitor(entry, connect, self._ask_more)
 
-    def _ask_more(self, node: Node, client: Client) -> None:
-        self._rumors.ask(node, client)
-        self._moves.ask(node, client)
+    def _ask_more(self, node: NodeStatus, client: Client) -> None:
+        self._rumors.poll(node, client)
+        self._moves.poll(node, client)
 
     def parts(self) -> dict[str, Any]:
         """By name. What a page needs to understand the others comes first. The curves have a point for each
         second in which this is called."""
-        nodes, rows = self.nodes, rows_of(self.nodes)
-        self._curves.add(int(time.time()), rows)
+        monitor, rows = self.monitor, rows_of(self.monitor)
+        self._charts.add(int(time.time()), rows)
         short = short_names([row.node for row in rows])
-        names = nodes.names | {row.id: short[row.node] for row in rows}
+        names = monitor.names | {row.id: short[row.node] for row in rows}
         found = {
             "cluster": self._cluster(rows, names),
             "figures": {row.id: _figures(row) for row in rows},
-            "curves": self._curves.picture(),
-            "moves": self._moves.picture(nodes.events),
+            "curves": self._charts.to_json(),
+            "moves": self._moves.to_json(monitor.events),
             "events": self._events(names),
-            "rumors": self._rumors.picture(names, sum(row.requests is not None for row in rows)),
+            "rumors": self._rumors.to_json(names, sum(row.requests is not None for row in rows)),
         }
         if self._play is not None:
             found |= {"plays": self._play.describe(), "play": self._play.state()}
         return found
 
-    def _cluster(self, rows: Sequence[Row], names: Mapping[str, str]) -> dict[str, Any]:
-        members = {member.id: member for member in self.nodes.members}
+    def _cluster(self, rows: Sequence[NodeRow], names: Mapping[str, str]) -> dict[str, Any]:
+        members = {member.id: member for member in self.monitor.members}
         return {
-            "state": "silent" if self.nodes.are_silent else "ok" if self.nodes.teller.is_ok else "fail",
-            "tells": not self.nodes.keep_no_events,
+            "state": "silent"
+            if self.monitor.all_unreachable
+            else "ok"
+            if self.monitor.reference_node.is_ok
+            else "fail",
+            "tells": not self.monitor.events_unsupported,
             "nodes": [
                 {
                     "id": row.id,
@@ -72,7 +76,7 @@ class Picture:
                     "beside": self._beside(members[row.id], members),
                     "slots": ranges(members[row.id].slots),
                 }
-                for row in sorted(rows, key=lambda row: place_of(row.node))
+                for row in sorted(rows, key=lambda row: address_sort_key(row.node))
                 if row.id in members
             ],
         }
@@ -82,7 +86,7 @@ class Picture:
         own = (member.id, member.primary_id or "")
         takers = (
             event.fields["node"]
-            for event in reversed(self.nodes.events)
+            for event in reversed(self.monitor.events)
             if event.slots and event.fields.get("from") in own
         )
         found = (node_id for node_id in chain(own, takers) if node_id in members and members[node_id].slots)
@@ -96,9 +100,9 @@ class Picture:
                 "seen": len(event.seen_by),
                 "text": sentence(event, names),
             }
-            for event in self.nodes.events[-_EVENTS_SHOWN:]
+            for event in self.monitor.events[-_EVENTS_SHOWN:]
         ]
 
 
-def _figures(row: Row) -> dict[str, int | None]:
+def _figures(row: NodeRow) -> dict[str, int | None]:
     return {name: getattr(row, name) for name in ("requests", "memory_bytes", "keys", "lag_bytes")}

@@ -14,7 +14,7 @@ HOST = "127.0.0.1"
 
 
 @dataclass
-class Node:
+class FakeNode:
     """One node: what it owns, has, and knows."""
 
     port: int
@@ -43,12 +43,12 @@ class Node:
         return self.other_databases.setdefault(index, {}) if index else self.keys
 
 
-class Flock:
+class FakeCluster:
     """The nodes by port. `fail_once` makes the next request that starts so fail with the given error.
     `idle_s` says when keys were used. `before` is called with the port and text of each request."""
 
     def __init__(self, *ports: int) -> None:
-        self.nodes = {port: Node(port, known=set(ports)) for port in ports}
+        self.nodes = {port: FakeNode(port, known=set(ports)) for port in ports}
         self.log: list[tuple[int, str]] = []
         self.fail_once: dict[tuple[int, str], str] = {}
         self.idle_s: dict[bytes, int] = {}
@@ -56,7 +56,7 @@ class Flock:
         self.selected: dict[int, int] = {}
 
     def client(self, address: Address) -> Client:
-        return FlockClient(self, address)
+        return FakeClient(self, address)
 
     def fail_over(self, port: int, *, keeps_marks: bool) -> None:
         """The primary dies and its replica takes over. Open slots follow as in Valkey, or not as in Redis."""
@@ -84,65 +84,65 @@ class Flock:
         return node.keys.setdefault(slot, {})
 
     def cluster(self, port: int) -> Cluster:
-        return FlockCluster(self, (HOST, port))
+        return FakeTopology(self, (HOST, port))
 
-    def tell(self, port: int, time_ms: int, event: str, **details: Any) -> None:
+    def add_event(self, port: int, time_ms: int, event: str, **details: Any) -> None:
         """A node has seen something."""
         events = self.nodes[port].events
         events.append({"id": len(events) + 1, "time": time_ms, "epoch": 7, "event": event, **details})
 
-    def sent(self, words: str) -> list[int]:
+    def sent(self, args: str) -> list[int]:
         """The ports that were sent requests that start so, in order."""
-        return [port for port, line in self.log if line.startswith(words)]
+        return [port for port, line in self.log if line.startswith(args)]
 
     def keys(self, port: int) -> set[bytes]:
         return {key for of_slot in self.nodes[port].keys.values() for key in of_slot}
 
 
-class FlockCluster(Cluster):
+class FakeTopology(Cluster):
     """Reads the flock as the real one reads nodes."""
 
-    def __init__(self, flock: Flock, entry: Address) -> None:
-        self.flock = flock
+    def __init__(self, fake: FakeCluster, entry: Address) -> None:
+        self.fake = fake
         super().__init__(entry)
 
     def client(self, of: Any) -> Client:
-        return self.flock.client(of if isinstance(of, tuple) else of.address)
+        return self.fake.client(of if isinstance(of, tuple) else of.address)
 
 
-class FlockClient(Client):
+class FakeClient(Client):
     """Answers from the objects."""
 
-    def __init__(self, flock: Flock, address: Address) -> None:
+    def __init__(self, fake: FakeCluster, address: Address) -> None:
         super().__init__(address)
-        self._flock = flock
+        self._fake = fake
 
     def pipeline(self, requests: Sequence[Sequence[Word]], *, timeout_s: float | None = None) -> list[Any]:
-        return [self._one([_text(word) for word in words]) for words in requests]
+        return [self._one([_text(arg) for arg in args]) for args in requests]
 
-    def _one(self, words: list[str]) -> Any:
-        port, line = self.address[1], " ".join(words)
-        self._flock.log.append((port, line))
-        self._flock.before(port, line)
-        node = self._flock.nodes.get(port)
+    def _one(self, args: list[str]) -> Any:
+        port, line = self.address[1], " ".join(args)
+        self._fake.log.append((port, line))
+        self._fake.before(port, line)
+        node = self._fake.nodes.get(port)
         if node is None or node.is_down:
             raise UnreachableError(f"cannot talk to {show(self.address)}: Connection refused")
-        for (at, start), text in list(self._flock.fail_once.items()):
+        for (at, start), text in list(self._fake.fail_once.items()):
             if at == port and line.startswith(start):
-                del self._flock.fail_once[(at, start)]
+                del self._fake.fail_once[(at, start)]
                 return ServerError(self.address, text)
-        name = "_".join(words[:2] if words[0] in ("CLUSTER", "INFO") else words[:1]).lower().replace("-", "_")
-        answer: Callable[[Node, list[str]], Any] = getattr(self, f"_{name}")
-        return answer(node, words[2:] if words[0] in ("CLUSTER", "INFO") else words[1:])
+        name = "_".join(args[:2] if args[0] in ("CLUSTER", "INFO") else args[:1]).lower().replace("-", "_")
+        answer: Callable[[FakeNode, list[str]], Any] = getattr(self, f"_{name}")
+        return answer(node, args[2:] if args[0] in ("CLUSTER", "INFO") else args[1:])
 
     def _error(self, text: str) -> ServerError:
         return ServerError(self.address, text)
 
-    def _cluster_nodes(self, node: Node, words: list[str]) -> bytes:
-        lines = [self._line(node, self._flock.nodes[port]) for port in sorted(node.known)]
+    def _cluster_nodes(self, node: FakeNode, args: list[str]) -> bytes:
+        lines = [self._line(node, self._fake.nodes[port]) for port in sorted(node.known)]
         return "\n".join(lines).encode()
 
-    def _line(self, asked: Node, told: Node) -> str:
+    def _line(self, asked: FakeNode, told: FakeNode) -> str:
         flags = ["myself"] if asked is told else []
         flags += ["slave" if told.primary_id else "master", *told.flags]
         spans = [f"{first}-{last}" if first != last else str(first) for first, last in ranges(told.slots)]
@@ -153,7 +153,7 @@ class FlockClient(Client):
         head = f"{told.id} {place} {','.join(flags)} {told.primary_id or '-'} 0 0 {told.epoch} connected"
         return " ".join([head, *spans])
 
-    def _cluster_info(self, node: Node, words: list[str]) -> bytes:
+    def _cluster_info(self, node: FakeNode, args: list[str]) -> bytes:
         fields = {
             "cluster_state": node.state,
             "cluster_slots_assigned": len(node.slots),
@@ -161,71 +161,71 @@ class FlockClient(Client):
         }
         return "".join(f"{name}:{value}\r\n" for name, value in fields.items()).encode()
 
-    def _cluster_events(self, node: Node, words: list[str]) -> list[Any]:
-        return _after(int(words[1]), node.events)
+    def _cluster_events(self, node: FakeNode, args: list[str]) -> list[Any]:
+        return _after(int(args[1]), node.events)
 
-    def _cluster_rumors(self, node: Node, words: list[str]) -> list[Any]:
-        return _after(int(words[0]), node.rumors)
+    def _cluster_rumors(self, node: FakeNode, args: list[str]) -> list[Any]:
+        return _after(int(args[0]), node.rumors)
 
-    def _client(self, node: Node, words: list[str]) -> bytes:
+    def _client(self, node: FakeNode, args: list[str]) -> bytes:
         """Nobody else is connected."""
-        return b"" if words[0] == "LIST" else b"OK"
+        return b"" if args[0] == "LIST" else b"OK"
 
-    def _config(self, node: Node, words: list[str]) -> Any:
-        if words[0] == "GET":
-            value = {"cluster-secret": node.secret, "cluster-write-acks": str(node.write_acks)}.get(words[1])
-            return [] if value is None else [words[1].encode(), value.encode()]
-        if words[0] == "SET":
-            node.secret = words[2]
+    def _config(self, node: FakeNode, args: list[str]) -> Any:
+        if args[0] == "GET":
+            value = {"cluster-secret": node.secret, "cluster-write-acks": str(node.write_acks)}.get(args[1])
+            return [] if value is None else [args[1].encode(), value.encode()]
+        if args[0] == "SET":
+            node.secret = args[2]
         return b"OK"
 
-    def _function(self, node: Node, words: list[str]) -> Any:
+    def _function(self, node: FakeNode, args: list[str]) -> Any:
         """Here a dump is the name of the one library that a node has beside its own."""
-        if words[0] == "RESTORE":
-            node.functions = words[1]
+        if args[0] == "RESTORE":
+            node.functions = args[1]
             return b"OK"
-        if words[0] == "LIST":
+        if args[0] == "LIST":
             own = [[b"library_name", b"mine", b"engine", b"PYTHON"]]
             return own + [[b"library_name", node.functions.encode(), b"engine", b"LUA"]] * bool(
                 node.functions
             )
         return node.functions.encode()
 
-    def _cluster_myid(self, node: Node, words: list[str]) -> bytes:
+    def _cluster_myid(self, node: FakeNode, args: list[str]) -> bytes:
         return node.id.encode()
 
-    def _select(self, node: Node, words: list[str]) -> bytes:
-        self._flock.selected[node.port] = int(words[0])
+    def _select(self, node: FakeNode, args: list[str]) -> bytes:
+        self._fake.selected[node.port] = int(args[0])
         return b"OK"
 
-    def _selected(self, node: Node) -> dict[int, dict[bytes, bytes]]:
-        return node.database(self._flock.selected.get(node.port, 0))
+    def _selected(self, node: FakeNode) -> dict[int, dict[bytes, bytes]]:
+        return node.database(self._fake.selected.get(node.port, 0))
 
-    def _get(self, node: Node, words: list[str]) -> bytes | None:
-        key = words[0].encode()
+    def _get(self, node: FakeNode, args: list[str]) -> bytes | None:
+        key = args[0].encode()
         return next((of_slot[key] for of_slot in self._selected(node).values() if key in of_slot), None)
 
-    def _type(self, node: Node, words: list[str]) -> bytes:
-        return b"none" if self._get(node, words) is None else b"string"
+    def _type(self, node: FakeNode, args: list[str]) -> bytes:
+        return b"none" if self._get(node, args) is None else b"string"
 
-    def _pttl(self, node: Node, words: list[str]) -> int:
+    def _pttl(self, node: FakeNode, args: list[str]) -> int:
         return -1
 
-    def _cluster_countkeysinslot(self, node: Node, words: list[str]) -> int:
-        return len(self._selected(node).get(int(words[0]), {}))
+    def _cluster_countkeysinslot(self, node: FakeNode, args: list[str]) -> int:
+        return len(self._selected(node).get(int(args[0]), {}))
 
-    def _cluster_getkeysinslot(self, node: Node, words: list[str]) -> list[bytes]:
-        return sorted(self._selected(node).get(int(words[0]), {}))[: int(words[1])]
+    def _cluster_getkeysinslot(self, node: FakeNode, args: list[str]) -> list[bytes]:
+        return sorted(self._selected(node).get(int(args[0]), {}))[: int(args[1])]
 
-    def _cluster_setslot(self, node: Node, words: list[str]) -> Any:
-        slot, what, other = int(words[0]), words[1], words[-1]
+    def _cluster_setslot(self, node: FakeNode, args: list[str]) -> Any:
+        slot, what, other = int(args[0]), args[1], args[-1]
         if node.primary_id:
             return self._error("ERR Please use SETSLOT only with masters.")
         if what == "IMPORTING":
             node.importing[slot] = other
         elif what == "MIGRATING":
             before = node.migrating.get(slot, other)
-            if before != other and not self._flock.nodes[int(before)].is_down:
+            if before != other and not self._fake.nodes[int(before)].is_down:
                 return self._error(f"ERR Hash slot {slot} is already migrating to {before}")
             node.migrating[slot] = other
         elif what == "STABLE":
@@ -235,7 +235,7 @@ class FlockClient(Client):
             return self._set_owner(node, slot, other)
         return b"OK"
 
-    def _set_owner(self, node: Node, slot: int, owner_id: str) -> Any:
+    def _set_owner(self, node: FakeNode, slot: int, owner_id: str) -> Any:
         if slot in node.slots and owner_id != node.id and node.keys.get(slot):
             return self._error(
                 f"ERR Can't assign hashslot {slot} to a different node while I still hold keys for it"
@@ -252,49 +252,49 @@ class FlockClient(Client):
             node.migrating.pop(slot, None)
         return b"OK"
 
-    def _cluster_bumpepoch(self, node: Node, words: list[str]) -> bytes:
-        node.epoch = max(other.epoch for other in self._flock.nodes.values()) + 1
+    def _cluster_bumpepoch(self, node: FakeNode, args: list[str]) -> bytes:
+        node.epoch = max(other.epoch for other in self._fake.nodes.values()) + 1
         return b"BUMPED"
 
-    def _cluster_addslotsrange(self, node: Node, words: list[str]) -> bytes:
-        node.slots |= set(range(int(words[0]), int(words[1]) + 1))
+    def _cluster_addslotsrange(self, node: FakeNode, args: list[str]) -> bytes:
+        node.slots |= set(range(int(args[0]), int(args[1]) + 1))
         return b"OK"
 
-    def _cluster_set_config_epoch(self, node: Node, words: list[str]) -> bytes:
-        node.epoch = int(words[0])
+    def _cluster_set_config_epoch(self, node: FakeNode, args: list[str]) -> bytes:
+        node.epoch = int(args[0])
         return b"OK"
 
-    def _cluster_meet(self, node: Node, words: list[str]) -> bytes:
-        known = node.known | self._flock.nodes[int(words[1])].known
+    def _cluster_meet(self, node: FakeNode, args: list[str]) -> bytes:
+        known = node.known | self._fake.nodes[int(args[1])].known
         for port in known:
-            self._flock.nodes[port].known = set(known)
+            self._fake.nodes[port].known = set(known)
         return b"OK"
 
-    def _cluster_replicate(self, node: Node, words: list[str]) -> bytes:
-        node.primary_id = words[0]
+    def _cluster_replicate(self, node: FakeNode, args: list[str]) -> bytes:
+        node.primary_id = args[0]
         return b"OK"
 
-    def _cluster_forget(self, node: Node, words: list[str]) -> Any:
-        if int(words[0]) not in node.known:
-            return self._error(f"ERR Unknown node {words[0]}")
-        if node.primary_id == words[0]:
+    def _cluster_forget(self, node: FakeNode, args: list[str]) -> Any:
+        if int(args[0]) not in node.known:
+            return self._error(f"ERR Unknown node {args[0]}")
+        if node.primary_id == args[0]:
             return self._error("ERR Can't forget my master!")
-        node.known.discard(int(words[0]))
+        node.known.discard(int(args[0]))
         return b"OK"
 
-    def _cluster_reset(self, node: Node, words: list[str]) -> bytes:
+    def _cluster_reset(self, node: FakeNode, args: list[str]) -> bytes:
         node.known, node.slots = {node.port}, set()
         return b"OK"
 
-    def _cluster_failover(self, node: Node, words: list[str]) -> Any:
+    def _cluster_failover(self, node: FakeNode, args: list[str]) -> Any:
         if node.primary_id is None:
             return self._error("ERR You should send CLUSTER FAILOVER to a replica")
-        old = self._flock.nodes[int(node.primary_id)]
+        old = self._fake.nodes[int(node.primary_id)]
         node.slots, old.slots = old.slots, set()
         node.primary_id, old.primary_id = None, node.id
         return b"OK"
 
-    def _info(self, node: Node, words: list[str]) -> bytes:
+    def _info(self, node: FakeNode, args: list[str]) -> bytes:
         keys = sum(len(of_slot) for of_slot in node.keys.values())
         fields = {
             "run_id": node.port,
@@ -308,34 +308,34 @@ class FlockClient(Client):
         }
         return "".join(f"{name}:{value}\r\n" for name, value in fields.items()).encode()
 
-    def _info_replication(self, node: Node, words: list[str]) -> bytes:
-        followers = [other.port for other in self._flock.nodes.values() if other.primary_id == node.id]
+    def _info_replication(self, node: FakeNode, args: list[str]) -> bytes:
+        followers = [other.port for other in self._fake.nodes.values() if other.primary_id == node.id]
         lines = [f"slave{at}:ip={HOST},port={port},state=online" for at, port in enumerate(followers)]
         return "\r\n".join(["master_link_status:up", f"master_replid:{node.id}", *lines, ""]).encode()
 
-    def _memory(self, node: Node, words: list[str]) -> int:
+    def _memory(self, node: FakeNode, args: list[str]) -> int:
         return 100
 
-    def _object(self, node: Node, words: list[str]) -> int | None:
-        return self._flock.idle_s.get(words[1].encode())
+    def _object(self, node: FakeNode, args: list[str]) -> int | None:
+        return self._fake.idle_s.get(args[1].encode())
 
-    def _info_keyspace(self, node: Node, words: list[str]) -> bytes:
+    def _info_keyspace(self, node: FakeNode, args: list[str]) -> bytes:
         sizes = {index: sum(map(len, node.database(index).values())) for index in (0, *node.other_databases)}
         return b"".join(b"db%d:keys=%d,expires=0\r\n" % pair for pair in sizes.items() if pair[1])
 
-    def _dbsize(self, node: Node, words: list[str]) -> int:
+    def _dbsize(self, node: FakeNode, args: list[str]) -> int:
         return sum(len(of_slot) for of_slot in node.keys.values())
 
-    def _migrate(self, node: Node, words: list[str]) -> Any:
-        target = self._flock.nodes[int(words[1])]
-        keys = [key.encode() for key in words[words.index("KEYS") + 1 :]]
+    def _migrate(self, node: FakeNode, args: list[str]) -> Any:
+        target = self._fake.nodes[int(args[1])]
+        keys = [key.encode() for key in args[args.index("KEYS") + 1 :]]
         if target.is_down:
             return self._error("IOERR error or timeout writing to target instance")
         reply: Any = b"OK"
         for slot, of_slot in self._selected(node).items():
             for key in [key for key in keys if key in of_slot]:
-                there = target.database(int(words[3])).setdefault(slot, {})
-                if key in there and "REPLACE" not in words:
+                there = target.database(int(args[3])).setdefault(slot, {})
+                if key in there and "REPLACE" not in args:
                     reply = self._error(
                         "ERR Target instance replied with error: BUSYKEY Target key name already exists."
                     )
@@ -343,45 +343,43 @@ class FlockClient(Client):
                     there[key] = of_slot.pop(key)
         return reply
 
-    def _asking(self, node: Node, words: list[str]) -> bytes:
+    def _asking(self, node: FakeNode, args: list[str]) -> bytes:
         return b"OK"
 
-    def _del(self, node: Node, words: list[str]) -> int:
-        return sum(of_slot.pop(words[0].encode(), None) is not None for of_slot in node.keys.values())
+    def _del(self, node: FakeNode, args: list[str]) -> int:
+        return sum(of_slot.pop(args[0].encode(), None) is not None for of_slot in node.keys.values())
 
 
 def _after(last_id: int, rows: list[dict[str, Any]]) -> list[Any]:
     """The rows as a node tells them."""
     return [
-        [word.encode() if isinstance(word, str) else word for pair in row.items() for word in pair]
+        [arg.encode() if isinstance(arg, str) else arg for pair in row.items() for arg in pair]
         for row in rows
         if row["id"] > last_id
     ]
 
 
-def _text(word: Word) -> str:
-    return word.decode() if isinstance(word, bytes) else str(word)
+def _text(arg: Word) -> str:
+    return arg.decode() if isinstance(arg, bytes) else str(arg)
 
 
-def three() -> Flock:
+def three_primaries() -> FakeCluster:
     """Three primaries with a third of the slots each, and a few keys in slots 0 to 2."""
-    flock = Flock(1, 2, 3)
+    fake = FakeCluster(1, 2, 3)
     for port, (first, last) in zip((1, 2, 3), ((0, 5460), (5461, 10922), (10923, 16383)), strict=True):
-        flock.nodes[port].slots = set(range(first, last + 1))
-        flock.nodes[port].epoch = port
-    flock.nodes[1].keys = {
-        slot: {b"%d:%d" % (slot, number): b"v" for number in range(5)} for slot in range(3)
-    }
-    return flock
+        fake.nodes[port].slots = set(range(first, last + 1))
+        fake.nodes[port].epoch = port
+    fake.nodes[1].keys = {slot: {b"%d:%d" % (slot, number): b"v" for number in range(5)} for slot in range(3)}
+    return fake
 
 
-class Counted:
+class CountingProgress:
     """A progress that only counts."""
 
     def __init__(self) -> None:
         self.keys = self.slots = 0
 
-    def __enter__(self) -> Counted:
+    def __enter__(self) -> CountingProgress:
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -392,11 +390,11 @@ class Counted:
         self.slots += slots
 
 
-def with_replicas() -> Flock:
+def with_replicas() -> FakeCluster:
     """Nodes 4 and 5 follow 1 and 2."""
-    flock = three()
+    fake = three_primaries()
     for port, primary in ((4, 1), (5, 2)):
-        flock.nodes[port] = Node(port, primary_id=flock.nodes[primary].id)
-    for node in flock.nodes.values():
-        node.known = set(flock.nodes)
-    return flock
+        fake.nodes[port] = FakeNode(port, primary_id=fake.nodes[primary].id)
+    for node in fake.nodes.values():
+        node.known = set(fake.nodes)
+    return fake

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from contextlib import ExitStack
 
-from starling.tools.bench.figures import Plan, Reading, Rows, in_turns
 from starling.tools.bench.load import TIMEOUT_S, Load
-from starling.tools.bench.servers import LOAD_CORE, Subject, cpu_s, follow, info, running
+from starling.tools.bench.results import Plan, Reading, Rows, run_rounds
+from starling.tools.bench.servers import LOAD_CORE, RunningServer, cpu_s, info, replicate, running
 
 TITLE = "SET, 16 at a time: the replica's work"
 
 
-def run_following(plan: Plan) -> Rows:
+def run_replica_cost(plan: Plan) -> Rows:
     """The replica's CPU time until it has all, for each write."""
     load = Load(TITLE, ["SET", "key:__rand_int__", "abc"], plan.seconds, pipeline=16)
     with ExitStack() as stack:
@@ -23,9 +23,9 @@ def run_following(plan: Plan) -> Rows:
             each.name: stack.enter_context(running(each.program, core=LOAD_CORE)) for each in primaries
         }
         for each in primaries:
-            follow(replicas[each.name], each)
+            replicate(replicas[each.name], each)
 
-        def read(primary: Subject) -> list[Reading]:
+        def read(primary: RunningServer) -> list[Reading]:
             replica = replicas[primary.name].client
             replica.call("CONFIG", "RESETSTAT")
             before_s = cpu_s(replica)
@@ -34,4 +34,4 @@ def run_following(plan: Plan) -> Rows:
             writes = int(info(replica, "stats")["total_commands_processed"])
             return [Reading(TITLE, (cpu_s(replica) - before_s) / writes * 1e6, " us CPU")]
 
-        yield from in_turns(plan, primaries, read)
+        yield from run_rounds(plan, primaries, read)

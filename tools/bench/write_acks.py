@@ -13,15 +13,15 @@ import uvloop
 from starling.protocol.resp.pieces import encode_command
 from starling.tools.admin.client import AdminError, ServerError, UnreachableError
 from starling.tools.admin.waiting import wait_until
-from starling.tools.bench.figures import Plan, Reading, Rows, in_turns
 from starling.tools.bench.load import CLIENTS
+from starling.tools.bench.results import Plan, Reading, Rows, run_rounds
 from starling.tools.bench.servers import (
     CLUSTER,
     LOAD_CORE,
-    PATIENCE_S,
     REFERENCE,
+    WAIT_TIMEOUT_S,
     Program,
-    Subject,
+    RunningServer,
     cpu_s,
     own_all_slots,
     running,
@@ -34,21 +34,21 @@ _SET = encode_command([b"SET", b"key", b"x" * 100])
 _WAIT = encode_command([b"WAIT", b"1", b"1000"])
 
 
-def run_promised(plan: Plan) -> Rows:
+def run_write_acks(plan: Plan) -> Rows:
     """Each server with a replica, and 50 clients that wait for each answer."""
     with ExitStack() as stack:
-        subjects = [_with_replica(program, stack) for program in plan.programs]
-        yield from in_turns(plan, subjects, lambda subject: [read(subject, plan.seconds)])
+        servers = [_with_replica(program, stack) for program in plan.programs]
+        yield from run_rounds(plan, servers, lambda server: [read(server, plan.seconds)])
 
 
-def read(subject: Subject, seconds: float) -> Reading:
+def read(server: RunningServer, seconds: float) -> Reading:
     """How many writes are answered. Raises AdminError."""
-    request, lines = (_SET + _WAIT, 2) if subject.name == REFERENCE else (_SET, 1)
-    before_s = cpu_s(subject.client)
-    count = write_for(subject.port, request, lines, seconds)
+    request, lines = (_SET + _WAIT, 2) if server.name == REFERENCE else (_SET, 1)
+    before_s = cpu_s(server.client)
+    count = write_for(server.port, request, lines, seconds)
     if not count:
-        raise AdminError(f"{subject.name} has answered nothing")
-    return Reading(TITLE, count / seconds, cpu_s=(cpu_s(subject.client) - before_s) / count)
+        raise AdminError(f"{server.name} has answered nothing")
+    return Reading(TITLE, count / seconds, cpu_s=(cpu_s(server.client) - before_s) / count)
 
 
 class Writer(asyncio.Protocol):
@@ -104,28 +104,28 @@ def write_for(port: int, request: bytes, lines: int, seconds: float) -> int:
     return sum(writer.answered for writer in writers)
 
 
-def _with_replica(program: Program, stack: ExitStack) -> Subject:
+def _with_replica(program: Program, stack: ExitStack) -> RunningServer:
     """A primary with all slots, and with a replica in sync."""
     options = (*CLUSTER, *(() if program.name == REFERENCE else _ACKS))
-    subject = stack.enter_context(running(program, *options))
+    server = stack.enter_context(running(program, *options))
     replica = stack.enter_context(running(program, *options, core=LOAD_CORE))
-    own_all_slots(subject)
-    replica.client.call("CLUSTER", "MEET", HOST, subject.port)
-    node_id = subject.client.text("CLUSTER", "MYID")
-    wait_until("the two to meet", lambda: _refusal(replica, "CLUSTER", "REPLICATE", node_id), PATIENCE_S)
-    wait_until("a replica to have a write", lambda: _missing(subject), PATIENCE_S)
-    return subject
+    own_all_slots(server)
+    replica.client.call("CLUSTER", "MEET", HOST, server.port)
+    node_id = server.client.text("CLUSTER", "MYID")
+    wait_until("the two to meet", lambda: _refusal(replica, "CLUSTER", "REPLICATE", node_id), WAIT_TIMEOUT_S)
+    wait_until("a replica to have a write", lambda: _missing(server), WAIT_TIMEOUT_S)
+    return server
 
 
-def _missing(subject: Subject) -> str:
-    return _refusal(subject, "SET", "key", "value") or (
-        "" if subject.client.call("WAIT", 1, 100) else "no replica has it"
+def _missing(server: RunningServer) -> str:
+    return _refusal(server, "SET", "key", "value") or (
+        "" if server.client.call("WAIT", 1, 100) else "no replica has it"
     )
 
 
-def _refusal(subject: Subject, *words: str) -> str:
+def _refusal(server: RunningServer, *args: str) -> str:
     try:
-        subject.client.call(*words)
+        server.client.call(*args)
     except (ServerError, UnreachableError) as error:
         return str(error)
     return ""

@@ -1,0 +1,30 @@
+from __future__ import annotations
+
+import pytest
+
+from starling.tools.bench import commands
+from starling.tools.bench.commands import COMMANDS, fill_pool, fill_queue, make_data, run_commands
+from starling.tools.bench.results import Plan
+from starling.tools.bench.servers import RunningServer
+from tests.tools.bench.conftest import REDIS_STAND_IN, LocalClient, needs_redis_benchmark
+
+
+def test_each_request_finds_what_it_needs() -> None:
+    client = LocalClient()
+    make_data(client, 20)
+    server = RunningServer(REDIS_STAND_IN, 7000, client)
+    fill_queue(server, 1)
+    fill_pool(server, 1)
+    for args in COMMANDS.values():
+        reply = client.local.call(*args.replace("__rand_int__", "000000000007").split())
+        assert reply not in (None, [])
+        assert not (isinstance(reply, bytes) and reply.startswith(b"ERR"))
+    assert client.call("EXISTS", "queue", "pool") == 0
+
+
+@needs_redis_benchmark
+def test_each_is_sent_alone_and_sixteen_at_a_time(plan: Plan, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(commands, "COMMANDS", {"PING": COMMANDS["PING"], "SPOP": COMMANDS["SPOP"]})
+    assert [row.title for row in run_commands(plan)] == [
+        "PING", "PING, 16 at a time", "SPOP", "SPOP, 16 at a time"
+    ]  # fmt: skip

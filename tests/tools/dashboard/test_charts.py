@@ -1,0 +1,42 @@
+from __future__ import annotations
+
+from starling.tools.dashboard.charts import Charts
+from starling.tools.live.rows import NodeRow
+
+
+def row(node_id: str, slots: int | None, requests: int | None) -> NodeRow:
+    return NodeRow(node_id, ("h", 1), None, "ok", slots, 0, 100, requests, None)
+
+
+def test_a_line_for_each_primary_through_all_times() -> None:
+    charts = Charts()
+    charts.add(1, [row("a", 10, 5), row("b", None, 7)])
+    charts.add(1, [row("a", 10, 6)])
+    charts.add(2, [row("a", 0, 8), row("b", 10, 9)])
+    assert charts.to_json() == {
+        "times": [1, 2],
+        "requests": {"a": [5, None], "b": [None, 9]},
+        "memory": {"a": [100, None], "b": [None, 100]},
+    }
+
+
+def test_lines_are_of_those_who_have_most() -> None:
+    charts = Charts()
+    charts.add(1, [row(f"{number:02}", 10, number) for number in range(30)])
+    assert list(charts.to_json()["requests"]) == [f"{number}" for number in range(20, 30)]
+
+
+def test_what_nobody_measured_is_a_gap_and_what_is_old_is_gone() -> None:
+    charts = Charts()
+    for now_s in (1, 100, 102, 200):
+        charts.add(now_s, [row("a", 10, now_s)])
+    page_state = charts.to_json()
+    assert page_state["times"] == [99, 100, 102, 199, 200]
+    assert page_state["requests"] == {"a": [None, 100, 102, None, 200]}
+
+
+def test_it_does_not_grow() -> None:
+    charts = Charts()
+    for now_s in range(1000):
+        charts.add(now_s, [row("a", 10, 1)])
+    assert charts.to_json()["times"] == list(range(820, 1000))

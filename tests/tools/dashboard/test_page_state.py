@@ -1,0 +1,66 @@
+from __future__ import annotations
+
+from starling.tools.dashboard.page_state import PageState
+from tests.tools.admin.fake_cluster import HOST
+from tests.tools.live.helpers import four_nodes, wait_for
+
+
+def test_the_parts() -> None:
+    fake = four_nodes()
+    fake.nodes[2].flags.add("fail")
+    fake.add_event(1, 1000, "fail", node=fake.nodes[2].id)
+    page_state = PageState((HOST, 1), fake.client)
+    monitor = page_state.monitor
+    try:
+        wait_for(
+            lambda: all(monitor.of(member).fields for member in monitor.members) and bool(monitor.events)
+        )
+        found = page_state.parts()
+    finally:
+        monitor.stop()
+    assert (found["cluster"]["state"], found["cluster"]["tells"]) == ("ok", True)
+    assert [(one["name"], one["state"], one["slots"]) for one in found["cluster"]["nodes"]] == [
+        ("1", "ok", [(0, 5460)]),
+        ("2", "FAIL", [(5461, 10922)]),
+        ("3", "ok", [(10923, 16383)]),
+        ("4", "ok", []),
+    ]
+    assert found["cluster"]["nodes"][3]["primary"] == fake.nodes[1].id
+    assert found["figures"][fake.nodes[4].id] == {
+        "requests": 4000,
+        "memory_bytes": 4 << 20,
+        "keys": 0,
+        "lag_bytes": 3000,
+    }
+    assert found["curves"]["requests"].keys() == {fake.nodes[port].id for port in (1, 2, 3)}
+    assert found["events"] == [{"time": 1000, "event": "fail", "seen": 1, "text": "2 is FAIL"}]
+    assert found["moves"] == found["rumors"] == []
+
+
+def test_what_the_last_node_said_does_not_outlive_it() -> None:
+    fake = four_nodes()
+    page_state = PageState((HOST, 1), fake.client)
+    try:
+        for port in (1, 2, 3):
+            fake.nodes[port].is_down = True
+        wait_for(lambda: page_state.parts()["cluster"]["state"] == "ok")
+        fake.nodes[4].is_down = True
+        wait_for(lambda: page_state.parts()["cluster"]["state"] == "silent")
+    finally:
+        page_state.monitor.stop()
+
+
+def test_who_stands_beside_whom() -> None:
+    fake = four_nodes()
+    a, b = fake.nodes[2], fake.nodes[3]
+    b.slots |= a.slots
+    a.slots = set()
+    fake.add_event(1, 1000, "slots", node=b.id, slots=[5461, 10922], **{"from": a.id})
+    page_state = PageState((HOST, 1), fake.client)
+    try:
+        wait_for(lambda: bool(page_state.monitor.events))
+        found = {one["name"]: one["beside"] for one in page_state.parts()["cluster"]["nodes"]}
+    finally:
+        page_state.monitor.stop()
+    one = fake.nodes[1].id
+    assert found == {"1": one, "2": b.id, "3": b.id, "4": one}

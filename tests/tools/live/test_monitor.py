@@ -1,0 +1,133 @@
+from __future__ import annotations
+
+import threading
+import time
+from collections.abc import Sequence
+from typing import Any
+
+import pytest
+
+from starling.testing import Cluster
+from starling.tools.admin.client import Address, AdminError, Client, Word
+from starling.tools.live.monitor import ClusterMonitor
+from tests.tools.admin.fake_cluster import HOST, FakeClient, FakeCluster, FakeNode, three_primaries
+from tests.tools.live.helpers import four_nodes, member_at, monitored, wait_for
+
+
+def states(monitor: ClusterMonitor) -> dict[int, str]:
+    return {member.address[1]: monitor.state(member) for member in monitor.members}
+
+
+def test_the_first_node_dies_and_comes_back() -> None:
+    fake = four_nodes()
+    with monitored(fake) as monitor:
+        assert states(monitor) == {1: "ok", 2: "ok", 3: "ok", 4: "ok"}
+        fake.nodes[1].is_down = True
+        wait_for(lambda: states(monitor)[1] == "silent")
+        fake.nodes[1].flags.add("fail")
+        wait_for(lambda: states(monitor) == {1: "FAIL", 2: "ok", 3: "ok", 4: "ok"})
+        fake.nodes[1].flags.clear()
+        fake.nodes[1].is_down = False
+        wait_for(lambda: states(monitor)[1] == "ok")
+
+
+def test_who_has_lost_the_others_is_cut_off() -> None:
+    fake = three_primaries()
+    with monitored(fake) as monitor:
+        fake.nodes[3].state = "fail"
+        wait_for(lambda: states(monitor) == {1: "ok", 2: "ok", 3: "cut off"})
+        assert monitor.of(member_at(monitor, 3)).fail_polls > 2
+        fake.nodes[1].state = fake.nodes[2].state = "fail"
+        wait_for(lambda: set(states(monitor).values()) == {"ok"})
+
+
+def test_who_joins_is_followed_and_who_is_forgotten_is_not() -> None:
+    fake = three_primaries()
+    with monitored(fake) as monitor:
+        fake.nodes[4] = FakeNode(4, known={1, 2, 3, 4})
+        for port in (1, 2, 3):
+            fake.nodes[port].known = {1, 2, 3, 4}
+        wait_for(lambda: states(monitor).get(4) == "ok")
+        for port in (1, 2, 3):
+            fake.nodes[port].known = {1, 2, 3}
+        wait_for(lambda: 4 not in states(monitor))
+
+
+def test_a_node_that_hangs_holds_up_nobody() -> None:
+    fake = three_primaries()
+    release = threading.Event()
+
+    class Hanging(FakeClient):
+        def pipeline(
+            self, requests: Sequence[Sequence[Word]], *, timeout_s: float | None = None
+        ) -> list[Any]:
+            release.wait()
+            return super().pipeline(requests, timeout_s=timeout_s)
+
+    def connect(address: Address) -> Client:
+        return Hanging(fake, address) if address[1] == 3 else fake.client(address)
+
+    monitor = ClusterMonitor((HOST, 1), connect)
+    try:
+        wait_for(lambda: states(monitor) == {1: "ok", 2: "ok", 3: ""})
+        asked = len(fake.sent("INFO"))
+        wait_for(lambda: len(fake.sent("INFO")) > asked + 4)
+    finally:
+        monitor.stop()
+        release.set()
+
+
+def test_nobody_is_asked_while_nobody_looks() -> None:
+    fake = three_primaries()
+
+    def is_quiet() -> bool:
+        """For longer than from one question to the next."""
+        asked = len(fake.log)
+        time.sleep(0.3)
+        return len(fake.log) == asked
+
+    with monitored(fake) as monitor:
+        assert not is_quiet()
+        monitor.is_idle = True
+        wait_for(is_quiet)
+        monitor.is_idle = False
+        wait_for(lambda: not is_quiet())
+
+
+def test_a_late_answer_is_told_in_its_place() -> None:
+    fake = three_primaries()
+    fake.add_event(1, 1000, "fail", node=fake.nodes[3].id)
+    fake.add_event(1, 3000, "fail-cleared", node=fake.nodes[3].id)
+    with monitored(fake) as monitor:
+        fake.add_event(2, 1001, "fail", node=fake.nodes[3].id)
+        fake.add_event(2, 2000, "cluster-ok")
+        expected = [("fail", 2), ("cluster-ok", 1), ("fail-cleared", 1)]
+        wait_for(lambda: [(one.fields["event"], len(one.seen_by)) for one in monitor.events] == expected)
+
+
+def test_nodes_without_events_are_asked_for_them_once() -> None:
+    fake = three_primaries()
+    fake.fail_once = {(port, "CLUSTER EVENTS"): "ERR unknown subcommand 'EVENTS'" for port in (1, 2, 3)}
+    with monitored(fake) as monitor:
+        asked = len(fake.sent("INFO"))
+        wait_for(lambda: len(fake.sent("INFO")) > asked + 6)
+        assert sorted(fake.sent("CLUSTER EVENTS")) == [1, 2, 3]
+        assert set(states(monitor).values()) == {"ok"}
+
+
+def test_an_entry_that_does_not_answer_is_an_error() -> None:
+    with pytest.raises(AdminError, match="cannot talk to"):
+        ClusterMonitor((HOST, 1), FakeCluster().client)
+
+
+@pytest.mark.e2e
+@pytest.mark.xdist_group("testing")
+def test_a_node_whose_info_is_no_utf8_is_not_silent(starling_cluster: Cluster) -> None:
+    admin = starling_cluster.nodes[0].admin
+    admin.pipeline([("EVAL", r'return redis.error_reply("\255 x")', 0)])
+    assert "errorstat_\ufffd" in admin.text("INFO")
+    monitor = ClusterMonitor(admin.address, Client)
+    try:
+        wait_for(lambda: all(monitor.of(one).fields for one in monitor.members))
+    finally:
+        monitor.stop()

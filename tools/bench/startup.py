@@ -1,0 +1,47 @@
+"""How long a node takes from its start until it listens."""
+
+from __future__ import annotations
+
+import socket
+import subprocess
+import time
+from contextlib import suppress
+from dataclasses import replace
+
+from starling.tools.admin.client import AdminError, Client
+from starling.tools.bench.results import Plan, Reading, Rows, run_rounds
+from starling.tools.bench.servers import WAIT_TIMEOUT_S, Program, cpu_s, started
+from starling.tools.up.local import HOST
+from starling.tools.up.processes import Place, last_lines
+
+ROUNDS_FACTOR = 3
+_POLL_S = 0.001
+
+
+def run_startup(plan: Plan) -> Rows:
+    """One after the other, each alone on its core."""
+    yield from run_rounds(replace(plan, rounds=plan.rounds * ROUNDS_FACTOR), plan.programs, read)
+
+
+def read(program: Program) -> list[Reading]:
+    """One start."""
+    began_s = time.monotonic()
+    with started(program) as (node_dir, process):
+        _wait_until_listening(node_dir, process)
+        seconds = time.monotonic() - began_s
+        client = Client((HOST, node_dir.port))
+        spent_s = cpu_s(client)
+        client.close()
+    return [Reading("until a node listens", seconds * 1000, " ms", spent_s)]
+
+
+def _wait_until_listening(node_dir: Place, process: subprocess.Popen[bytes]) -> None:
+    deadline_s = time.monotonic() + WAIT_TIMEOUT_S
+    while time.monotonic() < deadline_s:
+        with suppress(OSError):
+            socket.create_connection((HOST, node_dir.port)).close()
+            return
+        if process.poll() is not None:
+            raise AdminError(f"the node did not start: {last_lines(node_dir.log)}")
+        time.sleep(_POLL_S)
+    raise AdminError(f"the node does not listen after {WAIT_TIMEOUT_S:.0f} s")
