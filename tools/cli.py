@@ -13,7 +13,7 @@ def main(argv: list[str] | None = None) -> int:
         from starling.cluster.node.process import main as node_main
 
         return node_main(args[1:])
-    from starling.tools.verbs import run
+    from starling.tools.subcommands import run
 
     return run(args)
 

@@ -19,6 +19,6 @@ def say(line: str) -> None:
     out.print(line, markup=False)
 
 
-def complain(line: str) -> None:
+def print_error(line: str) -> None:
     """One line on stderr, as it is."""
     _errors.print(line, markup=False)

@@ -63,7 +63,7 @@ class Ear(threading.Thread):
 
 def broadcast(cluster: RunningCluster, messages: int) -> Heard:
     """Publishes so many in all, from a few nodes at once, with a listener on every node."""
-    ports = [place.port for place in cluster.local.places]
+    ports = [place.port for place in cluster.local.node_dirs]
     share = messages // PUBLISHERS
     found = Heard(share * PUBLISHERS)
     ears = [Ear(cluster, port, found.messages) for port in ports]
@@ -100,5 +100,5 @@ def _publish(cluster: RunningCluster, port: int, count: int) -> None:
 def _frames(cluster: RunningCluster) -> int:
     return sum(
         int(cluster_info(cluster.client(place.port)).get("cluster_stats_messages_publish_sent", "0"))
-        for place in cluster.local.places
+        for place in cluster.local.node_dirs
     )

@@ -23,7 +23,7 @@ from starling.tools.admin.topology import Cluster, Member
 from starling.tools.admin.waiting import wait_until
 from starling.tools.up.local import HOST, Layout, LocalCluster
 from starling.tools.up.ports import free_port
-from starling.tools.up.processes import NODE_COMMAND, Place
+from starling.tools.up.processes import NODE_COMMAND, NodeDir
 from tests.support.connecting import USES_TLS, for_redis_py
 
 REDIS_CLI = shutil.which("redis-cli")
@@ -76,7 +76,7 @@ class RunningCluster:
 
     def stop(self) -> None:
         """Ends all processes, paused ones too."""
-        for place in self.local.places:
+        for place in self.local.node_dirs:
             if place.pid() is not None:
                 self.signal(place.port, signal.SIGCONT)
         self.local.down()
@@ -107,9 +107,9 @@ class RunningCluster:
         program = [str(REDIS_CLI)] if tool == "redis-cli" else [sys.executable, "-m", "starling.tools.cli"]
         return [*program, *first, *(self.local.tls.words() if self.local.tls else [])]
 
-    def place(self, port: int) -> Place:
+    def place(self, port: int) -> NodeDir:
         """The node at a port."""
-        return next(place for place in self.local.places if place.port == port)
+        return next(place for place in self.local.node_dirs if place.port == port)
 
     def signal(self, port: int, number: signal.Signals) -> None:
         """Sends a signal to one node's process."""
@@ -156,7 +156,7 @@ class RunningCluster:
         return found
 
     def _any_address(self) -> tuple[str, int]:
-        return next((HOST, place.port) for place in self.local.places if place.pid() is not None)
+        return next((HOST, place.port) for place in self.local.node_dirs if place.pid() is not None)
 
     def wait_until_ok(self, timeout_s: float = 30.0) -> None:
         """Waits until every running node says ok, replicas are in step, and the check is clean."""
@@ -169,7 +169,7 @@ class RunningCluster:
             return str(error)  # a node that still loads answers with an error
 
     def _ailment(self) -> str:
-        for place in self.local.places:
+        for place in self.local.node_dirs:
             if place.pid() is None:
                 continue
             client = self.client(place.port)
@@ -182,7 +182,7 @@ class RunningCluster:
             if not members[0].is_primary and not link_is_up(client):
                 return f"the replica at port {place.port} is not in step"
         health = self.health()
-        return "" if health.is_sound else "; ".join(health.lines())
+        return "" if health.is_healthy else "; ".join(health.lines())
 
     def until(self, what: str, holds: Callable[[], bool], timeout_s: float = 30.0) -> None:
         """Waits until a condition holds."""

@@ -80,7 +80,7 @@ def _rates(
     before, started_s = (sent_bytes(cluster), _messages(cluster)), time.monotonic()
     time.sleep(window_s)
     after, took_s = (sent_bytes(cluster), _messages(cluster)), time.monotonic() - started_s
-    share = took_s * len(cluster.local.places)
+    share = took_s * len(cluster.local.node_dirs)
     return (after[0] - before[0]) / share, (after[1] - before[1]) / share
 
 
@@ -93,12 +93,12 @@ def _bytes_of_starling(cluster: RunningCluster) -> int:
 
 
 def _total(cluster: RunningCluster, field_name: str) -> int:
-    return sum(int(cluster_info(cluster.client(place.port))[field_name]) for place in cluster.local.places)
+    return sum(int(cluster_info(cluster.client(place.port))[field_name]) for place in cluster.local.node_dirs)
 
 
 def _bytes_of_redis(cluster: RunningCluster) -> int:
     """Both ends of each link are here, and each counts what it sent."""
-    first, last = cluster.port + 10_000, cluster.port + 10_000 + len(cluster.local.places) - 1
+    first, last = cluster.port + 10_000, cluster.port + 10_000 + len(cluster.local.node_dirs) - 1
     ends = [f"( {end} >= :{first} and {end} <= :{last} )" for end in ("sport", "dport")]
     command = ["ss", "-tinH", "state", "established", " or ".join(ends)]
     text = subprocess.run(command, capture_output=True, text=True, check=True).stdout
@@ -109,7 +109,7 @@ def _crash(cluster: RunningCluster, choice: random.Random) -> tuple[float, float
     """Kills a primary; seconds until the first and the last of the others held it for FAIL."""
     victim = choice.choice(cluster.primaries())
     port = victim.address[1]
-    others = [place for place in cluster.local.places if place.port != port]
+    others = [place for place in cluster.local.node_dirs if place.port != port]
     ends = {place: place.log.stat().st_size for place in others}
     killed_s = time.time()
     cluster.kill(port)

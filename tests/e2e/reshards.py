@@ -165,7 +165,7 @@ def _begun(cluster: RunningCluster, source: Member, target: Member, count: int) 
 def _all_ok(cluster: RunningCluster) -> bool:
     return all(
         "cluster_state:ok" in cluster.client(place.port).text("CLUSTER", "INFO")
-        for place in cluster.local.places
+        for place in cluster.local.node_dirs
     )
 
 

@@ -110,7 +110,7 @@ def restart(cluster: RunningCluster, ports: Sequence[int]) -> tuple[Tally, dict[
 def _all_say_ok(cluster: RunningCluster) -> bool:
     return all(
         "cluster_state:ok" in cluster.client(place.port).text("CLUSTER", "INFO")
-        for place in cluster.local.places
+        for place in cluster.local.node_dirs
         if place.pid() is not None
     )
 

@@ -115,7 +115,7 @@ def test_a_killed_primary_is_replaced(cluster: RunningCluster) -> None:
     found = scenarios.kill_primaries(cluster, rounds=1)
     assert found.kills[0].takeover_s < scenarios.takeover_s_max()
     assert all(0 <= before_s < scenarios.REPLICATION_LAG_S for before_s in found.lost_s)
-    assert cluster.health().is_sound
+    assert cluster.health().is_healthy
 
 
 def test_a_paused_primary_steps_down(cluster: RunningCluster) -> None:
@@ -123,7 +123,7 @@ def test_a_paused_primary_steps_down(cluster: RunningCluster) -> None:
     assert found.violations == []
     assert found.rounds > 5
     assert found.step_down_s < scenarios.STEP_DOWN_S_MAX
-    assert cluster.health().is_sound
+    assert cluster.health().is_healthy
 
 
 def test_a_cluster_starts_again_with_its_nodes(tmp_path: Path, by_tls: bool) -> None:
@@ -167,4 +167,4 @@ def test_a_long_script_does_not_cost_its_node_the_slots(cluster: RunningCluster)
     script.join(10)
     assert "Script killed by user" in ended[0]
     assert {member.id for member in cluster.primaries()} == before
-    assert cluster.health().is_sound
+    assert cluster.health().is_healthy

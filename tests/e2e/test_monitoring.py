@@ -43,8 +43,8 @@ def scrape(port: int) -> dict[Key, float]:
 
 def watch(cluster: RunningCluster) -> dict[int, int]:
     """Switches the metrics on at each node: their ports by the clients' ports."""
-    first = free_port(len(cluster.local.places))
-    ports = {place.port: first + number for number, place in enumerate(cluster.local.places)}
+    first = free_port(len(cluster.local.node_dirs))
+    ports = {place.port: first + number for number, place in enumerate(cluster.local.node_dirs)}
     for port, metrics_port in ports.items():
         assert cluster.client(port).call("CONFIG", "SET", "metrics-port", str(metrics_port)) == b"OK"
     return ports

@@ -7,8 +7,8 @@ import re
 import pytest
 from playwright.sync_api import expect
 
-from starling.tools.dashboard.play import Description, Load, Playing, State
-from starling.tools.play.actions import DEEDS
+from starling.tools.play.actions import ACTIONS
+from starling.tools.play.api import Description, Load, Playing, State
 from tests.e2e.test_dashboard import a_node, fed
 from tests.support.browser import browsing, needs_browser, playground
 
@@ -42,7 +42,7 @@ def test_a_primary_is_killed_by_a_click_and_a_scene_is_played() -> None:
 def told(*, scenes: int, scene: Playing | None = None, doing: str = "") -> dict[str, object]:
     """What the page hears of a cluster of nine nodes that it can play with."""
     plays: Description = {
-        "actions": [deed.described(name) for name, deed in DEEDS.items()],
+        "actions": [deed.to_json(name) for name, deed in ACTIONS.items()],
         "scenes": [
             {"name": f"{at}", "title": f"Scene number {at}", "captions": ["?"]} for at in range(scenes)
         ],

@@ -53,7 +53,7 @@ def test_a_node_with_another_secret_is_out_until_it_has_the_right_one(cluster: R
     odd = cluster.client(cluster.port + 5)
     odd.call("CONFIG", "SET", "cluster-secret", NEW)
     wait_until("the others to miss it", lambda: "" if _is_missed(cluster) else "not yet", 30)
-    for place in cluster.local.places:
+    for place in cluster.local.node_dirs:
         lines = [line for line in place.log.read_text().splitlines() if "another cluster-secret" in line]
         assert len(lines) == (5 if place.port == cluster.port + 5 else 1), "\n".join(lines)
     assert int(cluster_info(odd)["cluster_stats_frames_unauthenticated"]) > 0

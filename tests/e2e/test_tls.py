@@ -67,4 +67,4 @@ def test_the_bus_keeps_its_port_when_that_of_clients_changes(cluster: RunningClu
     client = cluster.client(cluster.port)
     client.call("CONFIG", "SET", "tls-port", free_port())
     client.call("CONFIG", "REWRITE")
-    assert cluster.local.places[0].saved("cluster-port") == str(cluster.port + 10000)
+    assert cluster.local.node_dirs[0].saved("cluster-port") == str(cluster.port + 10000)

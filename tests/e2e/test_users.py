@@ -24,7 +24,7 @@ LOGIN = ("--user", "admin", "--password", "secret")
 def close_to_strangers(cluster: RunningCluster) -> dict[int, Client]:
     """Clients of the administrator by port, once the default user is off."""
     clients = {}
-    for place in cluster.local.places:
+    for place in cluster.local.node_dirs:
         client = cluster.client(place.port)
         client.call("ACL", "SETUSER", "admin", "on", ">secret", "allkeys", "allchannels", "allcommands")
         client.call(

@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
-from starling.tools.up.certificates import Authority
+from starling.tools.up.certificates import CertificateAuthority
 
 HOSTS = ("127.0.0.1", "localhost")
 PASSWORD = "open sesame"
@@ -17,13 +17,13 @@ class Certificates:
     def __init__(self, folder: Path) -> None:
         self.folder = folder
         now = datetime.now(UTC)
-        authority = Authority(folder, now)
+        authority = CertificateAuthority(folder, now)
         self.authority = authority.file
         self.node = authority.issue("node", HOSTS)
         self.encrypted = authority.issue("locked", HOSTS, password=PASSWORD.encode())
         self.expired = authority.issue("expired", HOSTS, lifetime=timedelta(hours=-1))
         (folder / "elsewhere").mkdir()
-        stranger = Authority(folder / "elsewhere", now, "somebody else")
+        stranger = CertificateAuthority(folder / "elsewhere", now, "somebody else")
         self.untrusted_ca_file = stranger.file
         self.untrusted = stranger.issue("strange", HOSTS)
 

@@ -12,7 +12,7 @@ import pytest
 import typer.main
 import yaml
 
-from starling.tools.verbs import app
+from starling.tools.subcommands import app
 
 ROOT = Path(__file__).parents[2]
 

@@ -2,7 +2,7 @@ from __future__ import annotations
 
 import pytest
 
-from starling.tools.output import complain, say
+from starling.tools.output import print_error, say
 
 
 def test_a_line_is_printed_as_it_is(capsys: pytest.CaptureFixture[str]) -> None:
@@ -13,5 +13,5 @@ def test_a_line_is_printed_as_it_is(capsys: pytest.CaptureFixture[str]) -> None:
 
 def test_a_complaint_is_printed_as_it_is_on_stderr(capsys: pytest.CaptureFixture[str]) -> None:
     line = "one.txt:3: [n9] state:ok: " + "long " * 60
-    complain(line)
+    print_error(line)
     assert capsys.readouterr().err == f"{line}\n"

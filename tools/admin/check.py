@@ -20,7 +20,7 @@ class Health:
     failed: dict[str, str]
 
     @property
-    def is_sound(self) -> bool:
+    def is_healthy(self) -> bool:
         """Agreed, closed, covered, and every node that should answer does."""
         return self.agreed and not self.open_slots and not self.uncovered and not self.lost
 

@@ -11,7 +11,7 @@ from typing import Any, NamedTuple, TypeAlias
 
 import hiredis
 
-Word: TypeAlias = str | bytes | int
+Arg: TypeAlias = str | bytes | int
 Address: TypeAlias = tuple[str, int]
 
 
@@ -68,33 +68,33 @@ class Access(NamedTuple):
     tls: ssl.SSLContext | None = None
 
 
-OPEN = Access()
+NO_AUTH = Access()
 """Nobody is asked for anything."""
 
 
 class Client:
     """Connects at the first call, and again after a break."""
 
-    def __init__(self, address: Address, access: Access = OPEN, *, timeout_s: float = 5.0) -> None:
+    def __init__(self, address: Address, access: Access = NO_AUTH, *, timeout_s: float = 5.0) -> None:
         self.address = address
         self._access = access
         self._timeout_s = timeout_s
         self._socket: socket.socket | None = None
         self._reader = hiredis.Reader()
 
-    def call(self, *args: Word, timeout_s: float | None = None) -> Any:
+    def call(self, *args: Arg, timeout_s: float | None = None) -> Any:
         """One command's reply: bytes, int, None or a list. Raises ServerError and UnreachableError."""
         (reply,) = self.pipeline([args], timeout_s=timeout_s)
         if isinstance(reply, ServerError):
             raise reply
         return reply
 
-    def text(self, *args: Word) -> str:
+    def text(self, *args: Arg) -> str:
         """As `call`, for a reply that is text."""
         reply = self.call(*args)
         return reply.decode(errors="replace") if isinstance(reply, bytes) else str(reply)
 
-    def pipeline(self, requests: Sequence[Sequence[Word]], *, timeout_s: float | None = None) -> list[Any]:
+    def pipeline(self, requests: Sequence[Sequence[Arg]], *, timeout_s: float | None = None) -> list[Any]:
         """All replies of several commands sent at once; an error reply is a ServerError in the list."""
         if not requests:
             return []
@@ -115,7 +115,7 @@ class Client:
             self.close()
             raise UnreachableError(f"{show(self.address)} does not speak RESP: {error}") from error
 
-    def call_all(self, requests: Sequence[Sequence[Word]]) -> list[Any]:
+    def call_all(self, requests: Sequence[Sequence[Arg]]) -> list[Any]:
         """All replies of several commands sent at once. Raises the first ServerError among them."""
         replies = self.pipeline(requests)
         for reply in replies:
@@ -164,6 +164,6 @@ class Client:
         return ServerError(self.address, str(reply)) if isinstance(reply, hiredis.ReplyError) else reply
 
 
-def _pack(args: Sequence[Word]) -> bytes:
+def _pack(args: Sequence[Arg]) -> bytes:
     packed: bytes = hiredis.pack_command(tuple(args))  # type: ignore[arg-type]  # the stub: one word
     return packed

@@ -11,11 +11,11 @@ from collections.abc import Sequence
 from enum import StrEnum
 from typing import Any, NamedTuple
 
-from starling.tools.admin.client import Address, AdminError, Client, ServerError, Word, show
+from starling.tools.admin.client import Address, AdminError, Arg, Client, ServerError, show
 from starling.tools.admin.keyspace import checked, in_database
 
 _KEYS_SHOWN = 100
-_READS: dict[bytes, tuple[Word, ...]] = {
+_READS: dict[bytes, tuple[Arg, ...]] = {
     b"string": ("GET",),
     b"list": ("LRANGE", 0, -1),
     b"set": ("SMEMBERS",),
@@ -83,6 +83,6 @@ def read_copy(client: Client, database: int, key: bytes) -> tuple[bytes, bool, A
     return kind, ttl_ms >= 0, content
 
 
-def _ask(client: Client, database: int, *requests: Sequence[Word]) -> list[Any]:
+def _ask(client: Client, database: int, *requests: Sequence[Arg]) -> list[Any]:
     asking = [each for request in requests for each in (("ASKING",), request)]
     return checked(in_database(client, database, asking))[1::2]

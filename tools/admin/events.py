@@ -7,9 +7,9 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 
 from starling.tools.admin.client import Address, AdminError, Client, show
-from starling.tools.admin.story import Event, Sighting, Story, parse_observation
+from starling.tools.admin.timeline import ClusterEvent, Observation, Timeline, parse_observation
 from starling.tools.admin.topology import Cluster, Member, parse_nodes
-from starling.tools.output import complain
+from starling.tools.output import print_error
 
 TIMEOUT_S = 2.0
 """For so long a host that has vanished holds up the news of the others."""
@@ -38,17 +38,17 @@ class EventReader:
                 self._last_ids.setdefault(member.address, 0)
                 self.names[member.id] = show(member.address)
 
-    def read(self) -> list[Sighting]:
+    def read(self) -> list[Observation]:
         """What the nodes have to tell since the last time. Who does not answer is complained of once, and
         asked again the next time. Raises AdminError when nobody has ever answered."""
         clients = [self._cluster.client(address) for address in self._last_ids]
         answers = self._pool.map(_ask, clients, self._last_ids.values())
-        found: list[Sighting] = []
+        found: list[Observation] = []
         tellers = []
         for client, answer in zip(clients, list(answers), strict=True):
             if isinstance(answer, AdminError):
                 if client.address not in self._silent:
-                    complain(f"[WARNING] {answer}")
+                    print_error(f"[WARNING] {answer}")
                 self._silent.add(client.address)
                 continue
             self._silent.discard(client.address)
@@ -63,7 +63,7 @@ class EventReader:
         self._follow_members(found, tellers)
         return found
 
-    def _follow_members(self, news: list[Sighting], tellers: list[Client]) -> None:
+    def _follow_members(self, news: list[Observation], tellers: list[Client]) -> None:
         """Who has come, or has another address, is asked there from now on."""
         for one in news:
             if "address" in one.fields:
@@ -76,25 +76,25 @@ class EventReader:
             return
 
 
-def sightings(client: Client, last_id: int) -> list[Sighting]:
+def read_observations(client: Client, last_id: int) -> list[Observation]:
     """What one node tells since its event `last_id`. Raises AdminError."""
     node_id, rows = client.call_all([("CLUSTER", "MYID"), ("CLUSTER", "EVENTS", "SINCE", last_id)])
     return [parse_observation(node_id.decode(), row) for row in rows]
 
 
-def _ask(client: Client, last_id: int) -> list[Sighting] | AdminError:
+def _ask(client: Client, last_id: int) -> list[Observation] | AdminError:
     try:
-        return sightings(client, last_id)
+        return read_observations(client, last_id)
     except AdminError as error:
         return error
 
 
-def stream_events(reader: EventReader, *, follow: bool) -> Iterator[Event]:
+def stream_events(reader: EventReader, *, follow: bool) -> Iterator[ClusterEvent]:
     """What has happened, and with `follow` what goes on to happen. That is told when nothing more has come
     for a moment: by then all who saw it have said so."""
-    told = Story()
+    told = Timeline()
     yield from told.add(reader.read())
-    held: list[Sighting] = []
+    held: list[Observation] = []
     due_s = 0.0
     while follow:
         time.sleep(_POLL_S)

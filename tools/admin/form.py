@@ -6,10 +6,10 @@ from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 
-from starling.tools.admin.client import Address, AdminError, Client, ServerError, Word, numeric, show
+from starling.tools.admin.client import Address, AdminError, Arg, Client, ServerError, numeric, show
 from starling.tools.admin.plan import Assignment
 from starling.tools.admin.topology import Member, parse_nodes
-from starling.tools.admin.waiting import InVainError, wait_until
+from starling.tools.admin.waiting import WaitTimeoutError, wait_until
 
 
 def require_empty(client: Client) -> None:
@@ -93,7 +93,7 @@ def _order_to_meet(client: Client) -> tuple[str, str, str, int, int]:
     return "CLUSTER", "MEET", host, port, view(client)[0].bus_port or port + 10000
 
 
-def _call_at_once(calls: Sequence[tuple[Client, Sequence[Word]]]) -> None:
+def _call_at_once(calls: Sequence[tuple[Client, Sequence[Arg]]]) -> None:
     """A command for each of several nodes. One by one, the nodes would tell each change by itself."""
     with ThreadPoolExecutor(len(calls) or 1) as pool:
         list(pool.map(lambda call: call[0].call(*call[1]), calls))
@@ -138,7 +138,7 @@ def wait_until_met(
     """As wait_until(), and the error says what may keep nodes apart. `bus_port` is that of one of them."""
     try:
         wait_until(what, missing, timeout_s, report)
-    except InVainError as error:
+    except WaitTimeoutError as error:
         raise AdminError(
             f"{error}. Nodes meet at their bus ports, such as {bus_port}: a firewall may close those, and "
             "`bind` may keep a node from listening at the address that others see (cluster-announce-ip)"

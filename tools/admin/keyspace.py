@@ -10,7 +10,7 @@ import re
 from collections.abc import Sequence
 from typing import Any
 
-from starling.tools.admin.client import Client, ServerError, Word
+from starling.tools.admin.client import Arg, Client, ServerError
 
 
 def database_sizes(client: Client) -> dict[int, int]:
@@ -25,7 +25,7 @@ def databases(client: Client) -> list[int]:
 
 
 def in_database(
-    client: Client, database: int, requests: Sequence[Sequence[Word]], *, timeout_s: float | None = None
+    client: Client, database: int, requests: Sequence[Sequence[Arg]], *, timeout_s: float | None = None
 ) -> list[Any]:
     """Like Client.pipeline, in that database. The connection is left in database 0."""
     if not database:

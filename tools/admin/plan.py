@@ -67,7 +67,7 @@ class Assignment:
     primary: Address | None = None
 
 
-def seat(addresses: Sequence[Address], replicas: int) -> list[Assignment]:
+def assign_roles(addresses: Sequence[Address], replicas: int) -> list[Assignment]:
     """Places for all nodes of a new cluster; a replica stands on another host than its primary where it can.
 
     Raises AdminError when the nodes do not suffice for three primaries.

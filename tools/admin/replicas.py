@@ -9,7 +9,7 @@ from starling.tools.admin.client import Client, ServerError
 _LIMITS = ("cluster-write-acks", "min-replicas-to-write")
 
 
-def in_step(primary: Client) -> list[int]:
+def in_sync_replicas(primary: Client) -> list[int]:
     """The ports of the replicas that are, by the primary's word."""
     lines = primary.text("INFO", "replication").splitlines()
     found = [line for line in lines if line.startswith("slave") and "state=online" in line]
@@ -28,7 +28,7 @@ def shortage(primary: Client, replicas: int) -> str:
 
 def missing(primary: Client) -> str:
     """What a primary waits for that has too few replicas in step; "" if it has enough."""
-    limits, there = _limits(primary), in_step(primary)
+    limits, there = _limits(primary), in_sync_replicas(primary)
     if len(there) >= max(limits.values(), default=0):
         return ""
     return f"{_told(limits)}, and in step with it: {', '.join(map(str, there)) or 'no replica'}"

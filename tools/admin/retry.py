@@ -7,7 +7,7 @@ from collections.abc import Callable
 from starling.tools.admin.client import AdminError, ServerError, UnreachableError
 from starling.tools.admin.form import cluster_info
 from starling.tools.admin.topology import Cluster, Member
-from starling.tools.admin.waiting import InVainError, wait_until
+from starling.tools.admin.waiting import WaitTimeoutError, wait_until
 
 RETRY_S = 45.0
 """How long a step may fail without progress: three times the default cluster-node-timeout."""
@@ -69,7 +69,7 @@ def retry(cluster: Cluster, attempt: Callable[[], None], work_done: Callable[[],
         before = work_done()
         try:
             wait_until("the cluster to recover", once, RETRY_S)
-        except InVainError as error:
+        except WaitTimeoutError as error:
             if work_done() == before:
                 raise AdminError(f"gave up after retrying for {RETRY_S:.0f} s: {failure}") from error
         else:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 from starling.tools.admin.client import (
-    OPEN,
+    NO_AUTH,
     Access,
     Address,
     AdminError,
@@ -104,7 +104,7 @@ class Cluster:
     knows but that did not answer are in `absent`, as it tells of them, and in `lost`, with the reason.
     """
 
-    def __init__(self, entry: Address, access: Access = OPEN, *, timeout_s: float = 5.0) -> None:
+    def __init__(self, entry: Address, access: Access = NO_AUTH, *, timeout_s: float = 5.0) -> None:
         self.entry = entry
         self.access = access
         self._timeout_s = timeout_s

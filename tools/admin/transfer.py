@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from contextlib import suppress
 
-from starling.tools.admin.client import AdminError, Client, ServerError, Word
+from starling.tools.admin.client import AdminError, Arg, Client, ServerError
 from starling.tools.admin.conflicts import Conflict, OnConflict, read_copy
 from starling.tools.admin.form import view
 from starling.tools.admin.keyspace import checked, count_in_slots, databases, in_database
@@ -130,7 +130,7 @@ class Transfer:
         checked([reply for reply, is_busy in zip(replies, busy, strict=True) if not is_busy])
         return busy
 
-    def _migrate_command(self, database: int, source: Member, target: Member) -> list[Word]:
+    def _migrate_command(self, database: int, source: Member, target: Member) -> list[Arg]:
         # Use the target's address as the source knows it; `localhost` means a different host there.
         members = self._cluster.views[source.id]
         known = [one.address for one in members if one.id == target.id and one.address[0]]

@@ -14,7 +14,7 @@ _PAUSES = 9
 """So many times as long as it computes, it pauses: nodes of this machine need the processor to get ready."""
 
 
-class InVainError(AdminError):
+class WaitTimeoutError(AdminError):
     """It took too long."""
 
 
@@ -22,14 +22,14 @@ def wait_until(
     what: str, missing: Callable[[], str], timeout_s: float, report: Callable[[str], None] | None = None
 ) -> None:
     """Polls until `missing` has nothing more to name; a node that still loads its data is asked again. Raises
-    InVainError with what it last named, and what `missing` raises. `report` is for who watches: it is called
+    WaitTimeoutError with what it last named, and what `missing` raises. `report` is for who watches: it is called
     when that takes long."""
     deadline_s = time.monotonic() + timeout_s
     tell_at_s = time.monotonic() + _TELL_AFTER_S
     begun_s = time.thread_time()
     while reason := _unless_loading(missing):
         if time.monotonic() > deadline_s:
-            raise InVainError(f"waited {timeout_s:.0f} s in vain for {what}: {reason}")
+            raise WaitTimeoutError(f"waited {timeout_s:.0f} s in vain for {what}: {reason}")
         if report is not None and time.monotonic() >= tell_at_s:
             report(f"waiting for {what}: {reason}")
             tell_at_s = time.monotonic() + _TELL_EVERY_S

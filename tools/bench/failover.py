@@ -32,7 +32,7 @@ def run_failover(plan: Plan) -> Rows:
 
 def read(nodes: BenchCluster) -> list[Reading]:
     """Kills the next of the first primaries and writes to its replica until that takes it."""
-    node_dir = next(node_dir for node_dir in nodes.local.places if node_dir.pid() is not None)
+    node_dir = next(node_dir for node_dir in nodes.local.node_dirs if node_dir.pid() is not None)
     known = Cluster((HOST, node_dir.port))
     primary = known.find(f"{HOST}:{node_dir.port}")
     replica = known.client(known.replicas_of(primary)[0])

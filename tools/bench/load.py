@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from itertools import chain, islice
 
-from starling.tools.admin.client import AdminError, Client, Word
+from starling.tools.admin.client import AdminError, Arg, Client
 from starling.tools.bench.results import Reading
 from starling.tools.bench.servers import LOAD_CORE, RunningServer, cpu_s, on_core
 
@@ -114,7 +114,7 @@ def read_csv(text: str) -> dict[str, str]:
     return rows[0]
 
 
-def fill(client: Client, requests: Iterable[Sequence[Word]]) -> None:
+def fill(client: Client, requests: Iterable[Sequence[Arg]]) -> None:
     """Sends requests, thousands at a time. Raises AdminError where one is refused."""
     left = iter(requests)
     while some := list(islice(left, _BATCH_SIZE)):
@@ -126,7 +126,7 @@ def fill_strings(client: Client, count: int, value: str = "abc") -> None:
     fill(client, (("SET", f"key:{number:012}", value) for number in range(count)))
 
 
-def fill_by(client: Client, command: Sequence[Word], groups: Iterable[Sequence[Word]]) -> None:
+def fill_by(client: Client, command: Sequence[Arg], groups: Iterable[Sequence[Arg]]) -> None:
     """Sends a command for one key, with thousands of groups of words behind it."""
     left = iter(groups)
     while some := list(islice(left, _BATCH_SIZE)):

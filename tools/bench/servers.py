@@ -17,7 +17,7 @@ from starling.tools.admin.form import cluster_info
 from starling.tools.admin.waiting import wait_until
 from starling.tools.up.local import HOST, Layout, LocalCluster
 from starling.tools.up.ports import free_port
-from starling.tools.up.processes import NODE_COMMAND, Place, environment, wait_until_serving
+from starling.tools.up.processes import NODE_COMMAND, NodeDir, environment, wait_until_serving
 
 SERVER_CORE, LOAD_CORE = 0, 1
 WAIT_TIMEOUT_S = 30.0
@@ -108,11 +108,11 @@ def _end_strays(folder: Path) -> None:
 @contextmanager
 def started(
     program: Program, options: Sequence[str] = (), core: int | None = SERVER_CORE
-) -> Iterator[tuple[Place, subprocess.Popen[bytes]]]:
+) -> Iterator[tuple[NodeDir, subprocess.Popen[bytes]]]:
     """A server that may not listen yet. It keeps nothing, does not hear our Ctrl-C, and is killed in the
     end."""
     with server_folder() as folder:
-        node_dir = Place(folder, free_port())
+        node_dir = NodeDir(folder, free_port())
         args = [*program.command, "--port", str(node_dir.port), "--dir", str(folder), *_QUIET, *options]
         with node_dir.log.open("wb") as log, on_core(core):
             process = subprocess.Popen(

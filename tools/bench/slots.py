@@ -70,7 +70,7 @@ def _problem(nodes: BenchCluster) -> str:
     known = _known(nodes)
     health = check(known)
     known.close()
-    return "" if health.is_sound else "; ".join(health.lines())
+    return "" if health.is_healthy else "; ".join(health.lines())
 
 
 def _by_redis_cli(known: Cluster, source: Member, target: Member) -> None:

@@ -12,7 +12,7 @@ from starling.tools.admin.client import AdminError, Client
 from starling.tools.bench.results import Plan, Reading, Rows, run_rounds
 from starling.tools.bench.servers import WAIT_TIMEOUT_S, Program, cpu_s, started
 from starling.tools.up.local import HOST
-from starling.tools.up.processes import Place, last_lines
+from starling.tools.up.processes import NodeDir, last_lines
 
 ROUNDS_FACTOR = 3
 _POLL_S = 0.001
@@ -35,7 +35,7 @@ def read(program: Program) -> list[Reading]:
     return [Reading("until a node listens", seconds * 1000, " ms", spent_s)]
 
 
-def _wait_until_listening(node_dir: Place, process: subprocess.Popen[bytes]) -> None:
+def _wait_until_listening(node_dir: NodeDir, process: subprocess.Popen[bytes]) -> None:
     deadline_s = time.monotonic() + WAIT_TIMEOUT_S
     while time.monotonic() < deadline_s:
         with suppress(OSError):

@@ -15,7 +15,7 @@ from starling.tools.admin.client import Access, AdminError
 from starling.tools.up.processes import environment
 
 _WAITING_STARLING = (
-    "import json, sys; from starling.tools.verbs import run; sys.exit(run(json.load(sys.stdin)))"
+    "import json, sys; from starling.tools.subcommands import run; sys.exit(run(json.load(sys.stdin)))"
 )
 _FINISH_S = 90.0
 """Longer than a MIGRATE timeout, and than the tools retry."""

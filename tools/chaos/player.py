@@ -12,7 +12,7 @@ from itertools import chain
 from typing import Protocol
 
 from starling.tools.admin.client import AdminError
-from starling.tools.admin.story import WIDTH
+from starling.tools.admin.timeline import WIDTH
 from starling.tools.chaos.membership import Membership
 from starling.tools.chaos.resharding import Resharding
 from starling.tools.chaos.scenario import RESHARDS, SAY, Step, Target

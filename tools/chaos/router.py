@@ -10,10 +10,10 @@ from starling.tools.admin.client import (
     Access,
     Address,
     AdminError,
+    Arg,
     Client,
     ServerError,
     UnreachableError,
-    Word,
     parse_address,
 )
 
@@ -38,10 +38,10 @@ class Router:
         self._owners: dict[int, Address] = {}
         self._random = Random()
 
-    def call(self, slot: int, *command: Word) -> Any:
+    def call(self, slot: int, *command: Arg) -> Any:
         """Raises RefusedError, or another AdminError if the outcome is unknown."""
         address = self._owners.get(slot) or self._random.choice(self._seeds())
-        asking: list[Sequence[Word]] = []
+        asking: list[Sequence[Arg]] = []
         for _ in range(_REDIRECTS_MAX):
             try:
                 reply = self._send(address, [*asking, command])
@@ -61,7 +61,7 @@ class Router:
                 self._owners[slot] = address
         raise RefusedError(f"redirected in a circle ({reply})")
 
-    def _send(self, address: Address, requests: Sequence[Sequence[Word]]) -> Any:
+    def _send(self, address: Address, requests: Sequence[Sequence[Arg]]) -> Any:
         self.last = address
         client = self._clients.setdefault(address, Client(address, self._access, timeout_s=self._timeout_s))
         if client.ends() is None:

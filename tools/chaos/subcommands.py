@@ -20,7 +20,7 @@ import typer
 
 from starling.tools.admin.access import login_of, with_access
 from starling.tools.admin.client import Access, AdminError, parse_address
-from starling.tools.admin.replicas import in_step
+from starling.tools.admin.replicas import in_sync_replicas
 from starling.tools.chaos.page import read_page
 from starling.tools.chaos.random_faults import careful_rounds, random_rounds
 from starling.tools.chaos.run import Report, Run
@@ -135,7 +135,9 @@ def _find(where: str, access: Access, options: Options, *, is_random: bool) -> R
     cluster = find_cluster(parse_address(where), access)
     with closing(cluster):
         cluster.wait_ok()
-        if is_random and (alone := [node for node in cluster.primaries() if not in_step(node.admin)]):
+        if is_random and (
+            alone := [node for node in cluster.primaries() if not in_sync_replicas(node.admin)]
+        ):
             raise AdminError(f"{alone[0]} has no replica: random faults would cost it its data")
     return cluster
 

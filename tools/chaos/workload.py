@@ -16,9 +16,9 @@ from itertools import count
 from random import Random
 
 from starling.protocol.keyslot import key_slot
-from starling.tools.admin.client import AdminError, Word
+from starling.tools.admin.client import AdminError, Arg
 from starling.tools.admin.slots import SLOT_COUNT
-from starling.tools.admin.waiting import InVainError, wait_until
+from starling.tools.admin.waiting import WaitTimeoutError, wait_until
 from starling.tools.chaos.anomalies import Anomaly, anomalies
 from starling.tools.chaos.router import RefusedError, Router
 from starling.tools.sim.linearizability import (
@@ -104,7 +104,7 @@ class Workload:
         """Reads every key as a client would, and checks its history."""
         histories = {key: history for each in self._rounds for key, history in each.items() if history}
         unread = dict.fromkeys(histories, "")
-        with closing(self._router()) as router, suppress(InVainError):
+        with closing(self._router()) as router, suppress(WaitTimeoutError):
             wait_until("all keys", lambda: self._read(router, histories, unread), _REACHABLE_S)
         found = [Anomaly("unreachable", key, reason) for key, reason in unread.items()]
         return found + [
@@ -184,9 +184,9 @@ class Workload:
         return (time.monotonic_ns() - self._begun_ns) // 1000
 
 
-def _command(operation: Operation) -> tuple[Word, ...]:
+def _command(operation: Operation) -> tuple[Arg, ...]:
     key, value = operation.key, operation.value or ""
-    commands: dict[str, tuple[Word, ...]] = {
+    commands: dict[str, tuple[Arg, ...]] = {
         WRITE: ("SET", key, value),
         READ: ("GET", key),
         DELETE: ("DEL", key),

@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 
 from starling.tools.admin.client import Client
 from starling.tools.admin.slots import ranges
-from starling.tools.admin.story import MERGE_WINDOW_MS, Event
+from starling.tools.admin.timeline import MERGE_WINDOW_MS, ClusterEvent
 from starling.tools.admin.topology import parse_nodes
 from starling.tools.live.monitor import NodeStatus
 
@@ -48,7 +48,7 @@ class Moves:
         self._open[me.id] = found
         self._seen_s |= {(me.id, target_id): time.monotonic() for target_id in found.slots}
 
-    def to_json(self, events: Sequence[Event]) -> list[dict[str, Any]]:
+    def to_json(self, events: Sequence[ClusterEvent]) -> list[dict[str, Any]]:
         """Ready for JSON: for each two nodes what is open, and how many slots have gone the same way."""
         now_s = time.monotonic()
         found = []
@@ -68,7 +68,7 @@ class Moves:
         return found
 
 
-def _moved(events: Sequence[Event], source_id: str, target_id: str) -> int:
+def _moved(events: Sequence[ClusterEvent], source_id: str, target_id: str) -> int:
     """Of the event that goes on as long as slots move the same way."""
     since_ms = time.time() * 1000 - MERGE_WINDOW_MS
     for event in reversed(events):

@@ -9,15 +9,15 @@ from typing import Any
 
 from starling.tools.admin.client import Address, Client, show
 from starling.tools.admin.slots import ranges
-from starling.tools.admin.story import sentence
+from starling.tools.admin.timeline import describe_event
 from starling.tools.admin.topology import Member
 from starling.tools.dashboard.charts import Charts
 from starling.tools.dashboard.moves import Moves
 from starling.tools.dashboard.names import short_names
-from starling.tools.dashboard.play import Play
 from starling.tools.dashboard.rumors import Rumors
 from starling.tools.live.monitor import ClusterMonitor, NodeStatus
 from starling.tools.live.rows import NodeRow, address_sort_key, rows_of
+from starling.tools.play.api import Play
 
 _EVENTS_SHOWN = 50
 
@@ -98,7 +98,7 @@ class PageState:
                 "time": event.fields["time"],
                 "event": event.fields["event"],
                 "seen": len(event.seen_by),
-                "text": sentence(event, names),
+                "text": describe_event(event, names),
             }
             for event in self.monitor.events[-_EVENTS_SHOWN:]
         ]

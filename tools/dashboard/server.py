@@ -28,7 +28,7 @@ from urllib.parse import parse_qsl, urlsplit
 
 from starling.tools.admin.client import AdminError
 from starling.tools.dashboard.feed import Feed
-from starling.tools.dashboard.play import Play
+from starling.tools.play.api import Play
 
 HOST = "127.0.0.1"
 _HOSTS = {"127.0.0.1", "localhost", "::1"}

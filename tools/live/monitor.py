@@ -12,8 +12,8 @@ from contextlib import closing
 from dataclasses import dataclass, field
 
 from starling.tools.admin.client import Address, AdminError, Client, ServerError, show
-from starling.tools.admin.events import sightings
-from starling.tools.admin.story import Event, Sighting, Story
+from starling.tools.admin.events import read_observations
+from starling.tools.admin.timeline import ClusterEvent, Observation, Timeline
 from starling.tools.admin.topology import Member, parse_nodes
 from starling.tools.live.processes import Process, is_paused, process_of
 
@@ -74,10 +74,10 @@ class ClusterMonitor:
         self._lock = threading.Lock()
         self._has_ended = threading.Event()
         self.is_idle = False
-        self._sightings: list[Sighting] = []
+        self._sightings: list[Observation] = []
         self._nodes: dict[Address, NodeStatus] = {}
         self.names: dict[str, str] = {}
-        self.events: list[Event] = []
+        self.events: list[ClusterEvent] = []
         with closing(connect(self._teller)) as first:
             self._learn(parse_nodes(first.text("CLUSTER", "NODES"), self._teller))
         threading.Thread(target=self._tell, daemon=True).start()
@@ -135,11 +135,11 @@ class ClusterMonitor:
 
     def _tell(self) -> None:
         """With news the story is told anew: a late answer may change the past."""
-        told: list[Sighting] = []
+        told: list[Observation] = []
         while not self._has_ended.wait(_POLL_S / 2):
             if told is not self._sightings:
                 told = self._sightings
-                self.events = Story().add(told)
+                self.events = Timeline().add(told)
 
     def _learn(self, members: list[Member]) -> None:
         with self._lock:
@@ -185,7 +185,7 @@ class ClusterMonitor:
 
     def _read_events(self, node: NodeStatus, client: Client) -> None:
         try:
-            news = sightings(client, node.last_event_id)
+            news = read_observations(client, node.last_event_id)
         except ServerError:
             node.supports_events = False  # As any redis-server.
             return

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from starling.tools.admin.slots import SLOT_COUNT
-from starling.tools.dashboard.play import Action, Argument
+from starling.tools.play.api import Action, Argument
 
 NODE: Argument = {"name": "node", "kind": "node"}
 PRIMARY: Argument = {"name": "node", "kind": "primary"}
@@ -23,7 +23,7 @@ class ActionSpec(NamedTuple):
     needs_own_cluster: bool = False
     """Only in a cluster that was started to play with."""
 
-    def described(self, name: str) -> Action:
+    def to_json(self, name: str) -> Action:
         """As the page wants it."""
         return {"name": name, "title": self.title, "hint": self.hint, "arguments": self.arguments}
 
@@ -34,7 +34,7 @@ def _number(name: str, title: str, default: int, most: int) -> Argument:
 
 RUNNING, PAUSED, DEAD = "running", "paused", "dead"
 _ALIVE = frozenset({RUNNING})
-DEEDS = {
+ACTIONS = {
     "kill": ActionSpec(
         "Kill", "kill -9: the process ends at once and tells nobody", [NODE], ("kill {node}",), _ALIVE
     ),

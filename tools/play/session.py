@@ -10,7 +10,7 @@ from pathlib import Path
 
 from starling.tools.admin.client import Access, Address, AdminError, show
 from starling.tools.output import say
-from starling.tools.play.play import ClusterPlay, course
+from starling.tools.play.controller import ClusterPlay, course
 from starling.tools.testing.cluster import Cluster
 from starling.tools.testing.existing import find_cluster
 from starling.tools.testing.running import RunningCluster

@@ -15,7 +15,7 @@ from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, T
 from rich.table import Table
 
 from starling.tools.drawing import require_matplotlib
-from starling.tools.output import complain, out, say
+from starling.tools.output import out, print_error, say
 from starling.tools.sim.cores.fault_search import Broken, try_seed
 from starling.tools.sim.cores.goals import Answer, answers, rows_at, sizes
 from starling.tools.sim.cores.measure import Case, Outcome, with_seed
@@ -282,7 +282,7 @@ def _run_script(path: Path, as_json: bool) -> None:
     try:
         played = play(path)
     except ScriptError as error:
-        complain(str(error))
+        print_error(str(error))
         raise typer.Exit(2) from error
     if as_json:
         plain = {"printed": played.printed, "as_expected": not played.trouble, "trouble": played.trouble}
@@ -291,7 +291,7 @@ def _run_script(path: Path, as_json: bool) -> None:
         for line in played.printed:
             say(line)
     for line in played.trouble:
-        complain(line)
+        print_error(line)
     if played.trouble:
         raise typer.Exit(1)
 

@@ -12,7 +12,7 @@ from typing import Self
 from starling.tools.admin.client import Access, AdminError, ServerError, show
 from starling.tools.admin.form import form
 from starling.tools.admin.membership import add_node, del_node
-from starling.tools.admin.plan import seat
+from starling.tools.admin.plan import assign_roles
 from starling.tools.testing.health import ask, refusal
 from starling.tools.testing.network import Network, has_own_addresses, own_address
 from starling.tools.testing.node import MisuseError, Node
@@ -111,7 +111,7 @@ class Cluster(RunningCluster):
         for node in self.nodes:
             node.wait_until_serving()
         clients = {node.admin.address: node.admin for node in self.nodes}
-        form(seat(list(clients), self.options.replicas), clients)
+        form(assign_roles(list(clients), self.options.replicas), clients)
         self.wait_ok()
         self._empty()
 

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from datetime import datetime
 from pathlib import Path
 
-from starling.tools.admin.story import Event, Page, Sighting, Story, sentence
+from starling.tools.admin.timeline import ClusterEvent, EventFormatter, Observation, Timeline, describe_event
 
 _LINE = re.compile(r"\d+:[A-Z] (\d\d) (\w{3}) (\d{4}) ([\d:.]{12}) . (.*)")
 _MONTHS = "JanFebMarAprMayJunJulAugSepOctNovDec"
@@ -41,15 +41,15 @@ class Journal:
         """What the test did."""
         self._faults.append((datetime.now(), f"test: {fault}"))
 
-    def story(self, told: Iterable[Sighting], names: Mapping[str, str]) -> str:
+    def story(self, told: Iterable[Observation], names: Mapping[str, str]) -> str:
         """The faults and what the nodes tell, the latest lines, as `starling events` prints them. `names` has
         the nodes' ports by id."""
         # Of earlier tests too: a node that was restarted tells as news what all others know.
-        events = [(event, sentence(event, names)) for event in Story().add(told)]
-        faults = [(Event({"time": int(at.timestamp() * 1000)}), fault) for at, fault in self._faults]
+        events = [(event, describe_event(event, names)) for event in Timeline().add(told)]
+        faults = [(ClusterEvent({"time": int(at.timestamp() * 1000)}), fault) for at, fault in self._faults]
         begun_ms = int(self._begun_at.timestamp() * 1000)
         found = sorted(faults + events, key=lambda each: each[0].fields["time"])
-        page = Page()
+        page = EventFormatter()
         lines = [line for each in found if each[0].fields["time"] >= begun_ms for line in page.lines(*each)]
         return "\n".join(lines[-_LINES_MAX:])
 

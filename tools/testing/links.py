@@ -27,7 +27,7 @@ import uvloop
 
 from starling.tools.up.local import HOST
 from starling.tools.up.ports import BUS_OFFSET
-from starling.tools.up.processes import Place
+from starling.tools.up.processes import NodeDir
 
 RESENT_AFTER_S = 0.2
 """What is lost on a connection arrives so much later: TCP's shortest wait on Linux before it sends again."""
@@ -198,7 +198,7 @@ async def serve(links: Links) -> None:
         await getattr(links, method)(*arguments)
         print(flush=True)
     for pidfile in Path(sys.argv[1]).glob("*/node.pid"):
-        if pid := Place(pidfile.parent, 0).pid():
+        if pid := NodeDir(pidfile.parent, 0).pid():
             os.kill(pid, signal.SIGKILL)
 
 

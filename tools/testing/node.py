@@ -20,7 +20,7 @@ from starling.tools.testing.health import ask, closed_slots, unserved
 from starling.tools.up.fork_server import Process
 from starling.tools.up.local import HOST
 from starling.tools.up.ports import free_port
-from starling.tools.up.processes import Place, start, wait_until_serving
+from starling.tools.up.processes import NodeDir, start, wait_until_serving
 
 TIMEOUT_S = 30.0
 """So long all is waited for here, an answer of a node on a busy machine too."""
@@ -70,7 +70,7 @@ class Node:
         self.loss: Loss | None = None
         self.settings: dict[str, str] = {}
         """Directives for this node alone, from its next start on."""
-        self._place = Place(folder, port)
+        self._place = NodeDir(folder, port)
         self._first_port = port
         self._command = command
         self._directives = directives
@@ -142,7 +142,7 @@ class Node:
         self.kill()
         port = free_port() if new_port else self._first_port
         self._journal.note(f"start {self.port}" + (f", now at port {port}" if port != self.port else ""))
-        self._place = Place(self._place.folder, port)
+        self._place = NodeDir(self._place.folder, port)
         self.admin = Client((self.address, port), self._access, timeout_s=TIMEOUT_S)
         self.start()
         self.wait_until_serving()

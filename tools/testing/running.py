@@ -17,14 +17,14 @@ from rich.console import Console
 from starling.protocol.keyslot import key_slot
 from starling.tools.admin import topology
 from starling.tools.admin.client import Access, AdminError, ServerError, UnreachableError, show
-from starling.tools.admin.events import sightings
+from starling.tools.admin.events import read_observations
 from starling.tools.admin.fix import fix
 from starling.tools.admin.form import view
 from starling.tools.admin.move import move_slots
 from starling.tools.admin.plan import Move, balance
 from starling.tools.admin.progress import LineProgress
-from starling.tools.admin.replicas import in_step, shortage
-from starling.tools.admin.story import Sighting
+from starling.tools.admin.replicas import in_sync_replicas, shortage
+from starling.tools.admin.timeline import Observation
 from starling.tools.admin.waiting import wait_until
 from starling.tools.testing.event_log import Journal
 from starling.tools.testing.health import Opinion, ailment, ask, closed_slots, refusal, unserved, write
@@ -239,7 +239,7 @@ class RunningCluster:
         self._require(primary)
 
         def missing() -> str:
-            found = in_step(primary.admin)
+            found = in_sync_replicas(primary.admin)
             return "" if len(found) == count else f"{primary} has {len(found)} ({', '.join(map(str, found))})"
 
         self._wait(f"{count} replicas", missing)
@@ -325,7 +325,7 @@ class RunningCluster:
     def events(self) -> str:
         """What was done to the cluster since the test began, and what its nodes tell of it: by CLUSTER EVENTS
         or, where the server has no such command, in their logs."""
-        told: list[Sighting] = []
+        told: list[Observation] = []
         names: dict[str, str] = {}
         for node in self.nodes:
             if node.is_running:
@@ -334,7 +334,7 @@ class RunningCluster:
                     for member in view(node.admin):
                         names.setdefault(member.id, str(member.address[1]))
                     names[node.admin.text("CLUSTER", "MYID")] = str(node.port)
-                    told += sightings(node.admin, 0)
+                    told += read_observations(node.admin, 0)
         return self.journal.story(told, names) if told else self.journal.text()
 
     def writes(self, interval_s: float = 0.0) -> Writes:

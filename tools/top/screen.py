@@ -15,7 +15,7 @@ from textual.widgets import DataTable, Footer, Static
 
 from starling.tools.admin.client import AdminError
 from starling.tools.admin.slots import SLOT_COUNT
-from starling.tools.admin.story import Event, Page, sentence
+from starling.tools.admin.timeline import ClusterEvent, EventFormatter, describe_event
 from starling.tools.admin.topology import Member
 from starling.tools.live import actions
 from starling.tools.live.monitor import ClusterMonitor
@@ -74,7 +74,7 @@ class Top(App[None]):
     def __init__(self, monitor: ClusterMonitor) -> None:
         super().__init__()
         self._cluster = monitor
-        self._shown: tuple[list[Event], Size, bool] | None = None
+        self._shown: tuple[list[ClusterEvent], Size, bool] | None = None
         self._sorted_by = next(column for column in COLUMNS if column.title == "role")
 
     def compose(self) -> ComposeResult:
@@ -196,11 +196,11 @@ def _cell(column: Column, text: str, style: str = "") -> Text:
     return Text(f" {text} ", style)
 
 
-def _latest(events: list[Event], size: Size, names: Mapping[str, str]) -> Text:
+def _latest(events: list[ClusterEvent], size: Size, names: Mapping[str, str]) -> Text:
     """The latest events that fit below the line with their day."""
-    told = [(event, sentence(event, names)) for event in events[-size.height :]] if size.height else []
+    told = [(event, describe_event(event, names)) for event in events[-size.height :]] if size.height else []
     while told:
-        page = Page(max(size.width, _EVENT_WIDTH_MIN))
+        page = EventFormatter(max(size.width, _EVENT_WIDTH_MIN))
         lines = [line for event, text in told for line in page.lines(event, text)]
         if len(lines) <= size.height:
             return Text("\n".join(lines))

@@ -45,7 +45,7 @@ class Identity:
     key: Path
 
 
-class Authority:
+class CertificateAuthority:
     """Signs certificates. `folder` gets its own as `ca.crt`; its key is kept nowhere, so nobody can sign
     more of them later."""
 

@@ -11,10 +11,10 @@ from pathlib import Path
 
 from starling.tools.admin.client import Access, Address, AdminError, Client
 from starling.tools.admin.form import form, wait_until_healthy
-from starling.tools.admin.plan import seat
+from starling.tools.admin.plan import assign_roles
 from starling.tools.up.fork_server import Process
 from starling.tools.up.ports import require_free
-from starling.tools.up.processes import NODE_COMMAND, Place, start, stop, wait_until_serving
+from starling.tools.up.processes import NODE_COMMAND, NodeDir, start, stop, wait_until_serving
 from starling.tools.up.tls import TlsFiles, tls_files
 
 HOST = "127.0.0.1"
@@ -42,9 +42,9 @@ class Layout:
         """Neighbouring ports, primaries first."""
         return list(range(self.port, self.port + self.primaries * (self.replicas + 1)))
 
-    def places(self, folder: Path) -> list[Place]:
+    def node_dirs(self, folder: Path) -> list[NodeDir]:
         """A folder for each node, named by its port."""
-        return [Place(folder / str(port), port) for port in self.ports]
+        return [NodeDir(folder / str(port), port) for port in self.ports]
 
 
 def read_layout(folder: Path) -> Layout | None:
@@ -79,26 +79,26 @@ class LocalCluster:
     ) -> None:
         self.folder = folder.resolve()
         self.layout = layout
-        self.places = layout.places(self.folder)
+        self.node_dirs = layout.node_dirs(self.folder)
         self._command = command
         self.secret = secret
         self._asked = asked or {}
         self._report = report
-        self.tls = self._tls_of(self.places[0])
-        accesses = [self._access_to(node_dir, login) for node_dir in self.places]
+        self.tls = self._tls_of(self.node_dirs[0])
+        accesses = [self._access_to(node_dir, login) for node_dir in self.node_dirs]
         self.access = accesses[0]
         self.clients = {
             (HOST, node_dir.port): Client((HOST, node_dir.port), access, timeout_s=_TIMEOUT_S)
-            for node_dir, access in zip(self.places, accesses, strict=True)
+            for node_dir, access in zip(self.node_dirs, accesses, strict=True)
         }
         self.processes: dict[int, Process] = {}
 
-    def _setting(self, node_dir: Place, name: str) -> str:
+    def _setting(self, node_dir: NodeDir, name: str) -> str:
         """What the operator has chosen for a node, in whichever way; "" for nothing."""
         kept = node_dir.saved(name) if node_dir.overrides(name) else self.layout.options.get(name, "")
         return self._asked.get(name, kept)
 
-    def _tls_of(self, node_dir: Place) -> TlsFiles | None:
+    def _tls_of(self, node_dir: NodeDir) -> TlsFiles | None:
         """The files that were made for the cluster, unless a node has been given others."""
         if not self.layout.tls:
             return None
@@ -109,7 +109,7 @@ class LocalCluster:
             node_dir.folder / (self._setting(node_dir, "tls-key-file") or made.key),
         )
 
-    def _access_to(self, node_dir: Place, login: tuple[str, ...]) -> Access:
+    def _access_to(self, node_dir: NodeDir, login: tuple[str, ...]) -> Access:
         password, tls = self._setting(node_dir, "requirepass"), self._tls_of(node_dir)
         return Access(login or ((password,) if password else ()), tls.context() if tls else None)
 
@@ -118,13 +118,13 @@ class LocalCluster:
 
         Raises AdminError, and has stopped what it started, when a port is taken or a node does not come up.
         """
-        missing = [node_dir for node_dir in self.places if node_dir.pid() is None]
+        missing = [node_dir for node_dir in self.node_dirs if node_dir.pid() is None]
         if not missing:
             raise AdminError(f"the cluster in {self.folder} is running already (port {self.layout.port})")
         for node_dir in missing:
             require_free(node_dir.port)
         is_new = read_layout(self.folder) is None
-        if self.secret and not is_new and not all(node_dir.has_secret() for node_dir in self.places):
+        if self.secret and not is_new and not all(node_dir.has_secret() for node_dir in self.node_dirs):
             raise AdminError(
                 f"the cluster in {self.folder} was made without a secret: give it one by CONFIG SET "
                 "cluster-secret and CONFIG REWRITE on all nodes"
@@ -151,7 +151,7 @@ class LocalCluster:
                 self._clear_traces()
             raise
 
-    def start(self, node_dir: Place) -> None:
+    def start(self, node_dir: NodeDir) -> None:
         """Starts one node, with its data if it has any."""
         files = self._tls_of(node_dir)
         tls = files.options(node_dir.port) if files else {}
@@ -162,10 +162,10 @@ class LocalCluster:
 
     def defaults(self) -> dict[str, str]:
         """The options of nodes of which nothing else is said."""
-        timeout_ms = max(int(DEFAULTS["cluster-node-timeout"]), _TIMEOUT_MS_A_NODE * len(self.places))
+        timeout_ms = max(int(DEFAULTS["cluster-node-timeout"]), _TIMEOUT_MS_A_NODE * len(self.node_dirs))
         return {**DEFAULTS, "cluster-node-timeout": str(timeout_ms)}
 
-    def wait_until_serving(self, node_dir: Place, *, timeout_s: float = _TIMEOUT_S) -> None:
+    def wait_until_serving(self, node_dir: NodeDir, *, timeout_s: float = _TIMEOUT_S) -> None:
         """Waits for one node that has been started. Raises AdminError."""
         process = self.processes[node_dir.port]
         wait_until_serving(
@@ -177,7 +177,7 @@ class LocalCluster:
             "or REDISCLI_AUTH)",
         )
 
-    def client(self, node_dir: Place) -> Client:
+    def client(self, node_dir: NodeDir) -> Client:
         """The connection to one node."""
         return self.clients[(HOST, node_dir.port)]
 
@@ -187,7 +187,10 @@ class LocalCluster:
         else:
             addresses: list[Address] = [(HOST, port) for port in self.layout.ports]
             form(
-                seat(addresses, self.layout.replicas), self.clients, timeout_s=timeout_s, report=self._report
+                assign_roles(addresses, self.layout.replicas),
+                self.clients,
+                timeout_s=timeout_s,
+                report=self._report,
             )
         layout = self.folder / _LAYOUT
         layout.touch(mode=0o600)  # a password may be among the options
@@ -195,19 +198,19 @@ class LocalCluster:
 
     def _clear_traces(self) -> None:
         """A cluster that was never whole has no data; half a membership would only stop the next start."""
-        for node_dir in self.places:
+        for node_dir in self.node_dirs:
             for name in ("nodes.conf", "dump.rdb", node_dir.config.name):
                 (node_dir.folder / name).unlink(missing_ok=True)
 
     def down(self) -> int:
         """Stops every node that runs and says how many did. Raises AdminError."""
-        return self._stop(self.places)
+        return self._stop(self.node_dirs)
 
-    def _stop(self, places: Sequence[Place]) -> int:
-        for node_dir in places:
+    def _stop(self, node_dirs: Sequence[NodeDir]) -> int:
+        for node_dir in node_dirs:
             self.client(node_dir).close()
-        stopped = stop(places)
-        for node_dir in places:
+        stopped = stop(node_dirs)
+        for node_dir in node_dirs:
             if node_dir.port in self.processes:
                 self.processes[node_dir.port].wait()
         return len(stopped)

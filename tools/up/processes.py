@@ -29,7 +29,7 @@ _fork_server: ForkServer | None = None
 
 
 @dataclass(frozen=True)
-class Place:
+class NodeDir:
     """Where one node lives: a folder, and a port on this machine."""
 
     folder: Path
@@ -106,7 +106,7 @@ def _is_ours(pid: int, folder: Path) -> bool:
     return True
 
 
-def start(node_dir: Place, options: Mapping[str, str], command: Sequence[str] = NODE_COMMAND) -> Process:
+def start(node_dir: NodeDir, options: Mapping[str, str], command: Sequence[str] = NODE_COMMAND) -> Process:
     """Starts a node in its folder and writes the pidfile. It outlives us and does not hear our Ctrl-C."""
     node_dir.folder.mkdir(parents=True, exist_ok=True)
     args = [*command, *([str(node_dir.config)] if node_dir.config.exists() else [])]
@@ -149,7 +149,7 @@ def _can_fork(command: Sequence[str]) -> bool:
     return CAN_FORK and tuple(command) == NODE_COMMAND
 
 
-def _execute(args: Sequence[str], node_dir: Place) -> Process:
+def _execute(args: Sequence[str], node_dir: NodeDir) -> Process:
     with node_dir.log.open("ab") as log:
         return subprocess.Popen(
             args,
@@ -184,7 +184,7 @@ def environment() -> dict[str, str]:
 
 def wait_until_serving(
     client: Client,
-    node_dir: Place,
+    node_dir: NodeDir,
     has_ended: Callable[[], bool],
     *,
     timeout_s: float = 30.0,
@@ -218,11 +218,11 @@ def last_lines(log: Path) -> str:
     return " ".join(lines[-2:]) or f"nothing in {log}"
 
 
-def stop(places: Sequence[Place], timeout_s: float = STOP_TIMEOUT_S) -> list[Place]:
+def stop(node_dirs: Sequence[NodeDir], timeout_s: float = STOP_TIMEOUT_S) -> list[NodeDir]:
     """Ends the nodes with SIGTERM, all at once, and waits; returns those that ran. Raises AdminError for one
     that stays.
     """
-    running = [(node_dir, pid) for node_dir in places if (pid := node_dir.pid()) is not None]
+    running = [(node_dir, pid) for node_dir in node_dirs if (pid := node_dir.pid()) is not None]
     for _, pid in running:
         os.kill(pid, signal.SIGTERM)
     deadline_s = time.monotonic() + timeout_s

@@ -49,8 +49,8 @@ def tls_files(cluster: Path) -> TlsFiles:
     found = TlsFiles(folder / "ca.crt", folder / "node.crt", folder / "node.key")
     if not found.key.exists():
         # Only a cluster with TLS pays for the import.
-        from starling.tools.up.certificates import Authority
+        from starling.tools.up.certificates import CertificateAuthority
 
         folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-        Authority(folder, datetime.now(UTC)).issue("node", HOSTS)
+        CertificateAuthority(folder, datetime.now(UTC)).issue("node", HOSTS)
     return found

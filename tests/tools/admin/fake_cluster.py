@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from starling.tools.admin.client import Address, Client, ServerError, UnreachableError, Word, show
+from starling.tools.admin.client import Address, Arg, Client, ServerError, UnreachableError, show
 from starling.tools.admin.slots import ranges
 from starling.tools.admin.topology import Cluster
 
@@ -117,7 +117,7 @@ class FakeClient(Client):
         super().__init__(address)
         self._fake = fake
 
-    def pipeline(self, requests: Sequence[Sequence[Word]], *, timeout_s: float | None = None) -> list[Any]:
+    def pipeline(self, requests: Sequence[Sequence[Arg]], *, timeout_s: float | None = None) -> list[Any]:
         return [self._one([_text(arg) for arg in args]) for args in requests]
 
     def _one(self, args: list[str]) -> Any:
@@ -359,7 +359,7 @@ def _after(last_id: int, rows: list[dict[str, Any]]) -> list[Any]:
     ]
 
 
-def _text(arg: Word) -> str:
+def _text(arg: Arg) -> str:
     return arg.decode() if isinstance(arg, bytes) else str(arg)
 
 

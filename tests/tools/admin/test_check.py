@@ -6,7 +6,7 @@ from tests.tools.admin.fake_cluster import three_primaries, with_replicas
 
 def test_a_sound_cluster() -> None:
     health = check(three_primaries().cluster(1))
-    assert health.is_sound
+    assert health.is_healthy
     assert health.lines() == [
         "[OK] All nodes agree about slots configuration.",
         "[OK] All 16384 slots covered.",
@@ -17,7 +17,7 @@ def test_a_slot_without_owner() -> None:
     fake = three_primaries()
     fake.nodes[2].slots.discard(6000)
     health = check(fake.cluster(1))
-    assert not health.is_sound
+    assert not health.is_healthy
     assert "[ERR] Not all 16384 slots are covered by nodes: [6000]." in health.lines()
 
 
@@ -26,7 +26,7 @@ def test_an_open_slot() -> None:
     fake.nodes[1].migrating[5] = fake.nodes[2].id
     fake.nodes[2].importing[5] = fake.nodes[1].id
     health = check(fake.cluster(1))
-    assert not health.is_sound
+    assert not health.is_healthy
     assert "[WARNING] The following slots are open: 5." in health.lines()
     assert len(health.open_slots[5]) == 2
 
@@ -44,7 +44,7 @@ def test_a_node_that_has_failed_is_named_though_the_cluster_is_sound() -> None:
     fake.nodes[4].is_down = True
     fake.nodes[4].flags.add("fail")
     health = check(fake.cluster(1))
-    assert health.is_sound
+    assert health.is_healthy
     assert "[WARNING] 127.0.0.1:4 is marked fail" in "\n".join(health.lines())
 
 
@@ -59,5 +59,5 @@ def test_a_silent_node() -> None:
     fake = three_primaries()
     fake.nodes[3].is_down = True
     health = check(fake.cluster(1))
-    assert not health.is_sound
+    assert not health.is_healthy
     assert any("Connection refused" in line for line in health.lines())

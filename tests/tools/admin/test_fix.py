@@ -15,7 +15,7 @@ from tests.tools.admin.fake_cluster import CountingProgress, FakeCluster, three_
 def fixed(fake: FakeCluster) -> list[str]:
     said: list[str] = []
     fix(fake.cluster(1), CountingProgress(), said.append)
-    assert check(fake.cluster(1)).is_sound
+    assert check(fake.cluster(1)).is_healthy
     return said
 
 
@@ -123,7 +123,7 @@ def test_a_failover_before_any_step_is_ridden_out(victim):
 
         fake.before = before
         fix(fake.cluster(3), CountingProgress(), print)
-        assert check(fake.cluster(3)).is_sound
+        assert check(fake.cluster(3)).is_healthy
         writer.assert_nothing_lost()
 
 
@@ -183,7 +183,7 @@ def test_different_copies_are_both_kept_and_named_and_the_rest_is_repaired():
 def test_the_operator_chooses_a_copy(choice, kept):
     fake = diverged()
     fix(fake.cluster(1), CountingProgress(), print, on_conflict=OnConflict(choice))
-    assert check(fake.cluster(1)).is_sound
+    assert check(fake.cluster(1)).is_healthy
     assert fake.serving(0, b"k")[b"k"] == kept
 
 

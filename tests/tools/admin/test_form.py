@@ -6,7 +6,7 @@ import pytest
 
 from starling.tools.admin.client import AdminError
 from starling.tools.admin.form import form, require_empty, resolve, wait_until_healthy
-from starling.tools.admin.plan import seat
+from starling.tools.admin.plan import assign_roles
 from tests.tools.admin.fake_cluster import HOST, FakeClient, FakeCluster, FakeNode, three_primaries
 
 
@@ -20,7 +20,7 @@ def alone(*ports: int) -> FakeCluster:
 def test_empty_nodes_become_a_cluster() -> None:
     fake = alone(*range(1, 7))
     addresses = [(HOST, port) for port in fake.nodes]
-    form(seat(addresses, 1), {address: fake.client(address) for address in addresses})
+    form(assign_roles(addresses, 1), {address: fake.client(address) for address in addresses})
     assert [len(node.slots) for node in fake.nodes.values()] == [5461, 5462, 5461, 0, 0, 0]
     assert [node.primary_id for node in fake.nodes.values()][3:] == [
         fake.nodes[port].id for port in (1, 2, 3)
@@ -35,7 +35,7 @@ def test_empty_nodes_become_a_cluster() -> None:
 def test_replicas_are_attached_only_after_all_have_met() -> None:
     fake = alone(*range(1, 7))
     addresses = [(HOST, port) for port in fake.nodes]
-    form(seat(addresses, 1), {address: fake.client(address) for address in addresses})
+    form(assign_roles(addresses, 1), {address: fake.client(address) for address in addresses})
     lines = [line for _, line in fake.log]
     assert max(i for i, line in enumerate(lines) if "MEET" in line) < min(
         i for i, line in enumerate(lines) if "REPLICATE" in line
@@ -45,7 +45,7 @@ def test_replicas_are_attached_only_after_all_have_met() -> None:
 def test_all_are_met_at_once() -> None:
     fake = alone(*range(1, 7))
     addresses = [(HOST, port) for port in fake.nodes]
-    form(seat(addresses, 1), {address: fake.client(address) for address in addresses})
+    form(assign_roles(addresses, 1), {address: fake.client(address) for address in addresses})
     meetings = [number for number, (_, line) in enumerate(fake.log) if "MEET" in line]
     assert meetings == list(range(meetings[0], meetings[0] + 5))
 
@@ -61,7 +61,7 @@ def test_all_replicas_are_attached_at_once(monkeypatch: pytest.MonkeyPatch) -> N
         return replicate(client, node, args)
 
     monkeypatch.setattr(FakeClient, "_cluster_replicate", replicate_with_the_others)
-    form(seat(addresses, 1), {address: fake.client(address) for address in addresses})
+    form(assign_roles(addresses, 1), {address: fake.client(address) for address in addresses})
     assert sum(node.primary_id is not None for node in fake.nodes.values()) == 20
 
 
@@ -78,7 +78,7 @@ def test_a_node_that_was_too_busy_to_be_met_is_met_again(monkeypatch: pytest.Mon
 
     monkeypatch.setattr(FakeClient, "_cluster_meet", meet_unless_busy)
     addresses = [(HOST, port) for port in fake.nodes]
-    form(seat(addresses, 0), {address: fake.client(address) for address in addresses}, timeout_s=2)
+    form(assign_roles(addresses, 0), {address: fake.client(address) for address in addresses}, timeout_s=2)
     assert all(node.known == {1, 2, 3} for node in fake.nodes.values())
 
 
@@ -88,7 +88,7 @@ def test_a_node_that_stays_alone_is_named() -> None:
     fake.fail_once[(1, "CLUSTER MEET 127.0.0.1 3")] = "ERR Invalid node address specified: 127.0.0.1:3"
     clients = {address: fake.client(address) for address in addresses}
     with pytest.raises(AdminError, match="Invalid node address"):
-        form(seat(addresses, 0), clients)
+        form(assign_roles(addresses, 0), clients)
 
 
 def test_nodes_that_cannot_meet_are_empty_again(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -97,7 +97,7 @@ def test_nodes_that_cannot_meet_are_empty_again(monkeypatch: pytest.MonkeyPatch)
     addresses = [(HOST, port) for port in fake.nodes]
     clients = {address: fake.client(address) for address in addresses}
     with pytest.raises(AdminError, match=r"knows 1 of 3\. Nodes meet at their bus ports, such as 10001: "):
-        form(seat(addresses, 0), clients, meet_timeout_s=0.01)
+        form(assign_roles(addresses, 0), clients, meet_timeout_s=0.01)
     assert sorted(fake.sent("CLUSTER RESET HARD")) == [1, 2, 3]
     for client in clients.values():
         require_empty(client)

@@ -87,7 +87,7 @@ def test_a_failover_before_any_step_is_ridden_out(victim, keeps_marks):
         target = fake.nodes[5 if victim == 2 else 2]
         assert {0, 1} <= target.slots
         assert len(fake.keys(target.port)) == 10
-        assert check(fake.cluster(3)).is_sound
+        assert check(fake.cluster(3)).is_healthy
 
 
 @pytest.mark.usefixtures("no_retries")

@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from starling.tools.admin.client import AdminError
-from starling.tools.admin.plan import balance, seat, take
+from starling.tools.admin.plan import assign_roles, balance, take
 
 
 def test_sources_give_in_proportion_lowest_slots_first() -> None:
@@ -59,20 +59,20 @@ def test_a_balance_needs_a_weight() -> None:
 
 
 def test_seats_of_one_host() -> None:
-    assignments = seat([("h", port) for port in range(6)], replicas=1)
+    assignments = assign_roles([("h", port) for port in range(6)], replicas=1)
     assert [one.slots for one in assignments[:3]] == [(0, 5460), (5461, 10922), (10923, 16383)]
     assert [one.primary for one in assignments[3:]] == [("h", 0), ("h", 1), ("h", 2)]
 
 
 def test_a_replica_sits_on_another_host() -> None:
-    assignments = seat([(host, port) for host in "abc" for port in (1, 2)], replicas=1)
+    assignments = assign_roles([(host, port) for host in "abc" for port in (1, 2)], replicas=1)
     primaries = [one.address for one in assignments if one.slots]
     assert sorted(host for host, _ in primaries) == ["a", "b", "c"]
     assert all(one.primary and one.primary[0] != one.address[0] for one in assignments if not one.slots)
 
 
 def test_spare_nodes_become_further_replicas() -> None:
-    assignments = seat([("h", port) for port in range(7)], replicas=1)
+    assignments = assign_roles([("h", port) for port in range(7)], replicas=1)
     assert Counter(one.primary for one in assignments if one.primary) == {
         ("h", 0): 2,
         ("h", 1): 1,
@@ -83,9 +83,9 @@ def test_spare_nodes_become_further_replicas() -> None:
 @pytest.mark.parametrize(("count", "replicas"), [(2, 0), (5, 1)])
 def test_three_primaries_at_least(count: int, replicas: int) -> None:
     with pytest.raises(AdminError, match="at least 3 primaries"):
-        seat([("h", port) for port in range(count)], replicas)
+        assign_roles([("h", port) for port in range(count)], replicas)
 
 
 def test_no_address_twice() -> None:
     with pytest.raises(AdminError, match="twice"):
-        seat([("h", 1)] * 3, 0)
+        assign_roles([("h", 1)] * 3, 0)

@@ -1,6 +1,6 @@
 from __future__ import annotations
 
-from starling.tools.admin.replicas import in_step, missing, shortage
+from starling.tools.admin.replicas import in_sync_replicas, missing, shortage
 from tests.tools.admin.fake_cluster import HOST, FakeNode, three_primaries
 
 
@@ -15,7 +15,7 @@ def test_a_primary_says_what_it_lacks() -> None:
     assert "and it has 1 replica: add" in shortage(client, 1)
     assert shortage(client, 2) == ""
     fake.nodes[4] = FakeNode(4, primary_id=fake.nodes[1].id)
-    assert in_step(client) == [4, 5]
+    assert in_sync_replicas(client) == [4, 5]
     assert missing(client) == ""
 
 

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from starling.tools.admin.client import Client, Word
+from starling.tools.admin.client import Arg, Client
 from starling.tools.bench import acl, commands, conditions, load, scripts
 from starling.tools.bench.results import Plan
 from starling.tools.bench.servers import REFERENCE, Program
@@ -37,5 +37,5 @@ class LocalClient(Client):
         self.local = Local()
         self.local.options.enable_debug_command = "yes"
 
-    def pipeline(self, requests: Sequence[Sequence[Word]], *, timeout_s: float | None = None) -> list[Any]:
+    def pipeline(self, requests: Sequence[Sequence[Arg]], *, timeout_s: float | None = None) -> list[Any]:
         return [self.local.call(*args) for args in requests]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from starling.tools.admin.client import OPEN, AdminError
+from starling.tools.admin.client import NO_AUTH, AdminError
 from starling.tools.admin.form import view
 from starling.tools.admin.waiting import wait_until
 from starling.tools.chaos import workload
@@ -81,7 +81,7 @@ def test_nodes_join_leave_and_lose_their_files(fresh_starling_cluster):
     ["lose-data node 1", "lose-folder node 1", "restart-with dir=x node 1", "join node 1", "leave", "trim"],
 )
 def test_files_and_members_of_another_cluster_are_left_alone(starling_cluster, line):
-    borrowed = FoundCluster(OPEN)
+    borrowed = FoundCluster(NO_AUTH)
     borrowed.nodes = list(starling_cluster.nodes)
     with pytest.raises(AdminError, match="only in a cluster that was started for this"):
         Player(borrowed, print).play(read_scenario([line])[0], None)

@@ -4,7 +4,7 @@ import time
 
 import pytest
 
-from starling.tools.admin.story import Event
+from starling.tools.admin.timeline import ClusterEvent
 from starling.tools.dashboard.moves import Moves
 from starling.tools.live.monitor import NodeStatus
 from tests.tools.admin.fake_cluster import HOST, FakeCluster, three_primaries
@@ -21,7 +21,7 @@ def test_what_is_open_and_what_has_gone_the_same_way(monkeypatch: pytest.MonkeyP
     ask(moves, fake)
     ages_s = {b: 5, "another": 0}
     events = [
-        Event(
+        ClusterEvent(
             {"event": "slots", "node": node, "from": a}, slots={8, 9}, last_ms=int(time.time() - age_s) * 1000
         )
         for node, age_s in ages_s.items()

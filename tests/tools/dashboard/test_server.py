@@ -11,8 +11,8 @@ import pytest
 
 from starling.tools.admin.client import AdminError
 from starling.tools.dashboard.feed import Feed
-from starling.tools.dashboard.play import Description, State
 from starling.tools.dashboard.server import HOST, PageServer
+from starling.tools.play.api import Description, State
 from starling.tools.testing.node import MisuseError
 
 

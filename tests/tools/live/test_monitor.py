@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from starling.testing import Cluster
-from starling.tools.admin.client import Address, AdminError, Client, Word
+from starling.tools.admin.client import Address, AdminError, Arg, Client
 from starling.tools.live.monitor import ClusterMonitor
 from tests.tools.admin.fake_cluster import HOST, FakeClient, FakeCluster, FakeNode, three_primaries
 from tests.tools.live.helpers import four_nodes, member_at, monitored, wait_for
@@ -58,9 +58,7 @@ def test_a_node_that_hangs_holds_up_nobody() -> None:
     release = threading.Event()
 
     class Hanging(FakeClient):
-        def pipeline(
-            self, requests: Sequence[Sequence[Word]], *, timeout_s: float | None = None
-        ) -> list[Any]:
+        def pipeline(self, requests: Sequence[Sequence[Arg]], *, timeout_s: float | None = None) -> list[Any]:
             release.wait()
             return super().pipeline(requests, timeout_s=timeout_s)
 

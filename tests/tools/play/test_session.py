@@ -12,7 +12,7 @@ from pathlib import Path
 import psutil
 import pytest
 
-from starling.tools.admin.client import OPEN
+from starling.tools.admin.client import NO_AUTH
 from starling.tools.play.session import play_session
 from starling.tools.up.local import HOST
 from starling.tools.up.ports import free_port
@@ -58,7 +58,7 @@ def test_the_terminal_is_not_filled_when_all_nodes_die(tmp_path: Path) -> None:
 def test_what_another_cluster_has_to_expect(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     cluster = RunningCluster(tmp_path)
     try:
-        with play_session((HOST, cluster.port), OPEN) as (entry, play):
+        with play_session((HOST, cluster.port), NO_AUTH) as (entry, play):
             assert entry == (HOST, cluster.port)
             assert play.describe()["scenes"] == []
             assert "What a node has only in memory is lost" in capsys.readouterr().out

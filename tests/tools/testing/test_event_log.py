@@ -3,7 +3,7 @@ from __future__ import annotations
 import time
 from pathlib import Path
 
-from starling.tools.admin.story import Sighting
+from starling.tools.admin.timeline import Observation
 from starling.tools.testing.event_log import Journal
 
 OLD = "7:M 01 Feb 2026 10:00:00.000 * Cluster state changed: fail\n"
@@ -41,11 +41,11 @@ def test_what_the_nodes_tell_since_the_test_began() -> None:
     journal.note("kill 7000")
     new_ms = int(time.time() * 1000) + 1000
     told = [
-        Sighting("b", 1, {"event": "promoted", "node": "b", "time": old_ms, "epoch": 1}),
+        Observation("b", 1, {"event": "promoted", "node": "b", "time": old_ms, "epoch": 1}),
         # One that was restarted hears only now of what was before.
-        Sighting("a", 1, {"event": "promoted", "node": "b", "time": new_ms, "epoch": 1}),
-        Sighting("b", 2, {"event": "fail", "node": "a", "time": new_ms, "epoch": 1}),
-        Sighting("c", 2, {"event": "fail", "node": "a", "time": new_ms, "epoch": 1}),
+        Observation("a", 1, {"event": "promoted", "node": "b", "time": new_ms, "epoch": 1}),
+        Observation("b", 2, {"event": "fail", "node": "a", "time": new_ms, "epoch": 1}),
+        Observation("c", 2, {"event": "fail", "node": "a", "time": new_ms, "epoch": 1}),
     ]
     lines = journal.story(told, {"a": "7000"}).splitlines()
     assert [line[12:] for line in lines[1:]] == ["         test: kill 7000", "      2  7000 is FAIL"]

@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 from redis.cluster import RedisCluster
 
-from starling.tools.admin.client import OPEN, AdminError
+from starling.tools.admin.client import NO_AUTH, AdminError
 from starling.tools.cli import main
-from starling.tools.play.play import ClusterPlay
+from starling.tools.play.controller import ClusterPlay
 from starling.tools.testing.existing import find_cluster
 from starling.tools.up.local import HOST, Layout, LocalCluster
 from starling.tools.up.ports import free_port
@@ -29,8 +29,8 @@ def local(tmp_path: Path) -> Iterator[LocalCluster]:
 
 def test_a_cluster_is_played_with_and_left_as_it_was(local: LocalCluster) -> None:
     where = HOST, local.layout.port
-    pids = [place.pid() for place in local.places]
-    cluster = find_cluster(where, OPEN)
+    pids = [place.pid() for place in local.node_dirs]
+    cluster = find_cluster(where, NO_AUTH)
     with ClusterPlay(cluster, []) as play:
         assert {"kill", "move-slots"} <= {action["name"] for action in play.describe()["actions"]}
         with pytest.raises(AdminError, match="there is no action 'partition'"):
@@ -39,9 +39,9 @@ def test_a_cluster_is_played_with_and_left_as_it_was(local: LocalCluster) -> Non
         play.act("pause", {"node": f"{HOST}:{where[1] + 1}"})
         assert play.state()["faults"] == [f"{where[1]} is dead", f"{where[1] + 1} is paused"]
         assert "resume" in play.state()["offers"][f"{HOST}:{where[1] + 1}"]
-        assert local.places[0].pid() is None
-    assert [place.pid() for place in local.places][1:] == pids[1:]
-    assert local.places[0].pid() not in (None, pids[0])
+        assert local.node_dirs[0].pid() is None
+    assert [place.pid() for place in local.node_dirs][1:] == pids[1:]
+    assert local.node_dirs[0].pid() not in (None, pids[0])
     assert [node.admin.call("DBSIZE") for node in cluster.nodes] == [0] * 6
     cluster.close()
     local.down()
@@ -54,12 +54,12 @@ def test_clusters_that_could_not_be_healed(local: LocalCluster, monkeypatch: pyt
             "shutil.which", lambda _: None
         )  # redis-server has another title than its command line
         with pytest.raises(AdminError, match="could not be started again"):
-            find_cluster(where, OPEN)
-    cluster = find_cluster(where, OPEN)
+            find_cluster(where, NO_AUTH)
+    cluster = find_cluster(where, NO_AUTH)
     cluster.nodes[5].kill()
     cluster.close()
     with pytest.raises(AdminError, match="the cluster is not whole: "):
-        find_cluster(where, OPEN)
+        find_cluster(where, NO_AUTH)
 
 
 def test_chaos_leaves_a_cluster_whole_with_its_own_keys_and_no_others(
@@ -80,6 +80,6 @@ def test_chaos_leaves_a_cluster_whole_with_its_own_keys_and_no_others(
     report = json.loads(capsys.readouterr().out)
     shutil.rmtree(report["logs"])
     assert "only in a cluster that was started for this" in report["failure"]
-    assert all(place.pid() for place in local.places)
+    assert all(place.pid() for place in local.node_dirs)
     with RedisCluster(HOST, local.layout.port) as client:
         assert set(client.scan_iter()) == keys

@@ -10,7 +10,7 @@ import pytest
 from textual.pilot import Pilot
 from textual.widgets import DataTable, Static
 
-from starling.tools.admin.client import Word
+from starling.tools.admin.client import Arg
 from starling.tools.live import actions
 from starling.tools.live.monitor import ClusterMonitor
 from starling.tools.top.screen import Question, Top
@@ -100,7 +100,7 @@ def test_nothing_is_said_of_nodes_before_they_have_answered(kept: str) -> None:
     may_answer = threading.Event()
 
     class Waiting(FakeClient):
-        def call_all(self, requests: Sequence[Sequence[Word]]) -> list[Any]:
+        def call_all(self, requests: Sequence[Sequence[Arg]]) -> list[Any]:
             may_answer.wait()
             return super().call_all(requests)
 

@@ -8,12 +8,12 @@ from pathlib import Path
 
 from cryptography import x509
 
-from starling.tools.up.certificates import Authority
+from starling.tools.up.certificates import CertificateAuthority
 
 
 def test_a_certificate_names_its_hosts_and_its_key_is_its_owner_s(tmp_path: Path) -> None:
     now = datetime(2026, 5, 4, 3, 2, 1, tzinfo=UTC)
-    authority = Authority(tmp_path, now)
+    authority = CertificateAuthority(tmp_path, now)
     node = authority.issue("node", ("127.0.0.1", "localhost"), lifetime=timedelta(days=2))
     certificate = x509.load_pem_x509_certificate(node.certificate.read_bytes())
     signer = x509.load_pem_x509_certificate(authority.file.read_bytes())
@@ -26,7 +26,7 @@ def test_a_certificate_names_its_hosts_and_its_key_is_its_owner_s(tmp_path: Path
 
 def test_clients_that_are_strict_trust_it(tmp_path: Path) -> None:
     """As those of Python 3.13 are without being told to."""
-    authority = Authority(tmp_path, datetime.now(UTC))
+    authority = CertificateAuthority(tmp_path, datetime.now(UTC))
     node = authority.issue("node", ("localhost",))
     strict = ssl.create_default_context(cafile=str(authority.file))
     strict.verify_flags |= ssl.VERIFY_X509_STRICT

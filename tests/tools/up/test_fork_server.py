@@ -14,12 +14,12 @@ from starling.tools.admin.client import Client, UnreachableError
 from starling.tools.admin.waiting import wait_until
 from starling.tools.up.fork_server import CAN_FORK, ForkedNode, ForkServer, Process
 from starling.tools.up.ports import free_port
-from starling.tools.up.processes import NODE_COMMAND, Place, environment, start, stop, wait_until_serving
+from starling.tools.up.processes import NODE_COMMAND, NodeDir, environment, start, stop, wait_until_serving
 
 pytestmark = [pytest.mark.e2e, pytest.mark.skipif(not CAN_FORK, reason="nodes are not forked here")]
 
 
-def _client(node: Process, node_dir: Place) -> Client:
+def _client(node: Process, node_dir: NodeDir) -> Client:
     """To a node that serves by now."""
     client = Client(("127.0.0.1", node_dir.port))
     wait_until_serving(client, node_dir, lambda: node.poll() is not None)
@@ -38,7 +38,7 @@ def nodes(server: ForkServer, tmp_path: Path) -> Iterator[list[tuple[ForkedNode,
     """Two that serve."""
     first = free_port(2)
     found = []
-    for node_dir in (Place(tmp_path / str(port), port) for port in (first, first + 1)):
+    for node_dir in (NodeDir(tmp_path / str(port), port) for port in (first, first + 1)):
         node_dir.folder.mkdir()
         args = [*NODE_COMMAND, "--port", str(node_dir.port), "--enable-debug-command", "yes", "--save", ""]
         node = server.start([*args, "--cluster-enabled", "yes"], node_dir.folder, node_dir.log)
@@ -64,7 +64,7 @@ def test_copies_are_processes_of_their_own(nodes: list[tuple[ForkedNode, Client]
 
 
 def test_a_copy_is_in_its_folder_from_the_first_moment(server: ForkServer, tmp_path: Path) -> None:
-    node_dir = Place(tmp_path / "1", free_port())
+    node_dir = NodeDir(tmp_path / "1", free_port())
     node_dir.folder.mkdir()
     for _ in range(10):
         node = server.start([*NODE_COMMAND, "--port", str(node_dir.port)], node_dir.folder, node_dir.log)
@@ -137,7 +137,7 @@ def test_after_ctrl_c_no_answer_is_taken_for_another(
 def test_a_killed_server_is_replaced(tmp_path: Path) -> None:
     parents = set()
     for port in (free_port(), free_port()):
-        node_dir = Place(tmp_path / str(port), port)
+        node_dir = NodeDir(tmp_path / str(port), port)
         node = start(node_dir, {"save": ""})
         client = _client(node, node_dir)
         parent = psutil.Process(node.pid).parent()

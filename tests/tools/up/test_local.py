@@ -20,7 +20,7 @@ LAYOUT = Layout(port=7000, primaries=3, replicas=1, options={})
 
 def test_six_neighbouring_ports() -> None:
     assert LAYOUT.ports == [7000, 7001, 7002, 7003, 7004, 7005]
-    assert [node_dir.folder.name for node_dir in LAYOUT.places(Path("x"))] == [
+    assert [node_dir.folder.name for node_dir in LAYOUT.node_dirs(Path("x"))] == [
         str(port) for port in LAYOUT.ports
     ]
 
@@ -57,7 +57,7 @@ def test_a_node_that_does_not_start_ends_the_others(tmp_path: Path) -> None:
     with pytest.raises(AdminError, match="did not start: Bad directive"):
         cluster.up()
     assert all(process.poll() is not None for process in cluster.processes.values())
-    assert all(node_dir.pid() is None for node_dir in cluster.places)
+    assert all(node_dir.pid() is None for node_dir in cluster.node_dirs)
     assert read_layout(tmp_path) is None
 
 
@@ -73,7 +73,7 @@ def test_a_node_that_starts_among_a_hundred_may_answer_late(
     monkeypatch.setattr(socket, "create_connection", connect)
     cluster = LocalCluster(tmp_path, LAYOUT)
     with pytest.raises(AdminError):
-        cluster.client(cluster.places[0]).call("PING")
+        cluster.client(cluster.node_dirs[0]).call("PING")
     assert patience_s == [60]
 
 
@@ -87,7 +87,7 @@ def test_a_secret_for_a_cluster_that_was_made_without_is_refused(tmp_path: Path)
     layout = Layout(free_port(3), 3, 0, {})
     (tmp_path / "cluster.json").write_text(json.dumps(asdict(layout)))
     for text, expected in (("", "made without a secret"), ("cluster-secret s3cret\n", "did not start")):
-        for node_dir in layout.places(tmp_path):
+        for node_dir in layout.node_dirs(tmp_path):
             node_dir.configure(text)
         with pytest.raises(AdminError, match=expected):
             LocalCluster(tmp_path, layout, FAILURE, secret="new").up()
@@ -98,17 +98,17 @@ def test_nodes_of_a_new_cluster_find_its_secret_in_a_file(tmp_path: Path) -> Non
     cluster = LocalCluster(tmp_path, Layout(free_port(3), 3, 0, {}), command, secret="s3cret")
     with pytest.raises(AdminError, match="did not start: cluster-secret s3cret"):
         cluster.up()
-    assert not any(node_dir.config.exists() for node_dir in cluster.places)
+    assert not any(node_dir.config.exists() for node_dir in cluster.node_dirs)
 
 
 def test_a_line_in_a_nodes_own_file_counts_for_more_than_what_is_usual(tmp_path: Path) -> None:
     command = (sys.executable, "-c", "import sys; print(*sys.argv[1:]); raise SystemExit(1)")
     options = {"maxmemory": "1gb", "maxclients": "9"}
     cluster = LocalCluster(tmp_path, Layout(7000, 3, 0, options), command, asked={"maxclients": "9"})
-    cluster.places[0].configure("Cluster-Node-Timeout 9000\nmaxclients 10\n")
-    cluster.start(cluster.places[0])
+    cluster.node_dirs[0].configure("Cluster-Node-Timeout 9000\nmaxclients 10\n")
+    cluster.start(cluster.node_dirs[0])
     cluster.processes[7000].wait()
-    words = cluster.places[0].log.read_text()
+    words = cluster.node_dirs[0].log.read_text()
     assert "--cluster-node-timeout" not in words
     assert "--maxmemory 1gb" in words
     assert "--maxclients 9" in words

@@ -15,7 +15,7 @@ from starling.tools.admin.client import AdminError, Client, ServerError
 from starling.tools.up import processes
 from starling.tools.up.fork_server import Process
 from starling.tools.up.processes import (
-    Place,
+    NodeDir,
     last_lines,
     start,
     stop,
@@ -32,16 +32,16 @@ STUBBORN = (
 
 
 @pytest.fixture
-def node_dir(tmp_path: Path) -> Place:
-    return Place(tmp_path / "7000", 7000)
+def node_dir(tmp_path: Path) -> NodeDir:
+    return NodeDir(tmp_path / "7000", 7000)
 
 
-def wait_for_output(node_dir: Place) -> None:
+def wait_for_output(node_dir: NodeDir) -> None:
     while not node_dir.log.read_text().endswith("\n"):
         time.sleep(0.01)
 
 
-def test_start_and_stop(node_dir: Place) -> None:
+def test_start_and_stop(node_dir: NodeDir) -> None:
     process = start(node_dir, {"cluster-node-timeout": "1000", "save": "900 1"}, SLEEPER)
     wait_for_output(node_dir)
     assert node_dir.pid() == process.pid
@@ -56,12 +56,12 @@ def test_start_and_stop(node_dir: Place) -> None:
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
 def test_one_that_starts_when_we_are_ended_can_be_stopped(
-    node_dir: Place, monkeypatch: pytest.MonkeyPatch, number: signal.Signals
+    node_dir: NodeDir, monkeypatch: pytest.MonkeyPatch, number: signal.Signals
 ) -> None:
     execute = processes._execute
     started: list[Process] = []
 
-    def execute_and_be_ended(args: Sequence[str], node_dir: Place) -> Process:
+    def execute_and_be_ended(args: Sequence[str], node_dir: NodeDir) -> Process:
         started.append(execute(args, node_dir))
         signal.raise_signal(number)
         return started[0]
@@ -78,7 +78,7 @@ def test_one_that_starts_when_we_are_ended_can_be_stopped(
     started[0].wait()
 
 
-def test_a_config_file_comes_first_and_is_nobody_elses(node_dir: Place) -> None:
+def test_a_config_file_comes_first_and_is_nobody_elses(node_dir: NodeDir) -> None:
     node_dir.configure("maxclients 10\n")
     assert node_dir.config.stat().st_mode & 0o777 == 0o600
     assert node_dir.folder.stat().st_mode & 0o777 == 0o700
@@ -86,20 +86,20 @@ def test_a_config_file_comes_first_and_is_nobody_elses(node_dir: Place) -> None:
     assert node_dir.log.read_text().startswith(f"{node_dir.config} --port 7000 ")
 
 
-def test_an_empty_value_stays_a_word(node_dir: Place) -> None:
+def test_an_empty_value_stays_a_word(node_dir: NodeDir) -> None:
     command = (sys.executable, "-c", "import sys; print(sys.argv[1:], flush=True)")
     start(node_dir, {"save": ""}, command).wait()
     assert node_dir.log.read_text().strip().endswith("'--save', '']")
 
 
-def test_a_pid_of_another_program_is_not_ours(node_dir: Place) -> None:
+def test_a_pid_of_another_program_is_not_ours(node_dir: NodeDir) -> None:
     node_dir.folder.mkdir()
     for text in (str(os.getpid()), "nonsense", ""):
         node_dir.pidfile.write_text(text)
         assert node_dir.pid() is None
 
 
-def test_a_node_that_does_not_let_us_in_is_not_waited_for(node_dir: Place) -> None:
+def test_a_node_that_does_not_let_us_in_is_not_waited_for(node_dir: NodeDir) -> None:
     class Closed(Client):
         def call(self, *args: object, **options: object) -> object:
             raise ServerError(self.address, "WRONGPASS invalid username-password pair or user is disabled.")
@@ -108,7 +108,7 @@ def test_a_node_that_does_not_let_us_in_is_not_waited_for(node_dir: Place) -> No
         wait_until_serving(Closed(("127.0.0.1", 7000)), node_dir, lambda: False, advice="Try another")
 
 
-def test_one_that_does_not_stop_is_named(node_dir: Place) -> None:
+def test_one_that_does_not_stop_is_named(node_dir: NodeDir) -> None:
     process = start(node_dir, {}, STUBBORN)
     wait_for_output(node_dir)
     with pytest.raises(AdminError, match=rf"port 7000 \(pid {process.pid}\) does not stop"):
@@ -117,7 +117,7 @@ def test_one_that_does_not_stop_is_named(node_dir: Place) -> None:
     process.wait()
 
 
-def test_a_failed_start_gives_its_last_words(node_dir: Place) -> None:
+def test_a_failed_start_gives_its_last_words(node_dir: NodeDir) -> None:
     process = start(node_dir, {}, FAILURE)
     with socket.create_server(("127.0.0.1", 0)) as silent:
         client = Client(silent.getsockname(), timeout_s=0.05)
@@ -132,7 +132,7 @@ def test_last_words(tmp_path: Path) -> None:
     assert last_lines(log) == "two three"
 
 
-def test_nothing_is_left_of_a_finished_process(node_dir: Place) -> None:
+def test_nothing_is_left_of_a_finished_process(node_dir: NodeDir) -> None:
     process = subprocess.Popen([sys.executable, "-c", ""])
     process.wait()
     node_dir.folder.mkdir()

@@ -32,7 +32,7 @@ def play(path: Path) -> Played:
     except ScriptError as error:
         raise ScriptError(f"{path}:{run.line.number}: {error}") from error
     except Exception as error:
-        run.complain(reason_of(error))
+        run.print_error(reason_of(error))
     return played
 
 
@@ -56,7 +56,7 @@ class _Run:
             self._block(commands)
             if expected and self._script.printed != expected:
                 diff = difflib.unified_diff(expected, self._script.printed, "expected", "got", lineterm="")
-                self.complain("\n".join(["not as expected", *diff]))
+                self.print_error("\n".join(["not as expected", *diff]))
         if self.line.startswith("settle"):
             # As the search for faults ends a script: what it found comes up again.
             check_converged(self._script.cluster)
@@ -72,6 +72,6 @@ class _Run:
         for self.line in commands:
             yield self.line
 
-    def complain(self, what: str) -> None:
+    def print_error(self, what: str) -> None:
         seed = self._script.cluster.seed
         self._played.trouble.append(f"{self._played.path}:{self.line.number}: seed {seed}: {what}")

@@ -9,7 +9,7 @@ from functools import cache
 from typing import Any
 
 from starling.protocol.keyslot import key_slot
-from starling.tools.admin.client import Client, ServerError, UnreachableError, Word
+from starling.tools.admin.client import Arg, Client, ServerError, UnreachableError
 from starling.tools.sim.history.state import RunState
 from starling.tools.sim.linearizability import (
     ACQUIRE,
@@ -101,7 +101,7 @@ class HistoryClient:
         parts = [
             Operation(self._number, kind, key, self._value(kind, key), simulation.now_us) for key in keys
         ]
-        words: list[Word] = [("M" if len(keys) > 1 else "") + _COMMANDS[kind]]
+        words: list[Arg] = [("M" if len(keys) > 1 else "") + _COMMANDS[kind]]
         for part in parts:
             words += [part.key] if part.value is None else [part.key, part.value]
         host, reply = self._request(process, key_slot(keys[0].encode()), [*words, *_OPTIONS.get(kind, ())])
@@ -148,10 +148,10 @@ class HistoryClient:
         if first.kind == ACQUIRE:
             self._tokens[first.key] = first.value or ""
 
-    def _request(self, process: SimProcess, slot: int, words: list[Word]) -> tuple[str, Any]:
+    def _request(self, process: SimProcess, slot: int, words: list[Arg]) -> tuple[str, Any]:
         """The host that was asked last, and its reply or the error."""
         host = self._owners.get(slot) or self._random.choice(self._state.cluster.hosts).host
-        asking: list[list[Word]] = []
+        asking: list[list[Arg]] = []
         for attempt in range(1, _ATTEMPTS + 1):
             if host not in self._connections:
                 self._connections[host] = Client((host, PORT), timeout_s=REPLY_S)

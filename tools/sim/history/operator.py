@@ -75,7 +75,7 @@ class Operator:
         """Both tools refuse to reshard a cluster that fails their check."""
         cluster = self.connect()
         health = check(cluster)
-        if not health.is_sound:
+        if not health.is_healthy:
             raise AdminError(" ".join(line for line in health.lines() if not line.startswith("[OK]")))
         return cluster
 

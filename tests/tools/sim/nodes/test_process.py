@@ -30,7 +30,7 @@ def test_timeouts_pass_in_simulated_time(cluster):
     def body(_process):
         with pytest.raises(UnreachableError, match="does not answer"):
             Client(NODE, timeout_s=30).call("BLPOP", "k", 0)
-        with pytest.raises(waiting.InVainError):
+        with pytest.raises(waiting.WaitTimeoutError):
             waiting.wait_until("nothing", lambda: "never", 10)
 
     begun_ms = cluster.simulation.now_ms

@@ -13,8 +13,8 @@ from starling.tools.admin.client import AdminError, show
 from starling.tools.chaos.page import Page, read_page
 from starling.tools.chaos.player import Player
 from starling.tools.chaos.scenario import HEAL, Step, read_scenario
-from starling.tools.dashboard.play import Argument, Description, Playing, State
-from starling.tools.play.actions import DEAD, DEEDS, PAUSED, RUNNING
+from starling.tools.play.actions import ACTIONS, DEAD, PAUSED, RUNNING
+from starling.tools.play.api import Argument, Description, Playing, State
 from starling.tools.play.load import Load
 from starling.tools.testing.cluster import Cluster
 from starling.tools.testing.node import TIMEOUT_S, Node
@@ -49,7 +49,7 @@ class ClusterPlay:
         self._cluster = cluster
         self._is_own = is_own = isinstance(cluster, Cluster)
         self._deeds = {
-            name: action for name, action in DEEDS.items() if is_own or not action.needs_own_cluster
+            name: action for name, action in ACTIONS.items() if is_own or not action.needs_own_cluster
         }
         self._pages = {page.name: page for page in pages if is_own}
         self._load = Load(cluster)
@@ -100,7 +100,7 @@ class ClusterPlay:
     def describe(self) -> Description:
         """As the page wants it."""
         return {
-            "actions": [action.described(name) for name, action in self._deeds.items()],
+            "actions": [action.to_json(name) for name, action in self._deeds.items()],
             "scenes": [
                 {"name": page.name, "title": page.title, "captions": [part.caption for part in page.parts]}
                 for page in self._pages.values()

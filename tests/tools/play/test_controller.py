@@ -10,8 +10,8 @@ from starling.testing import Cluster
 from starling.tools.admin.client import AdminError, show
 from starling.tools.chaos.page import Page, Part
 from starling.tools.chaos.scenario import read_scenario
+from starling.tools.play.controller import ClusterPlay, course
 from starling.tools.play.load import Load
-from starling.tools.play.play import ClusterPlay, course
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("testing")]
 PAGES = course()
@@ -82,7 +82,7 @@ def test_who_plays_waits_for_a_check_of_the_writes(
         has_begun.set()
         time.sleep(2.5)
 
-    monkeypatch.setattr("starling.tools.play.play._CHECK_EVERY_S", 0.1)
+    monkeypatch.setattr("starling.tools.play.controller._CHECK_EVERY_S", 0.1)
     monkeypatch.setattr(Load, "check", check_for_long)
     with ClusterPlay(starling_cluster, []) as play:
         assert has_begun.wait(30)

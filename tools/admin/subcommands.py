@@ -32,10 +32,10 @@ from starling.tools.admin.keyspace import database_sizes
 from starling.tools.admin.progress import progress
 from starling.tools.admin.replicas import missing, shortage
 from starling.tools.admin.slots import show_ranges
-from starling.tools.admin.story import Page, sentence
+from starling.tools.admin.timeline import EventFormatter, describe_event
 from starling.tools.admin.topology import Cluster, Member
 from starling.tools.admin.transfer import BATCH_KEYS
-from starling.tools.admin.waiting import InVainError, wait_until
+from starling.tools.admin.waiting import WaitTimeoutError, wait_until
 from starling.tools.output import out, say
 
 app = typer.Typer()
@@ -67,7 +67,7 @@ def _confirm(question: str, yes: bool) -> None:
 def _sound(cluster: Cluster) -> None:
     """Raises AdminError when slots cannot be moved safely."""
     health = check_cluster(cluster)
-    if not health.is_sound:
+    if not health.is_healthy:
         for line in health.lines():
             say(line)
         raise AdminError("the cluster is not sound; `starling fix` may help. Nothing was changed")
@@ -82,7 +82,7 @@ def check(where: Where, *, access: Access) -> None:
     health = check_cluster(cluster)
     for line in health.lines():
         say(line)
-    if not health.is_sound:
+    if not health.is_healthy:
         raise typer.Exit(1)
 
 
@@ -124,10 +124,10 @@ def events(
 ) -> None:
     """Tells what has happened to the cluster: failures, elections, slots that moved (Starling's only)."""
     reader = EventReader(Cluster(parse_address(where), access, timeout_s=TIMEOUT_S))
-    page = Page()
+    page = EventFormatter()
     try:
         for event in stream_events(reader, follow=follow):
-            text = sentence(event, reader.names)
+            text = describe_event(event, reader.names)
             for line in [event.as_json(text)] if as_json else page.lines(event, text):
                 say(line)
     except KeyboardInterrupt:
@@ -309,11 +309,11 @@ def fix(
             with_unreachable_primaries=with_unreachable_primaries,
             on_conflict=on_conflict,
         )
-        with suppress(InVainError):
+        with suppress(WaitTimeoutError):
             wait_until("all nodes to agree", partial(_disagreement, cluster), _AGREE_TIMEOUT_S)
     for line in check_cluster(cluster).lines():
         say(line)
-    if not check_cluster(cluster).is_sound:
+    if not check_cluster(cluster).is_healthy:
         raise typer.Exit(1)
 
 

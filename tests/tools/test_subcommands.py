@@ -20,7 +20,7 @@ def test_help_names_every_verb(capsys: pytest.CaptureFixture[str]) -> None:
 
 
 def test_only_the_simulator_waits_for_the_server_to_load() -> None:
-    code = "import sys, starling.tools.verbs; sys.exit('starling.cluster' in sys.modules)"
+    code = "import sys, starling.tools.subcommands; sys.exit('starling.cluster' in sys.modules)"
     subprocess.run([sys.executable, "-c", code], check=True)
 
 
@@ -49,5 +49,5 @@ def test_exceptions_become_exit_codes(
     def fail(*arguments: object) -> None:
         raise error
 
-    monkeypatch.setattr("starling.tools.admin.verbs.Cluster", fail)
+    monkeypatch.setattr("starling.tools.admin.subcommands.Cluster", fail)
     assert main(["check", "127.0.0.1:1"]) == code

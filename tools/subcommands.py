@@ -7,14 +7,14 @@ import logging
 import typer
 
 from starling.tools.admin.client import AdminError
-from starling.tools.admin.verbs import app as admin_app
-from starling.tools.bench.verbs import app as bench_app
+from starling.tools.admin.subcommands import app as admin_app
+from starling.tools.bench.subcommands import app as bench_app
 from starling.tools.chaos.subcommands import app as chaos_app
 from starling.tools.check_files import app as check_files_app
-from starling.tools.dashboard.verbs import app as dashboard_app
-from starling.tools.output import complain
-from starling.tools.top.verbs import app as top_app
-from starling.tools.up.verbs import app as up_app
+from starling.tools.dashboard.subcommands import app as dashboard_app
+from starling.tools.output import print_error
+from starling.tools.top.subcommands import app as top_app
+from starling.tools.up.subcommands import app as up_app
 
 _SIM = "Simulates clusters of production cores, from one seed, on virtual time."
 
@@ -58,6 +58,6 @@ def run(args: list[str]) -> int:
     except KeyboardInterrupt:
         return 130
     except (AdminError, OSError) as error:
-        complain(f"starling: {error}")
+        print_error(f"starling: {error}")
         return 1
     return 0

@@ -60,7 +60,7 @@ _KINDS = {
 _ORDER = {event: place for place, event in enumerate(_KINDS)}
 
 
-class Sighting(NamedTuple):
+class Observation(NamedTuple):
     """An event as one node tells it: `fields` are those of CLUSTER EVENTS, but for its id and the slots."""
 
     observer: str
@@ -69,7 +69,7 @@ class Sighting(NamedTuple):
     slots: frozenset[int] = frozenset()
 
 
-def parse_observation(observer: str, reply: list[Any]) -> Sighting:
+def parse_observation(observer: str, reply: list[Any]) -> Observation:
     """Reads one event of a node's reply to CLUSTER EVENTS."""
     words = _plain(reply)
     fields = dict(zip(words[::2], words[1::2], strict=True))
@@ -77,7 +77,7 @@ def parse_observation(observer: str, reply: list[Any]) -> Sighting:
     slots = {
         slot for first, last in zip(bounds[::2], bounds[1::2], strict=True) for slot in range(first, last + 1)
     }
-    return Sighting(observer, fields.pop("id"), fields, frozenset(slots))
+    return Observation(observer, fields.pop("id"), fields, frozenset(slots))
 
 
 def _plain(reply: Any) -> Any:
@@ -87,7 +87,7 @@ def _plain(reply: Any) -> Any:
 
 
 @dataclass
-class Event:
+class ClusterEvent:
     """What has happened, as the first told it who saw it; `seen_by` has the ids of all who did."""
 
     fields: dict[str, Any]
@@ -95,7 +95,7 @@ class Event:
     slots: set[int] = field(default_factory=set)
     last_ms: int = 0
 
-    def seen(self, observation: Sighting) -> None:
+    def seen(self, observation: Observation) -> None:
         """One more node tells it, perhaps with more details."""
         self.last_ms = max(self.last_ms, observation.fields["time"])
         self.fields = observation.fields | self.fields
@@ -109,31 +109,31 @@ class Event:
         return json.dumps(self.fields | more)
 
 
-class Story:
+class Timeline:
     """Remembers what was said last of each subject, and who has each slot."""
 
     def __init__(self) -> None:
-        self._last: dict[tuple[str, str], Event] = {}
-        self._moves: dict[int, Event] = {}
+        self._last: dict[tuple[str, str], ClusterEvent] = {}
+        self._moves: dict[int, ClusterEvent] = {}
 
-    def add(self, sightings: Iterable[Sighting]) -> list[Event]:
+    def add(self, sightings: Iterable[Observation]) -> list[ClusterEvent]:
         """What is new in these, in order."""
-        events: list[Event] = []
+        events: list[ClusterEvent] = []
         for observation in sorted(sightings, key=_place):
             (self._moved if observation.slots else self._said)(observation, events)
         return events
 
-    def _said(self, observation: Sighting, events: list[Event]) -> None:
+    def _said(self, observation: Observation, events: list[ClusterEvent]) -> None:
         fields = observation.fields
         kind = _KINDS.get(fields["event"], _Kind(""))
         subject = (kind.subject or fields["event"], fields.get("node", ""))
         last = self._last.get(subject)
         if last is None or not _has_equal(last, observation, "event", kind.detail):
-            last = self._last[subject] = Event(fields)
+            last = self._last[subject] = ClusterEvent(fields)
             events.append(last)
         last.seen(observation)
 
-    def _moved(self, observation: Sighting, events: list[Event]) -> None:
+    def _moved(self, observation: Observation, events: list[ClusterEvent]) -> None:
         news = set()
         is_known: dict[int, bool] = {}  # Thousands of slots have few moves.
         for slot in observation.slots:
@@ -148,28 +148,28 @@ class Story:
             return
         event = next((event for event in reversed(events) if _goes_on(event, observation, news)), None)
         if event is None:
-            event = Event(observation.fields)
+            event = ClusterEvent(observation.fields)
             events.append(event)
         event.seen(observation)
         event.slots |= news
         self._moves |= dict.fromkeys(news, event)
 
 
-def _place(observation: Sighting) -> tuple[int, int, int]:
+def _place(observation: Observation) -> tuple[int, int, int]:
     return observation.fields["time"], _ORDER.get(observation.fields["event"], len(_ORDER)), observation.id
 
 
-def _has_equal(event: Event, observation: Sighting, *names: str) -> bool:
+def _has_equal(event: ClusterEvent, observation: Observation, *names: str) -> bool:
     return all(event.fields.get(name) == observation.fields.get(name) for name in names)
 
 
-def _goes_on(event: Event, observation: Sighting, news: set[int]) -> bool:
+def _goes_on(event: ClusterEvent, observation: Observation, news: set[int]) -> bool:
     """Slots that were in the event and are news again have been elsewhere meanwhile."""
     same_way = _has_equal(event, observation, "event", "node", "from") and event.slots.isdisjoint(news)
     return same_way and observation.fields["time"] - event.last_ms <= MERGE_WINDOW_MS
 
 
-def sentence(event: Event, names: Mapping[str, str]) -> str:
+def describe_event(event: ClusterEvent, names: Mapping[str, str]) -> str:
     """An event in words. `names` has the nodes' addresses by id."""
 
     def name(node_id: str) -> str:
@@ -201,7 +201,7 @@ def _slots(slots: set[int]) -> str:
     return "slots " + ", ".join(f"{first}-{last}" if first != last else str(first) for first, last in found)
 
 
-class Page:
+class EventFormatter:
     """Events as lines of `width` columns: local time, how many nodes saw it, and what; a line for each new
     day."""
 
@@ -209,7 +209,7 @@ class Page:
         self._width = width
         self._day = ""
 
-    def lines(self, event: Event, text: str) -> list[str]:
+    def lines(self, event: ClusterEvent, text: str) -> list[str]:
         """The lines for one event."""
         at = datetime.fromtimestamp(event.fields["time"] / 1000)
         day = f"{at:%Y-%m-%d}    nodes"

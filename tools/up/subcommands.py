@@ -21,7 +21,7 @@ from starling.tools.admin.waiting import wait_until
 from starling.tools.output import out, say
 from starling.tools.up.local import HOST, Layout, LocalCluster, read_layout
 from starling.tools.up.ports import LAST
-from starling.tools.up.processes import Place, stop
+from starling.tools.up.processes import NodeDir, stop
 
 app = typer.Typer()
 
@@ -83,7 +83,7 @@ def down(folder: Folder = Path("starling-cluster")) -> None:
     layout = read_layout(folder)
     if layout is None:
         raise AdminError(f"there is no cluster in {folder}")
-    say(f"{len(stop(layout.places(folder.resolve())))} nodes stopped")
+    say(f"{len(stop(layout.node_dirs(folder.resolve())))} nodes stopped")
 
 
 def _options(given: list[str]) -> dict[str, str]:
@@ -133,18 +133,20 @@ def _show(cluster: LocalCluster, took_s: float) -> None:
         role = f"replica of {show(primary.address)}" if primary else "primary"
         table.add_row(f"{HOST}:{node_dir.port}", role, show_ranges(me.slots), me.id[:8], str(node_dir.pid()))
     out.print(table)
-    say(f"cluster_state:ok, {len(cluster.places)} nodes, ready after {took_s:.1f} s")
+    say(f"cluster_state:ok, {len(cluster.node_dirs)} nodes, ready after {took_s:.1f} s")
     words = ["redis-cli", "-c", "-p", str(cluster.layout.port), *(cluster.tls.words() if cluster.tls else [])]
     say(f"connect with: {shlex.join(words)}")
 
 
-def _views(cluster: LocalCluster) -> list[tuple[Place, list[Member]]]:
+def _views(cluster: LocalCluster) -> list[tuple[NodeDir, list[Member]]]:
     """What each node says of all."""
-    found: dict[Place, list[Member]] = {}
+    found: dict[NodeDir, list[Member]] = {}
 
     def missing() -> str:
         found.update(
-            (node_dir, view(cluster.client(node_dir))) for node_dir in cluster.places if node_dir not in found
+            (node_dir, view(cluster.client(node_dir)))
+            for node_dir in cluster.node_dirs
+            if node_dir not in found
         )
         return ""
 

@@ -18,7 +18,9 @@ def test_without_a_terminal(capsys: pytest.CaptureFixture[str]) -> None:
 
 
 def test_the_other_verbs_do_not_wait_for_textual() -> None:
-    code = "import sys, starling.tools.verbs; sys.exit(bool({'textual', 'psutil'} & sys.modules.keys()))"
+    code = (
+        "import sys, starling.tools.subcommands; sys.exit(bool({'textual', 'psutil'} & sys.modules.keys()))"
+    )
     subprocess.run([sys.executable, "-c", code], check=True)
 
 

@@ -9,7 +9,7 @@ import typer
 
 from starling.tools.admin.access import with_access
 from starling.tools.admin.client import Access, AdminError, Client, parse_address
-from starling.tools.admin.verbs import Where
+from starling.tools.admin.subcommands import Where
 
 app = typer.Typer()
 

@@ -13,7 +13,7 @@ import psutil
 import pytest
 
 from starling.tools.admin.client import AdminError
-from starling.tools.bench import verbs
+from starling.tools.bench import subcommands
 from starling.tools.bench.results import Plan, Reading, Row
 from starling.tools.bench.sections import Section
 from starling.tools.bench.table import BEGIN, END
@@ -46,7 +46,7 @@ def redis_server(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 def sections(monkeypatch: pytest.MonkeyPatch) -> None:
     found = {"lucky": Section("Lucky", one_row, 1), "not": Section("Not", failing, 1)}
     found["last"] = Section("Last", one_row, 1)
-    monkeypatch.setattr(verbs, "SECTIONS", found)
+    monkeypatch.setattr(subcommands, "SECTIONS", found)
 
 
 @pytest.mark.usefixtures("sections")
@@ -74,7 +74,7 @@ def test_some_sections_only(capsys: pytest.CaptureFixture[str]) -> None:
 def test_the_interpreted_form_has_columns_of_its_own(
     capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(verbs, "IS_COMPILED", True)
+    monkeypatch.setattr(subcommands, "IS_COMPILED", True)
     assert main(["bench", "--interpreted", "--only", "lucky"]) == 0
     (row,) = [line for line in capsys.readouterr().out.splitlines() if "PING" in line]
     assert row.split() == ["PING", "50.0/s", "100/s", "0.50", "150/s", "1.50"]

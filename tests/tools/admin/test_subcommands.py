@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from starling.tools.admin import progress, verbs
+from starling.tools.admin import progress, subcommands
 from starling.tools.cli import main
 from tests.tools.admin.fake_cluster import HOST, FakeCluster, FakeNode, three_primaries
 
@@ -13,8 +13,8 @@ from tests.tools.admin.fake_cluster import HOST, FakeCluster, FakeNode, three_pr
 def fake(monkeypatch: pytest.MonkeyPatch) -> FakeCluster:
     """The verbs talk to these objects in place of a network."""
     found = three_primaries()
-    monkeypatch.setattr(verbs, "Cluster", lambda address, access, **_: found.cluster(address[1]))
-    monkeypatch.setattr(verbs, "Client", lambda address, access: found.client(address))
+    monkeypatch.setattr(subcommands, "Cluster", lambda address, access, **_: found.cluster(address[1]))
+    monkeypatch.setattr(subcommands, "Client", lambda address, access: found.client(address))
     return found
 
 

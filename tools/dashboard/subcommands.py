@@ -15,7 +15,7 @@ from starling.tools.admin.client import Access, Address, AdminError, Client, par
 from starling.tools.output import say
 
 if TYPE_CHECKING:
-    from starling.tools.dashboard.play import Play
+    from starling.tools.play.api import Play
 
 app = typer.Typer()
 

@@ -104,13 +104,13 @@ def test_who_asks_for_a_secret_gets_one_of_its_own(tmp_path: Path, monkeypatch: 
 
 def test_a_start_that_is_ended_leaves_no_nodes(tmp_path: Path) -> None:
     layout = Layout(free_port(6), 3, 1, {})
-    places = layout.places(tmp_path.resolve())
+    node_dirs = layout.node_dirs(tmp_path.resolve())
     args = ["up", "--detach", "--dir", str(tmp_path), "--port", str(layout.port)]
     command = [sys.executable, "-m", "starling.tools.cli", *args]
     with subprocess.Popen(command, env=environment()) as process:
-        wait_until("a node", lambda: "" if any(node_dir.pid() for node_dir in places) else "none", 30)
+        wait_until("a node", lambda: "" if any(node_dir.pid() for node_dir in node_dirs) else "none", 30)
         process.terminate()
-    assert [node_dir.pid() for node_dir in places] == [None] * 6
+    assert [node_dir.pid() for node_dir in node_dirs] == [None] * 6
 
 
 def starling(*args: str) -> int:
