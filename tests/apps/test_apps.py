@@ -1,6 +1,4 @@
-"""Applications of Redis that live by scripts, run as their users run them: against a node, and against a
-cluster where they can speak to one.
-"""
+"""Runs real Redis applications against a node and, if they support it, against a cluster."""
 
 from __future__ import annotations
 
@@ -21,13 +19,13 @@ pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
 
 PROGRAMS = Path(__file__).parent / "programs"
 NODE_PACKAGES = Path(sys.prefix) / "node"
-"""Where npm puts what the programs in JavaScript need: once for each virtual environment."""
+"""Where npm installs the JavaScript programs' dependencies, once per virtual environment."""
 NEEDED = {"bullmq": "6", "ioredis": "6", "redlock": "4"}
 
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningCluster]:
-    """Three primaries, each with a replica."""
+    """A cluster of three primaries, each with a replica."""
     running = RunningCluster(tmp_path_factory.mktemp("cluster"))
     yield running
     running.stop()
@@ -35,7 +33,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningCluster
 
 @pytest.fixture
 def node(start: Start) -> list[str]:
-    """A new node, as the programs are told of it."""
+    """Starts a standalone node and returns the program arguments that address it."""
     _, client = ready(start, "--save", "")
     port = str(client.get_connection_kwargs()["port"])
     client.close()
@@ -43,8 +41,8 @@ def node(start: Start) -> list[str]:
 
 
 @pytest.fixture(params=["node", "cluster"])
-def either(request: pytest.FixtureRequest) -> list[str]:
-    """A new node, and then the cluster."""
+def node_or_cluster(request: pytest.FixtureRequest) -> list[str]:
+    """Program arguments for a standalone node in one run, and for the cluster in another."""
     if request.param == "node":
         address: list[str] = request.getfixturevalue("node")
         return address
@@ -52,7 +50,7 @@ def either(request: pytest.FixtureRequest) -> list[str]:
 
 
 def run(*command: str | Path, **environment: str) -> None:
-    """Runs a program, which must end well."""
+    """Runs a program and asserts that it succeeds."""
     done = subprocess.run(command, env=os.environ | environment, capture_output=True, text=True, timeout=280)
     assert done.returncode == 0, done.stdout + done.stderr
 
@@ -63,18 +61,18 @@ def test_queues_in_python(node: list[str], program: str) -> None:
 
 
 @pytest.mark.parametrize("program", ["django_cache.py", "locks_and_limits.py"])
-def test_caches_and_locks_in_python(either: list[str], program: str) -> None:
-    run(sys.executable, PROGRAMS / program, *either)
+def test_caches_and_locks_in_python(node_or_cluster: list[str], program: str) -> None:
+    run(sys.executable, PROGRAMS / program, *node_or_cluster)
 
 
 def run_javascript(program: str, *arguments: str | Path) -> None:
-    """Installs what the programs need the first time."""
+    """Runs a JavaScript program, installing its dependencies on first use."""
     if shutil.which("npm") is None:
         if REQUIRED:
             pytest.fail("STARLING_REQUIRE_REDIS=1, but there is no npm")
         pytest.skip("no npm is installed here")
     modules = NODE_PACKAGES / "node_modules"
-    # npm writes this file last: without it some packages may be there, and others not.
+    # npm writes this file last, so without it the installation may be incomplete.
     installed = modules / ".package-lock.json"
     if not installed.exists() or not all((modules / name).exists() for name in NEEDED):
         packages = [f"{name}@{version}" for name, version in NEEDED.items()]
@@ -82,11 +80,11 @@ def run_javascript(program: str, *arguments: str | Path) -> None:
     run("node", PROGRAMS / program, *arguments, NODE_PATH=str(modules))
 
 
-def test_queues_in_javascript(either: list[str]) -> None:
-    run_javascript("bullmq.cjs", *either)
+def test_queues_in_javascript(node_or_cluster: list[str]) -> None:
+    run_javascript("bullmq.cjs", *node_or_cluster)
 
 
-def test_a_cluster_by_tls_in_javascript(tmp_path: Path) -> None:
+def test_ioredis_over_tls(tmp_path: Path) -> None:
     running = RunningCluster(tmp_path, 3, 0, tls=True)
     tls = running.local.tls
     assert tls is not None

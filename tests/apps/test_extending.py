@@ -1,4 +1,4 @@
-"""What docs/extending.md shows, on a node with a replica that does not have the files."""
+"""Runs the examples of docs/extending.md on a primary whose replica does not load them."""
 
 from __future__ import annotations
 
@@ -14,10 +14,10 @@ from tests.support.process import ROOT, Start, ready
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
 
 EXAMPLES = ROOT / "docs" / "examples"
-LIBRARIES = [word for path in sorted(EXAMPLES.glob("*.py")) for word in ("--load-library", str(path))]
+LIBRARIES = [arg for path in sorted(EXAMPLES.glob("*.py")) for arg in ("--load-library", str(path))]
 
 
-def test_the_page_shows_the_files() -> None:
+def test_the_page_shows_the_example_files() -> None:
     page = (ROOT / "docs" / "extending.md").read_text()
     shown = re.findall(r"```python\n(.*?)```", page, re.DOTALL)
     assert sorted(shown) == sorted(path.read_text() for path in EXAMPLES.glob("*.py"))

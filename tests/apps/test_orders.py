@@ -1,4 +1,4 @@
-"""The example of docs/testing.md, run as its users run it."""
+"""Runs the example project of docs/testing.md with pytest, as a user would."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("testing")]
 
 
 @pytest.mark.parametrize("server", ["", "redis-server"])
-def test_a_service_whose_cluster_is_harmed(tmp_path: Path, server: str) -> None:
+def test_the_example_service_survives_injected_faults(tmp_path: Path, server: str) -> None:
     if server and shutil.which(server) is None:
         pytest.skip("no redis-server is installed here")
     project = shutil.copytree(ROOT / "docs" / "examples" / "orders", tmp_path / "orders")

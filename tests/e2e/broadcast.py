@@ -1,4 +1,4 @@
-"""Messages published on several nodes at once, and what a client of every node hears of them."""
+"""Publishes on several nodes at once and checks what a subscriber on each node receives."""
 
 from __future__ import annotations
 
@@ -12,29 +12,29 @@ from tests.e2e.cluster import RunningCluster
 CHANNEL = "broadcast"
 PUBLISHERS = 3
 BATCH = 20
-"""So many PUBLISH a client sends at a time."""
+"""The number of PUBLISH commands in one pipeline."""
 
 
 @dataclass
-class Heard:
-    """`faults` has the nodes whose client did not hear each publisher's messages once each and in order."""
+class BroadcastResult:
+    """The result of a broadcast. `faults` lists subscribers that missed, repeated or reordered a message."""
 
     messages: int
     faults: list[str] = field(default_factory=list)
     took_s: float = 0.0
     frames_a_node: float = 0.0
-    """Frames sent between nodes, by all nodes together, for each message and each node that is to be told."""
+    """Bus frames sent in the whole cluster, per message and receiving node."""
 
 
-class Ear(threading.Thread):
-    """A client that listens on one node, until it has heard so many messages or nothing for a while."""
+class Subscriber(threading.Thread):
+    """A subscriber on one node. It stops after `count` messages, or when none arrives for 20 seconds."""
 
     def __init__(self, cluster: RunningCluster, port: int, count: int) -> None:
         super().__init__()
         self.port = port
-        self.heard: dict[str, list[int]] = {}
+        self.received: dict[str, list[int]] = {}
         self._count = count
-        # Kept, as redis-py would close the connection with it, and subscribe anew on another.
+        # Keep a reference, or redis-py would close the connection and resubscribe on a new one.
         self._client = cluster.redis_to(port, socket_timeout=30)
         self._pubsub = self._client.pubsub(ignore_subscribe_messages=True)
         self._pubsub.subscribe(CHANNEL)
@@ -49,10 +49,10 @@ class Ear(threading.Thread):
             if message is None:
                 return
             publisher, number = message["data"].decode().split(":")
-            self.heard.setdefault(publisher, []).append(int(number))
+            self.received.setdefault(publisher, []).append(int(number))
 
-    def more(self) -> int:
-        """How many more come within a moment, which would be too many."""
+    def extra_messages(self) -> int:
+        """Returns how many unexpected extra messages arrive, and closes the connection."""
         found = 0
         while self._pubsub.get_message(timeout=0.2) is not None:
             found += 1
@@ -61,30 +61,30 @@ class Ear(threading.Thread):
         return found
 
 
-def broadcast(cluster: RunningCluster, messages: int) -> Heard:
-    """Publishes so many in all, from a few nodes at once, with a listener on every node."""
-    ports = [place.port for place in cluster.local.node_dirs]
+def broadcast(cluster: RunningCluster, messages: int) -> BroadcastResult:
+    """Publishes `messages` in total from several nodes at once, with a subscriber on every node."""
+    ports = [node_dir.port for node_dir in cluster.local.node_dirs]
     share = messages // PUBLISHERS
-    found = Heard(share * PUBLISHERS)
-    ears = [Ear(cluster, port, found.messages) for port in ports]
+    found = BroadcastResult(share * PUBLISHERS)
+    subscribers = [Subscriber(cluster, port, found.messages) for port in ports]
     frames = -_frames(cluster)
     started_s = time.monotonic()
     publishers = [
         threading.Thread(target=_publish, args=(cluster, port, share)) for port in ports[-PUBLISHERS:]
     ]
-    for thread in [*ears, *publishers]:
+    for thread in [*subscribers, *publishers]:
         thread.start()
-    for thread in [*publishers, *ears]:
+    for thread in [*publishers, *subscribers]:
         thread.join()
     found.took_s = time.monotonic() - started_s
     frames += _frames(cluster)
     found.frames_a_node = frames / (found.messages * (len(ports) - 1))
     expected = {str(port): list(range(share)) for port in ports[-PUBLISHERS:]}
-    for ear in ears:
-        more = ear.more()
-        if ear.heard != expected or more:
-            counts = {publisher: len(numbers) for publisher, numbers in ear.heard.items()}
-            found.faults.append(f"port {ear.port} heard {counts} and {more} more")
+    for subscriber in subscribers:
+        extra_messages = subscriber.extra_messages()
+        if subscriber.received != expected or extra_messages:
+            counts = {publisher: len(numbers) for publisher, numbers in subscriber.received.items()}
+            found.faults.append(f"port {subscriber.port} received {counts} and {extra_messages} more")
     return found
 
 
@@ -99,6 +99,6 @@ def _publish(cluster: RunningCluster, port: int, count: int) -> None:
 
 def _frames(cluster: RunningCluster) -> int:
     return sum(
-        int(cluster_info(cluster.client(place.port)).get("cluster_stats_messages_publish_sent", "0"))
-        for place in cluster.local.node_dirs
+        int(cluster_info(cluster.client(node_dir.port)).get("cluster_stats_messages_publish_sent", "0"))
+        for node_dir in cluster.local.node_dirs
     )

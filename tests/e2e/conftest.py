@@ -1,4 +1,4 @@
-"""Whether a test's cluster speaks TLS."""
+"""Fixtures that select plaintext or TLS for a test's cluster."""
 
 from __future__ import annotations
 
@@ -9,9 +9,11 @@ from tests.e2e.cluster import WAYS
 
 @pytest.fixture(scope="module", params=WAYS[:1])
 def by_tls(request: pytest.FixtureRequest) -> bool:
-    """What RunningCluster is to be told."""
+    """Whether the test's cluster should use TLS."""
     return bool(request.param == "tls")
 
 
 both_ways = pytest.mark.parametrize("by_tls", WAYS, indirect=True)
-"""For tests of what TLS changes: redirects, slots and roles that move under load, messages, users."""
+"""Runs a test with and without TLS. Use it where TLS matters: redirects, reshards, failovers, Pub/Sub,
+ACLs.
+"""

@@ -1,4 +1,4 @@
-"""Primaries killed under load: which acknowledged writes are gone afterwards."""
+"""Kills primaries under write load and finds the acknowledged writes that were lost."""
 
 from __future__ import annotations
 
@@ -22,9 +22,10 @@ WRITERS = 4
 KEYS = 30
 
 
-class Additions(Busy):
-    """Writers that add unique members to sets on all slots, and remember which were acknowledged. A context
-    manager. To add one twice changes nothing, so clients may try again as they like.
+class SetWriters(Busy):
+    """A context manager whose threads add unique members to sets and record the acknowledged ones.
+
+    SADD is idempotent, so the clients may retry freely.
     """
 
     def __init__(self, connect: Callable[[], RedisCluster]) -> None:
@@ -34,11 +35,11 @@ class Additions(Busy):
 
     @property
     def count(self) -> int:
-        """How many have been acknowledged."""
+        """The number of acknowledged writes."""
         return sum(map(len, self.acknowledged))
 
     def wait_for(self, count: int, timeout_s: float = 60.0) -> None:
-        """Waits until so many more have been acknowledged."""
+        """Waits until `count` more writes have been acknowledged."""
         due, deadline_s = self.count + count, time.monotonic() + timeout_s
         while self.count < due:
             assert time.monotonic() < deadline_s, f"no {count} writes in {timeout_s} s"
@@ -60,7 +61,7 @@ class Additions(Busy):
         client.close()
 
     def lost(self) -> set[str]:
-        """After the load: what was acknowledged and is not there."""
+        """Returns the acknowledged members that are missing. Call it after the load has stopped."""
         client = self._connect()
         found: set[str] = set()
         for number in range(KEYS):
@@ -72,7 +73,7 @@ class Additions(Busy):
 
 @dataclass
 class Failovers:
-    """What a row of kills came to: from each kill until the replica answered, and what is gone."""
+    """The result of a series of kills: the time until each replica served, and the lost writes."""
 
     takeovers_s: list[float] = field(default_factory=list)
     acknowledged: int = 0
@@ -81,42 +82,47 @@ class Failovers:
 
 
 def kill_primaries(
-    cluster: RunningCluster, rounds: int, seed: int = 0, told: Callable[[str], None] = lambda _: None
+    cluster: RunningCluster, rounds: int, seed: int = 0, report: Callable[[str], None] = lambda _: None
 ) -> Failovers:
-    """Kills a random primary under load, starts it again when its replica has taken over, and waits for the
-    cluster to be whole; `rounds` times over.
+    """Kills a random primary under load, `rounds` times.
+
+    After each failover, it restarts the node and waits until the cluster is healthy.
     """
     choice, found = random.Random(seed), Failovers()
-    with Additions(cluster.redis) as additions:
+    with SetWriters(cluster.redis) as writers:
         for number in range(1, rounds + 1):
             cluster.until("every shard to take writes", lambda: _takes_writes(cluster), 60)
-            additions.wait_for(200)
+            writers.wait_for(200)
             took_s = _kill_one(cluster, choice.choice(cluster.primaries()))
             found.takeovers_s.append(took_s)
-            told(f"kill {number}: the replica answered after {took_s:.2f} s, {additions.count} acknowledged")
-    found.acknowledged, found.refused = additions.count, additions.refused
-    found.lost = additions.lost()
+            report(f"kill {number}: the replica answered after {took_s:.2f} s, {writers.count} acknowledged")
+    found.acknowledged, found.refused = writers.count, writers.refused
+    found.lost = writers.lost()
     return found
 
 
 def _kill_one(cluster: RunningCluster, primary: Member) -> float:
-    heir = cluster.replica_of(primary)
-    port, heir_port = primary.address[1], heir.address[1]
-    key = key_of_slot(cluster.client(heir_port), primary.slots)
+    successor = cluster.replica_of(primary)
+    port, successor_port = primary.address[1], successor.address[1]
+    key = key_of_slot(cluster.client(successor_port), primary.slots)
     started_s = time.monotonic()
     cluster.kill(port)
-    cluster.until("the replica to answer", lambda: _answers(cluster, heir_port, key), 60)
+    cluster.until("the replica to answer", lambda: _answers(cluster, successor_port, key), 60)
     took_s = time.monotonic() - started_s
     cluster.restart(port)
     cluster.until(
-        "the killed node to be a replica", lambda: view(cluster.client(port))[0].primary_id == heir.id, 60
+        "the killed node to be a replica",
+        lambda: view(cluster.client(port))[0].primary_id == successor.id,
+        60,
     )
     cluster.wait_until_ok(60)
     return took_s
 
 
 def _takes_writes(cluster: RunningCluster) -> bool:
-    """A primary whose replica is not in sync again must not die now: nobody could take its place."""
+    """Returns whether every shard accepts writes. Until then, a primary may lack an in-sync replica to
+    replace it.
+    """
     for primary in cluster.primaries():
         client = cluster.client(primary.address[1])
         try:

@@ -1,8 +1,7 @@
-"""How smooth the dashboard is with many nodes: python -m tests.e2e.frames [PRIMARIES] [PICTURE].
+"""Measures the dashboard's frame times with many nodes: python -m tests.e2e.frames [PRIMARIES] [PICTURE].
 
-The cluster is made up, each primary with a replica: with a hundred processes this would measure how they
-share the processor with the browser. All that can change does, twice a second: figures, curves, slots that
-move, events, and rumors, of which one is always on its way.
+The cluster is synthetic, because a hundred real processes would compete with the browser for CPU. Every part
+of the page changes twice a second: statistics, charts, slot moves, events and rumors.
 """
 
 from __future__ import annotations
@@ -35,33 +34,33 @@ _MEASURE = """seconds => new Promise(done => {
 })"""
 
 
-class MadeUp:
-    """A cluster that only the page sees."""
+class SyntheticCluster:
+    """Generates the dashboard data of a synthetic cluster in which each primary has one replica."""
 
     def __init__(self, primaries: int) -> None:
         self._random = random.Random(7)
-        self._turn = 0
+        self._step = 0
         self._line = [1000] * CURVE_POINTS
-        self._leads = [f"p{number}" for number in range(primaries)]
+        self._primaries = [f"p{number}" for number in range(primaries)]
         self._edges = [first for first, _ in even_shares(primaries)] + [SLOT_COUNT]
 
     def parts(self) -> dict[str, Any]:
-        """As picture.Picture gives them, a moment later each time."""
-        self._turn += 1
-        ids = self._leads + [f"r{number}" for number in range(len(self._leads))]
-        figures = {"requests": 1000 + self._turn, "memory_bytes": 1 << 24, "keys": 10**5, "lag_bytes": 0}
+        """Returns the next update, in the format that the dashboard's server publishes."""
+        self._step += 1
+        ids = self._primaries + [f"r{number}" for number in range(len(self._primaries))]
+        figures = {"requests": 1000 + self._step, "memory_bytes": 1 << 24, "keys": 10**5, "lag_bytes": 0}
         line = self._line = [*self._line[1:], self._line[-1] + self._random.randrange(-30, 31)]
-        most = enumerate(self._leads[:10])
-        lines = {lead: [value + 100 * number for value in line] for number, lead in most}
-        times = list(range(self._turn, self._turn + CURVE_POINTS))
+        most = enumerate(self._primaries[:10])
+        lines = {primary: [value + 100 * number for value in line] for number, primary in most}
+        times = list(range(self._step, self._step + CURVE_POINTS))
         text = "7003 has slots 0-5460 of 7000 now"
-        event = {"time": self._turn, "event": "slots", "seen": self._turn, "text": text}
+        event = {"time": self._step, "event": "slots", "seen": self._step, "text": text}
         move = {
             "from": "p0",
             "to": "p1",
-            "open": [(self._turn, self._turn + 31)],
+            "open": [(self._step, self._step + 31)],
             "keys": 5,
-            "moved": self._turn,
+            "moved": self._step,
         }
         return {
             "cluster": {
@@ -73,37 +72,37 @@ class MadeUp:
             "curves": {"times": times, "requests": lines, "memory": lines},
             "moves": [move],
             "events": [event] * 50,
-            "rumors": [self._rumor(ids, self._turn // 6 + number) for number in range(20)],
+            "rumors": [self._rumor(ids, self._step // 6 + number) for number in range(20)],
         }
 
     def _node(self, number: int, node_id: str) -> dict[str, Any]:
-        place = number % len(self._leads)
-        is_lead = number == place
-        moved = self._turn % 100 if place < 2 else 0
-        first = self._edges[place] + (moved if place == 0 else 0)
-        slots = [(first, self._edges[place + 1] - 1)]
+        index = number % len(self._primaries)
+        is_primary = number == index
+        moved = self._step % 100 if index < 2 else 0
+        first = self._edges[index] + (moved if index == 0 else 0)
+        slots = [(first, self._edges[index + 1] - 1)]
         return {
             "id": node_id,
             "address": f"127.0.0.1:{7000 + number}",
             "name": f"{7000 + number}",
             "state": "ok",
-            "primary": None if is_lead else self._leads[place],
-            "beside": self._leads[place],
-            "slots": (slots + [(0, moved - 1)] * (place == 1 and moved > 0)) if is_lead else [],
+            "primary": None if is_primary else self._primaries[index],
+            "beside": self._primaries[index],
+            "slots": (slots + [(0, moved - 1)] * (index == 1 and moved > 0)) if is_primary else [],
         }
 
     def _rumor(self, ids: list[str], number: int) -> dict[str, Any]:
-        """Each node tells three others."""
+        """Returns a rumor in which each node relays to three others."""
         order = random.Random(number).sample(ids, len(ids))
-        tellings = [
-            (each, order[(place - 1) // 3] if place else "", place) for place, each in enumerate(order)
+        deliveries = [
+            (each, order[(index - 1) // 3] if index else "", index) for index, each in enumerate(order)
         ]
-        told = {"key": f"{number}", "kind": "claim", "text": f"{number} has 327 slots", "time": number}
-        return {**told, "alive": len(ids), "tellings": tellings}
+        rumor = {"key": f"{number}", "kind": "claim", "text": f"{number} has 327 slots", "time": number}
+        return {**rumor, "alive": len(ids), "tellings": deliveries}
 
 
 def measure(page: Page) -> str:
-    """The time from one frame to the next."""
+    """Returns a summary of the time between the page's animation frames."""
     took_ms = sorted(page.evaluate(_MEASURE, SECONDS))
     count = len(took_ms)
     middle, most, last = took_ms[count // 2], took_ms[count * 99 // 100], took_ms[-1]
@@ -111,8 +110,8 @@ def measure(page: Page) -> str:
 
 
 def main(primaries: int, picture: str | None) -> None:
-    """Prints the figures, and takes a picture if it is told where to."""
-    feed, cluster = Feed(), MadeUp(primaries)
+    """Prints the frame times, and saves a screenshot if `picture` is given."""
+    feed, cluster = Feed(), SyntheticCluster(primaries)
     has_ended = threading.Event()
 
     def publish() -> None:

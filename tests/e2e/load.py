@@ -1,4 +1,4 @@
-"""A writer and a reader that keep a cluster busy and remember what they were promised."""
+"""A writer and a reader that load a cluster and check it for stale reads and lost writes."""
 
 from __future__ import annotations
 
@@ -16,8 +16,8 @@ from redis.exceptions import RedisError
 
 
 @dataclass
-class Promise:
-    """What is known of one key: the last acknowledged number, when that was, and the last one tried."""
+class KeyHistory:
+    """The history of one key: the last acknowledged value and its time, and the last value attempted."""
 
     acknowledged: int = 0
     at_s: float = 0.0
@@ -26,7 +26,7 @@ class Promise:
 
 @dataclass
 class Tally:
-    """What happened during a load."""
+    """The counters and failures of a load run."""
 
     writes: int = 0
     reads: int = 0
@@ -37,8 +37,9 @@ class Tally:
 
 
 class Busy:
-    """Threads that run as long as a context does; they end soon after `_stopping` is set. Each is given a
-    client that is connected before any node dies.
+    """A context manager that runs each target in a thread. Targets must return soon after `_stopping` is set.
+
+    Each target gets its own client, which is connected before any node is killed.
     """
 
     def __init__(self, connect: Callable[[], RedisCluster], *targets: Callable[[RedisCluster], None]) -> None:
@@ -60,22 +61,21 @@ class Busy:
 
 
 class Load(Busy):
-    """One writer and one reader, each with a client of its own, over `keys` keys. A context manager.
+    """A context manager that runs one writer and one reader over `keys` keys.
 
-    Every write raises its key's number by one, so a read must give at least what was acknowledged before it
-    began and at
-    most what had been tried when it ended.
+    Each write increments its key's value. So a read must return at least the value acknowledged before it
+    began, and at most the value attempted when it ended.
     """
 
     def __init__(self, connect: Callable[[], RedisCluster], keys: int = 500) -> None:
         own = uuid.uuid4().hex[:8]
         self._names = [f"load:{own}:{number}" for number in range(keys)]
-        self.promises = {name: Promise() for name in self._names}
+        self.histories = {name: KeyHistory() for name in self._names}
         self.tally = Tally()
         super().__init__(connect, self._write, self._read)
 
     def wait_for_writes(self, count: int, timeout_s: float = 30.0) -> None:
-        """Waits until so many more writes have been acknowledged."""
+        """Waits until `count` more writes have been acknowledged."""
         due, deadline_s = self.tally.writes + count, time.monotonic() + timeout_s
         while self.tally.writes < due:
             assert time.monotonic() < deadline_s, (
@@ -88,15 +88,15 @@ class Load(Busy):
         last_s = time.monotonic()
         while not self._stopping.is_set():
             name = choice.choice(self._names)
-            promise = self.promises[name]
-            promise.tried += 1
+            history = self.histories[name]
+            history.tried += 1
             try:
-                client.set(name, promise.tried)
+                client.set(name, history.tried)
             except (RedisError, OSError) as error:
                 self.tally.errors.append(f"write {name}: {error!r}")
                 continue
             now_s = time.monotonic()
-            promise.acknowledged, promise.at_s = promise.tried, now_s
+            history.acknowledged, history.at_s = history.tried, now_s
             self.tally.writes += 1
             self.tally.gap_s = max(self.tally.gap_s, now_s - last_s)
             last_s = now_s
@@ -106,26 +106,29 @@ class Load(Busy):
         choice = random.Random(2)
         while not self._stopping.is_set():
             name = choice.choice(self._names)
-            promise = self.promises[name]
-            least = promise.acknowledged
+            history = self.histories[name]
+            least = history.acknowledged
             try:
                 value = int(client.get(name) or 0)
             except (RedisError, OSError) as error:
                 self.tally.errors.append(f"read {name}: {error!r}")
                 continue
             self.tally.reads += 1
-            if not least <= value <= promise.tried:
-                self.tally.stale_reads.append(f"{name}: {value} is not within {least}..{promise.tried}")
+            if not least <= value <= history.tried:
+                self.tally.stale_reads.append(f"{name}: {value} is not within {least}..{history.tried}")
         client.close()
 
     def lost(self) -> dict[str, float]:
-        """After the load: keys that are behind what was acknowledged, and when that was."""
+        """Returns the keys whose last acknowledged write is missing, with the time of that write.
+
+        Call it after the load has stopped.
+        """
         client = self._connect()
         found = {}
-        for name, promise in self.promises.items():
+        for name, history in self.histories.items():
             value = int(client.get(name) or 0)
-            assert value <= promise.tried, f"{name} has {value}, which nobody wrote"
-            if value < promise.acknowledged:
-                found[name] = promise.at_s
+            assert value <= history.tried, f"{name} has {value}, which nobody wrote"
+            if value < history.acknowledged:
+                found[name] = history.at_s
         client.close()
         return found

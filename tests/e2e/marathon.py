@@ -1,5 +1,6 @@
-"""The long forms of the end-to-end tests, with their figures: python -m tests.e2e.marathon
-reshard|interrupts|kills|pause|publish|failover|restarts.
+"""Long versions of the end-to-end tests, which print their measurements.
+
+Usage: python -m tests.e2e.marathon reshard|interrupts|kills|pause|publish|failover|restarts
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ from tests.e2e.broadcast import PUBLISHERS, broadcast
 from tests.e2e.cluster import SERVER_VARIABLE, RunningCluster
 
 GAP_S_MAX = 0.5
-"""Between two writes of a client, while nodes are restarted."""
+"""The longest allowed gap between a client's writes during a rolling restart."""
 
 
 def reshard(cluster: RunningCluster, keys: int, slots: int) -> bool:
@@ -42,21 +43,23 @@ def reshard(cluster: RunningCluster, keys: int, slots: int) -> bool:
 
 
 def interrupts(cluster: RunningCluster, keys: int, slots: int, rounds: int) -> bool:
-    """Moves slots while a third of the keys expire, to the end and with each of the processes killed on the
-    way, by both tools."""
-    seed, kept = int(time.time()), True
+    """Reshards with both tools while a third of the keys expire.
+
+    The first reshard completes. In the others the tool, the source or the target is killed midway.
+    """
+    seed, passed = int(time.time()), True
     print(f"{keys} keys, {slots} slots, seed {seed}")
     choice, data = random.Random(seed), reshards.Data(cluster, keys, seed)
-    courses = [(number, victim) for number in range(rounds) for victim in reshards.VICTIMS]
-    for number, victim in [(0, "nobody"), *courses]:
+    runs = [(number, victim) for number in range(rounds) for victim in reshards.VICTIMS]
+    for number, victim in [(0, "nobody"), *runs]:
         for tool in reshards.TOOLS:
             started_s = time.monotonic()
             if victim == "nobody":
                 found = reshards.reshard(cluster, data, tool, slots)
             else:
                 found = reshards.interrupt(cluster, data, tool, victim, slots, choice)
-            kept = kept and found.kept_all and (victim != "nobody" or not found.tally.errors)
-            counts = f"{len(found.missing)} keys missing, {found.strays} astray, {len(found.lost)} of "
+            passed = passed and found.kept_all and (victim != "nobody" or not found.tally.errors)
+            counts = f"{len(found.missing)} keys missing, {found.strays} stray keys, {len(found.lost)} of "
             counts += f"{found.tally.writes} writes lost, {len(found.tally.errors)} errors"
             counts += f", longest gap {found.tally.gap_s:.1f} s"
             print(
@@ -64,7 +67,7 @@ def interrupts(cluster: RunningCluster, keys: int, slots: int, rounds: int) -> b
                 f"{time.monotonic() - started_s:.0f} s",
                 flush=True,
             )
-    return kept
+    return passed
 
 
 def kills(cluster: RunningCluster, rounds: int) -> bool:
@@ -88,13 +91,13 @@ def pause(cluster: RunningCluster, pause_s: float) -> bool:
     """Stops and resumes a primary."""
     found = scenarios.pause_primary(cluster, pause_s)
     print(f"replica served after {found.takeover_s:.2f} s; resumed, the old primary stepped down in", end=" ")
-    print(f"{found.step_down_s:.2f} s; {found.rounds} looks at all nodes, violations: {found.violations[:5]}")
+    print(f"{found.step_down_s:.2f} s; {found.rounds} polls of all nodes, violations: {found.violations[:5]}")
     return not found.violations
 
 
 def restarts(cluster: RunningCluster, rounds: int) -> bool:
-    """Restarts all nodes one after the other, `rounds` times over, under load."""
-    kept = True
+    """Restarts all nodes one at a time under load, `rounds` times."""
+    passed = True
     ports = cluster.local.layout.ports
     for number in range(1, rounds + 1):
         started_s = time.monotonic()
@@ -104,20 +107,22 @@ def restarts(cluster: RunningCluster, rounds: int) -> bool:
         print(f"  errors {len(tally.errors)}, stale reads {len(tally.stale_reads)}, lost {len(lost)}")
         for line in [*tally.errors[:5], *tally.stale_reads[:5]]:
             print(f"  {line}")
-        kept = kept and not (tally.errors or tally.stale_reads or lost) and tally.gap_s < GAP_S_MAX
-    return kept
+        passed = passed and not (tally.errors or tally.stale_reads or lost) and tally.gap_s < GAP_S_MAX
+    return passed
 
 
 def publish(cluster: RunningCluster, messages: int) -> bool:
     """Publishes on several nodes at once."""
-    heard = broadcast(cluster, messages)
-    print(f"{heard.messages} messages published on {PUBLISHERS} nodes, heard on all in {heard.took_s:.1f} s")
-    print(f"{heard.frames_a_node:.3f} frames a message and node; faults: {heard.faults}")
-    return not heard.faults
+    result = broadcast(cluster, messages)
+    print(
+        f"{result.messages} messages published on {PUBLISHERS} nodes, received on all in {result.took_s:.1f} s"
+    )
+    print(f"{result.frames_a_node:.3f} frames a message and node; faults: {result.faults}")
+    return not result.faults
 
 
 def failovers(cluster: RunningCluster, rounds: int, acks: int) -> bool:
-    """Kills random primaries under writes, and counts what is gone of what was acknowledged."""
+    """Kills random primaries under write load, and counts the acknowledged writes that are lost."""
     seed = int(time.time())
     found = failover.kill_primaries(cluster, rounds, seed, lambda text: print(text, flush=True))
     times_s = sorted(found.takeovers_s)
@@ -129,7 +134,7 @@ def failovers(cluster: RunningCluster, rounds: int, acks: int) -> bool:
 
 
 def main() -> int:
-    """Runs one marathon; exit code 1 when a promise was broken."""
+    """Runs one marathon. Returns 1 if a guarantee was violated."""
     parser = argparse.ArgumentParser(prog="python -m tests.e2e.marathon")
     kinds = ["reshard", "interrupts", "kills", "pause", "publish", "failover", "restarts"]
     parser.add_argument("what", choices=kinds)
@@ -141,41 +146,41 @@ def main() -> int:
     parser.add_argument("--acks", type=int, default=0, help="cluster-write-acks (failover)")
     parser.add_argument("--redis", action="store_true", help="the same as --server redis-server")
     parser.add_argument("--server", help="run this program in place of `starling node`: redis-server")
-    parser.add_argument("--tls", action="store_true", help="nodes and clients speak nothing but TLS")
-    given = parser.parse_args()
-    if given.redis:
-        given.server, given.acks = "redis-server", 0
-    if given.server:
-        os.environ[SERVER_VARIABLE] = given.server
+    parser.add_argument("--tls", action="store_true", help="use TLS for all connections")
+    args = parser.parse_args()
+    if args.redis:
+        args.server, args.acks = "redis-server", 0
+    if args.server:
+        os.environ[SERVER_VARIABLE] = args.server
     with tempfile.TemporaryDirectory() as folder:
-        # A redis-server does not know the directive, so that it is only given where it is asked for.
-        options = {"cluster-write-acks": str(given.acks)} if given.acks else {}
+        # redis-server rejects this directive, so pass it only when requested.
+        options = {"cluster-write-acks": str(args.acks)} if args.acks else {}
         replicas = 1
-        if given.what == "interrupts":
-            # Nobody takes a killed node's place meanwhile.
+        if args.what == "interrupts":
+            # No replicas, so that a killed node is not failed over before it restarts.
             options, replicas = reshards.OPTIONS, 0
-        cluster = RunningCluster(Path(folder), 3, replicas, tls=given.tls, **options)
+        cluster = RunningCluster(Path(folder), 3, replicas, tls=args.tls, **options)
         try:
-            if given.what == "reshard":
-                kept = reshard(cluster, given.keys, given.slots)
-            elif given.what == "interrupts":
-                kept = interrupts(cluster, given.keys, given.slots, given.rounds)
-            elif given.what == "kills":
-                kept = kills(cluster, given.rounds)
-            elif given.what == "publish":
-                kept = publish(cluster, given.messages)
-            elif given.what == "restarts":
-                kept = restarts(cluster, given.rounds)
-            elif given.what == "failover":
-                kept = failovers(cluster, given.rounds, given.acks)
+            if args.what == "reshard":
+                passed = reshard(cluster, args.keys, args.slots)
+            elif args.what == "interrupts":
+                passed = interrupts(cluster, args.keys, args.slots, args.rounds)
+            elif args.what == "kills":
+                passed = kills(cluster, args.rounds)
+            elif args.what == "publish":
+                passed = publish(cluster, args.messages)
+            elif args.what == "restarts":
+                passed = restarts(cluster, args.rounds)
+            elif args.what == "failover":
+                passed = failovers(cluster, args.rounds, args.acks)
             else:
-                kept = pause(cluster, given.pause_s)
+                passed = pause(cluster, args.pause_s)
             cluster.wait_until_ok()
             text = cluster.redis_cli("--cluster", "check", cluster.address)
             print("redis-cli --cluster check:", *re.findall(r"\[OK\].*", text), sep="\n  ")
         finally:
             cluster.stop()
-    return 0 if kept else 1
+    return 0 if passed else 1
 
 
 if __name__ == "__main__":

@@ -1,6 +1,6 @@
-"""The pictures of `starling dashboard` in the documentation: python -m tests.e2e.pictures [FOLDER].
+"""Takes the dashboard screenshots for the docs: python -m tests.e2e.pictures [FOLDER].
 
-The cluster has the ports 7000 to 7005, which must be free.
+Ports 7000 to 7005 must be free.
 """
 
 from __future__ import annotations
@@ -23,13 +23,13 @@ from tests.support.browser import browsing, dashboard, playground
 PORT = 7000
 SIZE = {"width": 1280, "height": 800}
 CURVES_S = 30
-"""After that there is something to see in them."""
+"""How long the charts need to collect enough data."""
 SPREADING_S = 1.3
-"""From when a rumor begins to be shown until it has reached most nodes."""
+"""The time that a rumor's animation takes to reach most nodes."""
 
 
 def a_primary_dies(cluster: RunningCluster, page: Page, file: Path) -> None:
-    """Just when all hear that it is dead."""
+    """Takes a screenshot while the news of a dead primary spreads."""
     cluster.kill(PORT)
     expect(page.locator("#now")).to_contain_text(f"{PORT} is dead")
     time.sleep(SPREADING_S)
@@ -37,10 +37,10 @@ def a_primary_dies(cluster: RunningCluster, page: Page, file: Path) -> None:
 
 
 def slots_move(cluster: RunningCluster, page: Page, file: Path) -> None:
-    """With one of them looked at closely."""
+    """Takes a screenshot of a reshard, with the details of one slot open."""
     source, target = cluster.primaries()[:2]
-    words = ("--from", show(source.address), "--to", show(target.address), "--slots", "3000", "--yes")
-    mover = threading.Thread(target=cluster.starling, args=("reshard", show(source.address), *words))
+    args = ("--from", show(source.address), "--to", show(target.address), "--slots", "3000", "--yes")
+    mover = threading.Thread(target=cluster.starling, args=("reshard", show(source.address), *args))
     mover.start()
     page.locator("#find input").fill("user:1")
     page.keyboard.press("Enter")
@@ -51,7 +51,7 @@ def slots_move(cluster: RunningCluster, page: Page, file: Path) -> None:
 
 
 def a_scene(page: Page, file: Path) -> None:
-    """A guided scene, when the replica has taken over."""
+    """Takes a screenshot of a guided scene after the replica has taken over."""
     page.get_by_role("button", name="A primary dies").click()
     for caption in ("is about to die", "kill -9"):
         expect(page.locator(".caption")).to_contain_text(caption, timeout=20_000)
@@ -62,7 +62,7 @@ def a_scene(page: Page, file: Path) -> None:
 
 
 def main(folder: Path) -> None:
-    """All pictures, the second one dark."""
+    """Takes all screenshots. The one of the reshard uses the dark theme."""
     with playground() as url, browsing(viewport=SIZE) as page:
         page.goto(url)
         time.sleep(CURVES_S)
@@ -82,7 +82,7 @@ def main(folder: Path) -> None:
         finally:
             cluster.stop()
     for file in folder.glob("dashboard*.png"):
-        # A third of the size, and looks the same.
+        # A 256-colour palette cuts the file to a third without a visible change.
         Image.open(file).convert("RGB").quantize(256).save(file, optimize=True)
 
 

@@ -1,9 +1,11 @@
-"""The gossip of real processes beside Redis's and beside the simulator's two models: traffic at rest, and how
-long a dead primary takes to be FAIL everywhere. `python -m tests.e2e.reality --plot docs/gossip-reality.png`.
+"""Compares the gossip of real Starling and Redis processes with the simulator's models of both.
 
-Each row is measured in one way on both sides. Starling's bytes are what CLUSTER INFO counts, Redis's what the
-kernel counts on the sockets of its bus; neither has the headers of TCP, UDP and IP. When a node holds the
-dead one for FAIL is read from its log, which both write in the same words, to the millisecond.
+It measures idle bus traffic and the time until every node marks a dead primary as FAIL. Usage: `python -m
+tests.e2e.reality --plot FILE.png`.
+
+Starling's bytes come from CLUSTER INFO, and Redis's from the kernel's counters for its bus sockets. Neither
+includes TCP, UDP or IP headers. FAIL times come from the logs, whose lines are the same on both servers and
+have millisecond timestamps.
 """
 
 from __future__ import annotations
@@ -29,10 +31,10 @@ from starling.tools.sim.cores.runs import measured
 from tests.e2e.cluster import SERVER_VARIABLE, RunningCluster
 
 LATENCY_MS = 0.1
-"""What the simulator is told of a loopback."""
+"""The loopback latency that the simulator assumes."""
 
 SETTLE_S = 20.0
-PATIENCE_S = 300.0
+TIMEOUT_S = 300.0
 _LOG_LINE = re.compile(
     r"\S+ (\d+ \w+ \d+ \d+:\d+:\d+\.\d+) . (?:Marking node|FAIL message received from \w+ about) (\w+)"
 )
@@ -40,8 +42,9 @@ _LOG_LINE = re.compile(
 
 @dataclass
 class Measured:
-    """Per node: bytes and messages sent a second at rest; seconds from a kill to FAIL at the first and at the
-    last node, a row each."""
+    """One row of results: idle traffic per node, and the seconds from each kill to the first and last
+    FAIL.
+    """
 
     who: str
     node_timeout_ms: int
@@ -51,21 +54,21 @@ class Measured:
     last_s: list[float] = field(default_factory=list)
 
 
-def real(who: str, given: argparse.Namespace, node_timeout_ms: int) -> Measured:
-    """Forty processes, or so many as asked for, of Starling or of redis-server."""
+def real(who: str, args: argparse.Namespace, node_timeout_ms: int) -> Measured:
+    """Measures a cluster of real Starling or redis-server processes."""
     os.environ.pop(SERVER_VARIABLE, None)
     if who == "Redis":
-        os.environ[SERVER_VARIABLE] = given.server
+        os.environ[SERVER_VARIABLE] = args.server
     found = Measured(who, node_timeout_ms)
     with tempfile.TemporaryDirectory() as folder:
         options = {"cluster-node-timeout": str(node_timeout_ms), "loglevel": "verbose"}
-        cluster = RunningCluster(Path(folder), given.primaries, given.replicas, tls=False, **options)
+        cluster = RunningCluster(Path(folder), args.primaries, args.replicas, tls=False, **options)
         try:
-            cluster.wait_until_ok(PATIENCE_S)
+            cluster.wait_until_ok(TIMEOUT_S)
             time.sleep(SETTLE_S)
             sent_bytes = _bytes_of_redis if who == "Redis" else _bytes_of_starling
-            found.bytes_s, found.messages_s = _rates(cluster, sent_bytes, given.window_s)
-            for round_ in range(given.rounds):
+            found.bytes_s, found.messages_s = _rates(cluster, sent_bytes, args.window_s)
+            for round_ in range(args.rounds):
                 first_s, last_s = _crash(cluster, random.Random(round_))
                 found.first_s.append(first_s)
                 found.last_s.append(last_s)
@@ -93,11 +96,13 @@ def _bytes_of_starling(cluster: RunningCluster) -> int:
 
 
 def _total(cluster: RunningCluster, field_name: str) -> int:
-    return sum(int(cluster_info(cluster.client(place.port))[field_name]) for place in cluster.local.node_dirs)
+    return sum(
+        int(cluster_info(cluster.client(node_dir.port))[field_name]) for node_dir in cluster.local.node_dirs
+    )
 
 
 def _bytes_of_redis(cluster: RunningCluster) -> int:
-    """Both ends of each link are here, and each counts what it sent."""
+    """Returns the bytes sent on all bus sockets. Both ends of each link are on this machine."""
     first, last = cluster.port + 10_000, cluster.port + 10_000 + len(cluster.local.node_dirs) - 1
     ends = [f"( {end} >= :{first} and {end} <= :{last} )" for end in ("sport", "dport")]
     command = ["ss", "-tinH", "state", "established", " or ".join(ends)]
@@ -106,31 +111,31 @@ def _bytes_of_redis(cluster: RunningCluster) -> int:
 
 
 def _crash(cluster: RunningCluster, choice: random.Random) -> tuple[float, float]:
-    """Kills a primary; seconds until the first and the last of the others held it for FAIL."""
+    """Kills a primary. Returns the seconds until the first and the last other node marked it as FAIL."""
     victim = choice.choice(cluster.primaries())
     port = victim.address[1]
-    others = [place for place in cluster.local.node_dirs if place.port != port]
-    ends = {place: place.log.stat().st_size for place in others}
+    others = [node_dir for node_dir in cluster.local.node_dirs if node_dir.port != port]
+    ends = {node_dir: node_dir.log.stat().st_size for node_dir in others}
     killed_s = time.time()
     cluster.kill(port)
     seen: dict[int, float] = {}
 
     def missing() -> str:
-        for place in others:
-            if place.port not in seen:
-                at_s = _said_fail(place.log, ends[place], victim.id)
+        for node_dir in others:
+            if node_dir.port not in seen:
+                at_s = _logged_fail(node_dir.log, ends[node_dir], victim.id)
                 if at_s is not None:
-                    seen[place.port] = at_s - killed_s
+                    seen[node_dir.port] = at_s - killed_s
         return "" if len(seen) == len(others) else f"{len(seen)} of {len(others)} nodes have it"
 
-    wait_until("FAIL everywhere", missing, PATIENCE_S)
+    wait_until("FAIL everywhere", missing, TIMEOUT_S)
     cluster.restart(port)
-    cluster.wait_until_ok(PATIENCE_S)
+    cluster.wait_until_ok(TIMEOUT_S)
     return min(seen.values()), max(seen.values())
 
 
-def _said_fail(log: Path, begin: int, node_id: str) -> float | None:
-    """The unix time at which a log, from this place on, first says that a node is FAIL."""
+def _logged_fail(log: Path, begin: int, node_id: str) -> float | None:
+    """Returns the Unix time of the first log line after offset `begin` that marks the node as FAIL."""
     with log.open("rb") as file:
         file.seek(begin)
         for line in file.read().decode(errors="replace").splitlines():
@@ -140,15 +145,15 @@ def _said_fail(log: Path, begin: int, node_id: str) -> float | None:
     return None
 
 
-def simulated(who: str, given: argparse.Namespace, node_timeout_ms: int) -> Measured:
-    """The same cluster in the simulator: Starling's own core, or the model of Redis's heartbeat."""
+def simulated(who: str, args: argparse.Namespace, node_timeout_ms: int) -> Measured:
+    """Measures the same cluster in the simulator, with Starling's core or the model of Redis's heartbeats."""
     prefix = "redis-" if who == "Redis" else ""
-    count = given.primaries * (given.replicas + 1)
+    count = args.primaries * (args.replicas + 1)
     found = Measured(f"{who}, simulated", node_timeout_ms)
     cases = [
-        Case(count, given.primaries, seed=seed, latency_ms=LATENCY_MS, node_timeout_ms=node_timeout_ms,
-             duration_ms=int(given.window_s * 1000))
-        for seed in range(1, given.seeds + 1)
+        Case(count, args.primaries, seed=seed, latency_ms=LATENCY_MS, node_timeout_ms=node_timeout_ms,
+             duration_ms=int(args.window_s * 1000))
+        for seed in range(1, args.seeds + 1)
     ]  # fmt: skip
     rest = [outcome.figures for outcome in measured(f"{prefix}idle", cases)]
     found.bytes_s = statistics.median(figures["bytes_per_node_s"] or 0.0 for figures in rest)
@@ -160,7 +165,7 @@ def simulated(who: str, given: argparse.Namespace, node_timeout_ms: int) -> Meas
 
 
 def table(rows: Sequence[Measured]) -> str:
-    """Markdown."""
+    """Formats the results as a Markdown table."""
     lines = [
         "| node-timeout | who | bytes/s a node | messages/s a node | first FAIL | last FAIL (range) |",
         "|---|---|---|---|---|---|",
@@ -175,7 +180,7 @@ def table(rows: Sequence[Measured]) -> str:
 
 
 def draw(rows: Sequence[Measured], path: Path) -> None:
-    """Traffic at rest, and every measured time to FAIL."""
+    """Plots the idle traffic and every measured time to FAIL."""
     from matplotlib.backends.backend_agg import FigureCanvasAgg
     from matplotlib.figure import Figure
 
@@ -185,15 +190,13 @@ def draw(rows: Sequence[Measured], path: Path) -> None:
     names = [f"{row.who}, {row.node_timeout_ms / 1000:g} s" for row in rows]
     traffic.set_yticks(range(len(rows)), names)
     traffic.invert_yaxis()
-    for place, row in enumerate(rows):
+    for y, row in enumerate(rows):
         color = "tab:red" if "Redis" in row.who else "tab:blue"
         shade = 0.4 if "simulated" in row.who else 0.9
-        traffic.barh(place, row.bytes_s, color=color, alpha=shade)
-        traffic.annotate(f" {row.bytes_s:,.0f}", (row.bytes_s, place), va="center")
-        times.plot(
-            row.first_s, [place - 0.12] * len(row.first_s), "|", color=color, alpha=shade, markersize=9
-        )
-        times.plot(row.last_s, [place + 0.12] * len(row.last_s), "o", color=color, alpha=shade, markersize=4)
+        traffic.barh(y, row.bytes_s, color=color, alpha=shade)
+        traffic.annotate(f" {row.bytes_s:,.0f}", (row.bytes_s, y), va="center")
+        times.plot(row.first_s, [y - 0.12] * len(row.first_s), "|", color=color, alpha=shade, markersize=9)
+        times.plot(row.last_s, [y + 0.12] * len(row.last_s), "o", color=color, alpha=shade, markersize=4)
     traffic.set(title="At rest", xlabel="bytes a second a node (logarithmic)", xscale="log")
     traffic.margins(x=0.15)
     times.set(title="From a crash to FAIL: first node |, last node o", xlabel="seconds", xlim=(0, None))
@@ -202,7 +205,7 @@ def draw(rows: Sequence[Measured], path: Path) -> None:
 
 
 def main() -> None:
-    """Measures all, one after the other, and prints the table."""
+    """Runs all measurements in sequence and prints the table."""
     parser = argparse.ArgumentParser(prog="python -m tests.e2e.reality")
     parser.add_argument("--primaries", type=int, default=20)
     parser.add_argument("--replicas", type=int, default=1)
@@ -213,18 +216,18 @@ def main() -> None:
     parser.add_argument("--server", default="redis-server")
     parser.add_argument("--plot", type=Path)
     parser.add_argument("--json", type=Path)
-    given = parser.parse_args()
+    args = parser.parse_args()
     rows: list[Measured] = []
-    for node_timeout_ms in given.node_timeouts_ms:
+    for node_timeout_ms in args.node_timeouts_ms:
         for who in ("Starling", "Redis"):
-            rows.append(real(who, given, node_timeout_ms))
-            rows.append(simulated(who, given, node_timeout_ms))
+            rows.append(real(who, args, node_timeout_ms))
+            rows.append(simulated(who, args, node_timeout_ms))
             print(*rows[-2:], sep="\n", flush=True)
     print(table(rows))
-    if given.json is not None:
-        given.json.write_text(json.dumps([asdict(row) for row in rows], indent=1) + "\n")
-    if given.plot is not None:
-        draw(rows, given.plot)
+    if args.json is not None:
+        args.json.write_text(json.dumps([asdict(row) for row in rows], indent=1) + "\n")
+    if args.plot is not None:
+        draw(rows, args.plot)
 
 
 if __name__ == "__main__":

@@ -1,5 +1,6 @@
-"""Slots on their way while keys expire and clients write, and one of the processes is killed: short in the
-tests, long in `tests.e2e.marathon`.
+"""Reshards while keys expire and clients write, optionally killing the tool, the source or the target.
+
+The tests run short versions, and `tests.e2e.marathon` runs long ones.
 """
 
 from __future__ import annotations
@@ -17,14 +18,15 @@ TOOLS = ("starling", "redis-cli")
 VICTIMS = ("tool", "source", "target")
 EXPIRY_MS = (1000, 15_000)
 OPTIONS = {"appendonly": "yes", "auto-aof-rewrite-min-size": "4mb", "enable-debug-command": "yes"}
-"""For the cluster: killed nodes come back with what they have on disk, and redis-cli may compare by DEBUG
-what an interrupted MIGRATE has left on two nodes. Without that it gives up, as it does on redis-servers."""
+"""Node options. The AOF lets killed nodes recover their data. redis-cli needs DEBUG to compare the two copies
+of a key that an interrupted MIGRATE left; otherwise it gives up, as it does on redis-server.
+"""
 _PIPELINE = 1000
 _TOOL_TIMEOUT_S = 600.0
 
 
 class Data:
-    """Numbered keys, of which every third expires soon."""
+    """A set of numbered keys, of which every third has a short TTL."""
 
     def __init__(self, cluster: RunningCluster, count: int, seed: int = 0) -> None:
         self._cluster = cluster
@@ -33,7 +35,7 @@ class Data:
         self._write(range(count))
 
     def expire_again(self) -> None:
-        """Every third key is written anew, and expires from now on at different times."""
+        """Rewrites every third key with a new random TTL."""
         self._write(range(0, self._count, 3))
 
     def _write(self, numbers: Sequence[int]) -> None:
@@ -47,7 +49,7 @@ class Data:
         client.close()
 
     def missing(self) -> list[int]:
-        """The numbers of the keys that are gone, or have become others; what expires may be gone."""
+        """Returns the numbers of the keys that are missing or changed. A key with a TTL may be missing."""
         client, found = self._cluster.redis(), []
         for first in range(0, self._count, _PIPELINE):
             numbers = range(first, min(first + _PIPELINE, self._count))
@@ -62,7 +64,7 @@ class Data:
 
 
 def strays(cluster: RunningCluster) -> int:
-    """How many keys are on nodes that do not own their slots."""
+    """Counts the keys that are stored on a node that does not own their slot."""
     found = 0
     for member in cluster.primaries():
         client = cluster.client(member.address[1])
@@ -73,7 +75,7 @@ def strays(cluster: RunningCluster) -> int:
 
 @dataclass
 class Outcome:
-    """What came of one reshard. `stopped_at` is how many slots had arrived when the victim was killed."""
+    """The result of one reshard. `stopped_at` is the number of slots moved when the victim was killed."""
 
     stopped_at: int = 0
     tally: Tally = field(default_factory=Tally)
@@ -90,14 +92,14 @@ def _reshard_command(
     tool: str, cluster: RunningCluster, source: Member, target: Member, slots: int
 ) -> list[str]:
     if tool == "starling":
-        words = ["--from", source.id, "--to", target.id, "--slots", str(slots), "--yes"]
-        return [*cluster.command_of(tool, "reshard"), cluster.address, *words]
-    words = ["--cluster-from", source.id, "--cluster-to", target.id, "--cluster-slots", str(slots)]
-    return [*cluster.command_of(tool), "--cluster", "reshard", cluster.address, *words, "--cluster-yes"]
+        args = ["--from", source.id, "--to", target.id, "--slots", str(slots), "--yes"]
+        return [*cluster.command_of(tool, "reshard"), cluster.address, *args]
+    args = ["--cluster-from", source.id, "--cluster-to", target.id, "--cluster-slots", str(slots)]
+    return [*cluster.command_of(tool), "--cluster", "reshard", cluster.address, *args, "--cluster-yes"]
 
 
 def fix(tool: str, cluster: RunningCluster) -> None:
-    """Has a tool repair the cluster."""
+    """Runs the tool's `fix` command."""
     if tool == "starling":
         cluster.starling("fix", cluster.address, timeout_s=_TOOL_TIMEOUT_S)
     else:
@@ -105,8 +107,8 @@ def fix(tool: str, cluster: RunningCluster) -> None:
 
 
 def reshard(cluster: RunningCluster, data: Data, tool: str, slots: int) -> Outcome:
-    """Moves slots from the richest primary to the poorest, to the end."""
-    source, target = _ends(cluster)
+    """Moves slots from the primary with the most to the one with the fewest, without interruption."""
+    source, target = _source_and_target(cluster)
     data.expire_again()
     with Load(cluster.redis) as load:
         load.wait_for_writes(100)
@@ -120,8 +122,8 @@ def reshard(cluster: RunningCluster, data: Data, tool: str, slots: int) -> Outco
 def interrupt(
     cluster: RunningCluster, data: Data, tool: str, victim: str, slots: int, choice: random.Random
 ) -> Outcome:
-    """The same, but the tool, the source or the target is killed on the way; then the tool repairs it."""
-    source, target = _ends(cluster)
+    """Starts a reshard, kills the tool, the source or the target midway, and then runs `fix`."""
+    source, target = _source_and_target(cluster)
     data.expire_again()
     stops_at = choice.randrange(slots // 2)
     with Load(cluster.redis) as load:
@@ -144,28 +146,28 @@ def interrupt(
     return _outcome(cluster, data, load, stops_at)
 
 
-def _ends(cluster: RunningCluster) -> tuple[Member, Member]:
+def _source_and_target(cluster: RunningCluster) -> tuple[Member, Member]:
     by_slots = sorted(cluster.primaries(), key=lambda member: len(member.slots))
     return by_slots[-1], by_slots[0]
 
 
 def _begun(cluster: RunningCluster, source: Member, target: Member, count: int) -> Callable[[], bool]:
-    """Whether so many slots have arrived, and the next ones are open."""
+    """Returns a predicate: the target has received `count` slots and is importing more."""
 
     client = cluster.client(target.address[1])
 
-    def is_so() -> bool:
+    def has_progressed() -> bool:
         lines = client.text("CLUSTER", "NODES").splitlines()
         (there,) = parse_nodes(next(line for line in lines if "myself" in line), client.address)
         return len(there.slots) >= len(target.slots) + count and bool(there.importing)
 
-    return is_so
+    return has_progressed
 
 
 def _all_ok(cluster: RunningCluster) -> bool:
     return all(
-        "cluster_state:ok" in cluster.client(place.port).text("CLUSTER", "INFO")
-        for place in cluster.local.node_dirs
+        "cluster_state:ok" in cluster.client(node_dir.port).text("CLUSTER", "INFO")
+        for node_dir in cluster.local.node_dirs
     )
 
 

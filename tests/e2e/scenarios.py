@@ -1,4 +1,7 @@
-"""What users do to a cluster that is in use; short in the tests, long in `tests.e2e.marathon`."""
+"""Reshards, kills, restarts and pauses on a cluster under load.
+
+The tests run short versions, and `tests.e2e.marathon` runs long ones.
+"""
 
 from __future__ import annotations
 
@@ -18,8 +21,7 @@ from tests.e2e.load import Load, Tally
 
 STEP_DOWN_S_MAX = 5.0
 REPLICATION_LAG_S = 1.0
-"""Replication is asynchronous, as Redis's: what was acknowledged within this time before a kill may be lost.
-"""
+"""Replication is asynchronous, so a write acknowledged within this time before a kill may be lost."""
 
 
 def reshard_there_and_back(cluster: RunningCluster, slots: int) -> tuple[Tally, dict[str, float]]:
@@ -27,40 +29,40 @@ def reshard_there_and_back(cluster: RunningCluster, slots: int) -> tuple[Tally, 
     source, target = cluster.primaries()[:2]
     with Load(cluster.redis) as load:
         load.wait_for_writes(100)
-        asked = ["--from", source.id, "--to", target.id, "--slots", str(slots)]
-        cluster.starling("reshard", cluster.address, *asked, "--yes")
+        args = ["--from", source.id, "--to", target.id, "--slots", str(slots)]
+        cluster.starling("reshard", cluster.address, *args, "--yes")
         load.wait_for_writes(100)
-        asked = ["--cluster-from", target.id, "--cluster-to", source.id, "--cluster-slots", str(slots)]
-        cluster.redis_cli("--cluster", "reshard", cluster.address, *asked, "--cluster-yes")
+        args = ["--cluster-from", target.id, "--cluster-to", source.id, "--cluster-slots", str(slots)]
+        cluster.redis_cli("--cluster", "reshard", cluster.address, *args, "--cluster-yes")
         load.wait_for_writes(100)
     return load.tally, load.lost()
 
 
 @dataclass
 class Kill:
-    """One `kill -9` of a primary."""
+    """The timings of one `kill -9` of a primary."""
 
     port: int
     heir_port: int
     takeover_s: float
-    """From the kill until the replica accepted a write to one of the slots."""
+    """Seconds from the kill until the replica accepted a write."""
     whole_s: float
-    """From the kill until every node that runs said cluster_state:ok."""
+    """Seconds from the kill until every running node reported cluster_state:ok."""
 
 
 @dataclass
 class Kills:
-    """What a row of kills did."""
+    """The results of a series of kills."""
 
     kills: list[Kill] = field(default_factory=list)
     tally: Tally = field(default_factory=Tally)
     lost_s: list[float] = field(default_factory=list)
-    """For each acknowledged write that is gone: how long before the next kill it was acknowledged."""
+    """For each lost write, the seconds between its acknowledgement and the next kill."""
 
 
 def kill_primaries(cluster: RunningCluster, rounds: int, seed: int = 0) -> Kills:
-    """Kills a random primary under load, waits for its heir, starts it again as a replica; `rounds` times
-    over.
+    """Kills a random primary under load, waits for the failover and restarts it as a replica, `rounds`
+    times.
     """
     choice, found, killed_s = random.Random(seed), Kills(), []
     with Load(cluster.redis) as load:
@@ -76,8 +78,8 @@ def kill_primaries(cluster: RunningCluster, rounds: int, seed: int = 0) -> Kills
 
 
 def _kill_one(cluster: RunningCluster, primary: Member) -> Kill:
-    heir = cluster.replica_of(primary)
-    port, heir_port = primary.address[1], heir.address[1]
+    successor = cluster.replica_of(primary)
+    port, heir_port = primary.address[1], successor.address[1]
     key = key_of_slot(cluster.client(heir_port), primary.slots)
     started_s = time.monotonic()
     cluster.kill(port)
@@ -87,16 +89,14 @@ def _kill_one(cluster: RunningCluster, primary: Member) -> Kill:
     whole_s = time.monotonic() - started_s
     cluster.restart(port)
     cluster.until(
-        "the killed node to be a replica", lambda: view(cluster.client(port))[0].primary_id == heir.id
+        "the killed node to be a replica", lambda: view(cluster.client(port))[0].primary_id == successor.id
     )
     cluster.wait_until_ok()
     return Kill(port, heir_port, takeover_s, whole_s)
 
 
 def restart(cluster: RunningCluster, ports: Sequence[int]) -> tuple[Tally, dict[str, float]]:
-    """kill -TERM and a new start of one node after the other, under load, as an upgrade does it: the next one
-    has its turn when the last one has its data again.
-    """
+    """Restarts the nodes one at a time with SIGTERM under load, waiting for a healthy cluster after each."""
     with Load(cluster.redis) as load:
         for port in ports:
             load.wait_for_writes(100)
@@ -109,14 +109,14 @@ def restart(cluster: RunningCluster, ports: Sequence[int]) -> tuple[Tally, dict[
 
 def _all_say_ok(cluster: RunningCluster) -> bool:
     return all(
-        "cluster_state:ok" in cluster.client(place.port).text("CLUSTER", "INFO")
-        for place in cluster.local.node_dirs
-        if place.pid() is not None
+        "cluster_state:ok" in cluster.client(node_dir.port).text("CLUSTER", "INFO")
+        for node_dir in cluster.local.node_dirs
+        if node_dir.pid() is not None
     )
 
 
 def key_of_slot(client: Client, slots: set[int]) -> str:
-    """A key that falls into one of these slots."""
+    """Returns a key that hashes to one of these slots."""
     names = (f"probe:{number}" for number in range(100_000))
     return next(name for name in names if client.call("CLUSTER", "KEYSLOT", name) in slots)
 
@@ -128,12 +128,11 @@ def _accepts(client: Client, key: str) -> bool:
         return False
 
 
-class Watch:
-    """Polls every node for its own claim; no two may claim one slot in one config epoch. A context manager.
+class OwnershipMonitor:
+    """A context manager that polls every node's slot ownership and records violations.
 
-    Two primaries may both think that they own a slot for a moment, the old one not yet knowing; never in the
-    same epoch,
-    and once a claim with a higher epoch is known to a node, it must not go back to the older one.
+    Two primaries may briefly both claim a slot, but never in the same config epoch. A node that has seen a
+    higher epoch for a slot must never return to a lower one.
     """
 
     def __init__(self, cluster: RunningCluster) -> None:
@@ -147,7 +146,7 @@ class Watch:
         self._stopping = threading.Event()
         self._thread = threading.Thread(target=self._run)
 
-    def __enter__(self) -> Watch:
+    def __enter__(self) -> OwnershipMonitor:
         self._thread.start()
         return self
 
@@ -161,14 +160,14 @@ class Watch:
         while not self._stopping.wait(0.02):
             for client in self._clients:
                 try:
-                    self._look(client.address[1], view(client))
+                    self._check(client.address[1], view(client))
                 except AdminError:
                     continue
             self.rounds += 1
         for client in self._clients:
             client.close()
 
-    def _look(self, port: int, members: list[Member]) -> None:
+    def _check(self, port: int, members: list[Member]) -> None:
         news = [member for member in members if member.is_primary and self._is_news(port, member)]
         for member in news:
             for slot in member.slots:
@@ -197,7 +196,7 @@ class Watch:
 
 @dataclass
 class Pause:
-    """What came of stopping a primary for longer than the node timeout."""
+    """The result of pausing a primary for longer than the node timeout."""
 
     takeover_s: float
     step_down_s: float
@@ -206,14 +205,12 @@ class Pause:
 
 
 def pause_primary(cluster: RunningCluster, pause_s: float) -> Pause:
-    """SIGSTOP of a primary, SIGCONT after `pause_s`; times of its heir's takeover and of its own stepping
-    down.
-    """
+    """Pauses a primary with SIGSTOP for `pause_s`. Measures its replica's takeover and its own demotion."""
     primary = cluster.primaries()[0]
-    heir = cluster.replica_of(primary)
-    port, heir_port = primary.address[1], heir.address[1]
+    successor = cluster.replica_of(primary)
+    port, heir_port = primary.address[1], successor.address[1]
     key = key_of_slot(cluster.client(heir_port), primary.slots)
-    with Watch(cluster) as watch:
+    with OwnershipMonitor(cluster) as monitor:
         started_s = time.monotonic()
         cluster.signal(port, signal.SIGSTOP)
         cluster.until("the replica to serve", lambda: _accepts(cluster.client(heir_port), key))
@@ -222,13 +219,15 @@ def pause_primary(cluster: RunningCluster, pause_s: float) -> Pause:
         resumed_s = time.monotonic()
         cluster.signal(port, signal.SIGCONT)
         cluster.until(
-            "the old primary to step down", lambda: view(cluster.client(port))[0].primary_id == heir.id
+            "the old primary to step down", lambda: view(cluster.client(port))[0].primary_id == successor.id
         )
         step_down_s = time.monotonic() - resumed_s
         cluster.wait_until_ok()
-    return Pause(takeover_s, step_down_s, watch.violations, watch.rounds)
+    return Pause(takeover_s, step_down_s, monitor.violations, monitor.rounds)
 
 
 def takeover_s_max() -> float:
-    """The node timeout, twice it for an election that has to be held again, and a moment."""
+    """Returns the time allowed for a takeover: one node timeout, two more for a repeated election, and
+    slack.
+    """
     return 3 * NODE_TIMEOUT_MS / 1000 + 2

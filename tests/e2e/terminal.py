@@ -1,4 +1,4 @@
-"""redis-cli on a terminal of its own, typed into as a person does: what it hints at in grey."""
+"""Drives an interactive redis-cli on a pseudo-terminal, to read its argument hints."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from tests.e2e.cluster import REDIS_CLI
 
 WAIT_S = 20.0
 COLUMNS = 500
-"""So wide that no line is cut."""
+"""Wide enough that no hint is truncated."""
 _CLEAR_LINE = b"\x15"
 _END = b"\x04"
 _GREY = rb"\x1b\[0;90;49m(.*?)\x1b\[0m"
@@ -26,15 +26,16 @@ _GREY = rb"\x1b\[0;90;49m(.*?)\x1b\[0m"
 class Terminal:
     """An interactive redis-cli."""
 
-    def __init__(self, port: int, home: Path, *words: str) -> None:
-        """`home` keeps its history and whatever else it may find away from the user's; `words` are further
-        options."""
+    def __init__(self, port: int, home: Path, *args: str) -> None:
+        """`home` replaces $HOME, to isolate the history and preferences. `args` are extra redis-cli
+        options.
+        """
         assert REDIS_CLI is not None
         self._prompt = f"127.0.0.1:{port}> ".encode()
         self._fd, inside = os.openpty()
         fcntl.ioctl(inside, termios.TIOCSWINSZ, struct.pack("HHHH", 50, COLUMNS, 0, 0))
         self._process = subprocess.Popen(
-            [REDIS_CLI, "-p", str(port), *words],
+            [REDIS_CLI, "-p", str(port), *args],
             stdin=inside,
             stdout=inside,
             stderr=inside,
@@ -58,12 +59,12 @@ class Terminal:
             self._process.wait()
         os.close(self._fd)
 
-    def hint(self, words: str) -> str:
-        """What stands in grey behind these words; the line is empty again afterwards."""
+    def hint(self, text: str) -> str:
+        """Types the text and returns the grey hint shown after it. Clears the line afterwards."""
         self._shown = b""
-        os.write(self._fd, words.encode())
-        # A line is drawn anew after each key: the prompt, the words, the hint, and the cursor's place.
-        line = re.escape(self._prompt + words.encode())
+        os.write(self._fd, text.encode())
+        # redis-cli redraws the line after each key: the prompt, the text, the hint, then the cursor position.
+        line = re.escape(self._prompt + text.encode())
         found = self._wait_for(re.compile(rb"\x1b\[0K" + line + rb"(?:" + _GREY + rb")?\r\x1b\[\d+C"))
         self._shown = b""
         os.write(self._fd, _CLEAR_LINE)
@@ -74,6 +75,6 @@ class Terminal:
         give_up = time.monotonic() + WAIT_S
         while (found := pattern.search(self._shown)) is None:
             readable, _, _ = select.select([self._fd], [], [], max(0.0, give_up - time.monotonic()))
-            assert readable, f"waited in vain for {pattern.pattern!r} in {self._shown!r}"
+            assert readable, f"timed out waiting for {pattern.pattern!r} in {self._shown!r}"
             self._shown += os.read(self._fd, 1 << 16)
         return found

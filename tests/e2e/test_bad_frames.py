@@ -1,5 +1,5 @@
-"""What real nodes do with frames on their bus that nobody should send: the same as the core alone
-(tests/cluster/core/test_bad_frames.py), behind sockets.
+"""Sends corrupted and replayed bus frames to real nodes. The core's unit tests cover the same without
+sockets.
 """
 
 from __future__ import annotations
@@ -25,19 +25,19 @@ pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
 
 FRAMES = int(os.environ.get("STARLING_BUS_FRAMES", "600"))
 AT_A_TIME = 50
+"""This many datagrams fit in a socket buffer. After each batch, the test pings every node."""
 READ_TOGETHER = 2000
-"""Of a longer flood the nodes would leave some unread."""
-"""So many datagrams find room in a socket at once; then each node is asked something."""
+"""After this many frames, wait for the nodes to catch up. They would drop part of a longer flood."""
 
 
-def harmed(frame: bytes, choice: random.Random) -> bytes:
-    """The frame cut short, with other bytes or of another version; rubbish in its place; or as it is."""
-    place = choice.randrange(len(frame))
+def corrupted(frame: bytes, choice: random.Random) -> bytes:
+    """Returns the frame truncated, with a changed byte or version, replaced by random bytes, or unchanged."""
+    index = choice.randrange(len(frame))
     match choice.randrange(5):
         case 0:
-            return frame[:place]
+            return frame[:index]
         case 1:
-            return frame[:place] + choice.randbytes(1) + frame[place + 1 :]
+            return frame[:index] + choice.randbytes(1) + frame[index + 1 :]
         case 2:
             return frame[:2] + bytes([(frame[2] + 1) % 256]) + frame[3:]
         case 3:
@@ -47,7 +47,7 @@ def harmed(frame: bytes, choice: random.Random) -> bytes:
 
 
 def seen(cluster: Cluster) -> list[object]:
-    """Who is there, who follows whom and who owns what at which epoch, as each node has it."""
+    """Returns each node's view of the members, with their primaries, epochs and slots."""
     return [
         sorted((each.id, each.primary_id, each.epoch, sorted(each.slots)) for each in view(client))
         for client in (node.admin for node in cluster.nodes)
@@ -59,7 +59,7 @@ def refused(cluster: Cluster, kind: str) -> int:
 
 
 def recorded(cluster: Cluster, folder: Path) -> tuple[Recording, Recording]:
-    """Datagrams, and what was said on links."""
+    """Returns the recorded datagrams and the recorded data of the TCP links."""
     assert cluster.network is not None
     cluster.network.call("save", str(folder / "said"))
     return saved(folder / "said")
@@ -77,9 +77,9 @@ def test_bad_frames_change_no_view_and_stop_no_node(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, options: dict[str, str], kind: str
 ) -> None:
     monkeypatch.setattr(Network, "program", "tests.support.recorder")
-    # A node that is slow on a busy machine is not to be replaced: that changes views as well.
-    given = Options(replicas=1, node_timeout_ms=15_000, tls=USES_TLS, directives=options)
-    with Cluster(tmp_path, given) as cluster:
+    # A long node timeout, because a failover on a busy machine would also change the views.
+    cluster_options = Options(replicas=1, node_timeout_ms=15_000, tls=USES_TLS, directives=options)
+    with Cluster(tmp_path, cluster_options) as cluster:
         replica = cluster.nodes[-1].admin
         replica.call("CLUSTER", "FAILOVER")
         until("the replica to take over", lambda: replica.call("ROLE")[0] == b"master")
@@ -92,14 +92,14 @@ def test_bad_frames_change_no_view_and_stop_no_node(
         assert len(links) > 4
 
         def wait_until_read(count: int) -> None:
-            # Without a secret or TLS some are sound as they are.
+            # Without a secret or TLS, some of the frames are still valid.
             expected = count // 2 if kind == "malformed" else count
             until("the frames to be refused", lambda: refused(cluster, kind) >= expected)
 
         with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sender:
             for count in range(FRAMES):
                 target, frame = choice.choice(datagrams)
-                sender.sendto(harmed(bytes(frame), choice), (HOST, target))
+                sender.sendto(corrupted(bytes(frame), choice), (HOST, target))
                 if count % AT_A_TIME == 0:
                     _connect(*choice.choice(links), choice)
                     assert {node.admin.call("PING") for node in cluster.nodes} == {b"PONG"}
@@ -115,7 +115,7 @@ def until(what: str, holds: Callable[[], bool]) -> None:
     wait_until(what, lambda: "" if holds() else "not yet", 60)
 
 
-def _connect(target: int, said: bytes | bytearray, choice: random.Random) -> None:
-    """Opens a link and says what another has said, whole or harmed."""
+def _connect(target: int, data: bytes | bytearray, choice: random.Random) -> None:
+    """Opens a bus link and replays the data recorded on another one, possibly corrupted."""
     with suppress(ConnectionError), socket.create_connection((HOST, target)) as link:
-        link.sendall(bytes(said[:10]) + harmed(bytes(said[10:]) or b"x", choice))
+        link.sendall(bytes(data[:10]) + corrupted(bytes(data[10:]) or b"x", choice))

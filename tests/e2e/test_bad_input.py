@@ -1,5 +1,5 @@
-"""End to end: what real nodes do with input that they should not have got. They say what Redis says, live on
-and lose nothing; or they do not start, and say why.
+"""Sends bad input to real nodes. They must reply as Redis does and lose nothing, or refuse to start with a
+reason.
 """
 
 from __future__ import annotations
@@ -22,11 +22,11 @@ pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("bad-input")]
 HALF = 8192
 KEPT = {"a": "in slot 15495", "b": "in slot 3300", "c": "in slot 7365"}
 GROWTH_BYTES_MAX = 32 << 20
-"""Far less than what the requests below promise to send."""
+"""Far less than the sizes that the requests below announce."""
 
 
-def _ask(client: redis.Redis, *words: str | int) -> str:
-    return str(client.execute_command(*words))  # type: ignore[no-untyped-call]
+def _ask(client: redis.Redis, *args: str | int) -> str:
+    return str(client.execute_command(*args))  # type: ignore[no-untyped-call]
 
 
 class Pair:
@@ -36,10 +36,10 @@ class Pair:
         self.ports = [free_port(), free_port()]
         self.processes: list[Process] = []
         for port in self.ports:
-            place = folder / str(port)
-            place.mkdir()
-            words = [*connecting.server_args(port), "--bind", HOST, "--cluster-enabled", "yes", "--save", ""]
-            self.processes.append(Process(place, words))
+            node_dir = folder / str(port)
+            node_dir.mkdir()
+            args = [*connecting.server_args(port), "--bind", HOST, "--cluster-enabled", "yes", "--save", ""]
+            self.processes.append(Process(node_dir, args))
         self.clients = [client_of(port) for port in self.ports]
 
     def begin(self) -> None:
@@ -49,7 +49,7 @@ class Pair:
         _ask(low, "CLUSTER", "ADDSLOTSRANGE", 0, HALF - 1)
         _ask(high, "CLUSTER", "ADDSLOTSRANGE", HALF, 16383)
         _ask(low, "CLUSTER", "MEET", HOST, self.ports[1])
-        wait_until("both to say ok", self.unwell, 30)
+        wait_until("both to say ok", self.problem, 30)
         for key, value in KEPT.items():
             self.owner(key).set(key, value)
 
@@ -57,8 +57,8 @@ class Pair:
         slot = int(_ask(self.clients[0], "CLUSTER", "KEYSLOT", key))
         return self.clients[slot >= HALF]
 
-    def unwell(self) -> str:
-        """What is wrong with the cluster as its nodes see it."""
+    def problem(self) -> str:
+        """Returns a description of what is wrong with the cluster, or "" if it is healthy."""
         for client in self.clients:
             lines = _ask(client, "CLUSTER", "INFO").split("\r\n")
             if not {"cluster_state:ok", "cluster_known_nodes:2"} <= set(lines):
@@ -69,15 +69,15 @@ class Pair:
         return int(self.clients[0].info("memory")["used_memory_rss"])
 
     def check(self) -> None:
-        """Both live, as the processes that they were, with all keys and the cluster as it was."""
+        """Asserts that both processes are alive, the cluster is healthy and no key has changed."""
         assert [each.process.poll() for each in self.processes] == [None, None]
-        assert self.unwell() == ""
+        assert self.problem() == ""
         assert {key: self.owner(key).get(key) for key in KEPT} == KEPT
         for counter in ("unexpected_error_replies", "background_errors"):
             assert [each.info("stats")[counter] for each in self.clients] == [0, 0]
 
     def send(self, data: bytes) -> bytes:
-        """What the first node answers."""
+        """Sends raw bytes to the first node and returns its response."""
         return connecting.exchange(self.ports[0], data)
 
     def stop(self) -> None:
@@ -90,7 +90,7 @@ class Pair:
 
 
 @pytest.fixture(scope="module")
-def whole(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Pair]:
+def shared_pair(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Pair]:
     made = Pair(tmp_path_factory.mktemp("pair"))
     try:
         made.begin()
@@ -100,10 +100,10 @@ def whole(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Pair]:
 
 
 @pytest.fixture
-def pair(whole: Pair) -> Iterator[Pair]:
-    """The nodes; each test leaves them as they were."""
-    yield whole
-    whole.check()
+def pair(shared_pair: Pair) -> Iterator[Pair]:
+    """The shared pair of nodes, checked for damage after each test."""
+    yield shared_pair
+    shared_pair.check()
 
 
 @pytest.mark.parametrize(
@@ -124,7 +124,7 @@ def test_malformed_requests(pair: Pair, data: bytes, error: str) -> None:
     assert pair.send(b"PING\r\n" + data) == b"+PONG\r\n-ERR " + error.encode() + b"\r\n"
 
 
-def test_what_is_promised_and_not_sent_takes_no_memory(pair: Pair) -> None:
+def test_announced_sizes_allocate_no_memory(pair: Pair) -> None:
     before = pair.resident_bytes()
     raws = [connecting.dial(pair.ports[0]) for _ in range(40)]
     for raw in raws:
@@ -135,7 +135,7 @@ def test_what_is_promised_and_not_sent_takes_no_memory(pair: Pair) -> None:
         raw.close()
 
 
-def test_random_bytes_at_the_clients_port(pair: Pair) -> None:
+def test_random_bytes_on_the_client_port(pair: Pair) -> None:
     generator = random.Random(1)
     starts = (b"", b"*3\r\n$3\r\nSET\r\n$1\r\na\r\n", b"*1\r\n$", b"*", b"GET ")
     for _ in range(100):
@@ -163,11 +163,11 @@ def test_wrong_requests(pair: Pair, request_line: str, error: str) -> None:
     assert pair.send(request_line.encode() + b"\r\nPING\r\n").decode() == f"-{error}\r\n+PONG\r\n"
 
 
-def test_all_that_was_sent_before_the_end_is_answered(pair: Pair) -> None:
+def test_requests_sent_before_eof_are_answered(pair: Pair) -> None:
     assert pair.send(b"PING\r\n" * 20_000) == b"+PONG\r\n" * 20_000
 
 
-def test_a_key_of_the_other_node(pair: Pair) -> None:
+def test_a_key_of_the_other_node_is_redirected(pair: Pair) -> None:
     moved = f"-MOVED 15495 {HOST}:{pair.ports[1]}\r\n"
     assert pair.send(b"SET a lost\r\nGET a\r\n").decode() == 2 * moved
 
@@ -189,15 +189,17 @@ def test_random_bytes_at_the_bus_port(pair: Pair) -> None:
                 except TimeoutError:
                     raise
                 except OSError:
-                    pass  # closed at once, which is as good an answer as any
+                    pass  # Closing the connection at once is acceptable.
 
 
 @pytest.mark.parametrize("content", [b"\0" * 400, b"vars currentEpoch x lastVoteEpoch 0\n", b"\xff\xfe half"])
-def test_a_nodes_conf_that_is_none(start: Start, tmp_path: Path, content: bytes) -> None:
+def test_a_corrupt_nodes_conf_stops_the_start_and_is_kept(
+    start: Start, tmp_path: Path, content: bytes
+) -> None:
     (tmp_path / "nodes.conf").write_bytes(content)
-    code, said = start("--port", str(free_port()), "--cluster-enabled", "yes").end()
+    code, output = start("--port", str(free_port()), "--cluster-enabled", "yes").end()
     assert code == 1
-    assert said.endswith("# Unrecoverable error: corrupted cluster config file.")
+    assert output.endswith("# Unrecoverable error: corrupted cluster config file.")
     assert (tmp_path / "nodes.conf").read_bytes() == content
 
 
@@ -206,17 +208,17 @@ def test_a_bus_port_in_use(start: Start) -> None:
         port = free_port()
         taken.bind((HOST, port + 10_000))
         taken.listen()
-        code, said = start("--port", str(port), "--bind", HOST, "--cluster-enabled", "yes").end()
+        code, output = start("--port", str(port), "--bind", HOST, "--cluster-enabled", "yes").end()
     assert code == 1
-    assert said.endswith(f"# Failed listening on port {port + 10_000} (cluster), aborting.")
+    assert output.endswith(f"# Failed listening on port {port + 10_000} (cluster), aborting.")
 
 
-def test_a_dump_that_is_none_is_left_alone(start: Start, tmp_path: Path) -> None:
+def test_a_corrupt_rdb_file_stops_the_start_and_is_kept(start: Start, tmp_path: Path) -> None:
     dump = tmp_path / "dump.rdb"
     dump.write_bytes(b"REDIS0010 and nothing that belongs behind it")
-    code, said = start("--port", str(free_port())).end()
+    code, output = start("--port", str(free_port())).end()
     assert code == 1
-    assert "Fatal error loading the DB: dump.rdb: " in said
+    assert "Fatal error loading the DB: dump.rdb: " in output
     assert dump.read_bytes() == b"REDIS0010 and nothing that belongs behind it"
 
 
@@ -228,14 +230,14 @@ def test_a_dump_that_is_none_is_left_alone(start: Start, tmp_path: Path) -> None
         (("--maxmemory", "much"), "argument must be a memory value"),
     ],
 )
-def test_directives_that_are_none(start: Start, words: tuple[str, str], reason: str) -> None:
-    code, said = start(*words).end()
+def test_invalid_directives_stop_the_start(start: Start, args: tuple[str, str], reason: str) -> None:
+    code, output = start(*args).end()
     assert code == 1
-    assert "*** FATAL CONFIG FILE ERROR" in said
-    assert said.endswith(reason)
+    assert "*** FATAL CONFIG FILE ERROR" in output
+    assert output.endswith(reason)
 
 
-def test_a_node_that_has_had_all_that_still_keeps_its_keys(start: Start) -> None:
+def test_a_node_saves_its_keys_after_receiving_garbage(start: Start) -> None:
     process, client = ready(start)
     client.set("key", "value")
     port = client.connection_pool.connection_kwargs["port"]

@@ -1,6 +1,4 @@
-"""End to end: real processes, redis-cli, redis-py, and what happens to both when the cluster changes under
-them.
-"""
+"""Uses redis-cli and redis-py against real processes during reshards, restarts and failovers."""
 
 from __future__ import annotations
 
@@ -26,7 +24,7 @@ needs_redis_cli = pytest.mark.skipif(REDIS_CLI is None and not REQUIRED, reason=
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory, by_tls: bool) -> Iterator[RunningCluster]:
-    """Six nodes, shared by the tests of this file; each leaves the cluster whole."""
+    """Six nodes shared by this file's tests. Each test must leave the cluster healthy."""
     running = RunningCluster(tmp_path_factory.mktemp("cluster"), tls=by_tls)
     yield running
     running.stop()
@@ -51,14 +49,14 @@ def test_redis_cli_follows_redirects(cluster: RunningCluster) -> None:
 
 @both_ways
 @needs_redis_cli
-def test_redis_cli_finds_the_cluster_sound(cluster: RunningCluster) -> None:
+def test_redis_cli_check_passes(cluster: RunningCluster) -> None:
     text = cluster.redis_cli("--cluster", "check", cluster.address)
     assert "[OK] All nodes agree about slots configuration." in text
     assert "[OK] All 16384 slots covered." in text
 
 
 @both_ways
-def test_starling_finds_the_cluster_sound(cluster: RunningCluster) -> None:
+def test_starling_check_passes(cluster: RunningCluster) -> None:
     text = cluster.starling("check", cluster.address)
     assert "[OK] All nodes agree about slots configuration." in text
     assert "[OK] All 16384 slots covered." in text
@@ -71,7 +69,7 @@ def test_redis_py_sees_every_shard(cluster: RunningCluster) -> None:
         client.set(f"py:{number}", number)
     assert [client.get(f"py:{number}") for number in range(300)] == [b"%d" % number for number in range(300)]
     client.close()
-    # CLUSTER SLOTS leaves a replica out until news of its offset has come round.
+    # CLUSTER SLOTS omits a replica until gossip has spread its replication offset.
     cluster.until("all nodes to be listed", lambda: _servers(cluster) == ["primary"] * 3 + ["replica"] * 3)
 
 
@@ -84,7 +82,7 @@ def _servers(cluster: RunningCluster) -> list[str]:
 
 @both_ways
 @needs_redis_cli
-def test_slots_move_under_load_unnoticed(cluster: RunningCluster) -> None:
+def test_a_reshard_under_load_causes_no_errors(cluster: RunningCluster) -> None:
     tally, lost = scenarios.reshard_there_and_back(cluster, slots=100)
     assert tally.errors == []
     assert tally.stale_reads == []
@@ -94,17 +92,17 @@ def test_slots_move_under_load_unnoticed(cluster: RunningCluster) -> None:
 
 
 @both_ways
-def test_what_is_published_on_a_node_is_heard_once_and_in_order_on_all(cluster: RunningCluster) -> None:
-    heard = broadcast(cluster, messages=600)
-    assert heard.messages == 600
-    assert heard.faults == []
+def test_published_messages_reach_every_node_once_and_in_order(cluster: RunningCluster) -> None:
+    result = broadcast(cluster, messages=600)
+    assert result.messages == 600
+    assert result.faults == []
 
 
 @both_ways
-def test_nodes_are_restarted_one_after_the_other_unnoticed(cluster: RunningCluster) -> None:
+def test_a_rolling_restart_causes_no_errors(cluster: RunningCluster) -> None:
     primary = cluster.primaries()[0]
-    heir = cluster.replica_of(primary)
-    tally, lost = scenarios.restart(cluster, [primary.address[1], heir.address[1]])
+    successor = cluster.replica_of(primary)
+    tally, lost = scenarios.restart(cluster, [primary.address[1], successor.address[1]])
     assert tally.errors == []
     assert tally.stale_reads == []
     assert lost == {}
@@ -126,7 +124,7 @@ def test_a_paused_primary_steps_down(cluster: RunningCluster) -> None:
     assert cluster.health().is_healthy
 
 
-def test_a_cluster_starts_again_with_its_nodes(tmp_path: Path, by_tls: bool) -> None:
+def test_a_restarted_cluster_keeps_its_nodes_and_slots(tmp_path: Path, by_tls: bool) -> None:
     cluster = RunningCluster(tmp_path, replicas=0, tls=by_tls)
     before = {member.id: member.slots for member in cluster.primaries()}
     cluster.stop()
@@ -137,7 +135,7 @@ def test_a_cluster_starts_again_with_its_nodes(tmp_path: Path, by_tls: bool) -> 
         cluster.stop()
 
 
-def test_a_long_script_does_not_cost_its_node_the_slots(cluster: RunningCluster) -> None:
+def test_a_long_script_causes_no_failover(cluster: RunningCluster) -> None:
     before = {member.id for member in cluster.primaries()}
     port = cluster.primaries()[0].address[1]
     cluster.client(port).call("CONFIG", "SET", "busy-reply-threshold", 100)
@@ -161,7 +159,7 @@ def test_a_long_script_does_not_cost_its_node_the_slots(cluster: RunningCluster)
     script = threading.Thread(target=run)
     script.start()
     cluster.until("the node says that it is busy", is_busy)
-    time.sleep(3 * NODE_TIMEOUT_MS / 1000)  # to see that nothing happens
+    time.sleep(3 * NODE_TIMEOUT_MS / 1000)  # Long enough for a failover to happen.
     assert is_busy()
     cluster.client(port).call("SCRIPT", "KILL")
     script.join(10)

@@ -1,4 +1,4 @@
-"""End to end: connections that end while something is still on their way."""
+"""Tests connections that close while requests or replies are still pending, on real processes."""
 
 from __future__ import annotations
 
@@ -17,20 +17,20 @@ pytestmark = pytest.mark.e2e
 
 DEBUG = ("--enable-debug-command", "yes", "--save", "")
 LONG_PIPELINE = (encode_command([b"DEBUG", b"SLEEP", b"0.003"]) + encode_command([b"INCR", b"k"])) * 5
-"""Takes several of a client's turns."""
+"""A pipeline that takes several of a client's time slices."""
 
 
-def test_replies_that_wait_for_a_replica_reach_who_has_closed_its_half(start: Start, tmp_path: Path) -> None:
+def test_a_half_closed_client_gets_replies_that_wait_for_a_replica(start: Start, tmp_path: Path) -> None:
     _, primary = ready(start, *DEBUG)
     port = primary.get_connection_kwargs()["port"]
     (tmp_path / "replica").mkdir()
     ready(start, "--replicaof", connecting.HOST, str(port), folder=tmp_path / "replica")
-    wait_until("the replica", lambda: "" if primary.wait(1, 100) else "it has no copy yet", 60)
+    wait_until("the replica", lambda: "" if primary.wait(1, 100) else "it has not synced yet", 60)
     replies = b"".join(b"+OK\r\n:%d\r\n" % count for count in range(1, 6))
     assert connecting.exchange(port, LONG_PIPELINE) == replies
 
 
-def test_what_has_been_read_is_served_though_nobody_takes_the_replies(start: Start, tmp_path: Path) -> None:
+def test_requests_already_read_run_after_the_client_disconnects(start: Start, tmp_path: Path) -> None:
     path = str(tmp_path / "s")
     _, client = ready(start, *DEBUG, "--unixsocket", path)
     with socket.socket(socket.AF_UNIX) as hasty:
@@ -42,19 +42,19 @@ def test_what_has_been_read_is_served_though_nobody_takes_the_replies(start: Sta
 def test_a_client_that_does_not_read_can_be_killed(start: Start) -> None:
     _, client = ready(start, "--save", "")
     client.setrange("large", 30_000_000, "x")
-    with connecting.dial(client.get_connection_kwargs()["port"]) as deaf:
-        deaf.sendall(b"GET large\r\n")
-        assert deaf.recv(1) == b"$"
+    with connecting.dial(client.get_connection_kwargs()["port"]) as stalled:
+        stalled.sendall(b"GET large\r\n")
+        assert stalled.recv(1) == b"$"
         assert client.client_kill_filter(_type="normal") == 1
         wait_until("its end", lambda: "" if len(client.client_list()) == 1 else "it is still there", 10)
 
 
-def test_the_timeout_ends_a_client_that_does_not_read_but_not_a_slow_one(start: Start) -> None:
+def test_timeout_closes_a_client_that_does_not_read_but_not_a_slow_one(start: Start) -> None:
     _, client = ready(start, "--save", "", "--timeout", "2")
     size = client.setrange("large", 20_000_000, "x")
     port = client.get_connection_kwargs()["port"]
-    with connecting.dial(port) as deaf, connecting.dial(port) as slow, slow.makefile("rb") as reply:
-        deaf.sendall(b"GET large\r\n")
+    with connecting.dial(port) as stalled, connecting.dial(port) as slow, slow.makefile("rb") as reply:
+        stalled.sendall(b"GET large\r\n")
         slow.sendall(b"GET large\r\n")
         assert reply.readline() == b"$%d\r\n" % size
         for _ in range(60):

@@ -1,7 +1,6 @@
-"""kill -9 at random moments under write load: what was acknowledged is there after the restart, as far as
-appendfsync promises.
+"""Kills a node at random moments under write load, and checks the guarantee of `appendfsync` after a restart.
 
-STARLING_CRASHES sets the number of kills for each setting.
+STARLING_CRASHES sets the number of kills for each policy.
 """
 
 from __future__ import annotations
@@ -36,11 +35,11 @@ LOSS_S_MAX = 2.0
 
 
 class Crashing:
-    """One server that is killed and started again on the same folder."""
+    """A server that can be killed and restarted in the same folder."""
 
     def __init__(self, folder: Path, policy: str) -> None:
         self.port = free_port()
-        self._words = [
+        self._command = [
             *(*server_command(), *connecting.server_args(self.port), "--dir", str(folder), "--save", ""),
             *("--appendonly", "yes", "--appendfsync", policy, "--auto-aof-rewrite-min-size", "64kb"),
         ]
@@ -48,12 +47,12 @@ class Crashing:
         self._process: subprocess.Popen[bytes] | None = None
 
     def start(self) -> None:
-        """Returns when it serves."""
+        """Starts the server and waits until it answers."""
         with (self._folder / "log").open("ab") as log:
-            self._process = subprocess.Popen(self._words, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
-        wait_until("the server to answer", self._silent, 30.0)
+            self._process = subprocess.Popen(self._command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+        wait_until("the server to answer", self._not_ready, 30.0)
 
-    def _silent(self) -> str:
+    def _not_ready(self) -> str:
         assert self._process is not None
         assert self._process.poll() is None, (self._folder / "log").read_text()[-2000:]
         try:
@@ -64,12 +63,12 @@ class Crashing:
         return ""
 
     def client(self) -> Redis:
-        """A client that does not try again."""
+        """Returns a client that does not retry."""
         tls = connecting.for_redis_py(connecting.certificates())
         return Redis(port=self.port, socket_timeout=30, retry=Retry(NoBackoff(), 0), **tls)
 
     def kill(self) -> None:
-        """kill -9."""
+        """Kills the server with SIGKILL."""
         if self._process is not None:
             self._process.send_signal(signal.SIGKILL)
             self._process.wait()
@@ -77,13 +76,13 @@ class Crashing:
 
 
 class Writer(threading.Thread):
-    """Appends numbers to a list of its own, singly and in transactions, until the server is gone."""
+    """Appends numbers to its own list, singly and in transactions, until the server dies."""
 
     def __init__(self, server: Crashing, name: str) -> None:
         super().__init__()
         self.key = name
         self.acknowledged: list[float] = []
-        """When each number was acknowledged, in their order."""
+        """The time at which each number was acknowledged, indexed by the number."""
         self._server = server
 
     def run(self) -> None:
@@ -115,24 +114,24 @@ def server(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[tuple[str
 
 
 @pytest.mark.timeout(300 + 10 * ROUNDS)
-def test_what_was_acknowledged_outlives_kill_9(server: tuple[str, Crashing]) -> None:
+def test_acknowledged_writes_survive_kill_9(server: tuple[str, Crashing]) -> None:
     policy, crashing = server
     choice = random.Random(policy)
     crashing.start()
     earlier: dict[str, int] = {}
-    for turn in range(ROUNDS):
-        writers = [Writer(crashing, f"{turn}:{number}") for number in range(WRITERS)]
+    for round_number in range(ROUNDS):
+        writers = [Writer(crashing, f"{round_number}:{number}") for number in range(WRITERS)]
         killed_s = _kill_under_load(crashing, writers, choice.uniform(0.0, 0.7))
         crashing.start()
         with crashing.client() as client:
-            # What outlived one kill outlives the next. Then it goes: loading all of it takes ever longer.
+            # Keys that survived one kill must survive the next. Then delete them, to keep loading fast.
             assert {key: client.llen(key) for key in earlier} == earlier
             client.delete("none", *earlier)
             earlier = {writer.key: _examine(client, writer, policy, killed_s) for writer in writers}
 
 
 def _kill_under_load(crashing: Crashing, writers: list[Writer], delay_s: float) -> float:
-    """When it was killed: so long after all writers have been at work."""
+    """Kills the server `delay_s` after all writers have made progress. Returns the time of the kill."""
     for writer in writers:
         writer.start()
     wait_until("some writes", lambda: _few(writers), 30.0)
@@ -150,7 +149,7 @@ def _few(writers: list[Writer]) -> str:
 
 
 def _examine(client: Redis, writer: Writer, policy: str, killed_s: float) -> int:
-    """How many numbers are there, after a look at which."""
+    """Checks a writer's list against its acknowledgements, and returns the list's length."""
     found = [int(number) for number in client.lrange(writer.key, 0, -1)]
     assert found == list(range(len(found)))
     assert len(found) <= len(writer.acknowledged) + 2

@@ -1,4 +1,4 @@
-"""`starling dashboard` in a real browser."""
+"""Tests `starling dashboard` in a real browser."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e"), needs_browser]
 
 
 def colours(page: Page) -> dict[str, str]:
-    """Those of the ring's slots, by where on the ring they are."""
+    """Returns the colour of each slot range on the ring, keyed by its SVG path."""
     bands = page.locator(".band").all()
     return {f"{band.get_attribute('d')}": f"{band.get_attribute('stroke')}" for band in bands}
 
@@ -41,32 +41,32 @@ def test_slots_change_colour_when_a_replica_takes_over(cluster: RunningCluster) 
         before = colours(page)
         assert len(set(before.values())) == 3
         lost = cluster.primaries()[0]
-        heir = cluster.replica_of(lost)
+        successor = cluster.replica_of(lost)
         cluster.kill(lost.address[1])
-        expect(page.locator(f".band[data-owner='{show(heir.address)}']")).to_be_visible()
+        expect(page.locator(f".band[data-owner='{show(successor.address)}']")).to_be_visible()
         after = colours(page)
         assert after.keys() == before.keys()
         assert len(after.items() - before.items()) == 1
         expect(page.locator(f"[data-node='{show(lost.address)}']")).to_have_attribute("data-state", "FAIL")
-        expect(page.locator("#events")).to_contain_text(f"{heir.address[1]} is a primary now")
+        expect(page.locator("#events")).to_contain_text(f"{successor.address[1]} is a primary now")
         expect(page.locator("#rumors")).to_contain_text(f"{lost.address[1]} is dead")
 
 
-def test_a_slot_and_a_node_looked_at_closely(cluster: RunningCluster) -> None:
+def test_slot_and_node_details(cluster: RunningCluster) -> None:
     cluster.redis().set("user:<b>1</b>", "Ada")
     with dashboard(cluster) as url, browsing() as page:
         page.goto(url)
-        closely = page.locator("#closely")
+        details = page.locator("#closely")
         page.locator("#find input").fill("user:<b>1</b>")
         page.keyboard.press("Enter")
-        expect(closely).to_contain_text("user:<b>1</b>")
+        expect(details).to_contain_text("user:<b>1</b>")
         page.locator("[data-node]").first.click()
-        expect(closely).to_contain_text(f"{cluster.address}state")
-        expect(closely).to_contain_text("slots5,461")
+        expect(details).to_contain_text(f"{cluster.address}state")
+        expect(details).to_contain_text("slots5,461")
 
 
 def a_node(number: int, **more: object) -> dict[str, object]:
-    """As the page is told of one."""
+    """Returns a node's description in the format that the page receives."""
     port = 17000 + number
     named = {"id": f"{port}", "address": f"127.0.0.1:{port}", "name": f"{port}", "beside": f"{port}"}
     return {**named, "state": "ok", "primary": None, "slots": [], **more}
@@ -74,7 +74,7 @@ def a_node(number: int, **more: object) -> dict[str, object]:
 
 @contextmanager
 def fed(**options: Any) -> Iterator[tuple[Feed, Page]]:
-    """The page, without a cluster."""
+    """Opens the page with a feed that the test fills, instead of a real cluster."""
     feed = Feed()
     with PageServer(0, feed, lambda _: {}) as server, browsing(**options) as page:
         threading.Thread(target=server.serve_forever, daemon=True).start()
@@ -83,14 +83,14 @@ def fed(**options: Any) -> Iterator[tuple[Feed, Page]]:
         server.shutdown()
 
 
-def test_a_cluster_that_has_told_nothing_yet_is_not_called_down() -> None:
+def test_a_cluster_without_reports_is_not_shown_as_down() -> None:
     with fed() as (feed, page):
         for state, text in (("", "Waiting for what the nodes tell"), ("ok", "The cluster is down")):
             feed.publish({"cluster": {"state": "fail", "tells": True, "nodes": [a_node(0, state=state)]}})
             expect(page.locator("#state")).to_have_text(text)
 
 
-def test_nodes_that_all_died_are_not_called_a_cluster(cluster: RunningCluster) -> None:
+def test_the_page_shows_when_no_node_answers(cluster: RunningCluster) -> None:
     with dashboard(cluster) as url, browsing() as page:
         page.goto(url)
         expect(page.locator("#state")).to_have_text("The cluster is ok")

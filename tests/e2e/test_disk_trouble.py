@@ -1,7 +1,7 @@
-"""Disks that take no more, and folders that nothing can be written to: what is there stays, the log says why,
-and all goes on when the disk does. The same is asked of a redis-server, where there is one.
+"""Tests full disks and read-only directories, on Starling and on redis-server.
 
-A full disk is a limit on the size of files: it needs no privileges, and can be lifted while the server runs.
+Existing data must survive, the log must give the reason, and the server must recover when the disk does. A
+file size limit simulates the full disk: it needs no privileges and can be lifted at runtime.
 """
 
 from __future__ import annotations
@@ -27,14 +27,14 @@ from tests.support.oracle import SERVER
 from tests.support.process import client_of
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
-WORD = "x" * 100
+PADDING = "x" * 100
 LARGE = "0123456789" * 10_000
 NO_LIMIT = resource.RLIM_INFINITY
 SETPRIV = shutil.which("setpriv")
 
 
 class Server:
-    """One of the two, in a folder; the end of its log is in `log`."""
+    """A Starling or redis-server process with its data and log in `folder`."""
 
     def __init__(self, command: Sequence[str], folder: Path) -> None:
         self.folder = folder
@@ -44,38 +44,38 @@ class Server:
         self._command = command
         self._process: subprocess.Popen[bytes] | None = None
 
-    def start(self, *words: str) -> redis.Redis:
+    def start(self, *extra_args: str) -> redis.Redis:
         port = free_port()
-        given = [*connecting.server_args(port), "--dir", str(self.data), "--rdbcompression", "no", *words]
-        # Python ignores SIGXFSZ; what it starts is to do so as well, and get an error instead.
+        args = [*connecting.server_args(port), "--dir", str(self.data), "--rdbcompression", "no", *extra_args]
+        # Python ignores SIGXFSZ. The server must inherit that, to get a write error instead of the signal.
         with (self.folder / "log").open("wb") as log:
             self._process = subprocess.Popen(
-                [*self._command, *given], stdout=log, stderr=log, restore_signals=False
+                [*self._command, *args], stdout=log, stderr=log, restore_signals=False
             )
         self.client = client_of(port)
-        wait_until("the server to answer", self._silent, 30.0)
+        wait_until("the server to answer", self._not_ready, 30.0)
         return self.client
 
-    def _silent(self) -> str:
+    def _not_ready(self) -> str:
         assert self._process is not None
         assert self._process.poll() is None, self.log
         return "" if "Ready to accept connections" in self.log else "not yet"
 
     def limit(self, file_bytes: int) -> None:
-        """No file may grow beyond that."""
+        """Limits the size of every file that the server writes."""
         assert self._process is not None
         resource.prlimit(self._process.pid, resource.RLIMIT_FSIZE, (file_bytes, NO_LIMIT))
 
     def status(self, name: str) -> object:
-        """A field of INFO persistence."""
+        """Returns a field of INFO persistence."""
         return self.client.info("persistence")[name]
 
     def wait_for(self, name: str, value: object) -> None:
-        """Until the field has this value."""
+        """Waits until a field of INFO persistence has this value."""
         wait_until(f"{name} to be {value}", lambda: "" if self.status(name) == value else "not yet", 20.0)
 
     def end(self) -> int:
-        """The code with which it has ended by itself."""
+        """Waits for the server to exit and returns its exit code."""
         assert self._process is not None
         return self._process.wait(20)
 
@@ -109,17 +109,19 @@ APPENDING = ("--appendonly", "yes", "--save", "")
 
 
 def fill(client: redis.Redis) -> int:
-    """How many writes were acknowledged before the disk was full. While an fsync runs, the server keeps them
-    in memory: there may be many."""
+    """Writes until the disk is full, and returns the number of acknowledged writes.
+
+    That number can be large, because the server buffers writes in memory during an fsync.
+    """
     for number in range(200_000):
         try:
-            client.rpush("list", f"{number}:{WORD}")
+            client.rpush("list", f"{number}:{PADDING}")
         except RedisError:
             return number
     raise AssertionError("the disk is not full")
 
 
-def test_a_full_disk_refuses_writes_until_there_is_room(server: Server) -> None:
+def test_a_full_disk_refuses_writes_until_space_is_freed(server: Server) -> None:
     client = server.start(*APPENDING)
     server.limit(5000)
     written = fill(client)
@@ -136,7 +138,7 @@ def test_a_full_disk_refuses_writes_until_there_is_room(server: Server) -> None:
     assert server.start(*APPENDING).llen("list") == written + 1
 
 
-def test_a_full_disk_ends_a_server_that_must_not_lose_anything(server: Server) -> None:
+def test_a_full_disk_stops_the_server_under_appendfsync_always(server: Server) -> None:
     client = server.start(*APPENDING, "--appendfsync", "always")
     server.limit(5000)
     written = fill(client)
@@ -145,11 +147,11 @@ def test_a_full_disk_ends_a_server_that_must_not_lose_anything(server: Server) -
         "Can't recover from AOF write error when the AOF fsync policy is 'always'. Exiting..." in server.log
     )
     server.kill()
-    # The write that failed may be there as a whole; it was not acknowledged.
+    # The failed write was not acknowledged, but may be complete in the file.
     assert server.start(*APPENDING).llen("list") in (written, written + 1)
 
 
-def test_a_snapshot_that_finds_no_room_leaves_the_old_one(server: Server) -> None:
+def test_a_snapshot_on_a_full_disk_keeps_the_old_one(server: Server) -> None:
     client = server.start("--save", "3600 1000000")
     client.set("a", "old")
     client.save()
@@ -174,7 +176,7 @@ def test_a_snapshot_that_finds_no_room_leaves_the_old_one(server: Server) -> Non
     assert server.start("--save", "").get("a") == LARGE
 
 
-def test_a_rewrite_that_finds_no_room_leaves_the_old_files(server: Server) -> None:
+def test_a_rewrite_on_a_full_disk_keeps_the_old_files(server: Server) -> None:
     client = server.start(*APPENDING)
     client.set("a", LARGE)
     server.limit(50_000)
@@ -191,32 +193,32 @@ def test_a_rewrite_that_finds_no_room_leaves_the_old_files(server: Server) -> No
     assert (client.get("a"), client.get("b")) == (LARGE, "goes on")
 
 
-def test_a_shutdown_that_fails_leaves_everything_at_work(server: Server) -> None:
-    words = ("--appendonly", "yes", "--save", "3600 1000", "--stop-writes-on-bgsave-error", "no")
-    client = server.start(*words)
-    (server.data / "dump.rdb").mkdir()  # which no file can take the place of
+def test_the_server_keeps_working_after_a_failed_shutdown(server: Server) -> None:
+    extra_args = ("--appendonly", "yes", "--save", "3600 1000", "--stop-writes-on-bgsave-error", "no")
+    client = server.start(*extra_args)
+    (server.data / "dump.rdb").mkdir()  # A file cannot be renamed over a directory.
     client.set("a", "before")
     for _ in range(2):
         with pytest.raises(ResponseError, match="Errors trying to SHUTDOWN"):
             client.shutdown()
     server.process.send_signal(signal.SIGTERM)
-    wait_until("the log to tell", lambda: "" if server.log.count("can't exit.") == 3 else "not yet", 20.0)
+    wait_until("the log message", lambda: "" if server.log.count("can't exit.") == 3 else "not yet", 20.0)
     client.set("b", "after")
     server.wait_for("aof_buffer_length", 0)
     server.kill()
     (server.data / "dump.rdb").rmdir()
-    client = server.start(*words)
+    client = server.start(*extra_args)
     assert (client.get("a"), client.get("b")) == ("before", "after")
 
 
-def test_a_rewrite_makes_room_on_a_full_disk(server: Server) -> None:
+def test_a_rewrite_recovers_from_a_full_aof(server: Server) -> None:
     client = server.start(*APPENDING)
     client.set("a", "before")
     server.limit(5000)
     written = 0
     with pytest.raises(ResponseError, match="MISCONF Errors writing to the AOF file"):
         while True:
-            client.set("number", f"{written}:{WORD}")
+            client.set("number", f"{written}:{PADDING}")
             written += 1
     client.bgrewriteaof()
     server.wait_for("aof_last_write_status", "ok")
@@ -227,12 +229,12 @@ def test_a_rewrite_makes_room_on_a_full_disk(server: Server) -> None:
     server.wait_for("aof_buffer_length", 0)
     server.kill()
     client = server.start(*APPENDING)
-    assert client.mget("a", "b", "number") == ["before", "after", f"{written - 1}:{WORD}"]
+    assert client.mget("a", "b", "number") == ["before", "after", f"{written - 1}:{PADDING}"]
 
 
 @pytest.fixture
-def powerless(server: Server) -> Server:
-    """A server to which a folder's mode means something."""
+def unprivileged(server: Server) -> Server:
+    """A server that is subject to file permissions, even when the tests run as root."""
     if os.geteuid() == 0:
         bounded = [str(SETPRIV), "--inh-caps=-all", "--bounding-set=-all"]
         if SETPRIV is None or subprocess.run([*bounded, "true"], capture_output=True, check=False).returncode:
@@ -241,8 +243,8 @@ def powerless(server: Server) -> Server:
     return server
 
 
-def test_a_folder_that_nobody_may_write_to(powerless: Server) -> None:
-    server = powerless
+def test_a_read_only_directory_fails_saves_and_keeps_the_old_file(unprivileged: Server) -> None:
+    server = unprivileged
     client = server.start("--save", "3600 1000000")
     client.set("a", "old")
     client.save()
@@ -264,8 +266,8 @@ def test_a_folder_that_nobody_may_write_to(powerless: Server) -> None:
     assert server.start("--save", "").get("a") == "new"
 
 
-def test_a_start_in_such_a_folder_is_refused_where_files_are_to_be_written(powerless: Server) -> None:
-    powerless.data.chmod(0o555)
+def test_a_read_only_directory_stops_the_start_with_an_aof(unprivileged: Server) -> None:
+    unprivileged.data.chmod(0o555)
     with pytest.raises(AssertionError, match="Permission denied"):
-        powerless.start(*APPENDING)
-    powerless.data.chmod(0o755)
+        unprivileged.start(*APPENDING)
+    unprivileged.data.chmod(0o755)

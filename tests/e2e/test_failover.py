@@ -1,4 +1,4 @@
-"""End to end: a primary is killed under load, and nothing that was acknowledged is gone."""
+"""Kills a real primary under load and checks that no acknowledged write is lost."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("failover")]
 
 
 @both_ways
-def test_with_write_acks_a_killed_primary_takes_nothing_with_it(tmp_path: Path, by_tls: bool) -> None:
+def test_with_write_acks_a_killed_primary_loses_no_write(tmp_path: Path, by_tls: bool) -> None:
     options = {"cluster-write-acks": "1", "cluster-write-acks-timeout-ms": "5000"}
     cluster = RunningCluster(tmp_path, 3, 1, tls=by_tls, **options)
     try:

@@ -1,5 +1,6 @@
-"""A primary or a replica that talks garbage: the data and the files stay what they were, the log says why,
-and a real one is welcome afterwards.
+"""Tests a node whose primary or replica sends garbage.
+
+Its data and files must not change, its log must give the reason, and real replication must work afterwards.
 """
 
 from __future__ import annotations
@@ -28,8 +29,8 @@ FULL = b"+FULLRESYNC " + ID + b" 7\r\n"
 MARK = b"m" * 40
 
 
-def copy() -> bytes:
-    """A whole RDB file with one other key."""
+def rdb_file() -> bytes:
+    """Returns a valid RDB file with one key that the node under test does not have."""
     keys = [KeyRecord(0, b"other", b"value")]
     return b"".join(encode_file([DatabaseRecord(0, 1, 0, keys)], {}))
 
@@ -39,8 +40,8 @@ def flipped(data: bytes) -> bytes:
     return data[:at] + bytes((data[at] ^ 1,)) + data[at + 1 :]
 
 
-class Impostor:
-    """Answers PING and REPLCONF as a primary does and PSYNC with what it is told; then it closes."""
+class FakePrimary:
+    """A fake primary. It completes the handshake, answers PSYNC with `answer`, and closes the connection."""
 
     def __init__(self) -> None:
         self._listener = socket.create_server(("127.0.0.1", 0))
@@ -78,74 +79,80 @@ class Impostor:
 
 
 @pytest.fixture
-def impostor() -> Iterator[Impostor]:
-    made = Impostor()
+def fake_primary() -> Iterator[FakePrimary]:
+    made = FakePrimary()
     yield made
     made.close()
 
 
 CASES = {
-    "a greeting that is none": (b"nonsense\r\n", b"", "Error reply to PING from master: 'nonsense'"),
+    "an invalid reply to PING": (b"nonsense\r\n", b"", "Error reply to PING from master: 'nonsense'"),
     "random bytes": (b"+PONG\r\n", random.Random(1).randbytes(70_000), None),
-    "an answer that is none": (b"+PONG\r\n", b"+MAYBE later\r\n", None),
+    "an invalid reply to PSYNC": (b"+PONG\r\n", b"+MAYBE later\r\n", None),
     "an answer without an offset": (b"+PONG\r\n", b"+FULLRESYNC " + ID + b"\r\n", None),
     "no length": (b"+PONG\r\n", FULL + b"$many\r\n", None),
-    "another thing in place of a copy": (b"+PONG\r\n", FULL + b"*1\r\n$4\r\nPING\r\n", None),
-    "a copy that is junk": (b"+PONG\r\n", FULL + b"$400\r\n" + b"junk" * 100, "Failed trying to load"),
-    "a copy cut short": (b"+PONG\r\n", FULL + b"$%d\r\n" % len(copy()) + copy()[:-20], None),
-    "a copy with another bit": (
+    "a command instead of a snapshot": (b"+PONG\r\n", FULL + b"*1\r\n$4\r\nPING\r\n", None),
+    "a snapshot that is junk": (b"+PONG\r\n", FULL + b"$400\r\n" + b"junk" * 100, "Failed trying to load"),
+    "a snapshot cut short": (b"+PONG\r\n", FULL + b"$%d\r\n" % len(rdb_file()) + rdb_file()[:-20], None),
+    "a snapshot with a flipped bit": (
         b"+PONG\r\n",
-        FULL + b"$%d\r\n" % len(copy()) + flipped(copy()),
+        FULL + b"$%d\r\n" % len(rdb_file()) + flipped(rdb_file()),
         "Failed trying",
     ),
-    "a streamed copy with another bit": (
-        *(b"+PONG\r\n", FULL + b"$EOF:" + MARK + b"\r\n" + flipped(copy()) + MARK),
+    "a streamed snapshot with a flipped bit": (
+        *(b"+PONG\r\n", FULL + b"$EOF:" + MARK + b"\r\n" + flipped(rdb_file()) + MARK),
         "Failed trying to load",
     ),
-    "a streamed copy without its end": (b"+PONG\r\n", FULL + b"$EOF:" + MARK + b"\r\n" + copy(), None),
-    "a stream that is none": (b"+PONG\r\n", b"+CONTINUE\r\n\xff\xfe\0junk\r\n", None),
+    "a streamed snapshot without its end": (
+        b"+PONG\r\n",
+        FULL + b"$EOF:" + MARK + b"\r\n" + rdb_file(),
+        None,
+    ),
+    "an invalid command stream": (b"+PONG\r\n", b"+CONTINUE\r\n\xff\xfe\0junk\r\n", None),
 }
-"""What is said to PING and to PSYNC, and what the log has of it besides the end of the link."""
+"""For each case: the reply to PING, the reply to PSYNC, and the expected log text (None for any warning)."""
 
 
 @pytest.mark.parametrize("load", ["disabled", "swapdb"])
-def test_a_primary_that_talks_garbage(start: Start, tmp_path: Path, impostor: Impostor, load: str) -> None:
+def test_a_primary_that_sends_garbage(
+    start: Start, tmp_path: Path, fake_primary: FakePrimary, load: str
+) -> None:
     process, client = ready(start, "--dir", str(tmp_path), "--repl-diskless-load", load)
     client.set("kept", "value")
     client.save()
     before = (tmp_path / "dump.rdb").read_bytes()
-    for name, (impostor.greeting, impostor.answer, said) in CASES.items():
+    for name, (fake_primary.greeting, fake_primary.answer, logged_text) in CASES.items():
         logged = len(process.lines)
-        client.replicaof("127.0.0.1", impostor.port)
-        wait_until(f"{name} to be told of", partial(untold, process, logged, said), 20.0)
+        client.replicaof("127.0.0.1", fake_primary.port)
+        wait_until(f"{name} to be logged", partial(missing_warning, process, logged, logged_text), 20.0)
         client.replicaof("NO", "ONE")
         assert client.get("kept") == "value", name
         assert client.dbsize() == 1, name
         assert {each.name: each.read_bytes() for each in tmp_path.iterdir()} == {"dump.rdb": before}, name
     assert process.process.poll() is None
-    follow(start, client, tmp_path)
+    check_replication(start, client, tmp_path)
 
 
-def untold(process: Process, at: int, text: str | None) -> str:
-    """The log, until a warning of what went wrong is in it: a text, or that the link has ended."""
+def missing_warning(process: Process, at: int, text: str | None) -> str:
+    """Returns "" once the log after line `at` has a warning with `text`, and otherwise those log lines."""
     lines = [line for line in process.lines[at:] if " # " in line]
     wanted = [line for line in lines if text is None or text in line]
     return "" if wanted else str(process.lines[at:])
 
 
-def follow(start: Start, client: redis.Redis, folder: Path) -> None:
-    """It can follow a real primary."""
+def check_replication(start: Start, client: redis.Redis, folder: Path) -> None:
+    """Asserts that the node can replicate from a real primary."""
     (folder / "real").mkdir()
     _, real = ready(start, folder=folder / "real")
     real.set("other", "real")
     client.replicaof("127.0.0.1", real.connection_pool.connection_kwargs["port"])
-    wait_until("the copy", lambda: missing(client, "other", "real"), 20.0)
+    wait_until("the full sync", lambda: missing(client, "other", "real"), 20.0)
     real.close()
     client.close()
 
 
 def missing(client: redis.Redis, key: str, value: str) -> str:
-    """Until a key has the value."""
+    """Returns "" if the key has the value, and otherwise what was found. For use with `wait_until`."""
     try:
         found = client.get(key)
     except redis.BusyLoadingError as error:
@@ -165,7 +172,7 @@ REQUESTS = (
 )
 
 
-def test_replicas_that_talk_garbage(start: Start, tmp_path: Path) -> None:
+def test_replicas_that_send_garbage(start: Start, tmp_path: Path) -> None:
     process, client = ready(start, "--dir", str(tmp_path))
     client.set("kept", "value")
     port = client.connection_pool.connection_kwargs["port"]
@@ -178,7 +185,7 @@ def test_replicas_that_talk_garbage(start: Start, tmp_path: Path) -> None:
     (tmp_path / "replica").mkdir()
     _, replica = ready(start, folder=tmp_path / "replica")
     replica.replicaof("127.0.0.1", port)
-    wait_until("the copy", lambda: missing(replica, "kept", "value"), 20.0)
+    wait_until("the full sync", lambda: missing(replica, "kept", "value"), 20.0)
     replica.close()
     client.close()
 

@@ -1,4 +1,4 @@
-"""redis-cli's hints, which it makes of COMMAND DOCS: the same as on a real server."""
+"""Tests that the hints redis-cli derives from COMMAND DOCS are the same as with a real redis-server."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ NEWER = (
     "|IFEQ ifeq-value|IFNE ifne-value|IFDEQ ifdeq-digest|IFDNE ifdne-digest",
     "|COUNT",
 )
-"""Options that the real server does not have yet."""
+"""Options that Redis 7.0 does not have."""
 
 
 def without_newer(hint: str) -> str:
@@ -65,10 +65,10 @@ def without_newer(hint: str) -> str:
 
 def hints(port: int, home: Path, *options: str) -> dict[str, str]:
     with Terminal(port, home, *options) as terminal:
-        return {words: terminal.hint(words) for words in TYPED}
+        return {text: terminal.hint(text) for text in TYPED}
 
 
-def test_the_same_hints(oracle: Oracle, start: Start, tmp_path: Path) -> None:
+def test_hints_match_redis(oracle: Oracle, start: Start, tmp_path: Path) -> None:
     _, client = ready(start)
     port = client.connection_pool.connection_kwargs["port"]
     client.close()
@@ -78,8 +78,8 @@ def test_the_same_hints(oracle: Oracle, start: Start, tmp_path: Path) -> None:
     assert all(ours.values())
 
 
-def test_hints_for_what_the_client_does_not_know(start: Start, tmp_path: Path) -> None:
-    """It is older than the command, so what it hints at is ours."""
+def test_hints_for_a_command_newer_than_redis_cli(start: Start, tmp_path: Path) -> None:
+    """redis-cli 7.0 has no built-in hint for HEXPIRE, so this one must come from the node."""
     _, client = ready(start)
     port = client.connection_pool.connection_kwargs["port"]
     client.close()

@@ -1,4 +1,4 @@
-"""A real cluster is scraped and probed over HTTP, also while a node dies; and real sockets that misbehave."""
+"""Scrapes and probes a real cluster over HTTP, during a failover and with misbehaving HTTP clients."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def cluster(tmp_path: Path, by_tls: bool) -> Iterator[RunningCluster]:
 
 
 def get(port: int, path: str) -> tuple[int, str]:
-    """Status and body."""
+    """Sends an HTTP GET and returns the status and body."""
     connection = HTTPConnection(HOST, port, timeout=10)
     try:
         connection.request("GET", path)
@@ -41,18 +41,18 @@ def scrape(port: int) -> dict[Key, float]:
     return values(text)
 
 
-def watch(cluster: RunningCluster) -> dict[int, int]:
-    """Switches the metrics on at each node: their ports by the clients' ports."""
+def enable_metrics(cluster: RunningCluster) -> dict[int, int]:
+    """Enables metrics on every node. Returns a map from client port to metrics port."""
     first = free_port(len(cluster.local.node_dirs))
-    ports = {place.port: first + number for number, place in enumerate(cluster.local.node_dirs)}
+    ports = {node_dir.port: first + number for number, node_dir in enumerate(cluster.local.node_dirs)}
     for port, metrics_port in ports.items():
         assert cluster.client(port).call("CONFIG", "SET", "metrics-port", str(metrics_port)) == b"OK"
     return ports
 
 
-def test_a_cluster_is_watched_while_a_primary_dies(cluster: RunningCluster) -> None:
+def test_metrics_and_probes_during_a_failover(cluster: RunningCluster) -> None:
     cluster.wait_until_ok()
-    ports = watch(cluster)
+    ports = enable_metrics(cluster)
     app = cluster.redis()
     for number in range(100):
         app.set(f"key:{number}", number)
@@ -73,15 +73,15 @@ def test_a_cluster_is_watched_while_a_primary_dies(cluster: RunningCluster) -> N
     cluster.until(
         "the others to have found it dead, and its replica to serve",
         lambda: all(
-            told[key("starling_members", state="fail")] == told[key("redis_cluster_state")] == 1
-            for told in (scrape(ports[port]) for port in others)
+            metrics[key("starling_members", state="fail")] == metrics[key("redis_cluster_state")] == 1
+            for metrics in (scrape(ports[port]) for port in others)
         ),
     )
     assert {get(ports[port], "/ready")[0] for port in others} == {200}
 
 
-def test_clients_of_the_node_notice_nothing_of_those_that_misbehave(cluster: RunningCluster) -> None:
-    port = watch(cluster)[cluster.port]
+def test_misbehaving_http_clients_do_not_affect_redis_clients(cluster: RunningCluster) -> None:
+    port = enable_metrics(cluster)[cluster.port]
     client = cluster.client(cluster.port)
     stalled = [socket.create_connection((HOST, port)) for _ in range(100)]
     for each in stalled[::2]:

@@ -1,4 +1,4 @@
-"""A network that parts and heals, on real processes."""
+"""Tests a network partition and its healing on real processes."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ KEY = "7"
 
 
 def refusal(node: Node) -> str:
-    """The first word of what a node says to a write; "" when it takes it."""
+    """Sends a write and returns the error code, or "" if the node accepts it."""
     try:
         node.admin.call("SET", KEY, "x")
     except ServerError as error:
@@ -36,13 +36,13 @@ def test_a_primary_that_is_cut_off_refuses_writes_and_comes_back_as_a_replica(tm
             20,
         )
         cluster.wait_failover()
-        heir = cluster.primary_of(KEY)
-        assert heir is not first
+        successor = cluster.primary_of(KEY)
+        assert successor is not first
         with cluster.writes() as writes:
-            assert refusal(heir) == ""
+            assert refusal(successor) == ""
             assert refusal(first) == "CLUSTERDOWN"
             assert first.admin.call("ROLE")[0] == b"master"
             cluster.heal()
-            assert first.admin.call("ROLE")[:3] == [b"slave", heir.address.encode(), heir.port]
+            assert first.admin.call("ROLE")[:3] == [b"slave", successor.address.encode(), successor.port]
         assert refusal(first) == "MOVED"
         assert writes.lost == []

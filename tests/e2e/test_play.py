@@ -1,4 +1,4 @@
-"""`starling dashboard --play` in a real browser."""
+"""Tests `starling dashboard --play` in a real browser."""
 
 from __future__ import annotations
 
@@ -28,21 +28,21 @@ def test_a_primary_is_killed_by_a_click_and_a_scene_is_played() -> None:
         expect(page.locator(".band")).to_have_count(3)
 
         page.get_by_role("button", name="A node sleeps").click()
-        going_on = page.get_by_role("button", name="Next")
+        next_button = page.get_by_role("button", name="Next")
         for caption in ("is about to stop", "SIGSTOP", "as good as dead"):
-            expect(going_on).to_be_enabled(timeout=60_000)
+            expect(next_button).to_be_enabled(timeout=60_000)
             expect(page.locator("#play")).to_contain_text(caption)
-            going_on.dblclick()  # One step all the same.
+            next_button.dblclick()  # A double click must advance only one step.
         expect(page.locator(".said")).to_contain_text("Why it happens", timeout=60_000)
         expect(page.locator(".load")).to_contain_text(re.compile("0of them lost"))
         page.get_by_role("button", name="Other scenes").click()
         expect(page.get_by_role("button", name="Two die at once")).to_be_visible()
 
 
-def told(*, scenes: int, scene: Playing | None = None, doing: str = "") -> dict[str, object]:
-    """What the page hears of a cluster of nine nodes that it can play with."""
+def page_data(*, scenes: int, scene: Playing | None = None, doing: str = "") -> dict[str, object]:
+    """Returns the page's data for a nine-node cluster in play mode."""
     plays: Description = {
-        "actions": [deed.to_json(name) for name, deed in ACTIONS.items()],
+        "actions": [action.to_json(name) for name, action in ACTIONS.items()],
         "scenes": [
             {"name": f"{at}", "title": f"Scene number {at}", "captions": ["?"]} for at in range(scenes)
         ],
@@ -54,9 +54,9 @@ def told(*, scenes: int, scene: Playing | None = None, doing: str = "") -> dict[
 
 
 @pytest.mark.parametrize(("width", "height"), [(1280, 720), (1400, 900), (1400, 1000), (1920, 900)])
-def test_gossip_and_all_faults_are_in_sight(width: int, height: int) -> None:
+def test_gossip_and_fault_controls_are_visible(width: int, height: int) -> None:
     with fed(viewport={"width": width, "height": height}) as (feed, page):
-        feed.publish(told(scenes=5))
+        feed.publish(page_data(scenes=5))
         expect(page.get_by_role("heading", name="Gossip")).to_be_in_viewport(ratio=1)
         page.get_by_text("Faults by hand").click()
         expect(page.locator(".tools").get_by_role("button", name="Heal")).to_be_in_viewport(ratio=1)
@@ -66,13 +66,13 @@ def test_gossip_and_all_faults_are_in_sight(width: int, height: int) -> None:
 
 def test_no_scene_is_offered_where_there_is_none() -> None:
     with fed() as (feed, page):
-        feed.publish(told(scenes=0))
+        feed.publish(page_data(scenes=0))
         expect(page.locator(".guide h2")).to_have_text("Play choose a node to harm it")
 
 
 def test_a_scene_says_what_it_waits_for() -> None:
     scene: Playing = {"name": "0", "step": 0, "text": [], "is_busy": True, "is_over": False}
     with fed() as (feed, page):
-        feed.publish(told(scenes=1, scene=scene, doing="heal"))
+        feed.publish(page_data(scenes=1, scene=scene, doing="heal"))
         expect(page.get_by_role("button", name="Wait ...")).to_be_disabled()
         expect(page.locator(".guide")).to_contain_text("Now: heal ...")

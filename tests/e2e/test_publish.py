@@ -14,13 +14,13 @@ from tests.e2e.cluster import RunningCluster
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
 
 CHANNEL = "{06S}news"
-"""In slot 0, which the first node owns."""
-WAYS = {"plain": {}, "secret": {"cluster-secret": "a-secret-of-16-characters"}, "tls": {"tls": True}}
+"""This channel hashes to slot 0, which the first node owns."""
+TRANSPORTS = {"plain": {}, "secret": {"cluster-secret": "a-secret-of-16-characters"}, "tls": {"tls": True}}
 
 
-@pytest.fixture(scope="module", params=WAYS)
+@pytest.fixture(scope="module", params=TRANSPORTS)
 def cluster(request, tmp_path_factory):
-    options = {"cluster-node-timeout": "30000", **WAYS[request.param]}
+    options = {"cluster-node-timeout": "30000", **TRANSPORTS[request.param]}
     running = RunningCluster(tmp_path_factory.mktemp("publish"), **options)
     yield running
     running.stop()
@@ -28,7 +28,7 @@ def cluster(request, tmp_path_factory):
 
 @pytest.fixture
 def ports(cluster):
-    """The primary of the channel's slot and its replica."""
+    """The ports of the primary that owns the channel's slot, and of its replica."""
     primary = next(each for each in cluster.primaries() if 0 in each.slots)
     return primary.address[1], cluster.replica_of(primary).address[1]
 
@@ -77,7 +77,7 @@ def test_a_paused_node_gets_every_message(cluster, ports):
     with subscribed(cluster, target) as receive:
         with paused(cluster, target):
             publish(cluster, source, messages)
-            # Four retransmissions take longer than a stalled link lives.
+            # Four retransmissions take longer than the timeout that closes a stalled link.
             due = counter(cluster, source, "cluster_stats_messages_publish_sent") + 4
             cluster.until(
                 "retransmissions",

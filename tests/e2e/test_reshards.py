@@ -19,7 +19,7 @@ SLOTS = 60
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory, by_tls: bool) -> Iterator[RunningCluster]:
-    """Three primaries that come back with what they have on disk."""
+    """Three primaries without replicas, which recover from their AOF after a kill."""
     folder = tmp_path_factory.mktemp("reshards")
     running = RunningCluster(folder, 3, 0, tls=by_tls, **reshards.OPTIONS)
     yield running
@@ -32,7 +32,7 @@ def data(cluster: RunningCluster) -> reshards.Data:
 
 
 @pytest.mark.parametrize(("tool", "victim"), [("redis-cli", "source"), ("starling", "target")])
-def test_what_an_interrupted_move_leaves_behind_is_brought_back(
+def test_fix_recovers_all_keys_after_an_interrupted_reshard(
     cluster: RunningCluster, data: reshards.Data, tool: str, victim: str
 ) -> None:
     found = reshards.interrupt(cluster, data, tool, victim, SLOTS, random.Random(1))
@@ -41,7 +41,9 @@ def test_what_an_interrupted_move_leaves_behind_is_brought_back(
     assert found.strays == 0
 
 
-def test_keys_that_expire_on_the_way_do_not_stop_a_move(cluster: RunningCluster, data: reshards.Data) -> None:
+def test_keys_that_expire_during_a_reshard_do_not_stop_it(
+    cluster: RunningCluster, data: reshards.Data
+) -> None:
     found = reshards.reshard(cluster, data, "redis-cli", SLOTS)
     assert found.tally.errors == []
     assert found.kept_all

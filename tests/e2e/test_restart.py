@@ -19,7 +19,7 @@ def cluster(tmp_path, request):
 
 
 def fill_first_shard(cluster):
-    """Writes KEYS, half of them after a snapshot; the ports of their primary and its replica."""
+    """Writes KEYS, half of them after a snapshot. Returns the ports of their primary and its replica."""
     cluster.wait_until_ok()
     primary = next(member for member in cluster.primaries() if member.address[1] == cluster.port)
     with cluster.redis_to(cluster.port, single_connection_client=True) as client:

@@ -1,4 +1,4 @@
-"""A cluster that is in use gets a secret, changes it, and shuts out who has another one."""
+"""Tests setting and rotating `cluster-secret` under load, and excluding a node with the wrong secret."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ OLD, NEW = "0123456789abcdef", "fedcba9876543210"
 
 @pytest.fixture
 def cluster(tmp_path: Path, request: pytest.FixtureRequest, by_tls: bool) -> Iterator[RunningCluster]:
-    """Has this secret from the start."""
+    """A cluster that starts with the secret given as the fixture's parameter."""
     options = {"cluster-node-timeout": "5000", "cluster-secret": str(request.param)}
     running = RunningCluster(tmp_path, 3, 1, tls=by_tls, **options)
     yield running
@@ -34,7 +34,7 @@ def roles(cluster: RunningCluster) -> list[object]:
 
 
 @pytest.mark.parametrize("cluster", [""], indirect=True)
-def test_clients_notice_nothing_of_a_change_of_secrets(cluster: RunningCluster) -> None:
+def test_rotating_the_secret_causes_no_client_errors(cluster: RunningCluster) -> None:
     before = roles(cluster)
     with Load(cluster.redis) as load:
         for secrets in (OLD, f"{OLD} {NEW}", f"{NEW} {OLD}", NEW):
@@ -49,13 +49,13 @@ def test_clients_notice_nothing_of_a_change_of_secrets(cluster: RunningCluster) 
 
 
 @pytest.mark.parametrize("cluster", [OLD], indirect=True)
-def test_a_node_with_another_secret_is_out_until_it_has_the_right_one(cluster: RunningCluster) -> None:
+def test_a_node_with_the_wrong_secret_is_excluded_until_it_is_corrected(cluster: RunningCluster) -> None:
     odd = cluster.client(cluster.port + 5)
     odd.call("CONFIG", "SET", "cluster-secret", NEW)
     wait_until("the others to miss it", lambda: "" if _is_missed(cluster) else "not yet", 30)
-    for place in cluster.local.node_dirs:
-        lines = [line for line in place.log.read_text().splitlines() if "another cluster-secret" in line]
-        assert len(lines) == (5 if place.port == cluster.port + 5 else 1), "\n".join(lines)
+    for node_dir in cluster.local.node_dirs:
+        lines = [line for line in node_dir.log.read_text().splitlines() if "another cluster-secret" in line]
+        assert len(lines) == (5 if node_dir.port == cluster.port + 5 else 1), "\n".join(lines)
     assert int(cluster_info(odd)["cluster_stats_frames_unauthenticated"]) > 0
     odd.call("CONFIG", "SET", "cluster-secret", OLD)
     cluster.wait_until_ok()

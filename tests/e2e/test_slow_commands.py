@@ -22,7 +22,7 @@ from starling.extending import command
 
 @command("SPIN", "key file seconds:integer", group="generic", since="1.0.0", flags="WRITE", keys="RW UPDATE")
 def spin(ctx, key, file, seconds):
-    """Sets the key, computes for so long on any machine, and sets it again. The file shows that it runs."""
+    """Sets the key, creates the file to signal its start, uses CPU for `seconds`, and sets the key again."""
     ctx.db.put(key, b"half done")
     pathlib.Path(file.decode()).touch()
     now_ms, ends = ctx.now_ms, time.monotonic() + int(seconds)
@@ -59,7 +59,7 @@ def call(node, *request):
 
 
 def spin(pool, node, folder, seconds):
-    """Returns when the command has begun."""
+    """Sends the slow SPIN command, and returns a future for its reply once it has started."""
     begun = folder / "begun"
     reply = pool.submit(call, node, "SPIN", "k", str(begun), seconds)
     wait_until("the command to begin", lambda: "" if begun.exists() else "it has not", 30)
@@ -71,12 +71,12 @@ def test_a_busy_primary_stays_in_service_and_its_command_is_atomic(cluster, tmp_
     with ThreadPoolExecutor() as pool:
         reply = spin(pool, primary, tmp_path, 4)
         assert call(primary, "GET", "k") == b"done"
-        assert reply.result() == 0  # the clock stood still for it
+        assert reply.result() == 0  # ctx.now_ms did not advance during the command.
     assert call(primary, "SET", "k", "next")
     assert cluster.replicas_of("k") == [replica]
 
 
-def test_a_write_that_a_takeover_overtakes_is_not_acknowledged(cluster, tmp_path):
+def test_a_write_interrupted_by_a_takeover_is_not_acknowledged(cluster, tmp_path):
     primary, (replica,) = cluster.primary_of("k"), cluster.replicas_of("k")
     call(primary, "SET", "k", "before")
     with ThreadPoolExecutor() as pool:

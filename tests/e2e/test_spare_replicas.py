@@ -1,4 +1,4 @@
-"""A primary that has lost its replicas is given one that another primary can spare."""
+"""Tests replica migration: a primary without replicas gets one from a primary that has several."""
 
 from __future__ import annotations
 
@@ -12,33 +12,31 @@ from tests.e2e.cluster import RunningCluster
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
 
 
-def test_a_spare_replica_moves_to_a_primary_without_one_when_the_barrier_lets_it(
-    tmp_path: Path, by_tls: bool
-) -> None:
+def test_a_spare_replica_migrates_when_the_barrier_allows_it(tmp_path: Path, by_tls: bool) -> None:
     cluster = RunningCluster(tmp_path, tls=by_tls)
     try:
         rich, poor, other = (member.address[1] for member in cluster.primaries())
-        (given,) = _followers(cluster, seen_by=rich, of=other)
+        (given,) = _replicas(cluster, seen_by=rich, of=other)
         cluster.client(given).call("CLUSTER", "REPLICATE", view(cluster.client(rich))[0].id)
-        cluster.until("two replicas", lambda: len(_followers(cluster, seen_by=poor, of=rich)) == 2)
+        cluster.until("two replicas", lambda: len(_replicas(cluster, seen_by=poor, of=rich)) == 2)
         _lose_the_replica(cluster, rich, poor)
     finally:
         cluster.stop()
 
 
 def _lose_the_replica(cluster: RunningCluster, rich: int, poor: int) -> None:
-    spare = _followers(cluster, seen_by=poor, of=rich)
-    (lost,) = _followers(cluster, seen_by=poor, of=poor)
+    spare = _replicas(cluster, seen_by=poor, of=rich)
+    (lost,) = _replicas(cluster, seen_by=poor, of=poor)
     _set_barrier(cluster, spare, 2)
     cluster.kill(lost)
     cluster.until("the dead one to be found", lambda: all(_failed(cluster, port) == {lost} for port in spare))
-    assert _followers(cluster, seen_by=poor, of=rich) == spare
+    assert _replicas(cluster, seen_by=poor, of=rich) == spare
     _set_barrier(cluster, spare, 1)
-    cluster.until("one to move", lambda: _followers(cluster, seen_by=poor, of=poor) != {lost})
-    (moved,) = _followers(cluster, seen_by=poor, of=poor) - {lost}
+    cluster.until("one to move", lambda: _replicas(cluster, seen_by=poor, of=poor) != {lost})
+    (moved,) = _replicas(cluster, seen_by=poor, of=poor) - {lost}
     assert moved == min(spare, key=lambda port: view(cluster.client(port))[0].id)
     cluster.until("its link", lambda: link_is_up(cluster.client(moved)))
-    assert _followers(cluster, seen_by=moved, of=rich) == spare - {moved}
+    assert _replicas(cluster, seen_by=moved, of=rich) == spare - {moved}
 
 
 def _set_barrier(cluster: RunningCluster, ports: set[int], barrier: int) -> None:
@@ -46,7 +44,7 @@ def _set_barrier(cluster: RunningCluster, ports: set[int], barrier: int) -> None
         cluster.client(port).call("CONFIG", "SET", "cluster-migration-barrier", str(barrier))
 
 
-def _followers(cluster: RunningCluster, seen_by: int, of: int) -> set[int]:
+def _replicas(cluster: RunningCluster, seen_by: int, of: int) -> set[int]:
     members = view(cluster.client(seen_by))
     primary = next(member for member in members if member.address[1] == of)
     return {member.address[1] for member in members if member.primary_id == primary.id}

@@ -1,4 +1,4 @@
-"""Strangers at the ports of a cluster that speaks TLS, and what its operator changes while it runs."""
+"""Tests a TLS cluster with unauthenticated connections and with runtime changes to its TLS settings."""
 
 from __future__ import annotations
 
@@ -37,33 +37,33 @@ def test_no_key_is_evicted_for_handshakes(cluster: RunningCluster, offset: int) 
         return int(info(client, "memory")["used_memory"])
 
     client.call_all([("SET", f"{{b}}{number}", "v") for number in range(100)])
-    room = 400 << 10 if IS_COMPILED else 3 << 20  # compiled, what OpenSSL has is not counted
-    limit = used_bytes() + room
+    headroom = 400 << 10 if IS_COMPILED else 3 << 20  # The compiled build does not count OpenSSL's memory.
+    limit = used_bytes() + headroom
     client.call("CONFIG", "SET", "maxmemory", limit, "maxmemory-policy", "allkeys-lru")
     with ExitStack() as stack:
         for _ in range(500):
-            stranger = stack.enter_context(socket.create_connection((HOST, cluster.port + offset)))
-            stranger.sendall(b"\x16\x03")  # how a handshake begins
-        wait_until("the handshakes", lambda: "" if used_bytes() > limit + room // 3 else "not yet", 30)
+            connection = stack.enter_context(socket.create_connection((HOST, cluster.port + offset)))
+            connection.sendall(b"\x16\x03")  # The first bytes of a TLS handshake.
+        wait_until("the handshakes", lambda: "" if used_bytes() > limit + headroom // 3 else "not yet", 30)
         client.call("SET", "{b}0", "w")
         assert client.call("DBSIZE") == 100
 
 
-def test_a_node_whose_authority_is_dropped_is_heard_no_more(
+def test_a_node_whose_ca_is_no_longer_trusted_is_marked_as_failed(
     cluster: RunningCluster, certificates: Certificates
 ) -> None:
     *renewed, _ = cluster.local.clients.values()
     for client in renewed:
         client.call("CONFIG", "SET", *chain(*certificates.options().items()))
 
-    def amiss() -> str:
+    def problem() -> str:
         failed = [one.address[1] for client in renewed for one in view(client) if "fail" in one.flags]
         return "" if failed == [cluster.port + 2] * 2 else f"failed are {failed}"
 
-    wait_until("the two to agree that the third has failed", amiss, 30)
+    wait_until("the two to agree that the third has failed", problem, 30)
 
 
-def test_the_bus_keeps_its_port_when_that_of_clients_changes(cluster: RunningCluster) -> None:
+def test_the_bus_port_stays_when_the_client_port_changes(cluster: RunningCluster) -> None:
     client = cluster.client(cluster.port)
     client.call("CONFIG", "SET", "tls-port", free_port())
     client.call("CONFIG", "REWRITE")

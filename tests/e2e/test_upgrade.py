@@ -61,7 +61,7 @@ class Appender(Busy):
 
 
 class MixedCluster(RunningCluster):
-    """Three shards whose nodes all begin with the old release."""
+    """A cluster of three shards whose nodes all start on the old release."""
 
     def __init__(self, folder, old_command, **options):
         super().__init__(folder, command=old_command, **OPTIONS, **options)
@@ -73,7 +73,9 @@ class MixedCluster(RunningCluster):
 
     @contextmanager
     def _spaced_failover(self):
-        """With write acks a promoted node confirms no other shard's replicas for one node timeout."""
+        """Spaces failovers apart: with write acks, a promoted node confirms no other shard's in-sync replicas
+        for one node timeout.
+        """
         self.until("the last failover to settle", lambda: time.monotonic() >= self._next_failover_s)
         yield
         self._next_failover_s = time.monotonic() + self._failover_gap_s
@@ -103,7 +105,7 @@ class MixedCluster(RunningCluster):
         assert "Bad frame" not in self.place(port).log.read_text()
 
     def check_publish(self, *ports):
-        """Messages pass both ways between a new and an old node."""
+        """Asserts that Pub/Sub messages pass in both directions between two nodes."""
         for source, target in (ports, reversed(ports)):
             with self.redis_to(target) as client, client.pubsub() as subscriber:
                 subscriber.subscribe("news")

@@ -1,5 +1,5 @@
-"""A cluster where nobody gets in without a name: administration, replication, failover, and an application
-that may do little.
+"""Tests resharding, replication, failover and a restricted application user with the default user
+disabled.
 """
 
 from __future__ import annotations
@@ -21,11 +21,11 @@ ADMIN = ("admin", "secret")
 LOGIN = ("--user", "admin", "--password", "secret")
 
 
-def close_to_strangers(cluster: RunningCluster) -> dict[int, Client]:
-    """Clients of the administrator by port, once the default user is off."""
+def disable_default_user(cluster: RunningCluster) -> dict[int, Client]:
+    """Creates the ACL users and disables the default one. Returns an admin client for each port."""
     clients = {}
-    for place in cluster.local.node_dirs:
-        client = cluster.client(place.port)
+    for node_dir in cluster.local.node_dirs:
+        client = cluster.client(node_dir.port)
         client.call("ACL", "SETUSER", "admin", "on", ">secret", "allkeys", "allchannels", "allcommands")
         client.call(
             "ACL",
@@ -41,7 +41,7 @@ def close_to_strangers(cluster: RunningCluster) -> dict[int, Client]:
         )
         client.call("CONFIG", "SET", "masteruser", "admin", "masterauth", "secret")
         client.call("ACL", "SETUSER", "default", "off")
-        clients[place.port] = Client((HOST, place.port), Access(ADMIN, cluster.local.access.tls))
+        clients[node_dir.port] = Client((HOST, node_dir.port), Access(ADMIN, cluster.local.access.tls))
     return clients
 
 
@@ -50,21 +50,21 @@ def test_a_cluster_without_a_default_user(tmp_path: Path, by_tls: bool) -> None:
     cluster = RunningCluster(tmp_path, tls=by_tls)
     app = None
     try:
-        giver, taker = (member.address[1] for member in cluster.primaries()[:2])
-        clients = close_to_strangers(cluster)
+        source, target = (member.address[1] for member in cluster.primaries()[:2])
+        clients = disable_default_user(cluster)
         app = cluster.redis(username="app", password="p")
         for number in range(500):
             app.set(f"app:{number}", number)
         with pytest.raises(NoPermissionError):
             app.get("other")
         text = cluster.starling(
-            *("reshard", f"{HOST}:{giver}", "--from", f"{HOST}:{giver}", "--to", f"{HOST}:{taker}"),
+            *("reshard", f"{HOST}:{source}", "--from", f"{HOST}:{source}", "--to", f"{HOST}:{target}"),
             *("--slots", "300", "--yes", *LOGIN),
         )
         assert "[OK] 300 slots moved" in text
-        me = view(clients[taker])[0].id
-        (replica,) = (one.address[1] for one in view(clients[taker]) if one.primary_id == me)
-        clients[taker].call("CLIENT", "KILL", "TYPE", "replica")
+        me = view(clients[target])[0].id
+        (replica,) = (one.address[1] for one in view(clients[target]) if one.primary_id == me)
+        clients[target].call("CLIENT", "KILL", "TYPE", "replica")
         cluster.until("the replica to log in again", lambda: link_is_up(clients[replica]))
         cluster.starling("failover", f"{HOST}:{replica}", *LOGIN)
         assert [app.get(f"app:{number}") for number in range(500)] == [b"%d" % n for n in range(500)]

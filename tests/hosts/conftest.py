@@ -1,4 +1,4 @@
-"""Hosts for a test, where this machine permits them."""
+"""The fixture for tests that need network namespaces. It skips them where namespaces are unavailable."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from tests.hosts.network import Network, why_not
 
 @pytest.fixture
 def network(tmp_path: Path) -> Iterator[Network]:
-    """An empty network."""
+    """A network with no hosts yet."""
     reason = why_not()
     if reason and REQUIRED:
         pytest.fail(f"STARLING_REQUIRE_REDIS=1, but {NO_HOSTS}: {reason}")

@@ -1,4 +1,4 @@
-"""Several real hosts on one machine: network namespaces with addresses of their own, joined by bridges."""
+"""Emulates several hosts on one machine with network namespaces that are joined by bridges."""
 
 from __future__ import annotations
 
@@ -18,11 +18,11 @@ NODE_TIMEOUT_MS = 1500
 WAIT_SECONDS_MAX = 60.0
 STARLING = (sys.executable, "-m", "starling.tools.cli")
 _NAMES = Path("/etc/netns")
-"""`ip netns exec` shows a namespace its own files of /etc from here."""
+"""`ip netns exec` mounts the files in this folder over a namespace's /etc."""
 
 
 def why_not() -> str:
-    """Why there can be no hosts here; "" where there can."""
+    """Returns the reason why network namespaces are unavailable, or "" if they work."""
     missing = [tool for tool in ("ip", "nft", "redis-cli") if shutil.which(tool) is None]
     if missing:
         return f"{' and '.join(missing)} not installed"
@@ -34,17 +34,17 @@ def why_not() -> str:
     return ""
 
 
-def run(*words: str, stdin: str = "") -> str:
-    """What a command says; its failure is ours."""
-    done = subprocess.run(words, input=stdin, capture_output=True, text=True, timeout=100, check=False)
-    assert done.returncode == 0, f"{' '.join(words)}: {done.stdout}{done.stderr}"
+def run(*args: str, stdin: str = "") -> str:
+    """Runs a command, asserts that it succeeds and returns its output."""
+    done = subprocess.run(args, input=stdin, capture_output=True, text=True, timeout=100, check=False)
+    assert done.returncode == 0, f"{' '.join(args)}: {done.stdout}{done.stderr}"
     return done.stdout
 
 
 class Host:
-    """A host with addresses, names and a firewall of its own, and the node that runs on it.
+    """A network namespace with its own addresses, host names and firewall, and the node that runs in it.
 
-    `address` is where the others are to find the node.
+    `address` is the IP address at which other hosts should reach the node.
     """
 
     def __init__(self, space: str, folder: Path) -> None:
@@ -58,31 +58,32 @@ class Host:
         run("ip", "netns", "add", space)
         self.run("ip", "link", "set", "lo", "up")
 
-    def run(self, *words: str, stdin: str = "") -> str:
-        """A command on this host."""
-        return run("ip", "netns", "exec", self.space, *words, stdin=stdin)
+    def run(self, *args: str, stdin: str = "") -> str:
+        """Runs a command on this host."""
+        return run("ip", "netns", "exec", self.space, *args, stdin=stdin)
 
     def add_address(self, address: str, interface: str = "eth0") -> None:
-        """One more address, with the length of its network."""
-        # An IPv6 address would be looked for on the network for a second first.
+        """Adds an address in CIDR notation."""
+        # Skip IPv6 duplicate address detection, which takes a second.
         options = ["nodad"] if ":" in address else []
         self.run("ip", "address", "add", address, "dev", interface, *options)
         self.address = str(ip_interface(address).ip)
 
     def move(self, address: str) -> None:
-        """The host has this address from now on, and not the one that it had."""
+        """Replaces the host's IP address."""
         self.run("ip", "address", "flush", "dev", "eth0", "scope", "global")
         self.add_address(address)
 
     def drop(self, *matches: str) -> None:
-        """Has the firewall drop what comes in and matches; without any match it lets all in."""
+        """Drops the incoming packets that match these nft expressions. With none, all packets pass."""
         rules = "".join(f"{match} drop\n" for match in matches)
         chain = f"chain input {{\ntype filter hook input priority 0\n{rules}}}\n"
         self.run("nft", "-f", "-", stdin=f"flush ruleset\ntable inet firewall {{\n{chain}}}\n")
 
     def translate(self, inside: Host, ports: dict[int, int]) -> None:
-        """Makes a router of this host: what comes to these ports goes to those of the one inside, and what
-        comes from there seems to come from here."""
+        """Makes this host a NAT router that forwards `ports` to the host `inside` and masquerades its
+        traffic.
+        """
         self.run("sysctl", "-qw", "net.ipv4.ip_forward=1")
         rules = "".join(
             f"iifname eth0 meta l4proto {{ tcp, udp }} th dport {ours} dnat ip to {inside.address}:{theirs}\n"
@@ -92,14 +93,14 @@ class Host:
         after = "chain after {\ntype nat hook postrouting priority 100\noifname eth0 masquerade\n}\n"
         self.run("nft", "-f", "-", stdin=f"table inet router {{\n{before}{after}}}\n")
 
-    # the node
+    # The host's node
 
     def set(self, **options: str) -> None:
-        """What its node is started with from now on."""
+        """Sets options for all later starts of the node."""
         self._options |= {name.replace("_", "-"): value for name, value in options.items()}
 
     def start(self, **options: str) -> None:
-        """Starts a node with what it has on its disk; `options` are for this time only."""
+        """Starts the node from its existing files. `options` apply only to this start."""
         chosen = {
             "port": str(PORT),
             "cluster-enabled": "yes",
@@ -108,18 +109,18 @@ class Host:
             "save": "",
         } | self._options
         chosen |= {name.replace("_", "-"): value for name, value in options.items()}
-        words = [word for name, value in chosen.items() for word in (f"--{name}", *value.split(" "))]
-        self.spawn(*server_command(), *words)
+        args = [arg for name, value in chosen.items() for arg in (f"--{name}", *value.split(" "))]
+        self.spawn(*server_command(), *args)
 
-    def spawn(self, *words: str) -> None:
-        """Starts a node by these words."""
+    def spawn(self, *args: str) -> None:
+        """Starts a node with this command line."""
         with (self.folder / "log").open("ab") as log:
-            command = ["ip", "netns", "exec", self.space, *words]
+            command = ["ip", "netns", "exec", self.space, *args]
             process = subprocess.Popen(command, cwd=self.folder, stdout=log, stderr=log)
         self._processes.append(process)
 
     def kill(self) -> None:
-        """kill -9."""
+        """Kills the host's processes with SIGKILL."""
         while self._processes:
             process = self._processes.pop()
             process.kill()
@@ -127,13 +128,13 @@ class Host:
 
     @property
     def log(self) -> str:
-        """All that its node has logged."""
+        """The node's whole log."""
         return (self.folder / "log").read_text()
 
-    def says(self, *words: str) -> str:
-        """The reply to a command, following redirects; "" without one."""
+    def says(self, *args: str) -> str:
+        """Returns the output of `redis-cli -c` for a command, or "" if there is no reply."""
         done = subprocess.run(
-            ["ip", "netns", "exec", self.space, "redis-cli", "-c", "-p", str(PORT), *words],
+            ["ip", "netns", "exec", self.space, "redis-cli", "-c", "-p", str(PORT), *args],
             capture_output=True,
             text=True,
             timeout=100,
@@ -142,22 +143,22 @@ class Host:
         return done.stdout.strip()
 
     def info(self) -> dict[str, str]:
-        """CLUSTER INFO."""
+        """Returns the fields of CLUSTER INFO."""
         return dict(line.split(":", 1) for line in self.says("CLUSTER", "INFO").splitlines() if ":" in line)
 
     def members(self) -> dict[str, str]:
-        """The flags of all members that its node knows, by their addresses."""
+        """Returns the flags of each member that the node knows, keyed by address."""
         lines = [line.split() for line in self.says("CLUSTER", "NODES").splitlines()]
-        return {words[1].partition("@")[0]: words[2].replace("myself,", "") for words in lines}
+        return {fields[1].partition("@")[0]: fields[2].replace("myself,", "") for fields in lines}
 
     def own_address(self) -> str:
-        """Where its node says that it is."""
+        """Returns the node's own address as shown in its CLUSTER NODES."""
         (line,) = (line for line in self.says("CLUSTER", "NODES").splitlines() if "myself" in line)
         return line.split()[1].rpartition(":")[0]
 
 
 class Network:
-    """The hosts and what joins them, all in namespaces: nothing of this machine's own network is touched."""
+    """The hosts and their bridges. All are in namespaces, so the machine's own network is not changed."""
 
     def __init__(self, folder: Path) -> None:
         self.hosts: list[Host] = []
@@ -170,14 +171,16 @@ class Network:
         run("ip", "netns", "add", self._switch)
 
     def host(self, name: str, *addresses: str) -> Host:
-        """A new host with an interface for each address (eth0 and so on), joined to those of the same
-        network. The first address is the one where others are to find its node."""
+        """Adds a host with one interface per address (eth0, eth1, ...), bridged to the others in its subnet.
+
+        Other hosts reach its node at the first address.
+        """
         host = self.router(name, *addresses)
         self.hosts.append(host)
         return host
 
     def router(self, name: str, *addresses: str) -> Host:
-        """The same for one that is to run no node."""
+        """Adds a host that runs no node."""
         host = Host(f"{self._prefix}{name}", self._folder / name)
         self._made.append(host)
         for number, address in enumerate(addresses):

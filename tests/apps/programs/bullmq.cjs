@@ -6,11 +6,11 @@ const { Cluster, Redis } = require('ioredis');
 const Redlock = require('redlock');
 
 const [port, kind] = process.argv.slice(2);
-const place = { host: '127.0.0.1', port: Number(port) };
+const address = { host: '127.0.0.1', port: Number(port) };
 const redisOptions = { maxRetriesPerRequest: null };
-const connection = kind === 'cluster' ? new Cluster([place], { redisOptions }) : new Redis({ ...place, ...redisOptions });
+const connection = kind === 'cluster' ? new Cluster([address], { redisOptions }) : new Redis({ ...address, ...redisOptions });
 const shared = { connection, prefix: '{queues}' };
-const PATIENCE_MS = 60000;
+const TIMEOUT_MS = 60000;
 
 async function work(job) {
   if (job.name === 'parent') {
@@ -25,7 +25,7 @@ async function queues() {
   const events = new QueueEvents('numbers', shared);
   await events.waitUntilReady();
   const worker = new Worker('numbers', work, { ...shared, concurrency: 4 });
-  const done = (job) => job.waitUntilFinished(events, PATIENCE_MS);
+  const done = (job) => job.waitUntilFinished(events, TIMEOUT_MS);
   assert.equal(await done(await queue.add('double', { n: 21 })), 42);
   assert.equal(await done(await queue.add('double', { n: 1 }, { delay: 200 })), 2);
   assert.equal(await done(await queue.add('second time', { n: 5 }, { attempts: 3, backoff: 50 })), 10);

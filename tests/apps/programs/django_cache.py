@@ -12,7 +12,7 @@ port, kind = sys.argv[1:]
 
 
 class ClusterConnections(ConnectionFactory):
-    """What django-redis lets its users add: it knows no clusters itself."""
+    """A custom connection factory, because django-redis has no cluster support of its own."""
 
     def connect(self, url: str) -> RedisCluster:
         return RedisCluster.from_url(url)
@@ -52,18 +52,18 @@ def values_and_times() -> None:
     except ValueError:
         pass
     else:
-        raise AssertionError("what is not there was counted up")
+        raise AssertionError("a missing key was incremented")
     assert cache.incr_version("size") == 2
     assert (cache.get("size"), cache.get("size", version=2)) == (None, 1)
 
 
 def matching(pattern: str) -> list[str]:
-    """The keys by SCAN, because redis-py asks only one node of a cluster for KEYS."""
+    """Lists keys with SCAN, because redis-py sends KEYS to only one node of a cluster."""
     return list(cache.iter_keys(pattern))
 
 
 def many_keys() -> None:
-    """Only keys with one hash tag can be asked for at once in a cluster."""
+    """In a cluster, a multi-key read needs keys with the same hash tag."""
     cache.set_many({f"{{user}}:{number}": number for number in range(50)}, timeout=30)
     assert cache.get_many(["{user}:1", "{user}:2", "{user}:none"]) == {"{user}:1": 1, "{user}:2": 2}
     cache.set_many({f"page:{number}": "text" for number in range(50)})

@@ -1,5 +1,6 @@
-"""redis-py's locks, pipelines and channels, and the rate limits of limits. Arguments: the port, and `node` or
-`cluster`.
+"""Exercises redis-py's locks, pipelines and Pub/Sub, and the rate limiters of the `limits` package.
+
+Arguments: the port, and `node` or `cluster`.
 """
 
 import sys
@@ -23,7 +24,7 @@ def lock() -> None:
 
 
 def count_under_locks() -> None:
-    """Threads that read and write without a lock would lose counts."""
+    """Threads increment a counter with GET and SET, which would lose updates if the lock did not work."""
 
     def count() -> None:
         for _ in range(5):

@@ -1,4 +1,4 @@
-"""RQ with its scheduler, as `rq worker` runs both, and huey. The port is the first argument."""
+"""Exercises the task queues RQ (with its scheduler) and huey. The port is the first argument."""
 
 import operator
 import os
@@ -17,7 +17,7 @@ WORKER = ("worker", "--quiet", "--with-scheduler", "--url", f"redis://127.0.0.1:
 
 
 def run_by_rq() -> None:
-    """The last jobs are the scheduler's: one for later, and one that fails and is tried again."""
+    """Runs RQ jobs. The last two need the scheduler: one is delayed, and one fails and is retried."""
     client = redis.Redis(port=int(port))
     queue = Queue(connection=client)
     first = queue.enqueue(operator.add, 2, 3)
@@ -35,12 +35,13 @@ def run_by_rq() -> None:
         failing.refresh()
         assert failing.retries_left == 0
     finally:
-        os.killpg(worker.pid, signal.SIGKILL)  # asked to end, it may wait a minute for news on a channel
+        # After SIGTERM, the worker may wait a minute for a Pub/Sub message.
+        os.killpg(worker.pid, signal.SIGKILL)
         worker.wait()
 
 
 def run_by_huey() -> None:
-    """Its consumer is a loop around what is called here."""
+    """Runs one huey task, with the calls that huey's consumer makes in a loop."""
     tasks = RedisHuey("tasks", port=int(port))
     result = tasks.task()(operator.mul)(3, 4)
     tasks.execute(tasks.dequeue())
