@@ -29,7 +29,7 @@ NODE_TIMEOUT_MS = 1000
 SERVER_VARIABLE = "STARLING_E2E_SERVER"
 """Names a program, such as redis-server, to run instead of `starling node`."""
 
-WAYS = ("tls",) if USES_TLS else ("plain", "tls")
+TRANSPORTS = ("tls",) if USES_TLS else ("plain", "tls")
 """The transports for tests marked `plain_and_tls`. Other users of the `by_tls` fixture get only the first."""
 
 
@@ -111,13 +111,13 @@ class RunningCluster:
         program = [str(REDIS_CLI)] if tool == "redis-cli" else [sys.executable, "-m", "starling.tools.cli"]
         return [*program, *first, *(self.local.tls.words() if self.local.tls else [])]
 
-    def place(self, port: int) -> NodeDir:
+    def node_dir(self, port: int) -> NodeDir:
         """Returns the directory of the node at this port."""
         return next(node_dir for node_dir in self.local.node_dirs if node_dir.port == port)
 
     def signal(self, port: int, number: signal.Signals) -> None:
         """Sends a signal to one node's process."""
-        pid = self.place(port).pid()
+        pid = self.node_dir(port).pid()
         assert pid is not None, f"no process at port {port}"
         os.kill(pid, number)
 
@@ -135,8 +135,8 @@ class RunningCluster:
 
     def restart(self, port: int, *, timeout_s: float = 30.0) -> None:
         """Restarts a stopped node from its files and waits until it serves."""
-        self.local.start(self.place(port))
-        self.local.wait_until_serving(self.place(port), timeout_s=timeout_s)
+        self.local.start(self.node_dir(port))
+        self.local.wait_until_serving(self.node_dir(port), timeout_s=timeout_s)
 
     def primaries(self) -> list[Member]:
         """Returns the primaries that currently own slots."""

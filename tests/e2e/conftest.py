@@ -4,16 +4,16 @@ from __future__ import annotations
 
 import pytest
 
-from tests.e2e.cluster import WAYS
+from tests.e2e.cluster import TRANSPORTS
 
 
-@pytest.fixture(scope="module", params=WAYS[:1])
+@pytest.fixture(scope="module", params=TRANSPORTS[:1])
 def by_tls(request: pytest.FixtureRequest) -> bool:
     """Whether the test's cluster should use TLS."""
     return bool(request.param == "tls")
 
 
-both_ways = pytest.mark.parametrize("by_tls", WAYS, indirect=True)
+plain_and_tls = pytest.mark.parametrize("by_tls", TRANSPORTS, indirect=True)
 """Runs a test with and without TLS. Use it where TLS matters: redirects, reshards, failovers, Pub/Sub,
 ACLs.
 """

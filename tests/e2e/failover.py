@@ -15,14 +15,14 @@ from starling.tools.admin.client import ServerError, UnreachableError
 from starling.tools.admin.form import view
 from starling.tools.admin.topology import Member
 from tests.e2e.cluster import RunningCluster
-from tests.e2e.load import Busy
+from tests.e2e.load import BackgroundClients
 from tests.e2e.scenarios import key_of_slot
 
 WRITERS = 4
 KEYS = 30
 
 
-class SetWriters(Busy):
+class SetWriters(BackgroundClients):
     """A context manager whose threads add unique members to sets and record the acknowledged ones.
 
     SADD is idempotent, so the clients may retry freely.

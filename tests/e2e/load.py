@@ -25,7 +25,7 @@ class KeyHistory:
 
 
 @dataclass
-class Tally:
+class LoadStats:
     """The counters and failures of a load run."""
 
     writes: int = 0
@@ -36,7 +36,7 @@ class Tally:
     """The longest time between two acknowledged writes."""
 
 
-class Busy:
+class BackgroundClients:
     """A context manager that runs each target in a thread. Targets must return soon after `_stopping` is set.
 
     Each target gets its own client, which is connected before any node is killed.
@@ -60,7 +60,7 @@ class Busy:
             thread.join()
 
 
-class Load(Busy):
+class Load(BackgroundClients):
     """A context manager that runs one writer and one reader over `keys` keys.
 
     Each write increments its key's value. So a read must return at least the value acknowledged before it
@@ -71,15 +71,15 @@ class Load(Busy):
         own = uuid.uuid4().hex[:8]
         self._names = [f"load:{own}:{number}" for number in range(keys)]
         self.histories = {name: KeyHistory() for name in self._names}
-        self.tally = Tally()
+        self.stats = LoadStats()
         super().__init__(connect, self._write, self._read)
 
     def wait_for_writes(self, count: int, timeout_s: float = 30.0) -> None:
         """Waits until `count` more writes have been acknowledged."""
-        due, deadline_s = self.tally.writes + count, time.monotonic() + timeout_s
-        while self.tally.writes < due:
+        due, deadline_s = self.stats.writes + count, time.monotonic() + timeout_s
+        while self.stats.writes < due:
             assert time.monotonic() < deadline_s, (
-                f"no {count} writes in {timeout_s} s: {self.tally.errors[-3:]}"
+                f"no {count} writes in {timeout_s} s: {self.stats.errors[-3:]}"
             )
             time.sleep(0.005)
 
@@ -93,12 +93,12 @@ class Load(Busy):
             try:
                 client.set(name, history.tried)
             except (RedisError, OSError) as error:
-                self.tally.errors.append(f"write {name}: {error!r}")
+                self.stats.errors.append(f"write {name}: {error!r}")
                 continue
             now_s = time.monotonic()
             history.acknowledged, history.at_s = history.tried, now_s
-            self.tally.writes += 1
-            self.tally.gap_s = max(self.tally.gap_s, now_s - last_s)
+            self.stats.writes += 1
+            self.stats.gap_s = max(self.stats.gap_s, now_s - last_s)
             last_s = now_s
         client.close()
 
@@ -111,11 +111,11 @@ class Load(Busy):
             try:
                 value = int(client.get(name) or 0)
             except (RedisError, OSError) as error:
-                self.tally.errors.append(f"read {name}: {error!r}")
+                self.stats.errors.append(f"read {name}: {error!r}")
                 continue
-            self.tally.reads += 1
+            self.stats.reads += 1
             if not least <= value <= history.tried:
-                self.tally.stale_reads.append(f"{name}: {value} is not within {least}..{history.tried}")
+                self.stats.stale_reads.append(f"{name}: {value} is not within {least}..{history.tried}")
         client.close()
 
     def lost(self) -> dict[str, float]:

@@ -30,16 +30,16 @@ def reshard(cluster: RunningCluster, keys: int, slots: int) -> bool:
         client.set(f"key:{number}", f"value:{number}")
     print(f"{keys} keys written in {time.monotonic() - started_s:.1f} s")
     started_s = time.monotonic()
-    tally, lost = scenarios.reshard_there_and_back(cluster, slots)
+    stats, lost = scenarios.reshard_there_and_back(cluster, slots)
     print(f"{slots} slots moved there and back in {time.monotonic() - started_s:.1f} s")
-    print(f"meanwhile {tally.writes} writes, {tally.reads} reads, longest gap {tally.gap_s * 1000:.0f} ms")
+    print(f"meanwhile {stats.writes} writes, {stats.reads} reads, longest gap {stats.gap_s * 1000:.0f} ms")
     missing = sum(client.get(f"key:{number}") != b"value:%d" % number for number in range(keys))
     client.close()
-    counts = f"errors {len(tally.errors)}, stale reads {len(tally.stale_reads)}"
+    counts = f"errors {len(stats.errors)}, stale reads {len(stats.stale_reads)}"
     print(f"{counts}, lost {len(lost)}, missing {missing}")
-    for line in [*tally.errors[:5], *tally.stale_reads[:5]]:
+    for line in [*stats.errors[:5], *stats.stale_reads[:5]]:
         print(f"  {line}")
-    return not (tally.errors or tally.stale_reads or lost or missing)
+    return not (stats.errors or stats.stale_reads or lost or missing)
 
 
 def interrupts(cluster: RunningCluster, keys: int, slots: int, rounds: int) -> bool:
@@ -58,10 +58,10 @@ def interrupts(cluster: RunningCluster, keys: int, slots: int, rounds: int) -> b
                 found = reshards.reshard(cluster, data, tool, slots)
             else:
                 found = reshards.interrupt(cluster, data, tool, victim, slots, choice)
-            passed = passed and found.kept_all and (victim != "nobody" or not found.tally.errors)
+            passed = passed and found.kept_all and (victim != "nobody" or not found.stats.errors)
             counts = f"{len(found.missing)} keys missing, {found.strays} stray keys, {len(found.lost)} of "
-            counts += f"{found.tally.writes} writes lost, {len(found.tally.errors)} errors"
-            counts += f", longest gap {found.tally.gap_s:.1f} s"
+            counts += f"{found.stats.writes} writes lost, {len(found.stats.errors)} errors"
+            counts += f", longest gap {found.stats.gap_s:.1f} s"
             print(
                 f"{number + 1}. {tool}, {victim} killed after {found.stopped_at} slots: {counts}, "
                 f"{time.monotonic() - started_s:.0f} s",
@@ -75,11 +75,11 @@ def kills(cluster: RunningCluster, rounds: int) -> bool:
     found = scenarios.kill_primaries(cluster, rounds, seed=int(time.time()))
     for number, kill in enumerate(found.kills, 1):
         print(
-            f"kill {number}: port {kill.port}, replica {kill.heir_port} after {kill.takeover_s:.2f} s, "
-            f"cluster_state:ok everywhere after {kill.whole_s:.2f} s"
+            f"kill {number}: port {kill.port}, replica {kill.successor_port} after {kill.takeover_s:.2f} s, "
+            f"cluster_state:ok everywhere after {kill.healthy_s:.2f} s"
         )
-    tally = found.tally
-    print(f"{tally.writes} writes, {tally.reads} reads, {len(tally.errors)} errors while primaries were gone")
+    stats = found.stats
+    print(f"{stats.writes} writes, {stats.reads} reads, {len(stats.errors)} errors while primaries were gone")
     print(f"{len(found.lost_s)} acknowledged writes gone, of the last seconds before a kill: {found.lost_s}")
     slowest_s = max(kill.takeover_s for kill in found.kills)
     print(f"slowest takeover {slowest_s:.2f} s")
@@ -101,13 +101,13 @@ def restarts(cluster: RunningCluster, rounds: int) -> bool:
     ports = cluster.local.layout.ports
     for number in range(1, rounds + 1):
         started_s = time.monotonic()
-        tally, lost = scenarios.restart(cluster, ports)
+        stats, lost = scenarios.restart(cluster, ports)
         print(f"round {number}: {len(ports)} nodes restarted in {time.monotonic() - started_s:.1f} s")
-        print(f"  {tally.writes} writes, {tally.reads} reads, longest gap {tally.gap_s * 1000:.0f} ms")
-        print(f"  errors {len(tally.errors)}, stale reads {len(tally.stale_reads)}, lost {len(lost)}")
-        for line in [*tally.errors[:5], *tally.stale_reads[:5]]:
+        print(f"  {stats.writes} writes, {stats.reads} reads, longest gap {stats.gap_s * 1000:.0f} ms")
+        print(f"  errors {len(stats.errors)}, stale reads {len(stats.stale_reads)}, lost {len(lost)}")
+        for line in [*stats.errors[:5], *stats.stale_reads[:5]]:
             print(f"  {line}")
-        passed = passed and not (tally.errors or tally.stale_reads or lost) and tally.gap_s < GAP_S_MAX
+        passed = passed and not (stats.errors or stats.stale_reads or lost) and stats.gap_s < GAP_S_MAX
     return passed
 
 

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 
 from starling.tools.admin.topology import Member, parse_nodes
 from tests.e2e.cluster import RunningCluster
-from tests.e2e.load import Load, Tally
+from tests.e2e.load import Load, LoadStats
 
 TOOLS = ("starling", "redis-cli")
 VICTIMS = ("tool", "source", "target")
@@ -78,7 +78,7 @@ class Outcome:
     """The result of one reshard. `stopped_at` is the number of slots moved when the victim was killed."""
 
     stopped_at: int = 0
-    tally: Tally = field(default_factory=Tally)
+    stats: LoadStats = field(default_factory=LoadStats)
     lost: dict[str, float] = field(default_factory=dict)
     missing: list[int] = field(default_factory=list)
     strays: int = 0
@@ -173,4 +173,4 @@ def _all_ok(cluster: RunningCluster) -> bool:
 
 def _outcome(cluster: RunningCluster, data: Data, load: Load, stopped_at: int) -> Outcome:
     cluster.wait_until_ok()
-    return Outcome(stopped_at, load.tally, load.lost(), data.missing(), strays(cluster))
+    return Outcome(stopped_at, load.stats, load.lost(), data.missing(), strays(cluster))

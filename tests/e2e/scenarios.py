@@ -17,14 +17,14 @@ from starling.tools.admin.client import AdminError, Client, ServerError, Unreach
 from starling.tools.admin.form import view
 from starling.tools.admin.topology import Member
 from tests.e2e.cluster import NODE_TIMEOUT_MS, RunningCluster
-from tests.e2e.load import Load, Tally
+from tests.e2e.load import Load, LoadStats
 
 STEP_DOWN_S_MAX = 5.0
 REPLICATION_LAG_S = 1.0
 """Replication is asynchronous, so a write acknowledged within this time before a kill may be lost."""
 
 
-def reshard_there_and_back(cluster: RunningCluster, slots: int) -> tuple[Tally, dict[str, float]]:
+def reshard_there_and_back(cluster: RunningCluster, slots: int) -> tuple[LoadStats, dict[str, float]]:
     """`starling reshard` moves slots and `redis-cli --cluster reshard` moves them back, under load."""
     source, target = cluster.primaries()[:2]
     with Load(cluster.redis) as load:
@@ -35,7 +35,7 @@ def reshard_there_and_back(cluster: RunningCluster, slots: int) -> tuple[Tally, 
         args = ["--cluster-from", target.id, "--cluster-to", source.id, "--cluster-slots", str(slots)]
         cluster.redis_cli("--cluster", "reshard", cluster.address, *args, "--cluster-yes")
         load.wait_for_writes(100)
-    return load.tally, load.lost()
+    return load.stats, load.lost()
 
 
 @dataclass
@@ -43,10 +43,10 @@ class Kill:
     """The timings of one `kill -9` of a primary."""
 
     port: int
-    heir_port: int
+    successor_port: int
     takeover_s: float
     """Seconds from the kill until the replica accepted a write."""
-    whole_s: float
+    healthy_s: float
     """Seconds from the kill until every running node reported cluster_state:ok."""
 
 
@@ -55,7 +55,7 @@ class Kills:
     """The results of a series of kills."""
 
     kills: list[Kill] = field(default_factory=list)
-    tally: Tally = field(default_factory=Tally)
+    stats: LoadStats = field(default_factory=LoadStats)
     lost_s: list[float] = field(default_factory=list)
     """For each lost write, the seconds between its acknowledgement and the next kill."""
 
@@ -70,7 +70,7 @@ def kill_primaries(cluster: RunningCluster, rounds: int, seed: int = 0) -> Kills
             load.wait_for_writes(100)
             killed_s.append(time.monotonic())
             found.kills.append(_kill_one(cluster, choice.choice(cluster.primaries())))
-    found.tally = load.tally
+    found.stats = load.stats
     found.lost_s = [
         min((k - at_s for k in killed_s if k >= at_s), default=-1.0) for at_s in load.lost().values()
     ]
@@ -79,23 +79,23 @@ def kill_primaries(cluster: RunningCluster, rounds: int, seed: int = 0) -> Kills
 
 def _kill_one(cluster: RunningCluster, primary: Member) -> Kill:
     successor = cluster.replica_of(primary)
-    port, heir_port = primary.address[1], successor.address[1]
-    key = key_of_slot(cluster.client(heir_port), primary.slots)
+    port, successor_port = primary.address[1], successor.address[1]
+    key = key_of_slot(cluster.client(successor_port), primary.slots)
     started_s = time.monotonic()
     cluster.kill(port)
-    cluster.until("the replica to serve", lambda: _accepts(cluster.client(heir_port), key))
+    cluster.until("the replica to serve", lambda: _accepts(cluster.client(successor_port), key))
     takeover_s = time.monotonic() - started_s
     cluster.until("cluster_state:ok", lambda: _all_say_ok(cluster))
-    whole_s = time.monotonic() - started_s
+    healthy_s = time.monotonic() - started_s
     cluster.restart(port)
     cluster.until(
         "the killed node to be a replica", lambda: view(cluster.client(port))[0].primary_id == successor.id
     )
     cluster.wait_until_ok()
-    return Kill(port, heir_port, takeover_s, whole_s)
+    return Kill(port, successor_port, takeover_s, healthy_s)
 
 
-def restart(cluster: RunningCluster, ports: Sequence[int]) -> tuple[Tally, dict[str, float]]:
+def restart(cluster: RunningCluster, ports: Sequence[int]) -> tuple[LoadStats, dict[str, float]]:
     """Restarts the nodes one at a time with SIGTERM under load, waiting for a healthy cluster after each."""
     with Load(cluster.redis) as load:
         for port in ports:
@@ -104,7 +104,7 @@ def restart(cluster: RunningCluster, ports: Sequence[int]) -> tuple[Tally, dict[
             cluster.restart(port)
             cluster.wait_until_ok()
         load.wait_for_writes(100)
-    return load.tally, load.lost()
+    return load.stats, load.lost()
 
 
 def _all_say_ok(cluster: RunningCluster) -> bool:
@@ -208,12 +208,12 @@ def pause_primary(cluster: RunningCluster, pause_s: float) -> Pause:
     """Pauses a primary with SIGSTOP for `pause_s`. Measures its replica's takeover and its own demotion."""
     primary = cluster.primaries()[0]
     successor = cluster.replica_of(primary)
-    port, heir_port = primary.address[1], successor.address[1]
-    key = key_of_slot(cluster.client(heir_port), primary.slots)
+    port, successor_port = primary.address[1], successor.address[1]
+    key = key_of_slot(cluster.client(successor_port), primary.slots)
     with OwnershipMonitor(cluster) as monitor:
         started_s = time.monotonic()
         cluster.signal(port, signal.SIGSTOP)
-        cluster.until("the replica to serve", lambda: _accepts(cluster.client(heir_port), key))
+        cluster.until("the replica to serve", lambda: _accepts(cluster.client(successor_port), key))
         takeover_s = time.monotonic() - started_s
         time.sleep(max(0.0, started_s + pause_s - time.monotonic()))
         resumed_s = time.monotonic()

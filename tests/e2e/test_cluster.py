@@ -16,7 +16,7 @@ from tests.conftest import NO_SERVER, REQUIRED
 from tests.e2e import scenarios
 from tests.e2e.broadcast import broadcast
 from tests.e2e.cluster import NODE_TIMEOUT_MS, REDIS_CLI, RunningCluster
-from tests.e2e.conftest import both_ways
+from tests.e2e.conftest import plain_and_tls
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
 needs_redis_cli = pytest.mark.skipif(REDIS_CLI is None and not REQUIRED, reason=NO_SERVER)
@@ -30,7 +30,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory, by_tls: bool) -> Iterator[
     running.stop()
 
 
-@both_ways
+@plain_and_tls
 @needs_redis_cli
 def test_redis_cli_follows_redirects(cluster: RunningCluster) -> None:
     lines = [f"SET cli:{number} value:{number}" for number in range(200)]
@@ -47,7 +47,7 @@ def test_redis_cli_follows_redirects(cluster: RunningCluster) -> None:
     assert replies == ["OK"] * 200 + [f"value:{number}" for number in range(200)]
 
 
-@both_ways
+@plain_and_tls
 @needs_redis_cli
 def test_redis_cli_check_passes(cluster: RunningCluster) -> None:
     text = cluster.redis_cli("--cluster", "check", cluster.address)
@@ -55,14 +55,14 @@ def test_redis_cli_check_passes(cluster: RunningCluster) -> None:
     assert "[OK] All 16384 slots covered." in text
 
 
-@both_ways
+@plain_and_tls
 def test_starling_check_passes(cluster: RunningCluster) -> None:
     text = cluster.starling("check", cluster.address)
     assert "[OK] All nodes agree about slots configuration." in text
     assert "[OK] All 16384 slots covered." in text
 
 
-@both_ways
+@plain_and_tls
 def test_redis_py_sees_every_shard(cluster: RunningCluster) -> None:
     client = cluster.redis()
     for number in range(300):
@@ -80,31 +80,31 @@ def _servers(cluster: RunningCluster) -> list[str]:
     return found
 
 
-@both_ways
+@plain_and_tls
 @needs_redis_cli
 def test_a_reshard_under_load_causes_no_errors(cluster: RunningCluster) -> None:
-    tally, lost = scenarios.reshard_there_and_back(cluster, slots=100)
-    assert tally.errors == []
-    assert tally.stale_reads == []
+    stats, lost = scenarios.reshard_there_and_back(cluster, slots=100)
+    assert stats.errors == []
+    assert stats.stale_reads == []
     assert lost == {}
-    assert tally.reads > 0
+    assert stats.reads > 0
     cluster.wait_until_ok()
 
 
-@both_ways
+@plain_and_tls
 def test_published_messages_reach_every_node_once_and_in_order(cluster: RunningCluster) -> None:
     result = broadcast(cluster, messages=600)
     assert result.messages == 600
     assert result.faults == []
 
 
-@both_ways
+@plain_and_tls
 def test_a_rolling_restart_causes_no_errors(cluster: RunningCluster) -> None:
     primary = cluster.primaries()[0]
     successor = cluster.replica_of(primary)
-    tally, lost = scenarios.restart(cluster, [primary.address[1], successor.address[1]])
-    assert tally.errors == []
-    assert tally.stale_reads == []
+    stats, lost = scenarios.restart(cluster, [primary.address[1], successor.address[1]])
+    assert stats.errors == []
+    assert stats.stale_reads == []
     assert lost == {}
     assert primary.id in {member.id for member in cluster.primaries()}
 

@@ -12,12 +12,12 @@ from typing import Any
 import pytest
 
 from tests.e2e.cluster import RunningCluster
-from tests.e2e.conftest import both_ways
+from tests.e2e.conftest import plain_and_tls
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
 
 
-@both_ways
+@plain_and_tls
 def test_events_report_a_failover_and_the_old_primarys_return(tmp_path: Path, by_tls: bool) -> None:
     cluster = RunningCluster(tmp_path / "cluster", tls=by_tls)
     output = tmp_path / "told"

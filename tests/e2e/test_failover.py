@@ -7,13 +7,13 @@ from pathlib import Path
 import pytest
 
 from tests.e2e.cluster import RunningCluster
-from tests.e2e.conftest import both_ways
+from tests.e2e.conftest import plain_and_tls
 from tests.e2e.failover import kill_primaries
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("failover")]
 
 
-@both_ways
+@plain_and_tls
 def test_with_write_acks_a_killed_primary_loses_no_write(tmp_path: Path, by_tls: bool) -> None:
     options = {"cluster-write-acks": "1", "cluster-write-acks-timeout-ms": "5000"}
     cluster = RunningCluster(tmp_path, 3, 1, tls=by_tls, **options)

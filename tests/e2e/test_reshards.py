@@ -45,5 +45,5 @@ def test_keys_that_expire_during_a_reshard_do_not_stop_it(
     cluster: RunningCluster, data: reshards.Data
 ) -> None:
     found = reshards.reshard(cluster, data, "redis-cli", SLOTS)
-    assert found.tally.errors == []
+    assert found.stats.errors == []
     assert found.kept_all

@@ -47,7 +47,7 @@ SLOW_TO_FAIL = {"cluster-node-timeout": "60000"}
 def test_the_replica_takes_over_with_all_keys(cluster):
     primary, replica = fill_first_shard(cluster)
     cluster.kill(primary)
-    shutil.rmtree(cluster.place(primary).folder / "appendonlydir", ignore_errors=True)
+    shutil.rmtree(cluster.node_dir(primary).folder / "appendonlydir", ignore_errors=True)
     cluster.restart(primary)
     cluster.until("the replica to take over", lambda: is_primary(cluster, replica))
     cluster.wait_until_ok()
@@ -60,7 +60,7 @@ def test_a_node_with_a_new_id_at_the_same_address_is_not_synced_from(cluster):
     primary, replica = fill_first_shard(cluster)
     cluster.kill(primary)
     for name in ("nodes.conf", "dump.rdb"):
-        (cluster.place(primary).folder / name).unlink()
+        (cluster.node_dir(primary).folder / name).unlink()
     cluster.restart(primary)
     cluster.until("the replica to take over", lambda: is_primary(cluster, replica))
     with cluster.redis_to(replica) as client:

@@ -45,7 +45,7 @@ def test_rotating_the_secret_causes_no_client_errors(cluster: RunningCluster) ->
         assert roles(cluster) == before
         failover(cluster.client(cluster.port + 3), "")
         load.wait_for_writes(200)
-    assert load.tally.errors == []
+    assert load.stats.errors == []
 
 
 @pytest.mark.parametrize("cluster", [OLD], indirect=True)

@@ -13,7 +13,7 @@ from redis.exceptions import RedisClusterException, RedisError
 from starling.tools.admin.form import cluster_info, view
 from starling.tools.up.processes import NODE_COMMAND
 from tests.e2e.cluster import RunningCluster
-from tests.e2e.load import Busy
+from tests.e2e.load import BackgroundClients
 from tests.support import releases
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
@@ -26,7 +26,7 @@ OPTIONS = {
 }
 
 
-class Appender(Busy):
+class Appender(BackgroundClients):
     """Appends unique numbers to lists. Unlike with SET, a later write cannot hide a lost one."""
 
     def __init__(self, cluster):
@@ -102,7 +102,7 @@ class MixedCluster(RunningCluster):
     def check_bus(self, port):
         info = self.info(port)
         assert info["cluster_stats_frames_malformed"] == "0"
-        assert "Bad frame" not in self.place(port).log.read_text()
+        assert "Bad frame" not in self.node_dir(port).log.read_text()
 
     def check_publish(self, *ports):
         """Asserts that Pub/Sub messages pass in both directions between two nodes."""
@@ -175,4 +175,4 @@ def test_a_rolling_upgrade_causes_no_error_and_loses_no_write(cluster):
     assert writer.lost() == []
     for port in cluster.ports:
         cluster.check_bus(port)
-        assert "as failing" not in cluster.place(port).log.read_text()
+        assert "as failing" not in cluster.node_dir(port).log.read_text()

@@ -13,7 +13,7 @@ from starling.tools.admin.client import Access, Client
 from starling.tools.admin.form import link_is_up, view
 from starling.tools.up.local import HOST
 from tests.e2e.cluster import RunningCluster
-from tests.e2e.conftest import both_ways
+from tests.e2e.conftest import plain_and_tls
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
 
@@ -45,7 +45,7 @@ def disable_default_user(cluster: RunningCluster) -> dict[int, Client]:
     return clients
 
 
-@both_ways
+@plain_and_tls
 def test_a_cluster_without_a_default_user(tmp_path: Path, by_tls: bool) -> None:
     cluster = RunningCluster(tmp_path, tls=by_tls)
     app = None

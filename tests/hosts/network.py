@@ -131,7 +131,7 @@ class Host:
         """The node's whole log."""
         return (self.folder / "log").read_text()
 
-    def says(self, *args: str) -> str:
+    def cli(self, *args: str) -> str:
         """Returns the output of `redis-cli -c` for a command, or "" if there is no reply."""
         done = subprocess.run(
             ["ip", "netns", "exec", self.space, "redis-cli", "-c", "-p", str(PORT), *args],
@@ -144,16 +144,16 @@ class Host:
 
     def info(self) -> dict[str, str]:
         """Returns the fields of CLUSTER INFO."""
-        return dict(line.split(":", 1) for line in self.says("CLUSTER", "INFO").splitlines() if ":" in line)
+        return dict(line.split(":", 1) for line in self.cli("CLUSTER", "INFO").splitlines() if ":" in line)
 
     def members(self) -> dict[str, str]:
         """Returns the flags of each member that the node knows, keyed by address."""
-        lines = [line.split() for line in self.says("CLUSTER", "NODES").splitlines()]
+        lines = [line.split() for line in self.cli("CLUSTER", "NODES").splitlines()]
         return {fields[1].partition("@")[0]: fields[2].replace("myself,", "") for fields in lines}
 
     def own_address(self) -> str:
         """Returns the node's own address as shown in its CLUSTER NODES."""
-        (line,) = (line for line in self.says("CLUSTER", "NODES").splitlines() if "myself" in line)
+        (line,) = (line for line in self.cli("CLUSTER", "NODES").splitlines() if "myself" in line)
         return line.split()[1].rpartition(":")[0]
 
 
@@ -217,7 +217,7 @@ class Network:
         """Starts a node on each of these hosts, and waits until all answer."""
         for host in hosts:
             host.start()
-        self.until("the nodes to answer", lambda: all(host.says("PING") == "PONG" for host in hosts))
+        self.until("the nodes to answer", lambda: all(host.cli("PING") == "PONG" for host in hosts))
 
     def create(self, *addresses: str, replicas: int = 0) -> None:
         """Makes a cluster as a user does it, from the first host; of the nodes on all hosts by default."""

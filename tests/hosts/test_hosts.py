@@ -30,12 +30,12 @@ def test_the_readme_leads_from_host_to_host(network: Network) -> None:
     for address in re.findall(r"([0-9.]+):7000", create):
         network.host(address, f"{address}/24").spawn(*STARLING, *start.split())
     first = network.hosts[0]
-    network.until("the nodes to answer", lambda: all(host.says("PING") == "PONG" for host in network.hosts))
+    network.until("the nodes to answer", lambda: all(host.cli("PING") == "PONG" for host in network.hosts))
     first.run(*STARLING, *create.split(), "--yes")
     network.settle()
     for number in range(10):
-        assert first.says("SET", f"key{number}", "value") == "OK"
-    assert all(network.hosts[2].says("GET", f"key{number}") == "value" for number in range(10))
+        assert first.cli("SET", f"key{number}", "value") == "OK"
+    assert all(network.hosts[2].cli("GET", f"key{number}") == "value" for number in range(10))
 
 
 def test_a_node_that_comes_back_elsewhere_is_found_there(network: Network) -> None:
@@ -80,13 +80,13 @@ def test_ports_that_are_published_by_a_router(network: Network) -> None:
     )
     network.start(network.hosts)
     for host, port in zip(behind, (7100, PORT), strict=True):
-        assert outside.says("CLUSTER", "MEET", host.address, str(port), str(port + 10000)) == "OK"
+        assert outside.cli("CLUSTER", "MEET", host.address, str(port), str(port + 10000)) == "OK"
     for first, host in zip((0, 6000, 12000), network.hosts, strict=True):
-        assert host.says("CLUSTER", "ADDSLOTSRANGE", str(first), str(min(first + 5999, 16383))) == "OK"
+        assert host.cli("CLUSTER", "ADDSLOTSRANGE", str(first), str(min(first + 5999, 16383))) == "OK"
     network.settle()
     for host in network.hosts:
-        assert host.says("SET", f"{host.name}-key", "value") == "OK"
-        assert host.says("GET", "outside-key") == "value"
+        assert host.cli("SET", f"{host.name}-key", "value") == "OK"
+        assert host.cli("GET", "outside-key") == "value"
 
 
 @pytest.mark.parametrize("secret", ["", "0123456789abcdef"])
@@ -127,8 +127,8 @@ def test_hosts_with_several_addresses(network: Network) -> None:
     for host in network.hosts:
         host.run("ip", "link", "set", "eth0", "down")
         host.address = host.address.replace("10.77", "10.78")
-    network.hosts[0].says("CLUSTER", "MEET", "10.78.0.2", str(PORT))
-    network.hosts[0].says("CLUSTER", "MEET", "10.78.0.3", str(PORT))
+    network.hosts[0].cli("CLUSTER", "MEET", "10.78.0.2", str(PORT))
+    network.hosts[0].cli("CLUSTER", "MEET", "10.78.0.3", str(PORT))
     network.settle()
 
 
@@ -137,16 +137,16 @@ def test_a_cluster_of_one_host_is_joined_from_another(network: Network) -> None:
     first, second = network.host("first", "10.77.0.1/24"), network.host("second", "10.77.0.2/24")
     network.start(network.hosts)
     first.start(port="7001", cluster_config_file="nodes-7001.conf")
-    network.until("the other node", lambda: first.says("-p", "7001", "PING") == "PONG")
-    assert first.says("CLUSTER", "ADDSLOTSRANGE", "0", "8191") == "OK"
-    assert first.says("-p", "7001", "CLUSTER", "ADDSLOTSRANGE", "8192", "16383") == "OK"
-    assert first.says("CLUSTER", "MEET", "127.0.0.1", "7001") == "OK"
+    network.until("the other node", lambda: first.cli("-p", "7001", "PING") == "PONG")
+    assert first.cli("CLUSTER", "ADDSLOTSRANGE", "0", "8191") == "OK"
+    assert first.cli("-p", "7001", "CLUSTER", "ADDSLOTSRANGE", "8192", "16383") == "OK"
+    assert first.cli("CLUSTER", "MEET", "127.0.0.1", "7001") == "OK"
     network.until("the two to be a cluster", lambda: first.info()["cluster_state"] == "ok")
     assert set(first.members()) == {"127.0.0.1:7000", "127.0.0.1:7001"}
-    assert second.says("CLUSTER", "MEET", first.address, str(PORT)) == "OK"
+    assert second.cli("CLUSTER", "MEET", first.address, str(PORT)) == "OK"
     network.settle()
     assert set(second.members()) == {"10.77.0.1:7000", "10.77.0.1:7001", "10.77.0.2:7000"}
-    assert second.says("SET", "key", "value") == "OK"
+    assert second.cli("SET", "key", "value") == "OK"
 
 
 def test_ipv6(network: Network) -> None:
@@ -155,7 +155,7 @@ def test_ipv6(network: Network) -> None:
     network.start(network.hosts)
     network.create()
     one, two, _ = network.hosts
-    assert one.says("SET", "key", "value") == "OK"
+    assert one.cli("SET", "key", "value") == "OK"
     two.kill()
     two.move("fd77::12/64")
     network.start([two])
