@@ -107,7 +107,7 @@ PYTHON = [
     "starling.cluster.node.clients.memory",
     "starling.cluster.node.clients.traffic",
     "starling.cluster.node.os.tls_link",
-    "starling.cluster.node.os.turns",
+    "starling.cluster.node.os.poller",
     "starling.cluster.node.replication.transfers",
 ]
 """Modules that Cython compiles from their .py file, using the .pxd file beside it if there is one."""
@@ -131,7 +131,7 @@ CYTHON = [
     "starling.cluster.engine.invoke",
     "starling.cluster.scripting.bridge",
     "starling.cluster.node.os.datagrams",
-    "starling.cluster.node.os.tally",
+    "starling.cluster.node.os.allocation_counter",
     "starling.cluster.node.os.transmit",
 ]
 """Low-level modules written in Cython. The pure-Python build uses the .py file of the same name instead."""

@@ -53,7 +53,7 @@ class Cron:
         if node.is_loaded:
             yield from self._data_steps()
         if node.options.watchdog_period:
-            yield "watchdog", lambda: node.world.watch_loop(node.options.watchdog_period)
+            yield "watchdog", lambda: node.world.arm_watchdog(node.options.watchdog_period)
         self._ticks += 1
         if self._ticks % _TICKS_A_SECOND == 0:
             yield "clients", node.clients.tick
@@ -72,7 +72,7 @@ class Cron:
         if not node.server.loading and not node.server.scripting.is_suspended:
             # If both are scheduled, the AOF rewrite goes first, as in Redis.
             yield "AOF rewrite", node.aof_rewriter.tick
-            yield "RDB save", node.disk.tick
+            yield "RDB save", node.rdb.tick
         yield "AOF fsync", node.aof.tick
         if node.errors.count != self._errors_seen:
             # If a flush failed, no other is scheduled: that only happens when the buffer was empty.

@@ -43,7 +43,7 @@ _NODE_LAYER = "starling.cluster.node."
 _INTERRUPTIBLE_IN_NODE_LAYER = (
     "starling.cluster.node.persistence.",
     "starling.cluster.node.os.files",
-    "starling.cluster.node.replication.following",
+    "starling.cluster.node.replication.primary_connection",
 )
 """The node layer shares sockets, timers and the log with the bus, so its own code is not interrupted. These
 are exempt: compiled code has no frames, so a slow save, load or replicated command appears to run in them."""

@@ -12,8 +12,8 @@ from glob import glob, has_magic
 from pathlib import Path
 
 from starling.cluster.node import config_file
-from starling.cluster.node.changes import DESCRIPTORS_RESERVED
 from starling.cluster.node.clients.ports import StartError
+from starling.cluster.node.config_changes import DESCRIPTORS_RESERVED
 from starling.cluster.node.config_file import ConfigError, UnreadableConfigError
 from starling.cluster.node.keepalive import KeepAlive
 from starling.cluster.node.library_files import load_libraries

@@ -16,11 +16,12 @@ from starling.cluster.core.settings import Settings
 from starling.cluster.engine.engine import Engine
 from starling.cluster.engine.write_acks import WriteAcks
 from starling.cluster.node import config_file
+from starling.cluster.node.acl_file import load_users, read_text
 from starling.cluster.node.background import Background
 from starling.cluster.node.bus.bus import Bus
-from starling.cluster.node.changes import Changes
 from starling.cluster.node.clients.connections import Clients
 from starling.cluster.node.clients.ports import ClientPorts, StartError, Way
+from starling.cluster.node.config_changes import Changes
 from starling.cluster.node.cron import Cron
 from starling.cluster.node.driver import CoreDriver, update_settings
 from starling.cluster.node.errors import ErrorLog
@@ -33,14 +34,13 @@ from starling.cluster.node.persistence.aof_folder import AofFolder
 from starling.cluster.node.persistence.aof_rewrite import Rewriter
 from starling.cluster.node.persistence.data_set import DataSet
 from starling.cluster.node.persistence.loading import LoadError, Loading
-from starling.cluster.node.persistence.rdb import Disk
+from starling.cluster.node.persistence.rdb import RdbPersistence
 from starling.cluster.node.replication.admission import describe_data
 from starling.cluster.node.replication.failover import Failover
 from starling.cluster.node.replication.replicas import ReplicaLinks
 from starling.cluster.node.replication.transfers import Transfers
 from starling.cluster.node.shutdown import Shutdown
 from starling.cluster.node.stray_keys import StrayKeys
-from starling.cluster.node.users_file import load_users, read_text
 from starling.cluster.node.world import Endpoint, World
 from starling.cluster.replication.replication import Replication
 from starling.cluster.server.host import BusLink, Migration, Usage
@@ -100,13 +100,13 @@ class Node:
         self.engine = Engine(self.server)
         self.write_acks = WriteAcks(self.server)
         self.open_slots = OpenSlots(world, self.server, self.core, self.write_acks) if self.core else None
-        self.disk = Disk(world, self.log, self.server, self._rdb_aux)
+        self.rdb = RdbPersistence(world, self.log, self.server, self._rdb_aux)
         folder = AofFolder(world.files, self.log, options)
         self.loading = Loading(world, self.log, self.server)
         self.on_restart: Callable[[int], None] = lambda _delay_ms: None
         """Called to start the process anew after so many milliseconds."""
         self.aof = AppendOnly(world, self.log, self.server, folder)
-        self.aof_rewriter = Rewriter(world, self.log, self.server, self.aof, self.disk)
+        self.aof_rewriter = Rewriter(world, self.log, self.server, self.aof, self.rdb)
         self._data_set = DataSet(self, folder)
         self.clients = Clients(self)
         self.bus: Bus | None = None
@@ -212,7 +212,7 @@ class Node:
                 self.core.order(self.world.now_ms(), MarksLoaded())
             self.core.order(self.world.now_ms(), KeysLoaded(self.server.databases[0].filled_slots()))
             self.core.order(self.world.now_ms(), DataLoaded(describe_data(self.server)))
-            self._loaded_changes = self.server.dirty, self.disk.last_save_ms
+            self._loaded_changes = self.server.dirty, self.rdb.last_save_ms
             self.driver.tick()
             self.serving_changed()
             self.write_acks.tick(self.world.now_ms())
@@ -269,7 +269,7 @@ class Node:
 
     def is_unchanged_since_start(self) -> bool:
         """Whether the data is still what was loaded from disk. A save resets `dirty`, so it counts too."""
-        return self._loaded_changes == (self.server.dirty, self.disk.last_save_ms)
+        return self._loaded_changes == (self.server.dirty, self.rdb.last_save_ms)
 
     def is_protected(self) -> bool:
         """Whether only this machine may connect: nobody has said otherwise, and there is no password."""
@@ -366,7 +366,7 @@ class Node:
         return self.world.usage()
 
     def reset_statistics(self) -> None:
-        self.world.forget_forks()
+        self.world.reset_fork_stats()
         self.clients.reset_statistics()
         self.aof.delayed_syncs = self.errors.count = 0
 
@@ -402,16 +402,16 @@ class Node:
         return self._stopped
 
     def save(self) -> str | None:
-        return self.disk.save()
+        return self.rdb.save()
 
     def save_in_background(self, *, may_wait: bool) -> str:
-        return self.disk.ask(may_wait=may_wait, is_nested=self.engine.is_nested())
+        return self.rdb.request_bgsave(may_wait=may_wait, is_nested=self.engine.is_nested())
 
     def all_flushed(self, *, by_stream: bool) -> None:
-        self.disk.flushed(saves_now=not by_stream)
+        self.rdb.flushed(saves_now=not by_stream)
 
     def rewrite_append_only_file(self) -> str:
-        return self.aof_rewriter.ask(is_nested=self.engine.is_nested())
+        return self.aof_rewriter.request_rewrite(is_nested=self.engine.is_nested())
 
     def load_append_only_file(self) -> str | None:
         return self._data_set.load_append_only_file()
@@ -502,7 +502,7 @@ class Node:
 
     def info_fields(self, section: str) -> dict[str, str | int]:
         if section == "persistence":
-            files = self.disk.info_fields() | self.aof_rewriter.info_fields()
+            files = self.rdb.info_fields() | self.aof_rewriter.info_fields()
             return files | self.loading.info_fields()
         if section == "clients":
             return self.clients.traffic.buffer_fields()

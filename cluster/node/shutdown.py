@@ -12,7 +12,7 @@ from starling.cluster.engine.write_acks import WriteAcks
 from starling.cluster.node.errors import error_text
 from starling.cluster.node.persistence.aof import AppendOnly
 from starling.cluster.node.persistence.aof_rewrite import Rewriter
-from starling.cluster.node.persistence.rdb import Disk
+from starling.cluster.node.persistence.rdb import RdbPersistence
 from starling.cluster.node.replication.handover import Handover, HandoverHost
 from starling.cluster.node.world import Timer
 from starling.cluster.server.server import Server
@@ -31,7 +31,7 @@ class ShutdownHost(HandoverHost, Protocol):
     server: Server
     engine: Engine
     write_acks: WriteAcks
-    disk: Disk
+    rdb: RdbPersistence
     aof: AppendOnly
     aof_rewriter: Rewriter
 
@@ -147,7 +147,7 @@ class Shutdown:
         node = self._node
         try:
             self._tell_lag()
-            node.disk.stop()
+            node.rdb.stop()
             failure = node.aof_rewriter.stop(force=self._force) or self._save_data()
         except Exception as error:
             # Writes are paused by now: the node must either exit or resume.
@@ -180,7 +180,7 @@ class Shutdown:
         if not wants_save or node.server.loading:
             return None
         node.log("notice", "Saving the final RDB snapshot before exiting.")
-        failure = node.disk.write()
+        failure = node.rdb.write()
         if failure is None:
             return None
         if self._force:

@@ -19,7 +19,7 @@ STOPPED: Final = f"{BY_SIGNAL}10"
 """The reason of a child's end that was asked for, and no failure; 10 is SIGUSR1, with which Redis does it."""
 
 
-Guests = Literal["clients", "members"]
+TlsPeerKind = Literal["clients", "members"]
 """Who comes by TLS. `tls-auth-clients` says whether clients show a certificate; members of the cluster always
 do."""
 
@@ -77,7 +77,7 @@ class Endpoint(Protocol):
 
 
 @runtime_checkable
-class Lingering(Endpoint, Protocol):
+class HalfCloseEndpoint(Endpoint, Protocol):
     """An endpoint that may have something left to send when its peer has closed its half: it closes the link
     itself. The link of any other is closed then."""
 
@@ -191,12 +191,12 @@ class Files(Protocol):
         """
 
 
-class ChildAccount(Protocol):
+class ProgressCounter(Protocol):
     """What a forked child counts in its copy of memory, and tells its parent of."""
 
     keys_done: int
 
-    def told(self, keys_done: int, cow_bytes: int) -> None:
+    def record_report(self, keys_done: int, cow_bytes: int) -> None:
         """`cow_bytes` is memory that the child does not share with its parent any more."""
 
 
@@ -256,7 +256,7 @@ class World(Protocol):
         accept: Callable[[], Endpoint],
         *,
         backlog: int = 511,
-        tls: Guests | None = None,
+        tls: TlsPeerKind | None = None,
         kind: PortKind = "bus",
     ) -> Listener:
         """`host` "*" is every IPv4 address, "::*" every IPv6 one. Raises OSError (port in use)."""
@@ -300,7 +300,7 @@ class World(Protocol):
         produce: Callable[[], Iterable[bytes]],
         chunk: Callable[[bytes], None],
         done: Callable[[str], None],
-        account: ChildAccount | None = None,
+        account: ProgressCounter | None = None,
     ) -> Child:
         """Runs `produce` on a copy of this moment's memory (a forked child); hands over its chunks.
 
@@ -313,7 +313,7 @@ class World(Protocol):
         name: str,
         produce: Callable[[], Iterable[bytes]],
         done: Callable[[str], None],
-        account: ChildAccount | None = None,
+        account: ProgressCounter | None = None,
     ) -> Child:
         """The same into a file, written as `Files.write_atomically` does."""
 
@@ -326,14 +326,14 @@ class World(Protocol):
 
     def usage(self) -> Usage: ...
 
-    def set_oom_score(self, own: int, childs: int, *, is_relative: bool) -> None:
+    def set_oom_score(self, own: int, children: int, *, is_relative: bool) -> None:
         """How soon the system ends this process, and children yet to come, when memory runs out;
         `is_relative` to how it was before. Raises OSError."""
 
     def restore_oom_score(self) -> None:
         """As it was before. Raises OSError."""
 
-    def forget_forks(self) -> None:
+    def reset_fork_stats(self) -> None:
         """Has usage() count them from 0 again."""
 
     def allocated(self, *, force: bool = False) -> Allocated:
@@ -343,7 +343,7 @@ class World(Protocol):
     def release_memory(self) -> None:
         """Gives freed memory back to the system."""
 
-    def watch_loop(self, period_ms: int) -> None:
+    def arm_watchdog(self, period_ms: int) -> None:
         """Has it logged where the process is, should this not be called again within so long. 0: not any
         more."""
 

@@ -11,7 +11,7 @@ import pytest
 
 from starling.tools.up.local import HOST
 from starling.tools.up.ports import free_port
-from tests.cluster.node.monitoring.asking import Key, key, values
+from tests.cluster.node.monitoring.http_client import Key, key, values
 from tests.e2e.cluster import RunningCluster
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
@@ -89,7 +89,7 @@ def test_misbehaving_http_clients_do_not_affect_redis_clients(cluster: RunningCl
     with socket.create_connection((HOST, port)) as endless, pytest.raises(OSError):
         while True:
             endless.sendall(b"x" * 65536)
-    assert get(port, "/live") == (200, "This node lives\n")
+    assert get(port, "/live") == (200, "This node is alive\n")
     assert scrape(port)[key("redis_connected_clients")] < 20
     assert client.call("PING") in (b"PONG", "PONG")
     for each in stalled:

@@ -12,7 +12,7 @@ import pytest
 
 from starling.protocol.resp.pieces import encode_command
 from starling.tools.admin.waiting import wait_until
-from tests.cluster.node.single import Single
+from tests.cluster.node.single import SingleNode
 from tests.conftest import NO_SERVER, REQUIRED
 from tests.support.data_sets import Command, data_set
 from tests.support.oracle import SERVER, Oracle, to_argv
@@ -42,7 +42,7 @@ def commands(rng: random.Random) -> list[Command]:
 
 def ours(rng: random.Random, preamble: str) -> tuple[bytes, dict[str, bytes]]:
     """The digest of our data, and our folder."""
-    single = Single(
+    single = SingleNode(
         appendonly="yes", aof_use_rdb_preamble=preamble, aof_timestamp_enabled=rng.choice(["yes", "no"])
     )
     raw = single.connect()
@@ -53,7 +53,7 @@ def ours(rng: random.Random, preamble: str) -> tuple[bytes, dict[str, bytes]]:
     }
 
 
-def digest(single: Single) -> bytes:
+def digest(single: SingleNode) -> bytes:
     """What DEBUG DIGEST says of our data."""
     single.node.options.enable_debug_command = "yes"
     return single.connect().send(b"DEBUG DIGEST\r\n")
@@ -95,7 +95,7 @@ def test_we_load_redis_servers_folder(seed: int, preamble: str, tmp_path: Path) 
         expected = server.raw("DEBUG", "DIGEST")
     finally:
         server.stop()
-    single = Single()
+    single = SingleNode()
     single.world.kill()
     for path in (tmp_path / FOLDER).iterdir():
         single.disk.contents[f"{FOLDER}/{path.name}"] = path.read_bytes()
@@ -116,7 +116,7 @@ def _rewriting(server: Oracle) -> str:
 @pytest.mark.parametrize("preamble", ["yes", "no"])
 def test_libraries_of_functions_go_through_our_rewrite(preamble: str, tmp_path: Path) -> None:
     code = b"#!lua name=mine\nredis.register_function('one', function() return 1 end)"
-    single = Single(appendonly="yes", aof_use_rdb_preamble=preamble)
+    single = SingleNode(appendonly="yes", aof_use_rdb_preamble=preamble)
     raw = single.connect()
     raw.send(b"SET a 1\r\n", wait_ms=300)
     single.world.kill()
@@ -160,7 +160,7 @@ def test_while_a_file_is_loaded_no_key_goes_for_its_age(tmp_path: Path) -> None:
     (tmp_path / FOLDER).mkdir()
     for name, data in contents.items():
         (tmp_path / name).write_bytes(data)
-    single = Single()
+    single = SingleNode()
     single.world.kill()
     single.disk.contents.update(contents)
     single.start(appendonly="yes")

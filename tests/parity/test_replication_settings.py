@@ -154,7 +154,7 @@ def test_a_redis_server_gets_no_copy_that_it_could_not_read(tmp_path: Path) -> N
         ours.do("HEXPIRE", "hash", 1000, "FIELDS", 1, "field")
         theirs.ok("SET", "kept", 1)
         theirs.ok("REPLICAOF", "127.0.0.1", ours.port)
-        ours.wait_for_log("gets no copy: it has not said that it can read hashes whose fields expire")
+        ours.wait_for_log("cannot be synced: it has not announced support for hash field expiry")
         theirs.wait_for_log("Master is currently unable to PSYNC but should be in the future")
         assert theirs.do("EXISTS", "kept") == b":1\r\n"
         assert ours.info("stats", "total_forks") == "0"

@@ -13,7 +13,7 @@ from random import Random
 
 import starling
 from starling.protocol.resp.pieces import encode_command
-from tests.cluster.node.single import Raw, Single
+from tests.cluster.node.single import RawClient, SingleNode
 from tests.parity.drive import LATER, SOON, Family
 from tests.parity.test_families import families
 
@@ -49,7 +49,7 @@ def bytes_of(rng: Random, family: Family) -> bytes:
     return bytes(made)
 
 
-def send(rng: Random, raw: Raw, data: bytes) -> bytes:
+def send(rng: Random, raw: RawClient, data: bytes) -> bytes:
     """In pieces of any size; what has come back."""
     came, at = b"", 0
     while at < len(data) and not raw.is_closed:
@@ -62,7 +62,7 @@ def send(rng: Random, raw: Raw, data: bytes) -> bytes:
 def main(seed: int, runs: int) -> None:
     """Prints a line for each run, and what is left in the end."""
     print(starling.IS_COMPILED, file=sys.stderr)
-    rng, single = Random(seed), Single(appendonly="yes", appendfsync="no")
+    rng, single = Random(seed), SingleNode(appendonly="yes", appendfsync="no")
     driven = [family for _, family in sorted(families().items()) if isinstance(family, Family)]
     for run in range(runs):
         raw = single.connect()

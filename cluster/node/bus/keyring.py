@@ -10,7 +10,7 @@ from collections.abc import Callable
 from hmac import compare_digest
 from typing import Final, NamedTuple
 
-from starling.cluster.node.bus.sealing import (
+from starling.cluster.node.bus.crypto import (
     DatagramKeys,
     RecordOpener,
     RecordSealer,

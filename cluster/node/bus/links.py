@@ -25,8 +25,8 @@ from starling.protocol.gossip.envelope import (
 from starling.protocol.gossip.messages import Message
 
 if TYPE_CHECKING:  # a node without a secret does without cryptography's import, which takes 20 ms
+    from starling.cluster.node.bus.crypto import RecordSealer
     from starling.cluster.node.bus.keyring import Acceptance, KeyRing
-    from starling.cluster.node.bus.sealing import RecordSealer
 
 _TLS_HANDSHAKE = b"\x16\x03"
 """How whoever speaks TLS begins: RFC 8446, 5.1."""

@@ -117,7 +117,7 @@ class HttpConnection:
         elif method not in ("GET", "HEAD"):
             self._refuse(HTTPStatus.METHOD_NOT_ALLOWED, headers={"Allow": "GET, HEAD"})
         elif path == "/live":
-            self._answer(HTTPStatus.OK, b"This node lives\n")
+            self._answer(HTTPStatus.OK, b"This node is alive\n")
         elif path == "/ready":
             reason = why_not_ready(host.server)
             if reason:

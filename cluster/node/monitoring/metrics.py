@@ -30,128 +30,146 @@ SAMPLES_AT_ONCE = 50
 BUCKETS_USEC = (1, 2, 5, 10, 20, 50, 100, 200, 500, 1000, 2000, 5000, 10_000, 100_000, 1_000_000)
 
 _FIELDS: Final = {
-    "server": {"uptime_in_seconds": ("redis_uptime_in_seconds", "Time since the start")},
+    "server": {"uptime_in_seconds": ("redis_uptime_in_seconds", "Seconds since the node started")},
     "clients": {
-        "connected_clients": ("redis_connected_clients", "Clients, without replicas"),
-        "blocked_clients": ("redis_blocked_clients", "Clients whose request waits for something"),
-        "tracking_clients": ("redis_tracking_clients", "Clients that are told when what they cache changes"),
-        "maxclients": ("redis_max_clients", "How many clients there may be"),
+        "connected_clients": ("redis_connected_clients", "Connected clients, excluding replicas"),
+        "blocked_clients": ("redis_blocked_clients", "Clients blocked on a command"),
+        "tracking_clients": ("redis_tracking_clients", "Clients with CLIENT TRACKING on"),
+        "maxclients": ("redis_max_clients", "The maxclients setting"),
     },
     "memory": {
-        "used_memory": ("redis_memory_used_bytes", "Memory that the data and what goes with them take"),
+        "used_memory": ("redis_memory_used_bytes", "Memory used by the data and its overhead"),
         "used_memory_rss": ("redis_memory_used_rss_bytes", "Resident memory of the process"),
-        "used_memory_peak": ("redis_memory_used_peak_bytes", "The most memory that was seen in use"),
-        "used_memory_dataset": ("redis_memory_used_dataset_bytes", "Memory that the data alone take"),
-        "maxmemory": ("redis_memory_max_bytes", "How much memory may be used; 0 for no limit"),
+        "used_memory_peak": ("redis_memory_used_peak_bytes", "Peak of used memory"),
+        "used_memory_dataset": ("redis_memory_used_dataset_bytes", "Memory used by the data alone"),
+        "maxmemory": ("redis_memory_max_bytes", "The maxmemory setting; 0 for no limit"),
         "mem_fragmentation_ratio": (
             "redis_mem_fragmentation_ratio",
             "Resident memory divided by used memory",
         ),
     },
     "persistence": {
-        "loading": ("redis_loading_dump_file", "1 while data are loaded"),
+        "loading": ("redis_loading_dump_file", "1 while the node loads its data"),
         "rdb_changes_since_last_save": (
             "redis_rdb_changes_since_last_save",
-            "Changes since the last RDB file",
+            "Changes since the last RDB save",
         ),
-        "rdb_bgsave_in_progress": ("redis_rdb_bgsave_in_progress", "1 while an RDB file is written"),
-        "rdb_last_save_time": ("redis_rdb_last_save_timestamp_seconds", "Unix time of the last RDB file"),
-        "rdb_last_bgsave_status": ("redis_rdb_last_bgsave_status", "0 if the last RDB file was not written"),
-        "aof_enabled": ("redis_aof_enabled", "1 with an append only file"),
-        "aof_rewrite_in_progress": ("redis_aof_rewrite_in_progress", "1 while that file is rewritten"),
-        "aof_last_bgrewrite_status": ("redis_aof_last_bgrewrite_status", "0 if its last rewrite failed"),
-        "aof_last_write_status": ("redis_aof_last_write_status", "0 if the last write to it failed"),
-        "aof_current_size": ("redis_aof_current_size_bytes", "Size of the append only file"),
+        "rdb_bgsave_in_progress": ("redis_rdb_bgsave_in_progress", "1 while a background save runs"),
+        "rdb_last_save_time": ("redis_rdb_last_save_timestamp_seconds", "Unix time of the last RDB save"),
+        "rdb_last_bgsave_status": ("redis_rdb_last_bgsave_status", "0 if the last background save failed"),
+        "aof_enabled": ("redis_aof_enabled", "1 if the AOF is enabled"),
+        "aof_rewrite_in_progress": ("redis_aof_rewrite_in_progress", "1 while an AOF rewrite runs"),
+        "aof_last_bgrewrite_status": ("redis_aof_last_bgrewrite_status", "0 if the last AOF rewrite failed"),
+        "aof_last_write_status": ("redis_aof_last_write_status", "0 if the last AOF write failed"),
+        "aof_current_size": ("redis_aof_current_size_bytes", "Size of the AOF"),
     },
     "stats": {
-        "total_connections_received": ("redis_connections_received_total", "Clients that have connected"),
-        "rejected_connections": ("redis_rejected_connections_total", "Clients that were turned away"),
-        "total_commands_processed": ("redis_commands_processed_total", "Commands carried out"),
-        "total_net_input_bytes": ("redis_net_input_bytes_total", "Bytes that clients have sent"),
-        "total_net_output_bytes": ("redis_net_output_bytes_total", "Bytes that clients were sent"),
-        "keyspace_hits": ("redis_keyspace_hits_total", "Lookups of keys that were there"),
-        "keyspace_misses": ("redis_keyspace_misses_total", "Lookups of keys that were not there"),
-        "expired_keys": ("redis_expired_keys_total", "Keys removed because their time was over"),
-        "evicted_keys": ("redis_evicted_keys_total", "Keys removed to stay below maxmemory"),
-        "pubsub_channels": ("redis_pubsub_channels", "Channels that someone listens to"),
-        "pubsub_patterns": ("redis_pubsub_patterns", "Patterns of channels that someone listens to"),
-        "latest_fork_usec": ("redis_latest_fork_seconds", "How long the last fork held up all others"),
-        "sync_full": ("redis_replica_resyncs_full", "Full copies that replicas were given"),
-        "sync_partial_ok": ("redis_replica_partial_resync_accepted", "Replicas that resumed the stream"),
-        "sync_partial_err": ("redis_replica_partial_resync_denied", "Replicas that could not resume it"),
+        "total_connections_received": ("redis_connections_received_total", "Client connections accepted"),
+        "rejected_connections": ("redis_rejected_connections_total", "Connections rejected"),
+        "total_commands_processed": ("redis_commands_processed_total", "Commands processed"),
+        "total_net_input_bytes": ("redis_net_input_bytes_total", "Bytes received from clients"),
+        "total_net_output_bytes": ("redis_net_output_bytes_total", "Bytes sent to clients"),
+        "keyspace_hits": ("redis_keyspace_hits_total", "Key lookups that found the key"),
+        "keyspace_misses": ("redis_keyspace_misses_total", "Key lookups that did not find the key"),
+        "expired_keys": ("redis_expired_keys_total", "Keys deleted because they expired"),
+        "evicted_keys": ("redis_evicted_keys_total", "Keys evicted to stay below maxmemory"),
+        "pubsub_channels": ("redis_pubsub_channels", "Channels with subscribers"),
+        "pubsub_patterns": ("redis_pubsub_patterns", "Channel patterns with subscribers"),
+        "latest_fork_usec": ("redis_latest_fork_seconds", "Duration of the last fork"),
+        "sync_full": ("redis_replica_resyncs_full", "Full syncs served to replicas"),
+        "sync_partial_ok": ("redis_replica_partial_resync_accepted", "Partial resyncs accepted"),
+        "sync_partial_err": ("redis_replica_partial_resync_denied", "Partial resyncs denied"),
         "background_errors": (
             "starling_background_errors_total",
             "Exceptions caught in timers, cron steps, background jobs and socket callbacks",
         ),
     },
     "cpu": {
-        "used_cpu_sys": ("redis_cpu_sys_seconds_total", "CPU time in the kernel"),
-        "used_cpu_user": ("redis_cpu_user_seconds_total", "CPU time outside the kernel"),
-        "used_cpu_sys_children": ("redis_cpu_sys_children_seconds_total", "Forked children's in the kernel"),
-        "used_cpu_user_children": ("redis_cpu_user_children_seconds_total", "Forked children's outside it"),
+        "used_cpu_sys": ("redis_cpu_sys_seconds_total", "System CPU time"),
+        "used_cpu_user": ("redis_cpu_user_seconds_total", "User CPU time"),
+        "used_cpu_sys_children": ("redis_cpu_sys_children_seconds_total", "System CPU time of children"),
+        "used_cpu_user_children": ("redis_cpu_user_children_seconds_total", "User CPU time of children"),
     },
     "replication": {
-        "connected_slaves": ("redis_connected_slaves", "Replicas that are connected"),
-        "master_repl_offset": ("redis_master_repl_offset", "Bytes of the replication stream so far"),
-        "repl_backlog_size": ("redis_replication_backlog_bytes", "How much of the stream is kept"),
+        "connected_slaves": ("redis_connected_slaves", "Connected replicas"),
+        "master_repl_offset": ("redis_master_repl_offset", "Current replication offset"),
+        "repl_backlog_size": ("redis_replication_backlog_bytes", "Size of the replication backlog"),
         "master_link_status": ("redis_master_link_up", "1 if this replica is connected to its primary"),
         "master_last_io_seconds_ago": (
             "redis_master_last_io_seconds_ago",
-            "Time since its primary was last heard",
+            "Seconds since this replica last received data from its primary",
         ),
-        "master_sync_in_progress": ("redis_master_sync_in_progress", "1 while this replica gets a full copy"),
-        "slave_repl_offset": ("redis_slave_repl_offset", "How far this replica has followed the stream"),
+        "master_sync_in_progress": (
+            "redis_master_sync_in_progress",
+            "1 while this replica receives a full sync",
+        ),
+        "slave_repl_offset": ("redis_slave_repl_offset", "Replication offset of this replica"),
     },
     "cluster": {
-        "cluster_enabled": ("redis_cluster_enabled", "1 for a node of a cluster"),
-        "cluster_state": ("redis_cluster_state", "1 if the cluster serves, as this node sees it"),
+        "cluster_enabled": ("redis_cluster_enabled", "1 if cluster mode is enabled"),
+        "cluster_state": ("redis_cluster_state", "1 if this node's cluster state is ok"),
         "cluster_slots_assigned": ("redis_cluster_slots_assigned", "Slots with an owner"),
-        "cluster_slots_ok": ("redis_cluster_slots_ok", "Slots whose owner is well"),
-        "cluster_slots_pfail": ("redis_cluster_slots_pfail", "Slots whose owner this node suspects"),
-        "cluster_slots_fail": ("redis_cluster_slots_fail", "Slots whose owner has failed"),
+        "cluster_slots_ok": ("redis_cluster_slots_ok", "Slots whose owner is healthy"),
+        "cluster_slots_pfail": ("redis_cluster_slots_pfail", "Slots whose owner is in PFAIL state"),
+        "cluster_slots_fail": ("redis_cluster_slots_fail", "Slots whose owner is in FAIL state"),
         "cluster_known_nodes": ("redis_cluster_known_nodes", "Members of the cluster"),
         "cluster_size": ("redis_cluster_size", "Primaries that own slots"),
         "cluster_current_epoch": ("redis_cluster_current_epoch", "The greatest epoch that this node knows"),
         "cluster_my_epoch": ("redis_cluster_my_epoch", "The config epoch of this node's shard"),
-        "cluster_stats_messages_sent": ("redis_cluster_messages_sent_total", "Messages to members"),
-        "cluster_stats_messages_received": ("redis_cluster_messages_received_total", "Messages from members"),
-        "cluster_nodes_without_udp": ("starling_members_without_udp", "Members that datagrams do not reach"),
-        "cluster_stats_bytes_sent": ("starling_bus_sent_bytes_total", "All bytes sent on the cluster bus"),
-        "cluster_stats_bytes_received": ("starling_bus_received_bytes_total", "All bytes received on it"),
-        "cluster_stats_frames_dropped": ("starling_bus_frames_dropped_total", "Not sent: a queue was full"),
+        "cluster_stats_messages_sent": ("redis_cluster_messages_sent_total", "Cluster bus messages sent"),
+        "cluster_stats_messages_received": (
+            "redis_cluster_messages_received_total",
+            "Cluster bus messages received",
+        ),
+        "cluster_nodes_without_udp": ("starling_members_without_udp", "Members not reachable over UDP"),
+        "cluster_stats_bytes_sent": ("starling_bus_sent_bytes_total", "Bytes sent on the cluster bus"),
+        "cluster_stats_bytes_received": (
+            "starling_bus_received_bytes_total",
+            "Bytes received on the cluster bus",
+        ),
+        "cluster_stats_frames_dropped": (
+            "starling_bus_frames_dropped_total",
+            "Bus frames dropped because a send queue was full",
+        ),
         "cluster_stats_publish_dropped": (
             "starling_bus_publish_dropped_total",
-            "Published messages given up, once for each member that they were meant for",
+            "Pub/Sub messages dropped, counted once per destination node",
         ),
         "cluster_stats_publish_gaps": (
             "starling_bus_publish_gaps_total",
-            "Times that missing published messages of another node were skipped",
+            "Gaps skipped in the Pub/Sub messages received from other nodes",
         ),
-        "cluster_stats_frames_malformed": ("starling_bus_frames_malformed_total", "Refused: no valid frame"),
+        "cluster_stats_frames_malformed": (
+            "starling_bus_frames_malformed_total",
+            "Bus frames rejected as malformed",
+        ),
         "cluster_stats_frames_unauthenticated": (
             "starling_bus_frames_unauthenticated_total",
-            "Refused: not by a node with the same cluster-secret",
+            "Bus frames rejected because they failed authentication",
         ),
         "cluster_stats_rumors_spread": ("starling_gossip_rumors_total", "Rumors that this node has spread"),
         "cluster_stats_rumors_open": (
             "starling_gossip_rumors_open",
-            "Rumors not yet acknowledged by all whom this node tells",
+            "Rumors that some recipient has not yet acknowledged",
         ),
-        "cluster_stats_duplicates_received": ("starling_gossip_duplicates_total", "Rumors that came again"),
+        "cluster_stats_duplicates_received": (
+            "starling_gossip_duplicates_total",
+            "Duplicate rumors received",
+        ),
         "cluster_stats_view_mismatch_ms": (
             "starling_gossip_view_mismatch_seconds_total",
-            "For how long this node's view of the cluster has differed from another member's",
+            "Total time that this node's cluster view has differed from another member's",
         ),
         "cluster_stats_round_trip_ms": (
             "starling_gossip_round_trip_seconds",
-            "How long members take to answer",
+            "Round-trip time of probes to other members",
         ),
         "cluster_config_save_status": (
             "starling_cluster_config_save_status",
             "0 while nodes.conf cannot be written",
         ),
-        "cluster_loop_lag_ms": ("starling_loop_lag_seconds", "How late the event loop's last tick was"),
-        "cluster_loop_lag_max_ms": ("starling_loop_lag_max_seconds", "How late its latest tick was so far"),
+        "cluster_loop_lag_ms": ("starling_loop_lag_seconds", "Delay of the most recent cron tick"),
+        "cluster_loop_lag_max_ms": ("starling_loop_lag_max_seconds", "Largest delay of a cron tick so far"),
     },
 }
 """By section and field: the metric's name and what it tells."""
@@ -242,7 +260,7 @@ def _instance(context: Context) -> Family:
     names = "role redis_version redis_mode os tcp_port run_id process_id master_replid starling_version"
     labels = {name: fields[name] for name in names.split()}
     labels["maxmemory_policy"] = server.options.maxmemory_policy
-    return _of("redis_instance_info", "Always 1; the labels say what this node is", [(labels, 1)])
+    return _of("redis_instance_info", "Always 1; the labels describe this node", [(labels, 1)])
 
 
 def _gossip(fields: Fields) -> Iterator[Family]:
@@ -270,7 +288,7 @@ def _databases(server: Server) -> Iterator[Family]:
         if len(each) or not each.index
     ]
     yield _of("redis_db_keys", "Keys", [(labels, keys) for labels, keys, _ in counts])
-    yield _of("redis_db_keys_expiring", "Keys that expire", [(labels, some) for labels, _, some in counts])
+    yield _of("redis_db_keys_expiring", "Keys with an expiry", [(labels, some) for labels, _, some in counts])
 
 
 def _replicas(server: Server) -> Iterator[Family]:
@@ -283,8 +301,8 @@ def _replicas(server: Server) -> Iterator[Family]:
     ]
     offsets = [(labels, each.ack_offset) for labels, each in labelled]
     lags = [(labels, each.lag_s(now_ms)) for labels, each in labelled if each.is_online]
-    yield _of("redis_connected_slave_offset_bytes", "How far a replica has followed the stream", offsets)
-    yield _of("redis_connected_slave_lag_seconds", "Time since a replica was last heard", lags)
+    yield _of("redis_connected_slave_offset_bytes", "Offset that a replica has acknowledged", offsets)
+    yield _of("redis_connected_slave_lag_seconds", "Seconds since a replica's last ack", lags)
 
 
 def _commands(server: Server) -> Iterator[Family]:
@@ -299,14 +317,14 @@ def _commands(server: Server) -> Iterator[Family]:
     rejected = ((labels, stats.rejected_calls) for labels, stats in found)
     failed = ((labels, stats.failed_calls) for labels, stats in found)
     yield _of("redis_commands_total", "Calls of a command", calls)
-    yield _of("redis_commands_duration_seconds_total", "Time that they have taken", seconds)
-    yield _of("redis_commands_rejected_calls_total", "Calls refused before they began", rejected)
+    yield _of("redis_commands_duration_seconds_total", "Time spent in a command", seconds)
+    yield _of("redis_commands_rejected_calls_total", "Calls rejected before execution", rejected)
     yield _of("redis_commands_failed_calls_total", "Calls that ended with an error", failed)
     name = "redis_commands_latencies_usec"
     samples = (
         sample for labels, stats in found if stats.durations for sample in _histogram(name, labels, stats)
     )
-    yield Family(name, "How many calls took at most so many microseconds", samples, "histogram")
+    yield Family(name, "Command latency in microseconds", samples, "histogram")
 
 
 def _histogram(name: str, labels: dict[str, str], stats: CommandStats) -> Iterator[Sample]:

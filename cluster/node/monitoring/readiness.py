@@ -19,12 +19,12 @@ def why_not_ready(server: Server) -> str:
     if core is not None and not (core.members or core.me.owned):
         return "it has not joined a cluster"
     if replication.data_discarded or replication.syncing:
-        return "it is being given a full copy of its primary's data"
+        return "it is receiving a full sync from its primary"
     if replication.primary is None and (core is None or not core.me.is_replica):
         return ""
     if replication.link_up and not replication.is_behind:
         return ""
-    return "" if _primary_is_gone(server) else "it is not in step with its primary"
+    return "" if _primary_is_gone(server) else "it is not in sync with its primary"
 
 
 def _primary_is_gone(server: Server) -> bool:

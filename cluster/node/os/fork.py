@@ -28,7 +28,7 @@ from typing import NoReturn
 from starling.cluster.node.errors import error_text
 from starling.cluster.node.os.descriptors import RESERVE
 from starling.cluster.node.os.files import OsFiles, temporary_path
-from starling.cluster.node.world import BY_SIGNAL, ChildAccount
+from starling.cluster.node.world import BY_SIGNAL, ProgressCounter
 
 _CHUNK_BYTES = 1 << 18
 _PIPE_BYTES = 1 << 20
@@ -53,7 +53,7 @@ class ForkedChild:
         write: Write,
         chunk: Callable[[bytes], None],
         done: Callable[[str], None],
-        account: ChildAccount | None,
+        account: ProgressCounter | None,
         clean: Callable[[int], None] = lambda _: None,
     ) -> None:
         """`write(produce(), descriptor)` runs in the child. `clean(pid)` removes what it leaves behind when a
@@ -143,7 +143,7 @@ class ForkedChild:
         if not data:
             self._loop.remove_reader(self._reports)
         elif self._account is not None:
-            self._account.told(*_REPORT.unpack(data[-_REPORT.size :]))
+            self._account.record_report(*_REPORT.unpack(data[-_REPORT.size :]))
 
     def _ended(self) -> None:
         """The pipe ends when the child does, so nothing here waits for long."""
@@ -166,7 +166,7 @@ def _live_as_child(
     parent: int,
     produce: Callable[[], Iterable[bytes]],
     write: Write,
-    account: ChildAccount | None,
+    account: ProgressCounter | None,
     data_end: int,
     failure_end: int,
     reports_end: int,
@@ -219,7 +219,7 @@ def _end_with(parent: int) -> None:
         raise _ParentGone
 
 
-def _reported(chunks: Iterable[bytes], account: ChildAccount, descriptor: int) -> Iterator[bytes]:
+def _reported(chunks: Iterable[bytes], account: ProgressCounter, descriptor: int) -> Iterator[bytes]:
     """The chunks; what the account says is told now and then, and behind the last one."""
     due_s = time.monotonic() + _REPORT_EVERY_S
     for chunk in chunks:
@@ -230,7 +230,7 @@ def _reported(chunks: Iterable[bytes], account: ChildAccount, descriptor: int) -
     _report(account, descriptor)
 
 
-def _report(account: ChildAccount, descriptor: int) -> None:
+def _report(account: ProgressCounter, descriptor: int) -> None:
     # Nobody may be left to read it; that is seen by who reads the chunks.
     with contextlib.suppress(OSError):
         os.write(descriptor, _REPORT.pack(account.keys_done, _unshared_bytes()))

@@ -16,9 +16,9 @@ import time
 from collections.abc import Callable
 from dataclasses import replace
 
+from starling.cluster.node.os.allocation_counter import begin_tally, tallied_bytes
 from starling.cluster.node.os.descriptors import read_file
 from starling.cluster.node.os.heap import Heap
-from starling.cluster.node.os.tally import begin_tally, tallied_bytes
 from starling.cluster.server.memory_accounting import Allocated
 
 REST_PER_COST = 20

@@ -18,13 +18,13 @@ class OomScore:
         self._before: int | None = None
         self._childs = 0
 
-    def set(self, own: int, childs: int, *, is_relative: bool) -> None:
+    def set(self, own: int, children: int, *, is_relative: bool) -> None:
         """Sets ours, and that of the children to come; `is_relative` to what we had before. Raises
         OSError."""
         if self._before is None:
             self._before = int(self._path.read_text())
         start = self._before if is_relative else 0
-        self._childs = start + childs
+        self._childs = start + children
         self._write(start + own)
 
     def restore(self) -> None:

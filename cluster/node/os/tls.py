@@ -15,7 +15,7 @@ import ssl
 from dataclasses import dataclass
 from pathlib import Path
 
-from starling.cluster.node.world import TLS_FAILED, Guests, TlsError
+from starling.cluster.node.world import TLS_FAILED, TlsError, TlsPeerKind
 from starling.cluster.spec.options import Options
 
 _VERSIONS = {
@@ -35,7 +35,7 @@ class TlsContexts:
     members: ssl.SSLContext
     outgoing: ssl.SSLContext
 
-    def of(self, guests: Guests) -> ssl.SSLContext:
+    def of(self, guests: TlsPeerKind) -> ssl.SSLContext:
         """What connections from others are encrypted with."""
         return self.clients if guests == "clients" else self.members
 

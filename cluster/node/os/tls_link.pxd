@@ -1,5 +1,5 @@
 from starling.cluster.node.os.transmit cimport send
-from starling.cluster.node.os.turns cimport SocketLink
+from starling.cluster.node.os.poller cimport SocketLink
 
 cdef Py_ssize_t _PIECE_BYTES
 

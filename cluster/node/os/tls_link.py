@@ -12,9 +12,9 @@ import ssl
 from collections.abc import Callable
 from select import EPOLLIN
 
+from starling.cluster.node.os.poller import SocketLink, Turns
 from starling.cluster.node.os.tls import reason_of
 from starling.cluster.node.os.transmit import send
-from starling.cluster.node.os.turns import SocketLink, Turns
 from starling.cluster.node.world import Endpoint
 
 SHUTDOWN_S = 1.0

@@ -12,8 +12,8 @@ import ssl
 from collections.abc import Callable
 
 from starling.cluster.node.os.acceptor import Acceptor
+from starling.cluster.node.os.poller import Turns
 from starling.cluster.node.os.tls_link import TlsLink
-from starling.cluster.node.os.turns import Turns
 from starling.cluster.node.world import Endpoint, PortKind
 
 HANDSHAKE_S = 10.0

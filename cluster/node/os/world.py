@@ -30,6 +30,7 @@ from starling.cluster.node.os.files import OsFiles
 from starling.cluster.node.os.fork import ForkedChild, into_file, into_pipe, without_file
 from starling.cluster.node.os.memory import OsMemory, resident_bytes
 from starling.cluster.node.os.oom_score import OomScore
+from starling.cluster.node.os.poller import SocketLink, Turns
 from starling.cluster.node.os.sockets import (
     OsDatagramPort,
     address_towards,
@@ -42,8 +43,7 @@ from starling.cluster.node.os.sockets import (
 from starling.cluster.node.os.tls import TlsContexts, load_contexts, reason_of
 from starling.cluster.node.os.tls_link import TlsLink
 from starling.cluster.node.os.tls_listener import TlsListener
-from starling.cluster.node.os.turns import SocketLink, Turns
-from starling.cluster.node.world import ChildAccount, Endpoint, Guests, Link, PortKind
+from starling.cluster.node.world import Endpoint, Link, PortKind, ProgressCounter, TlsPeerKind
 from starling.cluster.server.host import Usage
 from starling.cluster.server.memory_accounting import Allocated
 from starling.cluster.spec.options import Options
@@ -226,7 +226,7 @@ class OsWorld:
         accept: Callable[[], Endpoint],
         *,
         backlog: int = 511,
-        tls: Guests | None = None,
+        tls: TlsPeerKind | None = None,
         kind: PortKind = "bus",
     ) -> Acceptor | TlsListener:
         sock = stream_socket(host, port, backlog)
@@ -350,7 +350,7 @@ class OsWorld:
         produce: Callable[[], Iterable[bytes]],
         chunk: Callable[[bytes], None],
         done: Callable[[str], None],
-        account: ChildAccount | None = None,
+        account: ProgressCounter | None = None,
     ) -> ForkedChild:
         produce = self._as_child(produce)
         return self._counted(ForkedChild(self.loop, produce, into_pipe, chunk, done, account))
@@ -360,7 +360,7 @@ class OsWorld:
         name: str,
         produce: Callable[[], Iterable[bytes]],
         done: Callable[[str], None],
-        account: ChildAccount | None = None,
+        account: ProgressCounter | None = None,
     ) -> ForkedChild:
         produce, write = self._as_child(produce), into_file(self.files, name)
         return self._counted(
@@ -392,7 +392,7 @@ class OsWorld:
                 self._log.write(line.encode("ascii", "backslashreplace").decode() + "\n")
             self._log.flush()
 
-    def watch_loop(self, period_ms: int) -> None:
+    def arm_watchdog(self, period_ms: int) -> None:
         if period_ms:
             faulthandler.dump_traceback_later(period_ms / 1000, file=self._log)
         else:
@@ -417,13 +417,13 @@ class OsWorld:
             last_fork_us=self._last_fork_us,
         )
 
-    def set_oom_score(self, own: int, childs: int, *, is_relative: bool) -> None:
-        self._oom_score.set(own, childs, is_relative=is_relative)
+    def set_oom_score(self, own: int, children: int, *, is_relative: bool) -> None:
+        self._oom_score.set(own, children, is_relative=is_relative)
 
     def restore_oom_score(self) -> None:
         self._oom_score.restore()
 
-    def forget_forks(self) -> None:
+    def reset_fork_stats(self) -> None:
         self._forks = self._last_fork_us = 0
 
     def allocated(self, *, force: bool = False) -> Allocated:

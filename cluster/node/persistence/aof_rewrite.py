@@ -11,9 +11,9 @@ from itertools import chain
 
 from starling.cluster.node.errors import RESOURCE_ERRORS, error_text
 from starling.cluster.node.log import Log
-from starling.cluster.node.persistence.accounts import AOF
 from starling.cluster.node.persistence.aof import OFF, ON, WAITING, AppendOnly
-from starling.cluster.node.persistence.rdb import Disk
+from starling.cluster.node.persistence.child_progress import AOF
+from starling.cluster.node.persistence.rdb import RdbPersistence
 from starling.cluster.node.world import BY_SIGNAL, STOPPED, Child, World
 from starling.cluster.server.server import Server
 from starling.cluster.store.rewrite import rewrite
@@ -27,15 +27,15 @@ MINUTE_MS = 60_000
 class Rewriter:
     """Starts rewrites, on demand and by growth, and sees to their ends."""
 
-    def __init__(self, world: World, log: Log, server: Server, aof: AppendOnly, disk: Disk) -> None:
+    def __init__(self, world: World, log: Log, server: Server, aof: AppendOnly, rdb: RdbPersistence) -> None:
         self._world = world
         self._log = log
         self._server = server
         self._options = server.options
         self._aof = aof
         self._folder = aof.folder
-        self._disk = disk
-        disk.is_rewriting = lambda: self.is_running
+        self._rdb = rdb
+        rdb.is_rewriting = lambda: self.is_running
         self._child: Child | None = None
         self._began_ms = 0
         self._limited_until_ms = 0
@@ -72,7 +72,7 @@ class Rewriter:
 
     def _base(self, count: Callable[[int], None] = lambda _: None) -> Iterable[bytes]:
         if self._options.aof_use_rdb_preamble:
-            return self._disk.snapshot(is_aof_base=True, count=count)
+            return self._rdb.snapshot(is_aof_base=True, count=count)
         stamp = timestamp_line(self._world.unix_ms() // 1000) if self._options.aof_timestamp_enabled else b""
         return chain(
             [stamp, self._server.slot_state.aof_command()],
@@ -91,7 +91,7 @@ class Rewriter:
                 "AOF and starting a rewrite now.",
             )
             self._kill()
-        if self._disk.is_saving:
+        if self._rdb.is_saving:
             self.is_scheduled = True
             self._log(
                 "warning",
@@ -129,12 +129,12 @@ class Rewriter:
 
     # BGREWRITEAOF
 
-    def ask(self, *, is_nested: bool = False) -> str:
+    def request_rewrite(self, *, is_nested: bool = False) -> str:
         """BGREWRITEAOF: what the client is told; an error begins with ERR. `is_nested` in a transaction,
         which nothing is forked in the middle of."""
         if self._child is not None:
             return "ERR Background append only file rewriting already in progress"
-        if self._disk.is_saving or is_nested:
+        if self._rdb.is_saving or is_nested:
             self.is_scheduled = True
             self.failures = self._tries_in_vain = 0
             return "Background append only file rewriting scheduled"
@@ -150,10 +150,10 @@ class Rewriter:
         self.is_scheduled = False
         manifest = self._folder.manifest.copy()
         base = manifest.set_base(self._folder.prefix, is_rdb=self._options.aof_use_rdb_preamble)
-        account = self._disk.account()
+        account = self._rdb.account()
 
         def ended(failure: str) -> None:
-            self._disk.accounts.close(account, AOF)
+            self._rdb.accounts.close(account, AOF)
             self._ended(child, failure)
 
         try:
@@ -165,7 +165,7 @@ class Rewriter:
                 self._folder.path(base.name), lambda: self._base(account.count), ended, account
             )
         except RESOURCE_ERRORS as error:
-            self._disk.accounts.close(account, AOF)
+            self._rdb.accounts.close(account, AOF)
             self._aof.let_go()
             self._log("warning", f"Can't rewrite append only file in background: {error_text(error)}")
             self._failed()
@@ -243,7 +243,7 @@ class Rewriter:
     def tick(self) -> None:
         """Ten times a second: what was scheduled, and growth."""
         self._folder.repair()
-        if self._child is not None or self._disk.is_saving:
+        if self._child is not None or self._rdb.is_saving:
             return
         if self._world.now_ms() < self._limited_until_ms:
             return

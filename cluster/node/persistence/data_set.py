@@ -12,7 +12,7 @@ from starling.cluster.node.persistence.aof_folder import AofFolder, AofFolderErr
 from starling.cluster.node.persistence.aof_load import AofLoader
 from starling.cluster.node.persistence.aof_rewrite import Rewriter
 from starling.cluster.node.persistence.loading import LoadError, Loading, Work
-from starling.cluster.node.persistence.rdb import Disk
+from starling.cluster.node.persistence.rdb import RdbPersistence
 from starling.cluster.node.world import World
 from starling.cluster.replication.replication import Replication
 from starling.cluster.server.server import Server
@@ -29,7 +29,7 @@ class DataHost(Protocol):
     server: Server
     engine: Engine
     replication: Replication
-    disk: Disk
+    rdb: RdbPersistence
     aof: AppendOnly
     aof_rewriter: Rewriter
     loading: Loading
@@ -51,7 +51,7 @@ class DataSet:
             host.loading.begin(self._append_only_work(), self._aof_loader, done)
         else:
             alive_at_ms = 0 if self._starts_as_replica() else host.world.unix_ms()
-            host.loading.begin(self._without_append_only_work(alive_at_ms), host.disk, done)
+            host.loading.begin(self._without_append_only_work(alive_at_ms), host.rdb, done)
 
     def _starts_as_replica(self) -> bool:
         server = self._host.server
@@ -69,7 +69,7 @@ class DataSet:
                 f"Fatal error: can't read the manifest of the append only file: {error}"
             ) from error
         try:
-            yield from self._host.disk.load(alive_at_ms=alive_at_ms)
+            yield from self._host.rdb.load(alive_at_ms=alive_at_ms)
         except LoadError as error:
             raise LoadError(f"Fatal error loading the DB: {error}. Exiting.") from error
         self._folder.delete_history()
@@ -97,7 +97,7 @@ class DataSet:
             host.replication.pinned = position
 
     def _rdb_position(self) -> Position:
-        aux = self._host.disk.aux
+        aux = self._host.rdb.aux
         return parse_position(
             aux.get(AUX_FIELD) or aux.get(b"repl-id", b"") + b":" + aux.get(b"repl-offset", b"")
         )
@@ -106,7 +106,7 @@ class DataSet:
         """An RDB file is exactly at its offset: from there a replica of ours, or we as one, may go on without
         a full sync."""
         host = self._host
-        aux, replication = host.disk.aux, host.replication
+        aux, replication = host.rdb.aux, host.replication
         history, offset = aux.get(b"repl-id", b"").decode("latin-1"), aux.get(b"repl-offset", b"")
         database = aux.get(b"repl-stream-db", b"")
         if len(history) != ID_CHARACTERS or not offset.isdigit() or not database.isdigit():
@@ -117,7 +117,7 @@ class DataSet:
                 host.engine.apply([b"SELECT", database])
             return
         replication.resume_as_primary(history, int(offset), host.world.unix_ms())
-        for index, key in host.disk.expired_keys:
+        for index, key in host.rdb.expired_keys:
             host.engine.propagate(index, [b"DEL", key])
 
     def discard_files(self) -> None:
@@ -129,8 +129,8 @@ class DataSet:
         host.aof.flush(force=True)
         # A replica has an RDB file from its full sync even without save points.
         if host.world.files.size_bytes(host.server.options.dbfilename) is not None:
-            host.disk.stop()
-            host.disk.write()
+            host.rdb.stop()
+            host.rdb.write()
 
     def load_append_only_file(self) -> str | None:
         """DEBUG LOADAOF; the reason when it can't be loaded."""
@@ -140,9 +140,9 @@ class DataSet:
     def reload(self, *, saves: bool, flushes: bool) -> str | None:
         """DEBUG RELOAD; the reason when the file can't be written or loaded."""
         host = self._host
-        failure = host.disk.write() if saves else None
+        failure = host.rdb.write() if saves else None
         alive_at_ms = 0 if host.replication.primary is not None else host.world.unix_ms()
-        work = host.disk.load(alive_at_ms=alive_at_ms, may_be_missing=False)
+        work = host.rdb.load(alive_at_ms=alive_at_ms, may_be_missing=False)
         return failure or self._load_anew(work, flushes=flushes)
 
     def _load_anew(self, work: Work, *, flushes: bool = True) -> str | None:

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable
 
 from starling.cluster.node.errors import RESOURCE_ERRORS, error_text
 from starling.cluster.node.log import Log
-from starling.cluster.node.persistence.accounts import RDB, Account, Accounts
+from starling.cluster.node.persistence.child_progress import RDB, Account, Accounts
 from starling.cluster.node.persistence.delays import slowed
 from starling.cluster.node.persistence.loading import LoadError, Work
 from starling.cluster.node.world import BY_SIGNAL, STOPPED, Child, World
@@ -32,7 +32,7 @@ def _nobody(_failure: str) -> None:
     """Nobody waits for the end."""
 
 
-class Disk:
+class RdbPersistence:
     """`aux` gives what the file says of the node (replication id and offset) beside Redis's usual fields."""
 
     def __init__(
@@ -220,7 +220,7 @@ class Disk:
             self._flush_is_due = False
             self.write()
 
-    def ask(self, *, may_wait: bool, is_nested: bool) -> str:
+    def request_bgsave(self, *, may_wait: bool, is_nested: bool) -> str:
         """BGSAVE: what the client is told; an error begins with ERR. `may_wait` for another child's end
         (SCHEDULE); `is_nested` in a transaction, which nothing is forked in the middle of."""
         if self._child is not None:

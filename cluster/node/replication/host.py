@@ -9,7 +9,7 @@ from starling.cluster.engine.write_acks import WriteAcks
 from starling.cluster.node.clients.connections import Clients
 from starling.cluster.node.log import Log
 from starling.cluster.node.persistence.loading import Loading
-from starling.cluster.node.persistence.rdb import Disk
+from starling.cluster.node.persistence.rdb import RdbPersistence
 from starling.cluster.node.replication.failover import Failover
 from starling.cluster.node.world import World
 from starling.cluster.replication.replication import Replication
@@ -30,7 +30,7 @@ class ReplicaHost(Protocol):
     write_acks: WriteAcks
     replication: Replication
     clients: Clients
-    disk: Disk
+    rdb: RdbPersistence
     loading: Loading
     failover: Failover
 

@@ -6,9 +6,9 @@ Full copies for replicas are full_copies' business; here is what comes before an
 from __future__ import annotations
 
 from starling.cluster.node.replication.admission import describe_data, older_data, wrong_primary
-from starling.cluster.node.replication.following import Following
-from starling.cluster.node.replication.full_copies import LOOK_AGAIN_MS, FullCopies, Outlet
 from starling.cluster.node.replication.host import ReplicaHost
+from starling.cluster.node.replication.primary_connection import Following
+from starling.cluster.node.replication.sync_sender import LOOK_AGAIN_MS, FullCopies, Outlet
 from starling.cluster.replication.primary import FUNCTIONS, ONLINE, RDB_PARTS, SEND_BULK, WAIT_BGSAVE, Replica
 from starling.cluster.replication.replication import NO_FAILOVER
 from starling.cluster.session.session import Kind, Session

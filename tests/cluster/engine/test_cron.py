@@ -4,12 +4,12 @@ from itertools import pairwise
 
 from starling.cluster.engine.cron import STEP_KEYS
 from starling.cluster.server.memory_accounting import Allocated
-from tests.cluster.node.single import Single, fill, slow
+from tests.cluster.node.single import SingleNode, fill, slow
 
 KEYS = 20 * STEP_KEYS
 
 
-def sizes(single: Single, wait_ms: int) -> list[int]:
+def sizes(single: SingleNode, wait_ms: int) -> list[int]:
     """How many keys there are, each millisecond."""
     found = []
     for _ in range(wait_ms):

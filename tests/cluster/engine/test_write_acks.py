@@ -211,7 +211,7 @@ def test_a_restarted_replica_goes_on_from_its_file_and_stands_when_it_has_the_re
     first, replica = cluster.hosts[0], cluster.hosts[3]
     writer = Raw(cluster, first)
     writer.send("SET b 1")
-    replica.node.disk.save_in_background()
+    replica.node.rdb.save_in_background()
     cluster.simulation.run_for(200)
     assert writer.send("SET b 2") == b"+OK\r\n"
     full_copies = first.node.replication.full_syncs

@@ -17,10 +17,10 @@ HOST = "10.0.0.1"
 PORT = 7000
 
 
-class Raw:
+class RawClient:
     """A connection that keeps what arrives."""
 
-    def __init__(self, single: Single) -> None:
+    def __init__(self, single: SingleNode) -> None:
         self.link: Link | None = None
         self.data = b""
         self.is_closed = False
@@ -48,7 +48,7 @@ class Raw:
         return data
 
 
-class Single:
+class SingleNode:
     """A node on 10.0.0.1:7000; clients come from 10.9.9.9."""
 
     def __init__(self, **settings: str) -> None:
@@ -86,15 +86,15 @@ class Single:
         self.world.kill()
         self.start()
 
-    def connect(self, port: int = PORT) -> Raw:
+    def connect(self, port: int = PORT) -> RawClient:
         """A new connection."""
         raw = self.connect_soon(port)
         self.simulation.run_for(20)
         return raw
 
-    def connect_soon(self, port: int = PORT) -> Raw:
+    def connect_soon(self, port: int = PORT) -> RawClient:
         """A new connection, which stands when some time has passed."""
-        raw = Raw(self)
+        raw = RawClient(self)
         self._client_world.connect(HOST, port, raw)
         return raw
 
@@ -103,14 +103,14 @@ class Single:
         return any(text in line for line in self.world.lines)
 
 
-def slow(**settings: str) -> tuple[Single, Raw]:
+def slow(**settings: str) -> tuple[SingleNode, RawClient]:
     """A node whose work takes time, and a client."""
-    single = Single(**settings)
+    single = SingleNode(**settings)
     single.restart_slow(1_000_000)
     return single, single.connect()
 
 
-def fill(raw: Raw, count: int, *more: bytes) -> None:
+def fill(raw: RawClient, count: int, *more: bytes) -> None:
     """So many keys; `more` are options of SET."""
     for number in range(count):
         raw.send(encode_command([b"SET", b"%d" % number, b"v", *more]), wait_ms=0)

@@ -10,7 +10,7 @@ from starling.cluster.node.errors import LOG_INTERVAL_MS
 from starling.protocol.gossip.messages import Vote
 from starling.tools.sim.nodes.cluster import NoReplyError, SimCluster
 from starling.tools.sim.nodes.injection import injected
-from tests.cluster.node.single import Single
+from tests.cluster.node.single import SingleNode
 
 
 def broken(*_):
@@ -34,7 +34,7 @@ def count(single, text):
 
 @pytest.mark.parametrize("part", ["replicas", "write_acks", "failover", "aof_rewriter", "disk", "clients"])
 def test_a_failing_cron_step_skips_no_other(part):
-    single = Single(appendonly="yes")
+    single = SingleNode(appendonly="yes")
     raw = single.connect()
     setattr(single.node, part, Broken(getattr(single.node, part), "tick"))
     assert raw.send(b"SET short lived PX 50\r\nBLPOP nothing 1.2\r\n", 2500) == b"+OK\r\n*-1\r\n"
@@ -44,7 +44,7 @@ def test_a_failing_cron_step_skips_no_other(part):
 
 
 def test_failing_expiry_does_not_stop_fsync_or_blocking_timeouts():
-    single = Single(appendonly="yes")
+    single = SingleNode(appendonly="yes")
     raw = single.connect()
     raw.send(b"SET key value\r\n")
     single.node.engine._cron.tick = broken
@@ -54,7 +54,7 @@ def test_failing_expiry_does_not_stop_fsync_or_blocking_timeouts():
 
 
 def test_errors_are_all_counted_and_logged_at_a_limited_rate_with_a_traceback():
-    single = Single()
+    single = SingleNode()
     raw = single.connect()
     single.node.failover.tick = broken
     single.simulation.run_for(LOG_INTERVAL_MS)
@@ -70,14 +70,14 @@ def test_errors_are_all_counted_and_logged_at_a_limited_rate_with_a_traceback():
 
 
 def test_a_bug_in_a_cron_step_fails_the_simulation():
-    single = Single()
+    single = SingleNode()
     single.node.failover.tick = lambda: 1 / 0
     with pytest.raises(ZeroDivisionError):
         single.simulation.run_for(200)
 
 
 def test_a_failing_background_job_is_reported_and_the_others_finish():
-    single, steps = Single(), []
+    single, steps = SingleNode(), []
     single.node.in_background(map(broken, [1]))
     single.node.in_background(map(steps.append, range(3)))
     single.simulation.run_for(100)
@@ -86,7 +86,7 @@ def test_a_failing_background_job_is_reported_and_the_others_finish():
 
 
 def test_a_client_whose_queued_request_fails_is_disconnected_not_left_hanging():
-    single = Single()
+    single = SingleNode()
     raw = single.connect()
     raw.send(b"BLPOP nothing 0.2\r\nPING\r\n")
     single.node.before_requests = broken
@@ -95,9 +95,9 @@ def test_a_client_whose_queued_request_fails_is_disconnected_not_left_hanging():
 
 
 def test_a_shutdown_that_fails_is_called_off():
-    single = Single()
+    single = SingleNode()
     raw = single.connect()
-    single.node.disk.stop = broken
+    single.node.rdb.stop = broken
     assert raw.send(b"SHUTDOWN\r\nSET key value\r\n").endswith(b"Check logs.\r\n+OK\r\n")
 
 
@@ -182,7 +182,7 @@ def test_a_vote_is_saved_before_it_is_sent_even_if_the_core_fails_right_after_ca
 
 
 def test_a_manifest_that_was_rejected_but_reached_the_disk_is_taken_back():
-    single = Single(appendonly="yes")
+    single = SingleNode(appendonly="yes")
     raw = single.connect()
     errors = single.disk.errors
     errors.fail("ENOSPC", ["file.write"])
@@ -202,7 +202,7 @@ def test_a_manifest_that_was_rejected_but_reached_the_disk_is_taken_back():
 @pytest.mark.parametrize("error", ["ENOSPC", "MemoryError"])
 @pytest.mark.parametrize("call", ["file.write", "file.sync"])
 def test_with_appendfsync_always_a_write_that_is_not_on_disk_is_never_acknowledged(call, error):
-    single = Single(appendonly="yes", appendfsync="always")
+    single = SingleNode(appendonly="yes", appendfsync="always")
     raw = single.connect()
     single.disk.errors.fail(error, [call])
     assert raw.send(b"SET key value\r\n") == b""

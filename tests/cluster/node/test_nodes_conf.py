@@ -3,17 +3,17 @@ from __future__ import annotations
 import pytest
 
 from starling.cluster.node.clients.ports import StartError
-from tests.cluster.node.single import Single
+from tests.cluster.node.single import SingleNode
 
 
 def test_two_nodes_cannot_share_a_configuration() -> None:
-    single = Single(cluster_enabled="yes")
+    single = SingleNode(cluster_enabled="yes")
     with pytest.raises(StartError, match="already used by a different Redis Cluster node"):
         single.start()
 
 
 def test_a_node_keeps_its_id_and_refuses_a_cut_configuration() -> None:
-    single = Single(cluster_enabled="yes")
+    single = SingleNode(cluster_enabled="yes")
     assert single.node.core is not None
     node_id = single.node.core.me.node_id
     single.world.kill()
@@ -36,7 +36,7 @@ def test_a_node_keeps_its_id_and_refuses_a_cut_configuration() -> None:
 
 def test_an_empty_configuration_is_none() -> None:
     """As redis-server leaves it that has ended before it had a view."""
-    single = Single(cluster_enabled="yes")
+    single = SingleNode(cluster_enabled="yes")
     single.world.kill()
     single.disk.contents["nodes.conf"] = b""
     single.start()

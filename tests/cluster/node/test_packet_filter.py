@@ -5,14 +5,14 @@ import pytest
 from starling.cluster.core.effects import Address
 from starling.cluster.node.packet_filter import FAIL, is_dropped
 from starling.protocol.gossip.messages import DoubtFact, FailFact, Message, Probe, Rumor, Rumors
-from tests.cluster.node.single import Single
+from tests.cluster.node.single import SingleNode
 
 ID = "a" * 40
 PROBE = Probe(ID, 1, 1, 0, 0, 0)
 
 
 def test_messages_of_the_kind_are_dropped_and_no_others(monkeypatch: pytest.MonkeyPatch) -> None:
-    single = Single(cluster_enabled="yes", enable_debug_command="yes")
+    single = SingleNode(cluster_enabled="yes", enable_debug_command="yes")
     got: list[Message] = []
     assert single.node.driver is not None
     monkeypatch.setattr(single.node.driver, "receive", lambda _source, message: got.append(message))

@@ -7,11 +7,11 @@ from starling.cluster.replication.replication import CONNECTED
 from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.pieces import encode_command
 from starling.tools.sim.nodes.cluster import SimCluster, SimHost
-from tests.cluster.node.single import Single
+from tests.cluster.node.single import SingleNode
 
 
 def test_the_log_tells_the_start_and_the_role() -> None:
-    single = Single(cluster_enabled="yes")
+    single = SingleNode(cluster_enabled="yes")
     texts = [line.partition(" * ")[2] or line.partition(" # ")[2] for line in single.world.lines]
     assert single.node.core is not None
     assert texts[:3] == [
@@ -24,11 +24,11 @@ def test_the_log_tells_the_start_and_the_role() -> None:
 
 def test_a_bus_port_too_high_is_refused() -> None:
     with pytest.raises(StartError, match="port number too high for cluster mode"):
-        Single(cluster_enabled="yes", port="60000")
+        SingleNode(cluster_enabled="yes", port="60000")
 
 
 def test_keys_of_a_slot_that_nobody_owns_are_dropped_at_once() -> None:
-    single = Single(cluster_enabled="yes")
+    single = SingleNode(cluster_enabled="yes")
     raw = single.connect()
     raw.send(b"CLUSTER ADDSLOTSRANGE 0 16383\r\n", wait_ms=3000)
     for name in (b"{a}1", b"{a}2", b"b"):
@@ -39,7 +39,7 @@ def test_keys_of_a_slot_that_nobody_owns_are_dropped_at_once() -> None:
 
 
 def test_the_loops_lag_is_measured() -> None:
-    single = Single()
+    single = SingleNode()
     single.world.pause()
     single.simulation.run_for(3000)
     single.world.resume()
@@ -52,7 +52,7 @@ def test_the_loops_lag_is_measured() -> None:
 
 
 def test_a_replica_says_so_in_its_log() -> None:
-    single = Single()
+    single = SingleNode()
     single.node.replicate_from(("10.0.0.9", 7000))
     single.node.log("notice", "something")
     assert ":S " in single.world.lines[-1]
@@ -62,7 +62,7 @@ def test_a_replica_says_so_in_its_log() -> None:
 
 
 def test_the_core_counts_no_link_while_a_files_data_are_behind() -> None:
-    node = Single().node
+    node = SingleNode().node
     node.replication.replicate_from("10.0.0.2", 7000, 0)
     node.replication.resume_as_replica("a" * 40, 500)
     node.replication.link.state = CONNECTED
@@ -73,7 +73,7 @@ def test_the_core_counts_no_link_while_a_files_data_are_behind() -> None:
 
 
 def test_a_start_that_fails_leaves_no_port_open() -> None:
-    single = Single(cluster_enabled="yes")
+    single = SingleNode(cluster_enabled="yes")
     single.node.save()
     single.world.kill()
     single.disk.contents["dump.rdb"] = b"REDIS"
@@ -121,12 +121,12 @@ def nodes(host: SimHost) -> bytes:
 
 
 def test_new_connections_are_kept_alive_as_config_set_says() -> None:
-    single = Single()
+    single = SingleNode()
     assert single.connect().send(b"CONFIG SET tcp-keepalive 7\r\n") == b"+OK\r\n"
     assert single.world.keepalive_s == 7
 
 
 def test_write_acks_hold_from_the_first_moment() -> None:
-    raw = Single(cluster_enabled="yes", cluster_write_acks="1").connect()
+    raw = SingleNode(cluster_enabled="yes", cluster_write_acks="1").connect()
     replies = raw.send(b"CLUSTER ADDSLOTS 0\r\nFLUSHALL\r\n", wait_ms=3000)
     assert replies.startswith(b"+OK\r\n-NOREPLICAS")

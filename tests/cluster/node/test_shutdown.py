@@ -2,12 +2,12 @@ from __future__ import annotations
 
 import pytest
 
-from tests.cluster.node.single import Raw, Single
+from tests.cluster.node.single import RawClient, SingleNode
 
 
-def with_silent_replica() -> tuple[Single, Raw]:
+def with_silent_replica() -> tuple[SingleNode, RawClient]:
     """A node with a replica that never acknowledges what is written after its copy."""
-    single = Single(shutdown_timeout="5")
+    single = SingleNode(shutdown_timeout="5")
     replica = single.connect()
     replica.send(b"REPLCONF listening-port 7777\r\nPSYNC ? -1\r\n", wait_ms=200)
     single.connect().send(b"SET a 1\r\n")
@@ -15,7 +15,7 @@ def with_silent_replica() -> tuple[Single, Raw]:
 
 
 def test_nobody_to_wait_for() -> None:
-    single = Single()
+    single = SingleNode()
     raw = single.connect()
     assert raw.send(b"SHUTDOWN NOSAVE\r\n") == b""
     assert raw.is_closed
@@ -82,7 +82,7 @@ def test_whoever_asked_hears_that_it_failed_in_the_end(monkeypatch: pytest.Monke
     single, _replica = with_silent_replica()
     raw = single.connect()
     assert raw.send(b"SHUTDOWN SAVE\r\n") == b""
-    monkeypatch.setattr(single.node.disk, "write", lambda: "ERR")
+    monkeypatch.setattr(single.node.rdb, "write", lambda: "ERR")
     assert raw.take(6000) == b"-ERR Errors trying to SHUTDOWN. Check logs.\r\n"
     assert raw.send(b"SET a 2\r\n") == b"+OK\r\n"
     assert single.logged("Errors trying to shut down the server. Check the logs for more information.")
@@ -98,6 +98,6 @@ def test_one_that_has_gone_meanwhile_is_no_trouble() -> None:
 
 
 def test_the_end_comes_once() -> None:
-    single = Single()
+    single = SingleNode()
     single.connect().send(b"SHUTDOWN NOSAVE\r\nSHUTDOWN NOSAVE\r\n")
     assert sum("bye bye" in line for line in single.world.lines) == 1

@@ -1,10 +1,10 @@
 from __future__ import annotations
 
-from tests.cluster.node.single import Single
+from tests.cluster.node.single import SingleNode
 
 
 def test_a_node_rests_while_its_cron_is_paused() -> None:
-    single = Single(enable_debug_command="yes")
+    single = SingleNode(enable_debug_command="yes")
     raw = single.connect()
     raw.send(b"DEBUG PAUSE-CRON 1\r\nSET k v PX 10\r\n", wait_ms=1000)
     assert raw.send(b"DBSIZE\r\n") == b":1\r\n"

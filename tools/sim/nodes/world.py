@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable
 from typing import NoReturn
 
 from starling.cluster.node.errors import RESOURCE_ERRORS, error_text
-from starling.cluster.node.world import STOPPED, ChildAccount, Endpoint, Guests, Link, PortKind
+from starling.cluster.node.world import STOPPED, Endpoint, Link, PortKind, ProgressCounter, TlsPeerKind
 from starling.cluster.server.host import Usage
 from starling.cluster.server.memory_accounting import Allocated
 from starling.cluster.spec.options import Options
@@ -285,7 +285,7 @@ class SimWorld:
         accept: Callable[[], Endpoint],
         *,
         backlog: int = 511,
-        tls: Guests | None = None,
+        tls: TlsPeerKind | None = None,
         kind: PortKind = "bus",
     ) -> SimListener:
         del backlog, tls, kind
@@ -348,7 +348,7 @@ class SimWorld:
         produce: Callable[[], Iterable[bytes]],
         chunk: Callable[[bytes], None],
         done: Callable[[str], None],
-        account: ChildAccount | None = None,
+        account: ProgressCounter | None = None,
     ) -> SimChild:
         self.errors.check("fork_stream")
         data = _produced(produce, account)
@@ -360,7 +360,7 @@ class SimWorld:
         name: str,
         produce: Callable[[], Iterable[bytes]],
         done: Callable[[str], None],
-        account: ChildAccount | None = None,
+        account: ProgressCounter | None = None,
     ) -> SimChild:
         self.errors.check("fork_save")
         data = _produced(produce, account)
@@ -375,7 +375,7 @@ class SimWorld:
         self.simulation.note(self.host, line)
         self.lines.append(line)
 
-    def watch_loop(self, period_ms: int) -> None:
+    def arm_watchdog(self, period_ms: int) -> None:
         """Code takes no time here."""
 
     def stall(self, duration_us: int) -> None:
@@ -386,15 +386,15 @@ class SimWorld:
         self.errors.check("usage")
         return Usage(0, 0, 0, 0.0, 0.0, 0.0, 0.0, 0, 0)
 
-    def set_oom_score(self, own: int, childs: int, *, is_relative: bool) -> None:
+    def set_oom_score(self, own: int, children: int, *, is_relative: bool) -> None:
         """There is no OOM killer here."""
-        del own, childs, is_relative
+        del own, children, is_relative
         self.errors.check("set_oom_score")
 
     def restore_oom_score(self) -> None:
         """As it was."""
 
-    def forget_forks(self) -> None:
+    def reset_fork_stats(self) -> None:
         """usage() has none."""
 
     def allocated(self, *, anew: bool = False) -> Allocated:
@@ -414,9 +414,9 @@ class SimWorld:
         raise ProcessEnded
 
 
-def _produced(produce: Callable[[], Iterable[bytes]], account: ChildAccount | None) -> bytes:
+def _produced(produce: Callable[[], Iterable[bytes]], account: ProgressCounter | None) -> bytes:
     """All chunks at once, as code takes no time here; the child has a copy of everything and copies none."""
     data = b"".join(produce())
     if account is not None:
-        account.told(account.keys_done, 0)
+        account.record_report(account.keys_done, 0)
     return data

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.cluster.node.single import Single
+from tests.cluster.node.single import SingleNode
 
 LIBRARY = "#!lua name=lib\\nredis.register_function('f', function() return redis.call('incr', 'n') end)"
 
@@ -15,7 +15,7 @@ APPEND_ONLY = {"appendonly": "yes"}
 
 @pytest.mark.parametrize("settings", [{}, APPEND_ONLY, APPEND_ONLY | {"aof_use_rdb_preamble": "no"}])
 def test_they_come_back_with_the_data(settings: dict[str, str]) -> None:
-    single = Single(**settings)
+    single = SingleNode(**settings)
     raw = single.connect()
     raw.send(f'FUNCTION LOAD "{LIBRARY}"\r\nFCALL f 0\r\n'.encode())
     if settings:

@@ -15,10 +15,10 @@ from starling.cluster.node.os.world import OsWorld
 from starling.protocol.gossip.codec import encode
 from starling.protocol.gossip.messages import Message, PauseRequest, Probe
 from starling.tools.sim.nodes.world import SimDisk, SimWorld
-from tests.cluster.node.bus.two import BUS_PORT, IDS, Two, large_view, probe
+from tests.cluster.node.bus.bus_pair import BUS_PORT, IDS, Two, large_view, probe
 from tests.cluster.node.loops import run_until
 from tests.cluster.node.os.test_tls import options
-from tests.cluster.node.single import HOST, Single
+from tests.cluster.node.single import HOST, SingleNode
 from tests.support.certificates import Certificates
 
 
@@ -132,7 +132,7 @@ def test_frames_behind_a_cut_arrive_in_order_when_it_heals() -> None:
 @settings(max_examples=60, deadline=None)
 @given(chunks=st.lists(st.binary(min_size=1, max_size=200), min_size=1, max_size=5), magic=st.booleans())
 def test_random_bytes_on_the_bus_port_harm_nobody(chunks: list[bytes], magic: bool) -> None:
-    single = Single(cluster_enabled="yes")
+    single = SingleNode(cluster_enabled="yes")
     raw = single.connect(BUS_PORT)
     start = b"STARLNG1\x42\x68" if magic else b""
     for chunk in [start, *chunks]:
@@ -146,7 +146,7 @@ def test_random_bytes_on_the_bus_port_harm_nobody(chunks: list[bytes], magic: bo
 
 
 def test_a_flood_of_rubbish_is_logged_once_a_second() -> None:
-    single = Single(cluster_enabled="yes")
+    single = SingleNode(cluster_enabled="yes")
     chooser = random.Random(1)
     for _ in range(3000):
         single.network.send_datagram(chooser.randbytes(64), ("10.9.9.9", 1), (HOST, BUS_PORT))
@@ -158,7 +158,7 @@ def test_a_flood_of_rubbish_is_logged_once_a_second() -> None:
 
 
 def test_a_frame_cut_at_any_byte_is_dropped() -> None:
-    single = Single(cluster_enabled="yes")
+    single = SingleNode(cluster_enabled="yes")
     frame = encode(Probe(IDS[0], 1, 7, 0, 0, 0))
     for end in range(len(frame)):
         single.network.send_datagram(frame[:end], ("10.9.9.9", 1), (HOST, BUS_PORT))

@@ -5,8 +5,8 @@ import random
 import pytest
 
 from starling.cluster.node.bus import keyring
+from starling.cluster.node.bus.crypto import DatagramKeys
 from starling.cluster.node.bus.keyring import KeyRing
-from starling.cluster.node.bus.sealing import DatagramKeys
 from starling.protocol.gossip.envelope import FORGOTTEN
 
 A, B = ("10.0.0.1", 17000), ("10.0.0.2", 17000)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from starling.protocol.gossip.codec import encode
-from tests.cluster.node.bus.two import FIRST, SECOND, Two, large_view, probe
+from tests.cluster.node.bus.bus_pair import FIRST, SECOND, Two, large_view, probe
 
 SECRET = ("a secret of the cluster",)
 

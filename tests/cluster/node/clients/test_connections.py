@@ -8,11 +8,11 @@ from hypothesis import strategies as st
 
 from starling.protocol.resp.pieces import encode_command
 from starling.protocol.resp.reader import RequestReader
-from tests.cluster.node.single import Single
+from tests.cluster.node.single import SingleNode
 
 
 def test_a_pipeline_is_answered_in_order_with_one_write() -> None:
-    single = Single()
+    single = SingleNode()
     raw = single.connect()
     before = single.simulation.events
     assert raw.send(b"PING\r\nSET a 1\r\nGET a\r\nNOPE\r\nINCR a\r\n", wait_ms=20).startswith(
@@ -29,8 +29,8 @@ REQUESTS = [[b"SET", b"k", b"v\r\n\x00"], [b"GET", b"k"], [b"PING"], [b"ECHO", b
 @given(cuts=st.lists(st.integers(1, 400), max_size=12))
 def test_replies_do_not_depend_on_how_the_bytes_arrive(cuts: list[int]) -> None:
     data = b"".join(encode_command(request) for request in REQUESTS)
-    whole = Single().connect().send(data)
-    raw = Single().connect()
+    whole = SingleNode().connect().send(data)
+    raw = SingleNode().connect()
     got, at = b"", 0
     for cut in sorted({cut for cut in cuts if cut < len(data)}):
         got += raw.send(data[at:cut], wait_ms=5)
@@ -50,7 +50,7 @@ def test_replies_do_not_depend_on_how_the_bytes_arrive(cuts: list[int]) -> None:
     ],
 )
 def test_a_protocol_error_is_answered_behind_what_came_before_and_closes(data: bytes, error: bytes) -> None:
-    single = Single()
+    single = SingleNode()
     raw = single.connect()
     assert raw.send(b"PING\r\n" + data) == b"+PONG\r\n" + error
     assert raw.is_closed
@@ -59,7 +59,7 @@ def test_a_protocol_error_is_answered_behind_what_came_before_and_closes(data: b
 
 
 def test_a_stranger_may_not_make_us_hold_much() -> None:
-    single = Single(requirepass="secret")
+    single = SingleNode(requirepass="secret")
     raw = single.connect()
     assert raw.send(b"PING\r\n") == b"-NOAUTH Authentication required.\r\n"
     assert raw.send(b"*11\r\n") == b"-ERR Protocol error: unauthenticated multibulk length\r\n"
@@ -70,7 +70,7 @@ def test_a_stranger_may_not_make_us_hold_much() -> None:
 
 
 def test_protected_mode_refuses_strangers_from_elsewhere() -> None:
-    single = Single(protected_mode="yes")
+    single = SingleNode(protected_mode="yes")
     raw = single.connect()
     reply = raw.take()
     assert reply.startswith(b"-DENIED Redis is running in protected mode")
@@ -80,7 +80,7 @@ def test_protected_mode_refuses_strangers_from_elsewhere() -> None:
 
 
 def test_a_password_ends_protected_mode() -> None:
-    assert Single(protected_mode="yes", requirepass="x").connect().take() == b""
+    assert SingleNode(protected_mode="yes", requirepass="x").connect().take() == b""
 
 
 @pytest.mark.parametrize(
@@ -91,7 +91,7 @@ def test_a_password_ends_protected_mode() -> None:
     ],
 )
 def test_maxclients(cluster: str, error: bytes) -> None:
-    single = Single(maxclients="2", cluster_enabled=cluster)
+    single = SingleNode(maxclients="2", cluster_enabled=cluster)
     first, _second = single.connect(), single.connect()
     third = single.connect()
     assert third.take() == error
@@ -104,7 +104,7 @@ def test_maxclients(cluster: str, error: bytes) -> None:
 
 
 def test_an_idle_client_is_closed_after_the_timeout() -> None:
-    single = Single(timeout="3")
+    single = SingleNode(timeout="3")
     idle, busy = single.connect(), single.connect()
     for _ in range(5):
         assert busy.send(b"PING\r\n", wait_ms=1000) == b"+PONG\r\n"
@@ -113,7 +113,7 @@ def test_an_idle_client_is_closed_after_the_timeout() -> None:
 
 
 def test_a_client_that_does_not_read_is_closed_at_the_hard_limit() -> None:
-    single = Single(client_output_buffer_limit="normal 1mb 0 0")
+    single = SingleNode(client_output_buffer_limit="normal 1mb 0 0")
     raw = single.connect()
     raw.send(encode_command([b"SET", b"big", b"x" * 300_000]))
     raw.send(encode_command([b"GET", b"big"]) * 10)
@@ -123,7 +123,7 @@ def test_a_client_that_does_not_read_is_closed_at_the_hard_limit() -> None:
 
 
 def test_the_soft_limit_gives_time() -> None:
-    single = Single(client_output_buffer_limit="normal 0 100kb 2")
+    single = SingleNode(client_output_buffer_limit="normal 0 100kb 2")
     raw = single.connect()
     raw.send(encode_command([b"SET", b"big", b"x" * 300_000]))
     single.network.cut(["10.0.0.1"], ["10.9.9.9"])
@@ -136,7 +136,7 @@ def test_the_soft_limit_gives_time() -> None:
 
 
 def test_a_query_that_never_ends_is_cut_off() -> None:
-    single = Single(client_query_buffer_limit="1mb")
+    single = SingleNode(client_query_buffer_limit="1mb")
     raw = single.connect()
     raw.send(b"*2\r\n$3\r\nGET\r\n$9000000\r\n" + b"x" * 500_000)
     assert single.node.server.sessions
@@ -146,7 +146,7 @@ def test_a_query_that_never_ends_is_cut_off() -> None:
 
 
 def test_a_later_reply_holds_up_its_own_connection_only() -> None:
-    single = Single()
+    single = SingleNode()
     waiting, other = single.connect(), single.connect()
     single.node.pause_writes(single.world.unix_ms() + 1000)
     assert waiting.send(b"SET a 1\r\nGET a\r\nPING\r\n", wait_ms=100) == b""
@@ -156,7 +156,7 @@ def test_a_later_reply_holds_up_its_own_connection_only() -> None:
 
 
 def test_requests_behind_a_later_reply_are_bounded() -> None:
-    single = Single()
+    single = SingleNode()
     raw = single.connect()
     single.node.pause_writes(single.world.unix_ms() + 1000)
     raw.send(b"SET a 1\r\n")
@@ -168,13 +168,13 @@ def test_requests_behind_a_later_reply_are_bounded() -> None:
 
 
 def test_quit_closes_behind_its_reply() -> None:
-    raw = Single().connect()
+    raw = SingleNode().connect()
     assert raw.send(b"PING\r\nQUIT\r\nPING\r\n") == b"+PONG\r\n+OK\r\n"
     assert raw.is_closed
 
 
 def test_a_closed_client_leaves_nothing_behind() -> None:
-    single = Single()
+    single = SingleNode()
     for _ in range(20):
         raw = single.connect()
         raw.send(b"WATCH a\r\nMULTI\r\nSET a 1\r\n")
@@ -186,7 +186,7 @@ def test_a_closed_client_leaves_nothing_behind() -> None:
 
 
 def test_a_client_that_pipelines_without_end_gives_way_to_the_others() -> None:
-    single = Single()
+    single = SingleNode()
     single.restart_slow(100_000)
     greedy, other = single.connect(), single.connect()
     greedy.send(b"RPUSH list a\r\n" * 1000, wait_ms=0)
@@ -198,7 +198,7 @@ def test_a_client_that_pipelines_without_end_gives_way_to_the_others() -> None:
 
 
 def test_a_client_that_has_given_way_may_go_meanwhile() -> None:
-    single = Single()
+    single = SingleNode()
     single.restart_slow(100_000)
     greedy = single.connect()
     greedy.send(b"RPUSH list a\r\n" * 1000, wait_ms=0)
@@ -209,7 +209,7 @@ def test_a_client_that_has_given_way_may_go_meanwhile() -> None:
 
 
 def test_info_tells_of_a_large_buffer_for_some_seconds() -> None:
-    single = Single()
+    single = SingleNode()
     slow, asker = single.connect(), single.connect()
     slow.send(b"*2\r\n$6\r\nEXISTS\r\n$50000\r\n" + b"x" * 40_000, wait_ms=1500)
     slow.send(b"x" * 10_000 + b"\r\n", wait_ms=2000)
@@ -219,7 +219,7 @@ def test_info_tells_of_a_large_buffer_for_some_seconds() -> None:
 
 def test_the_reader_shows_pipelines_to_the_store() -> None:
     """No reply tells whether keys are fetched ahead."""
-    single = Single()
+    single = SingleNode()
     single.connect().send(b"PING\r\n")
     (connection,) = single.node.clients
     (reader,) = (each for each in gc.get_referents(connection) if isinstance(each, RequestReader))

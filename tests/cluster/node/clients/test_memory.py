@@ -4,19 +4,19 @@ import pytest
 
 from starling.cluster.session.session import SESSION_BYTES
 from starling.protocol.resp.pieces import encode_command
-from tests.cluster.node.single import Raw, Single
+from tests.cluster.node.single import RawClient, SingleNode
 
 HALF_A_REQUEST = b"*2\r\n$4\r\nECHO\r\n$400000\r\n" + b"x" * 200_000
 
 
-def info(raw: Raw, field: str) -> str:
+def info(raw: RawClient, field: str) -> str:
     """A field of INFO."""
     reply = raw.send(b"INFO EVERYTHING\r\n").decode()
     return next(line for line in reply.split("\r\n") if line.startswith(field + ":")).partition(":")[2]
 
 
 def test_without_a_limit_nobody_goes() -> None:
-    single = Single()
+    single = SingleNode()
     large = single.connect()
     large.send(HALF_A_REQUEST)
     assert not large.is_closed
@@ -26,7 +26,7 @@ def test_without_a_limit_nobody_goes() -> None:
 
 
 def test_the_largest_goes_and_the_rest_stay() -> None:
-    single = Single(maxmemory_clients="250000")
+    single = SingleNode(maxmemory_clients="250000")
     others = [single.connect() for _ in range(5)]
     large, smaller = single.connect(), single.connect()
     smaller.send(HALF_A_REQUEST[:30_000])
@@ -43,7 +43,7 @@ def test_the_largest_goes_and_the_rest_stay() -> None:
 
 
 def test_whoever_asked_stays() -> None:
-    single = Single(maxmemory_clients="250000")
+    single = SingleNode(maxmemory_clients="250000")
     asked, other = single.connect(), single.connect()
     assert asked.send(b"CLIENT NO-EVICT ON\r\n") == b"+OK\r\n"
     asked.send(HALF_A_REQUEST + b"x" * 100_000)
@@ -55,7 +55,7 @@ def test_whoever_asked_stays() -> None:
 
 
 def test_a_queue_counts() -> None:
-    single = Single(maxmemory_clients="250000")
+    single = SingleNode(maxmemory_clients="250000")
     raw = single.connect()
     raw.send(b"MULTI\r\n")
     for _ in range(7):
@@ -64,7 +64,7 @@ def test_a_queue_counts() -> None:
 
 
 def test_a_queue_that_was_run_or_dropped_does_not_count() -> None:
-    single = Single(maxmemory_clients="250000")
+    single = SingleNode(maxmemory_clients="250000")
     raw = single.connect()
     for end in (b"EXEC\r\n", b"DISCARD\r\n", b"RESET\r\n"):
         raw.send(b"MULTI\r\n" + encode_command([b"SET", b"k", b"x" * 200_000]))
@@ -76,7 +76,7 @@ def test_a_queue_that_was_run_or_dropped_does_not_count() -> None:
 
 
 def test_what_waits_counts_and_what_was_served_does_not() -> None:
-    single = Single(maxmemory_clients="250000")
+    single = SingleNode(maxmemory_clients="250000")
     waits, served = single.connect(), single.connect()
     for _ in range(3):
         served.send(encode_command([b"SET", b"k", b"x" * 100_000]))
@@ -88,7 +88,7 @@ def test_what_waits_counts_and_what_was_served_does_not() -> None:
 
 
 def test_prefixes_that_a_client_tracks_count() -> None:
-    single = Single(maxmemory_clients="250000")
+    single = SingleNode(maxmemory_clients="250000")
     raw = single.connect()
     for number in range(5):
         prefix = b"%d" % number + b"x" * 60_000
@@ -97,7 +97,7 @@ def test_prefixes_that_a_client_tracks_count() -> None:
 
 
 def test_the_limit_may_come_later_and_be_a_share_of_maxmemory() -> None:
-    single = Single(maxmemory="1000000", maxmemory_policy="noeviction")
+    single = SingleNode(maxmemory="1000000", maxmemory_policy="noeviction")
     large, other = single.connect(), single.connect()
     large.send(HALF_A_REQUEST)
     for share, goes in (("50%", False), ("20%", True)):
@@ -112,7 +112,7 @@ def test_the_limit_may_come_later_and_be_a_share_of_maxmemory() -> None:
 
 
 def test_one_that_does_not_read_goes() -> None:
-    single = Single(maxmemory_clients="1mb")
+    single = SingleNode(maxmemory_clients="1mb")
     raw, other = single.connect(), single.connect()
     other.send(encode_command([b"SET", b"big", b"x" * 300_000]))
     assert raw.link is not None
@@ -124,7 +124,7 @@ def test_one_that_does_not_read_goes() -> None:
 
 @pytest.mark.parametrize("kind", ["unsent", "unserved"])
 def test_client_list_shows_it(kind: str) -> None:
-    single = Single()
+    single = SingleNode()
     raw, other = single.connect(), single.connect()
     if kind == "unserved":
         raw.send(HALF_A_REQUEST)

@@ -3,19 +3,19 @@ from __future__ import annotations
 import pytest
 
 from starling.cluster.node.clients.ports import StartError
-from tests.cluster.node.single import HOST, Single
+from tests.cluster.node.single import HOST, SingleNode
 
 
 def test_an_optional_address_may_be_missing() -> None:
-    assert Single(bind=f"{HOST} -::1").connect().send(b"PING\r\n") == b"+PONG\r\n"
+    assert SingleNode(bind=f"{HOST} -::1").connect().send(b"PING\r\n") == b"+PONG\r\n"
     with pytest.raises(StartError, match=r"Failed listening on port 7000 \(TCP\), aborting\."):
-        Single(bind=f"{HOST} 10.7.7.7")
+        SingleNode(bind=f"{HOST} 10.7.7.7")
     with pytest.raises(StartError, match="Failed listening"):
-        Single(bind="-10.7.7.7")
+        SingleNode(bind="-10.7.7.7")
 
 
 def test_moving_a_port_keeps_connections_and_the_old_port_when_it_fails() -> None:
-    single = Single()
+    single = SingleNode()
     raw = single.connect()
     assert raw.send(b"CONFIG SET port 7100\r\n") == b"+OK\r\n"
     assert raw.send(b"PING\r\n") == b"+PONG\r\n"
@@ -31,7 +31,7 @@ def test_moving_a_port_keeps_connections_and_the_old_port_when_it_fails() -> Non
 
 
 def test_the_port_for_metrics_moves_and_is_told_of_like_the_others() -> None:
-    single = Single()
+    single = SingleNode()
     raw = single.connect()
     live = b"GET /live HTTP/1.1\r\n\r\n"
     assert single.connect(9121).is_closed
@@ -49,9 +49,9 @@ def test_the_port_for_metrics_moves_and_is_told_of_like_the_others() -> None:
     assert raw.send(b"CONFIG SET metrics-port 0\r\n") == b"+OK\r\n"
     assert single.connect(9121).is_closed
     with pytest.raises(StartError, match=r"Failed listening on port 7000 \(HTTP\), aborting\."):
-        Single(metrics_port="7000")
+        SingleNode(metrics_port="7000")
 
 
 def test_a_unix_socket_that_cannot_be_had_stops_the_start() -> None:
     with pytest.raises(StartError, match="Failed opening Unix socket: bind: Operation not supported"):
-        Single(unixsocket="node.sock")
+        SingleNode(unixsocket="node.sock")

@@ -6,31 +6,31 @@ import sys
 import pytest
 
 from starling.cluster.node.monitoring.http import CONNECTION_MS, CONNECTIONS_MAX, REQUEST_BYTES_MAX
-from tests.cluster.node.monitoring.asking import METRICS_PORT, answered, ask, request
-from tests.cluster.node.single import Single
+from tests.cluster.node.monitoring.http_client import METRICS_PORT, answered, ask, request
+from tests.cluster.node.single import SingleNode
 
 
 @pytest.fixture
-def single() -> Single:
-    return Single(metrics_port=str(METRICS_PORT))
+def single() -> SingleNode:
+    return SingleNode(metrics_port=str(METRICS_PORT))
 
 
-def test_each_path_has_its_answer(single: Single) -> None:
+def test_each_path_has_its_answer(single: SingleNode) -> None:
     status, body = ask(single, "/metrics")
     assert (status, body[:6], body[-1:]) == (200, b"# HELP", b"\n")
-    assert ask(single, "/live") == (200, b"This node lives\n")
+    assert ask(single, "/live") == (200, b"This node is alive\n")
     assert ask(single, "/ready?verbose") == (200, b"This node is ready\n")
     assert ask(single, "/") == (404, b"There are /metrics, /live, /ready\n")
     assert ask(single, "/metrics", "POST") == (405, b"Method Not Allowed\n")
 
 
-def test_a_node_that_is_not_ready_lives_and_says_why(single: Single) -> None:
-    single = Single(metrics_port=str(METRICS_PORT), cluster_enabled="yes")
+def test_a_node_that_is_not_ready_lives_and_says_why(single: SingleNode) -> None:
+    single = SingleNode(metrics_port=str(METRICS_PORT), cluster_enabled="yes")
     assert ask(single, "/live")[0] == 200
     assert ask(single, "/ready") == (503, b"This node is not ready: it has not joined a cluster\n")
 
 
-def test_head_is_answered_without_the_body(single: Single) -> None:
+def test_head_is_answered_without_the_body(single: SingleNode) -> None:
     heads = []
     for method in ("GET", "HEAD"):
         answer = single.connect(METRICS_PORT).send(request("/live", method))
@@ -51,13 +51,13 @@ def test_head_is_answered_without_the_body(single: Single) -> None:
         (b"GET /live HTTP/1.1\r\n" + b"A: b\r\n" * REQUEST_BYTES_MAX, 431),
     ],
 )
-def test_what_is_no_request_is_refused(single: Single, sent: bytes, status: int) -> None:
+def test_what_is_no_request_is_refused(single: SingleNode, sent: bytes, status: int) -> None:
     raw = single.connect(METRICS_PORT)
     assert answered(raw.send(sent))[0] == status
     assert raw.is_closed
 
 
-def test_a_request_may_come_byte_by_byte_but_not_for_ever(single: Single) -> None:
+def test_a_request_may_come_byte_by_byte_but_not_for_ever(single: SingleNode) -> None:
     raw, endless = single.connect(METRICS_PORT), single.connect(METRICS_PORT)
     answer = b"".join(raw.send(bytes((each,)), wait_ms=1) for each in request("/live"))
     assert answered(answer + raw.take())[0] == 200
@@ -67,7 +67,7 @@ def test_a_request_may_come_byte_by_byte_but_not_for_ever(single: Single) -> Non
     assert endless.is_closed
 
 
-def test_those_that_stall_give_way_to_new_ones(single: Single) -> None:
+def test_those_that_stall_give_way_to_new_ones(single: SingleNode) -> None:
     stalled = [single.connect(METRICS_PORT) for _ in range(CONNECTIONS_MAX)]
     assert not any(each.is_closed for each in stalled)
     assert ask(single, "/live")[0] == 200
@@ -76,7 +76,7 @@ def test_those_that_stall_give_way_to_new_ones(single: Single) -> None:
 
 
 def test_a_protected_node_tells_strangers_no_more_than_how_it_is() -> None:
-    single = Single(metrics_port=str(METRICS_PORT), protected_mode="yes")
+    single = SingleNode(metrics_port=str(METRICS_PORT), protected_mode="yes")
     assert ask(single, "/metrics") == (403, b"protected-mode is on, and there is no password\n")
     assert [ask(single, path)[0] for path in ("/live", "/ready")] == [200, 200]
     single.world.kill()

@@ -4,8 +4,8 @@ from starling.cluster.node.monitoring.metrics import SAMPLES_AT_ONCE, exposition
 from starling.cluster.server.server import Server
 from starling.protocol.resp.types import Verbatim
 from starling.tools.sim.nodes.cluster import SimCluster
-from tests.cluster.node.monitoring.asking import Key, key, values
-from tests.cluster.node.single import Single
+from tests.cluster.node.monitoring.http_client import Key, key, values
+from tests.cluster.node.single import SingleNode
 
 
 def told(server: Server) -> dict[Key, float]:
@@ -13,7 +13,7 @@ def told(server: Server) -> dict[Key, float]:
 
 
 def test_commands_keys_and_errors_are_told_as_info_has_them() -> None:
-    single = Single()
+    single = SingleNode()
     raw = single.connect()
     raw.send(b"SET a 1 EX 100\r\nSET b 1\r\nGET a\r\nGET c\r\nLPUSH a 1\r\nGET\r\nCONFIG GET port\r\n")
     raw.send(b"SELECT 3\r\nSET a 1\r\n")
@@ -33,7 +33,7 @@ def test_commands_keys_and_errors_are_told_as_info_has_them() -> None:
 
 
 def test_durations_are_a_histogram_and_in_seconds() -> None:
-    single = Single()
+    single = SingleNode()
     stats = single.node.server.statistics.of("get")
     stats.calls, stats.spent_ns = 6, 2_000_312_000
     stats.durations.update({1: 2, 5: 1, 6: 1, 300: 1, 2_000_000: 1})
@@ -50,7 +50,7 @@ def test_durations_are_a_histogram_and_in_seconds() -> None:
 
 
 def test_a_metric_with_many_samples_is_introduced_once() -> None:
-    single = Single()
+    single = SingleNode()
     for number in range(2 * SAMPLES_AT_ONCE + 1):
         single.node.server.statistics.of(f"command{number}").calls = number + 1
     text = b"".join(exposition(single.node.server))
@@ -59,7 +59,7 @@ def test_a_metric_with_many_samples_is_introduced_once() -> None:
 
 
 def test_words_of_clients_can_not_spoil_the_text() -> None:
-    single = Single()
+    single = SingleNode()
     raw = single.connect()
     for word in (rb"\xff\xfe", rb"a\"b", rb"a\\"):
         raw.send(b'EVAL "return {err=ARGV[1]}" 0 "' + word + b' text"\r\n')

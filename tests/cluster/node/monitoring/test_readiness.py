@@ -2,15 +2,15 @@ from __future__ import annotations
 
 from starling.cluster.node.monitoring.readiness import why_not_ready
 from starling.tools.sim.nodes.cluster import SimCluster
-from tests.cluster.node.single import HOST, Single
+from tests.cluster.node.single import HOST, SingleNode
 
 NOT_JOINED = "it has not joined a cluster"
-NOT_IN_STEP = "it is not in step with its primary"
-COPYING = "it is being given a full copy of its primary's data"
+NOT_IN_STEP = "it is not in sync with its primary"
+COPYING = "it is receiving a full sync from its primary"
 
 
 def test_a_single_node_is_ready_once_its_data_are_loaded() -> None:
-    single = Single()
+    single = SingleNode()
     assert why_not_ready(single.node.server) == ""
     single.node.server.loading = True
     assert why_not_ready(single.node.server) == "it is loading its data"
@@ -56,7 +56,7 @@ def test_a_replica_that_is_cut_off_from_a_living_primary_is_not_ready() -> None:
 
 
 def test_a_single_replica_is_ready_once_it_has_what_its_primary_has() -> None:
-    single = Single()
+    single = SingleNode()
     replication = single.node.server.replication
     single.node.replicate_from((HOST, 7001))
     assert why_not_ready(single.node.server) == NOT_IN_STEP

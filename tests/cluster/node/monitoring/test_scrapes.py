@@ -6,7 +6,7 @@ import pytest
 
 from starling.cluster.node.monitoring import scrapes
 from starling.cluster.node.monitoring.scrapes import FRESH_MS, SLICE_NS, Scrapes
-from tests.cluster.node.single import Single
+from tests.cluster.node.single import SingleNode
 
 
 @pytest.fixture
@@ -23,7 +23,7 @@ def made(monkeypatch: pytest.MonkeyPatch) -> list[int]:
 
 
 def test_who_asks_within_a_second_gets_the_same_text(made: list[int]) -> None:
-    single = Single()
+    single = SingleNode()
     texts: list[bytes] = []
     asked = Scrapes(single.world, single.node.server)
     asked.ask(texts.append)
@@ -37,7 +37,7 @@ def test_who_asks_within_a_second_gets_the_same_text(made: list[int]) -> None:
 
 
 def test_a_long_text_is_made_in_slices(made: list[int], monkeypatch: pytest.MonkeyPatch) -> None:
-    single = Single()
+    single = SingleNode()
     clock = count(0, SLICE_NS + 1)
     monkeypatch.setattr(single.world, "stopwatch_ns", lambda: next(clock))
     texts: list[bytes] = []
@@ -52,7 +52,7 @@ def test_a_long_text_is_made_in_slices(made: list[int], monkeypatch: pytest.Monk
 def test_after_an_error_the_next_to_ask_has_a_new_text(
     made: list[int], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    single = Single()
+    single = SingleNode()
     texts: list[bytes] = []
     asked = Scrapes(single.world, single.node.server)
     with monkeypatch.context() as patched:

@@ -116,7 +116,7 @@ class Told:
             self.keys_done += 1
             yield chunk
 
-    def told(self, keys_done: int, cow_bytes: int) -> None:
+    def record_report(self, keys_done: int, cow_bytes: int) -> None:
         self.keys_done = keys_done
         self.cow_bytes.append(cow_bytes)
 

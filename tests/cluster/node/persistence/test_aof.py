@@ -4,17 +4,17 @@ import pytest
 
 from starling.protocol.resp.pieces import encode_command
 from starling.tools.sim.nodes.world import SimAppendFile
-from tests.cluster.node.single import Single
+from tests.cluster.node.single import SingleNode
 
 INCREMENT = "appendonlydir/appendonly.aof.1.incr.aof"
 SET = encode_command([b"SET", b"a", b"1"])
 
 
-def appending(**settings: str) -> Single:
-    return Single(appendonly="yes", **settings)
+def appending(**settings: str) -> SingleNode:
+    return SingleNode(appendonly="yes", **settings)
 
 
-def fields(single: Single) -> dict[str, str | int]:
+def fields(single: SingleNode) -> dict[str, str | int]:
     return single.node.info_fields("persistence")
 
 
@@ -114,7 +114,7 @@ def test_a_busy_disk_is_waited_for_two_seconds_at_most(monkeypatch: pytest.Monke
 
 
 def test_switched_on_and_off_while_running() -> None:
-    single = Single()
+    single = SingleNode()
     raw = single.connect()
     raw.send(SET)
     assert raw.send(b"CONFIG SET appendonly yes\r\n") == b"+OK\r\n"
@@ -149,7 +149,7 @@ def test_waitaof_has_nothing_to_wait_for_after_always_and_all_of_it_after_no() -
 
 
 def test_waitaof_counts_nothing_as_on_disk_before_the_first_base_is() -> None:
-    single = Single()
+    single = SingleNode()
     raw = single.connect()
     assert raw.send(b"SET a 1\r\nCONFIG SET appendonly yes\r\nWAITAOF 1 0 1\r\n", wait_ms=0) == b""
     assert raw.take(0) == b""

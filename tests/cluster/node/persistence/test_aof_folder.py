@@ -4,14 +4,14 @@ import pytest
 
 from starling.cluster.node.clients.ports import StartError
 from starling.protocol.resp.pieces import encode_command
-from tests.cluster.node.single import Single
+from tests.cluster.node.single import SingleNode
 
 MANIFEST = "appendonlydir/appendonly.aof.manifest"
 OLD = encode_command([b"SELECT", b"0"]) + encode_command([b"SET", b"a", b"1"])
 
 
-def started(contents: dict[str, bytes], **settings: str) -> Single:
-    single = Single()
+def started(contents: dict[str, bytes], **settings: str) -> SingleNode:
+    single = SingleNode()
     single.world.kill()
     single.disk.contents.update(contents)
     single.start(**{"appendonly": "yes"} | settings)
@@ -43,7 +43,7 @@ def test_a_single_file_beside_a_folder_in_use_is_left_alone() -> None:
 
 
 def test_an_rdb_file_with_commands_behind_it_is_adopted() -> None:
-    before = Single()
+    before = SingleNode()
     before.connect().send(b"SET b 2\r\nSAVE\r\n")
     single = started({"appendonly.aof": before.disk.contents["dump.rdb"] + OLD})
     assert single.connect().send(b"MGET a b\r\n") == b"*2\r\n$1\r\n1\r\n$1\r\n2\r\n"

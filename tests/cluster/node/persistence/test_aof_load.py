@@ -4,7 +4,7 @@ import pytest
 
 from starling.cluster.node.clients.ports import StartError
 from starling.protocol.aof import AofReader
-from tests.cluster.node.single import Single
+from tests.cluster.node.single import SingleNode
 
 INCREMENT = "appendonlydir/appendonly.aof.1.incr.aof"
 BASE = "appendonlydir/appendonly.aof.1.base.rdb"
@@ -13,7 +13,7 @@ BASE = "appendonlydir/appendonly.aof.1.base.rdb"
 @pytest.fixture(scope="module")
 def files() -> dict[str, bytes]:
     """A small folder: strings, a transaction, a list."""
-    single = Single(appendonly="yes")
+    single = SingleNode(appendonly="yes")
     raw = single.connect()
     raw.send(b"SET a 1\r\nMULTI\r\nSET b 2\r\nSET c 3\r\nEXEC\r\nRPUSH l 1 2 3\r\nSET d 4\r\n")
     return dict(single.disk.contents)
@@ -37,9 +37,9 @@ class Restarts:
     """Starts one node again and again on other contents."""
 
     def __init__(self) -> None:
-        self.single = Single(cluster_enabled="no", databases="1")
+        self.single = SingleNode(cluster_enabled="no", databases="1")
 
-    def start(self, contents: dict[str, bytes], **settings: str) -> Single:
+    def start(self, contents: dict[str, bytes], **settings: str) -> SingleNode:
         self.single.world.kill()
         self.single.disk.contents = dict(contents)
         self.single.start(appendonly="yes", **settings)
@@ -49,7 +49,7 @@ class Restarts:
         self.single.world.kill()
 
 
-def keys(single: Single) -> set[bytes]:
+def keys(single: SingleNode) -> set[bytes]:
     return {key for slot in single.node.server.databases[0].slots for key in slot}
 
 

@@ -8,18 +8,18 @@ from starling.protocol.aof_manifest import parse_manifest
 from starling.protocol.resp.pieces import encode_command
 from starling.tools.sim.nodes.cluster import PORT, SimCluster
 from starling.tools.sim.nodes.world import SimAppendFile, SimWorld
-from tests.cluster.node.single import Single
+from tests.cluster.node.single import SingleNode
 
 MANIFEST = "appendonlydir/appendonly.aof.manifest"
 
 
-def filled(**settings: str) -> Single:
-    single = Single(**({"appendonly": "yes"} | settings))
+def filled(**settings: str) -> SingleNode:
+    single = SingleNode(**({"appendonly": "yes"} | settings))
     single.connect().send(b"SET a 1\r\nRPUSH l 1 2 3\r\n")
     return single
 
 
-def restarted(single: Single) -> bytes:
+def restarted(single: SingleNode) -> bytes:
     single.world.kill()
     single.start()
     return single.connect().send(b"MGET a b\r\nLLEN l\r\n")

@@ -3,12 +3,12 @@ from __future__ import annotations
 import pytest
 
 from starling.cluster.node.persistence.delays import pause
-from tests.cluster.node.single import Single
+from tests.cluster.node.single import SingleNode
 
 
 @pytest.mark.parametrize(("delay_us", "waited_us"), [(0, []), (5, [500]), (-30, [3]), (-1000, [])])
 def test_a_delay_for_each_key(monkeypatch: pytest.MonkeyPatch, delay_us: int, waited_us: list[int]) -> None:
-    world = Single().world
+    world = SingleNode().world
     waited: list[int] = []
     monkeypatch.setattr(world, "stall", waited.append)
     pause(world, 100, delay_us)
@@ -16,7 +16,7 @@ def test_a_delay_for_each_key(monkeypatch: pytest.MonkeyPatch, delay_us: int, wa
 
 
 def test_loading_and_saving_wait_for_each_key(monkeypatch: pytest.MonkeyPatch) -> None:
-    single = Single(enable_debug_command="yes")
+    single = SingleNode(enable_debug_command="yes")
     waited: list[int] = []
     monkeypatch.setattr(single.world, "stall", waited.append)
     raw = single.connect()

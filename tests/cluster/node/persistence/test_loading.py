@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from starling.cluster.node.persistence.loading import SLICE_NS, LoadError, Work
-from tests.cluster.node.single import Single
+from tests.cluster.node.single import SingleNode
 
 LOADING = b"-LOADING Redis is loading the dataset in memory\r\n"
 
@@ -15,7 +15,7 @@ class Slow:
 
     total_bytes = 200
 
-    def __init__(self, single: Single, steps: int, failure: str = "") -> None:
+    def __init__(self, single: SingleNode, steps: int, failure: str = "") -> None:
         self.loaded_bytes = 0
         self.ends: list[LoadError | None] = []
         self._steps = steps
@@ -36,7 +36,7 @@ class Slow:
 
 
 def test_the_loop_turns_between_slices() -> None:
-    single = Single()
+    single = SingleNode()
     raw = single.connect()
     slow = Slow(single, 3)
     single.node.loading.begin(slow.work(), slow, slow.ends.append)
@@ -50,7 +50,7 @@ def test_the_loop_turns_between_slices() -> None:
 
 
 def test_what_is_refused_depends_on_whether_the_old_data_are_still_good() -> None:
-    single = Single()
+    single = SingleNode()
     raw = single.connect()
     raw.send(b"SET a 1\r\n")
     waiting: Work = iter([False])
@@ -71,7 +71,7 @@ def test_what_is_refused_depends_on_whether_the_old_data_are_still_good() -> Non
 
 
 def test_a_shutdown_in_the_middle_saves_nothing() -> None:
-    single = Single(save="1 1")
+    single = SingleNode(save="1 1")
     raw = single.connect()
     raw.send(b"SET a 1\r\nSAVE\r\nSET a 2\r\n")
     saved = dict(single.disk.contents)
@@ -83,7 +83,7 @@ def test_a_shutdown_in_the_middle_saves_nothing() -> None:
 
 
 def test_a_failure_is_handed_on() -> None:
-    single = Single()
+    single = SingleNode()
     slow = Slow(single, 2, "dump.rdb: bad at offset 9")
     single.node.loading.begin(slow.work(), slow, slow.ends.append)
     single.simulation.run_for(10)
@@ -95,7 +95,7 @@ def test_a_failure_is_handed_on() -> None:
 @pytest.mark.parametrize("appendonly", ["no", "yes"])
 def test_a_start_that_takes_long_answers_before_it_is_over(appendonly: str, keys: int, size: int) -> None:
     """Many keys, or a few large ones of which each piece of the file holds but some."""
-    single = Single(appendonly=appendonly, rdbcompression="no")
+    single = SingleNode(appendonly=appendonly, rdbcompression="no")
     raw = single.connect()
     for at in range(keys):
         raw.send(b"SET key:%d %b\r\n" % (at, b"v" * size), wait_ms=0)
@@ -121,7 +121,7 @@ def test_a_start_that_takes_long_answers_before_it_is_over(appendonly: str, keys
 
 
 def test_a_file_that_turns_out_bad_late_ends_the_process() -> None:
-    single = Single()
+    single = SingleNode()
     raw = single.connect()
     for at in range(200):
         raw.send(b"SET key:%d %d\r\n" % (at, at), wait_ms=0)

@@ -5,11 +5,11 @@ import pytest
 from starling.cluster.node.clients.ports import StartError
 from starling.protocol.resp.pieces import encode_command
 from starling.tools.sim.nodes.cluster import SimCluster
-from tests.cluster.node.single import PORT, Single
+from tests.cluster.node.single import PORT, SingleNode
 
 
-def filled(**settings: str) -> Single:
-    single = Single(**settings)
+def filled(**settings: str) -> SingleNode:
+    single = SingleNode(**settings)
     single.connect().send(encode_command([b"MSET", b"a", b"1", b"b", b"2"]))
     return single
 
@@ -95,7 +95,7 @@ def test_a_save_may_be_scheduled_behind_a_rewrite_and_a_rewrite_behind_a_save() 
         b"-ERR Background append only file rewriting already in progress",
     ]
     single.simulation.run_for(1000)
-    assert single.node.disk.saves == 1
+    assert single.node.rdb.saves == 1
     reply = raw.send(b"BGSAVE\r\nBGREWRITEAOF\r\nBGSAVE SCHEDULE\r\n")
     assert reply == (
         b"+Background saving started\r\n+Background append only file rewriting scheduled\r\n"
@@ -112,7 +112,7 @@ def test_in_a_transaction_nothing_is_forked_before_its_end() -> None:
         b"*3\r\n+Background saving scheduled\r\n+Background append only file rewriting scheduled\r\n+OK\r\n"
     )
     single.simulation.run_for(1000)
-    assert single.node.disk.saves == 1
+    assert single.node.rdb.saves == 1
     assert single.node.info_fields("persistence")["aof_rewrites"] == 1
 
 
@@ -144,7 +144,7 @@ def test_a_replica_saves_behind_the_flush_what_came_with_it() -> None:
     offset = two.node.replication.offset
     two.crash()
     two.start()
-    assert two.node.disk.aux[b"repl-offset"] == b"%d" % offset
+    assert two.node.rdb.aux[b"repl-offset"] == b"%d" % offset
     assert [two.call("GET", key) for key in ("old", "new")] == [None, b"1"]
 
 

@@ -11,7 +11,7 @@ from starling.protocol.resp.types import ErrorReply
 from starling.tools.sim.nodes.cluster import PORT, SimCluster, SimHost
 from starling.tools.sim.nodes.network import SimLink
 from tests.cluster.engine.test_write_acks import Raw
-from tests.cluster.node.single import Single
+from tests.cluster.node.single import SingleNode
 
 MARK = b"$EOF:"
 
@@ -192,13 +192,13 @@ def test_a_chain_of_replicas_has_one_history() -> None:
 
 
 def test_a_replica_without_a_link_serves_no_replicas() -> None:
-    single = Single(replicaof="10.0.0.77 1")
+    single = SingleNode(replicaof="10.0.0.77 1")
     raw = single.connect()
     assert raw.send(b"PSYNC ? -1\r\n").startswith(b"-NOMASTERLINK Can't SYNC while not connected")
 
 
 def test_a_replica_that_does_not_know_the_marker_gets_the_length() -> None:
-    single = Single()
+    single = SingleNode()
     single.connect().send(b"SET k v\r\n")
     raw = single.connect()
     data = raw.send(b"PSYNC ? -1\r\n", 500)
@@ -214,7 +214,7 @@ def test_a_replica_that_does_not_know_the_marker_gets_the_length() -> None:
 
 
 def test_the_old_sync_gets_a_copy_and_the_stream_without_a_line_before_it() -> None:
-    single = Single()
+    single = SingleNode()
     raw = single.connect()
     data = raw.send(b"SYNC\r\n", 500).lstrip(b"\n")
     assert data.startswith(b"$")
@@ -222,7 +222,7 @@ def test_the_old_sync_gets_a_copy_and_the_stream_without_a_line_before_it() -> N
 
 
 def test_the_stream_waits_for_the_acknowledgement_behind_a_marker() -> None:
-    single = Single()
+    single = SingleNode()
     raw = single.connect()
     assert raw.send(b"REPLCONF capa eof capa psync2\r\n") == b"+OK\r\n"
     data = raw.send(b"PSYNC ? -1\r\n", 500)
@@ -235,7 +235,7 @@ def test_the_stream_waits_for_the_acknowledgement_behind_a_marker() -> None:
 
 
 def test_replconf_says_what_it_does_not_take() -> None:
-    raw = Single().connect()
+    raw = SingleNode().connect()
     for words, reply in (
         (b"REPLCONF a", b"-ERR syntax error\r\n"),
         (b"REPLCONF a b", b"-ERR Unrecognized REPLCONF option: a\r\n"),

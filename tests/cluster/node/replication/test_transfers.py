@@ -10,7 +10,7 @@ from starling.tools.sim.clock import Event
 from starling.tools.sim.nodes.cluster import PORT, SimCluster, SimHost
 from starling.tools.sim.nodes.world import SimDisk, SimWorld
 from tests.cluster.node.single import PORT as SINGLE_PORT
-from tests.cluster.node.single import Single
+from tests.cluster.node.single import SingleNode
 
 
 def two(**settings: str) -> tuple[SimCluster, SimHost, SimHost]:
@@ -141,7 +141,7 @@ def test_all_transfers_share_a_timer() -> None:
 class Sink:
     """A target that takes connections and answers what it is told to."""
 
-    def __init__(self, single: Single, host: str, answer: bytes) -> None:
+    def __init__(self, single: SingleNode, host: str, answer: bytes) -> None:
         self.answer = answer
         self.got = b""
         world = SimWorld(single.simulation, single.network, host, SimDisk(), 0)
@@ -160,7 +160,7 @@ class Sink:
 
 
 def test_requests_for_a_key_that_moves_wait_for_its_end() -> None:
-    single = Single()
+    single = SingleNode()
     sink = Sink(single, "10.0.0.66", b"")
     mover, reader, other = single.connect(), single.connect(), single.connect()
     other.send(b"MSET k 1 l 2\r\n")
@@ -174,7 +174,7 @@ def test_requests_for_a_key_that_moves_wait_for_its_end() -> None:
 
 
 def test_a_target_that_says_nothing_or_nonsense() -> None:
-    single = Single()
+    single = SingleNode()
     Sink(single, "10.0.0.66", b"")
     Sink(single, "10.0.0.67", b"?what\r\n")
     raw = single.connect()
@@ -186,7 +186,7 @@ def test_a_target_that_says_nothing_or_nonsense() -> None:
 
 
 def test_a_node_that_is_demoted_meanwhile_deletes_nothing() -> None:
-    single = Single()
+    single = SingleNode()
     sink = Sink(single, "10.0.0.66", b"")
     mover, admin = single.connect(), single.connect()
     admin.send(b"SET k v\r\n")

@@ -5,7 +5,7 @@ import errno
 import pytest
 
 from starling.tools.sim.nodes.injection import ErrorInjector, injected
-from tests.cluster.node.single import Single
+from tests.cluster.node.single import SingleNode
 
 
 def test_a_rule_skips_then_fails_so_many_times() -> None:
@@ -34,7 +34,7 @@ def test_a_misspelt_rule_is_refused(error: str, calls: list[str] | None) -> None
 
 
 def test_only_an_injected_exception_is_survived() -> None:
-    single = Single()
+    single = SingleNode()
     seen = []
     single.world.on_error = lambda _where, error: seen.append(error)
 

@@ -8,7 +8,7 @@ from starling.cluster.node.bus.bus import GREETING_MS, NOTICES_MAX, STRANGERS_MA
 from starling.protocol.gossip.codec import encode
 from starling.protocol.gossip.envelope import FORGOTTEN, KEY_ID_END, REFUSAL, SEALED_DATAGRAM
 from starling.tools.sim.nodes.cluster import SimCluster
-from tests.cluster.node.bus.two import FIRST, SECOND, Two, large_view, probe
+from tests.cluster.node.bus.bus_pair import FIRST, SECOND, Two, large_view, probe
 
 ONE, OTHER = "one" * 6, "other" * 4
 

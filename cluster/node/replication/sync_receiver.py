@@ -22,7 +22,7 @@ from starling.cluster.node.errors import RESOURCE_ERRORS, error_text
 from starling.cluster.node.log import Log
 from starling.cluster.node.persistence.delays import slowed
 from starling.cluster.node.persistence.loading import LoadError, Loading, Work
-from starling.cluster.node.persistence.rdb import Disk
+from starling.cluster.node.persistence.rdb import RdbPersistence
 from starling.cluster.node.world import AppendFile, Link, World
 from starling.cluster.replication.replication import Replication
 from starling.cluster.server.server import Server
@@ -47,7 +47,7 @@ class CopyHost(Protocol):
     clock: Clock
     server: Server
     replication: Replication
-    disk: Disk
+    rdb: RdbPersistence
     loading: Loading
 
 
@@ -132,7 +132,7 @@ class FileCopy:
         try:
             if failure:
                 raise OSError(failure)
-            host.disk.stop()
+            host.rdb.stop()
             assert self._file is not None
             self._file.close()
             self._file = None
@@ -151,7 +151,7 @@ class FileCopy:
         host.replication.discard_data()
         old = taken_out(host)
         host.log("notice", "MASTER <-> REPLICA sync: Loading DB in memory")
-        host.loading.begin(self._work(old), host.disk, self._loaded)
+        host.loading.begin(self._work(old), host.rdb, self._loaded)
 
     def _work(self, old: Sequence[Keyspace]) -> Work:
         try:
@@ -160,11 +160,11 @@ class FileCopy:
         except GeneratorExit:  # it is abandoned, which is no reason to let go of the rest at once
             self._host.server.leftovers.add_databases(old)
             raise
-        yield from self._host.disk.load(alive_at_ms=0)
+        yield from self._host.rdb.load(alive_at_ms=0)
 
     def _loaded(self, error: LoadError | None) -> None:
         self.is_loading = False
-        self._done(self._host.disk.aux, "" if error is None else str(error))
+        self._done(self._host.rdb.aux, "" if error is None else str(error))
 
 
 class SocketCopy:

@@ -19,8 +19,8 @@ from starling.cluster.engine.engine import Engine
 from starling.cluster.node.clients.connections import ClientConnection
 from starling.cluster.node.errors import RESOURCE_ERRORS, error_text, run_guarded
 from starling.cluster.node.log import Log
-from starling.cluster.node.persistence.accounts import RDB
-from starling.cluster.node.persistence.rdb import Disk
+from starling.cluster.node.persistence.child_progress import RDB
+from starling.cluster.node.persistence.rdb import RdbPersistence
 from starling.cluster.node.world import Child, World
 from starling.cluster.replication.primary import DATA, RDB_PARTS, SEND_BULK, WAIT_BGSAVE, Replica
 from starling.cluster.replication.replication import Replication
@@ -41,7 +41,7 @@ class CopyingHost(Protocol):
     log: Log
     options: Options
     replication: Replication
-    disk: Disk
+    rdb: RdbPersistence
     engine: Engine
     server: Server
 
@@ -207,21 +207,21 @@ class FullCopies:
         host, self._copy = self._host, copy
         host.replication.full_sync_started()
         host.log("notice", "Starting BGSAVE for SYNC with target: replicas sockets")
-        account = host.disk.account()
+        account = host.rdb.account()
 
         def streamed(failure: str) -> None:
-            host.disk.accounts.close(account, RDB)
+            host.rdb.accounts.close(account, RDB)
             self._streamed(failure)
 
         try:
             copy.child = host.world.fork_stream(
-                lambda: host.disk.snapshot(count=account.count, parts=copy.parts),
+                lambda: host.rdb.snapshot(count=account.count, parts=copy.parts),
                 self._chunk,
                 streamed,
                 account,
             )
         except RESOURCE_ERRORS as error:
-            host.disk.accounts.close(account, RDB)
+            host.rdb.accounts.close(account, RDB)
             self._failed(copy, f"Can't fork: {error_text(error)}")
             return
         host.log("notice", f"Background RDB transfer started by pid {copy.child.pid}")
@@ -272,16 +272,16 @@ class FullCopies:
 
     def _begin_file(self, copy: FullCopy) -> None:
         host = self._host
-        if host.disk.is_busy:
+        if host.rdb.is_busy:
             host.log(
                 "notice", "Can't attach the replica to the current BGSAVE. Waiting for next BGSAVE for SYNC"
             )
-            host.disk.when_idle(self.begin_soon)
+            host.rdb.when_idle(self.begin_soon)
             return
         self._copy = copy
         host.replication.full_sync_started()
         host.log("notice", "Starting BGSAVE for SYNC with target: disk")
-        failure = host.disk.save_in_background(lambda failure: self._saved(copy, failure))
+        failure = host.rdb.save_in_background(lambda failure: self._saved(copy, failure))
         if failure:
             self._failed(copy, failure)
             return

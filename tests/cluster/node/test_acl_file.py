@@ -3,8 +3,8 @@ from __future__ import annotations
 import pytest
 
 import starling.cluster.commands  # noqa: F401 - fills the table
+from starling.cluster.node.acl_file import load_users
 from starling.cluster.node.clients.ports import StartError
-from starling.cluster.node.users_file import load_users
 from starling.cluster.session.acl.users import Users
 from starling.cluster.spec.options import Options
 from starling.tools.sim.clock import Simulation

@@ -6,7 +6,7 @@ from itertools import count
 import pytest
 
 from starling.cluster.node.persistence.loading import SLICE_NS
-from starling.cluster.node.replication import copying
+from starling.cluster.node.replication import sync_receiver
 from starling.cluster.store.clock import Clock
 from starling.cluster.store.keyspace import Keyspace
 from starling.cluster.store.leftovers import PIECE
@@ -15,7 +15,7 @@ from starling.protocol.rdb.key_record import KeyRecord
 from starling.protocol.rdb.records import DatabaseRecord
 from starling.protocol.resp.pieces import encode_command
 from starling.tools.sim.nodes.world import SimDisk, SimWorld
-from tests.cluster.node.single import Single
+from tests.cluster.node.single import SingleNode
 
 HISTORY = b"a" * 40
 OTHER = b"b" * 40
@@ -32,7 +32,7 @@ NEW = rdb(new="copy")
 class Primary:
     """Says by hand what a primary says, one connection after the other."""
 
-    def __init__(self, single: Single) -> None:
+    def __init__(self, single: SingleNode) -> None:
         self.asked: list[bytes] = []
         self._single = single
         world = SimWorld(single.simulation, single.network, "10.0.0.66", SimDisk(), 0)
@@ -63,14 +63,14 @@ class Primary:
         self._single.simulation.run_for(30)
 
 
-def following(load: str = "disabled", **settings: str) -> tuple[Single, Primary]:
+def following(load: str = "disabled", **settings: str) -> tuple[SingleNode, Primary]:
     """A node with a key of its own, in the middle of its handshake."""
-    single = Single(repl_diskless_load=load, **settings)
+    single = SingleNode(repl_diskless_load=load, **settings)
     single.connect().send(b"SET old 1\r\n")
     return single, Primary(single)
 
 
-def keys(single: Single) -> set[bytes]:
+def keys(single: SingleNode) -> set[bytes]:
     return set(single.node.server.databases[0].keys())
 
 
@@ -115,7 +115,7 @@ def test_what_was_loaded_in_vain_is_let_go(breaks: bool, monkeypatch: pytest.Mon
             super().__init__(clock, index)
             made.append(self)
 
-    monkeypatch.setattr(copying, "Keyspace", Noted)
+    monkeypatch.setattr(sync_receiver, "Keyspace", Noted)
     _, primary = following("swapdb")
     primary.send(b"+FULLRESYNC %b 100\r\n$%d\r\n" % (HISTORY, len(NEW)) + NEW[:-9])
     assert sum(map(len, made)) == 1
@@ -127,13 +127,13 @@ def test_what_was_loaded_in_vain_is_let_go(breaks: bool, monkeypatch: pytest.Mon
 
 
 def test_old_data_go_bit_by_bit_even_when_the_copy_is_given_up_meanwhile() -> None:
-    single = Single()
+    single = SingleNode()
     single.restart_slow(1_000_000)
     database = single.node.server.databases[0]
     for number in range(20 * PIECE):
         database.put(b"{tag}%d" % number, b"v")
     (slot,) = filter(None, database.slots)
-    copy = copying.FileCopy(single.node, lambda _aux, _error: None)
+    copy = sync_receiver.FileCopy(single.node, lambda _aux, _error: None)
     work = copy._work([database.take_out()])
     next(work)
     assert isinstance(work, Generator)
@@ -184,7 +184,7 @@ def test_a_copy_with_a_right_checksum_that_does_not_load_leaves_nothing_to_go_on
 
 
 def test_an_empty_node_may_load_from_the_socket() -> None:
-    single = Single(repl_diskless_load="on-empty-db")
+    single = SingleNode(repl_diskless_load="on-empty-db")
     primary = Primary(single)
     primary.send(b"+FULLRESYNC %b 100\r\n$%d\r\n" % (HISTORY, len(NEW)) + NEW[:-3])
     assert single.node.server.loading
@@ -214,7 +214,7 @@ def test_what_we_have_is_served_while_a_later_state_of_it_arrives_beside_it() ->
 def test_the_end_may_come_between_two_slices_of_loading(cut: float) -> None:
     values = {f"key:{number}": "value" for number in range(500)}
     copy = rdb(**values)
-    single = Single(repl_diskless_load="swapdb")
+    single = SingleNode(repl_diskless_load="swapdb")
     single.world.kill()
     single.stopwatch_ns = count(step=SLICE_NS + 1).__next__  # each step takes a slice
     single.start()

@@ -15,7 +15,7 @@ from collections.abc import Callable
 from starling.cluster.node.os.sockets import addresses
 from starling.cluster.node.os.tls import reason_of
 from starling.cluster.node.os.transmit import READ_BYTES, ready_in, receive, send
-from starling.cluster.node.world import Endpoint, Lingering
+from starling.cluster.node.world import Endpoint, HalfCloseEndpoint
 
 _READING, _WRITING = select.EPOLLIN, select.EPOLLOUT
 _TURNS = 4
@@ -277,7 +277,7 @@ class SocketLink:
     def _peer_closed(self) -> None:
         """A peer that has closed its half is gone, as Redis sees it."""
         self.pause_reading()
-        if isinstance(self._endpoint, Lingering):
+        if isinstance(self._endpoint, HalfCloseEndpoint):
             self._endpoint.peer_closed()
         else:
             self.close()

@@ -1,4 +1,4 @@
-"""The twin of cluster/node/os/turns.py."""
+"""The twin of cluster/node/os/poller.py."""
 
 from __future__ import annotations
 

@@ -13,9 +13,9 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from starling.cluster.node.clients.addresses import shown_address
-from starling.cluster.node.replication import copying
-from starling.cluster.node.replication.copying import Copy
+from starling.cluster.node.replication import sync_receiver
 from starling.cluster.node.replication.host import ReplicaHost
+from starling.cluster.node.replication.sync_receiver import Copy
 from starling.cluster.node.world import Link
 from starling.cluster.replication.replica import (
     AckDue,
@@ -241,7 +241,7 @@ class Following:
                 host.primary_link_changed()
         replication.written_offset = offset
         # Not within them: the offset that the file is to have is already that behind the last one.
-        host.disk.settle_flush()
+        host.rdb.settle_flush()
 
     def _hang_up(self) -> None:
         if self._link is not None:
@@ -255,7 +255,7 @@ class Following:
         assert self._link is not None
         host = self._host
         try:
-            self._copy = copying.begin(
+            self._copy = sync_receiver.begin(
                 host, self._link, self._copied, length=length, is_our_history=is_our_history
             )
         except OSError as error:
@@ -264,7 +264,7 @@ class Following:
                 f"{error.strerror or error}"
             )
             return
-        where = "disk" if isinstance(self._copy, copying.FileCopy) else "parser"
+        where = "disk" if isinstance(self._copy, sync_receiver.FileCopy) else "parser"
         form = "streamed RDB from master with EOF" if length is None else f"{length} bytes from master"
         host.log("notice", f"MASTER <-> REPLICA sync: receiving {form} to {where}")
 
@@ -298,7 +298,7 @@ class Following:
                 host.engine.apply([b"SELECT", database])
             self._machine.loaded(host.world.unix_ms())
             host.replication.inherit(parse_position(aux.get(AUX_FIELD, b"")), host.world.unix_ms())
-            host.disk.copied()
+            host.rdb.copied()
             host.data_replaced()
         self._settle()
         if self._ended is not None and not self._over:

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from starling.tools.sim.nodes.world import SimDisk, SimWorld
-from tests.cluster.node.single import Single
+from tests.cluster.node.single import SingleNode
 
 
 class Impostor:
     """Listens where a primary is expected, and answers whatever it is told to."""
 
-    def __init__(self, single: Single, host: str, port: int, answers: list[bytes]) -> None:
+    def __init__(self, single: SingleNode, host: str, port: int, answers: list[bytes]) -> None:
         self.connections = 0
         self._answers = answers
         world = SimWorld(single.simulation, single.network, host, SimDisk(), 0)
@@ -31,7 +31,7 @@ class Impostor:
 
 
 def test_garbage_from_a_primary_changes_nothing_and_is_tried_again() -> None:
-    single = Single()
+    single = SingleNode()
     single.connect().send(b"SET k v\r\n")
     history = b"a" * 40
     impostor = Impostor(

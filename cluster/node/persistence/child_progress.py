@@ -27,7 +27,7 @@ class Account:
         self.keys_done += keys
         pause(self._world, keys, self._delay_us)
 
-    def told(self, keys_done: int, cow_bytes: int) -> None:
+    def record_report(self, keys_done: int, cow_bytes: int) -> None:
         """`cow_bytes` is memory that the child had to copy."""
         self.keys_done, self.cow_bytes = keys_done, cow_bytes
         self.cow_peak_bytes = max(self.cow_peak_bytes, cow_bytes)

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from starling.cluster.node.replication.full_copies import UNSENT_BYTES_PAUSE
+from starling.cluster.node.replication.sync_sender import UNSENT_BYTES_PAUSE
 from starling.protocol.rdb.file_reader import decode_file
 from starling.protocol.rdb.key_record import KeyRecord
 from starling.protocol.resp.pieces import encode_command
 from tests.cluster.node.replication.test_replicas import caught_up, follow, keys, lines, standalone
-from tests.cluster.node.single import Single
+from tests.cluster.node.single import SingleNode
 
 BIG = 12 << 20
 MOMENT = b"+FULLRESYNC "
@@ -40,7 +40,7 @@ def test_a_copy_waits_for_the_child_that_is_at_work_on_the_file() -> None:
     assert keys(two.node) == {b"k"}
 
 
-def following(single: Single, *, eof: bool) -> bytes:
+def following(single: SingleNode, *, eof: bool) -> bytes:
     """What a replica by hand has got by now: all of it."""
     raw = single.connect()
     single.connect().send(b"SET k v\r\n")
@@ -50,7 +50,7 @@ def following(single: Single, *, eof: bool) -> bytes:
 
 
 def test_who_does_not_know_the_marker_gets_our_file_with_its_length() -> None:
-    single = Single()
+    single = SingleNode()
     got = following(single, eof=False)
     saved = single.disk.contents["dump.rdb"]
     behind_moment = got[got.index(MOMENT) :].partition(b"\r\n")[2]
@@ -59,7 +59,7 @@ def test_who_does_not_know_the_marker_gets_our_file_with_its_length() -> None:
 
 
 def test_a_replica_that_takes_nothing_is_not_sent_the_whole_file(monkeypatch: pytest.MonkeyPatch) -> None:
-    single = Single(repl_diskless_sync="no", rdbcompression="no")
+    single = SingleNode(repl_diskless_sync="no", rdbcompression="no")
     single.connect().send(encode_command([b"SET", b"k", bytes(BIG)]), 5000)
     raw = single.connect()
     single.simulation.run_for(1)
@@ -74,5 +74,5 @@ def test_a_replica_that_takes_nothing_is_not_sent_the_whole_file(monkeypatch: py
     assert _written(single) > BIG
 
 
-def _written(single: Single) -> int:
+def _written(single: SingleNode) -> int:
     return single.node.clients.traffic.bytes_written

@@ -14,7 +14,7 @@ from starling.cluster.node.driver import update_settings
 from starling.cluster.node.errors import RESOURCE_ERRORS, error_text
 from starling.cluster.node.log import Log
 from starling.cluster.node.persistence.aof_rewrite import Rewriter
-from starling.cluster.node.persistence.rdb import Disk
+from starling.cluster.node.persistence.rdb import RdbPersistence
 from starling.cluster.node.world import TlsError, World
 from starling.cluster.spec.options import Options
 
@@ -44,7 +44,7 @@ class ChangingHost(Protocol):
     core: Core | None
     bus: Bus | None
     write_acks: WriteAcks
-    disk: Disk
+    rdb: RdbPersistence
     aof_rewriter: Rewriter
     clients: Clients
     ports: ClientPorts
@@ -83,7 +83,7 @@ class Changes:
             else:
                 host.aof_rewriter.switch_off()
         elif name in ("save", "stop-writes-on-bgsave-error"):
-            host.disk.refuse_writes()
+            host.rdb.refuse_writes()
         elif name == "dir":
             options.dir = host.world.files.enter(options.dir)
         elif name == "tcp-keepalive":
@@ -98,7 +98,7 @@ class Changes:
         elif name in _CLIENT_LIMITS:
             host.clients.update_limits()
         elif name == "watchdog-period":
-            host.world.watch_loop(options.watchdog_period)
+            host.world.arm_watchdog(options.watchdog_period)
         self._apply_to_network(name)
 
     def _apply_to_network(self, name: str) -> None:

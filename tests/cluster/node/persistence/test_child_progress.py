@@ -1,17 +1,17 @@
 from __future__ import annotations
 
-from starling.cluster.node.persistence.accounts import AOF, RDB, Accounts
-from tests.cluster.node.single import Single
+from starling.cluster.node.persistence.child_progress import AOF, RDB, Accounts
+from tests.cluster.node.single import SingleNode
 
 
 def test_what_a_child_tells_is_shown_until_it_ends() -> None:
-    single = Single()
+    single = SingleNode()
     accounts = Accounts(single.world)
     account = accounts.open(keys_total=200)
     assert accounts.info_fields()["current_save_keys_total"] == 200
     assert accounts.info_fields()["current_cow_size_age"] == 0
-    account.told(50, 4096)
-    account.told(100, 1024)
+    account.record_report(50, 4096)
+    account.record_report(100, 1024)
     single.simulation.run_for(2500)
     assert accounts.info_fields() == {
         "current_cow_peak": 4096,
@@ -29,7 +29,7 @@ def test_what_a_child_tells_is_shown_until_it_ends() -> None:
 
 
 def test_of_two_children_the_later_is_shown() -> None:
-    accounts = Accounts(Single().world)
+    accounts = Accounts(SingleNode().world)
     first, second = accounts.open(1), accounts.open(2)
     first.count(1)
     assert first.keys_done == 1

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from prometheus_client.parser import text_string_to_metric_families
 
-from tests.cluster.node.single import Single
+from tests.cluster.node.single import SingleNode
 
 METRICS_PORT = 9121
 
@@ -16,7 +16,7 @@ def request(path: str, method: str = "GET") -> bytes:
     return f"{method} {path} HTTP/1.1\r\nHost: node\r\n\r\n".encode()
 
 
-def ask(single: Single, path: str, method: str = "GET") -> tuple[int, bytes]:
+def ask(single: SingleNode, path: str, method: str = "GET") -> tuple[int, bytes]:
     """Status and body of the answer."""
     raw = single.connect(METRICS_PORT)
     answer = answered(raw.send(request(path, method)))

@@ -2,7 +2,7 @@ from __future__ import annotations
 
 import pytest
 
-from starling.cluster.node.bus.sealing import (
+from starling.cluster.node.bus.crypto import (
     WINDOW,
     DatagramKeys,
     RecordOpener,

@@ -1,4 +1,4 @@
-"""The twin of cluster/node/os/tally.py, in the form that runs."""
+"""The twin of cluster/node/os/allocation_counter.py, in the form that runs."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ import pytest
 from starling.hot_path import IS_COMPILED
 
 PROGRAM = """
-from starling.cluster.node.os.tally import begin_tally, tallied_bytes
+from starling.cluster.node.os.allocation_counter import begin_tally, tallied_bytes
 if begin_tally() and begin_tally():
     kept = [bytes(100_000), bytearray(b"x" * 200_000)]
     sizes = [tallied_bytes()]
