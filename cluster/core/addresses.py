@@ -32,7 +32,7 @@ from starling.cluster.core.announce import Announcer
 from starling.cluster.core.effects import Address, Event, Resolve
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import State
-from starling.protocol.gossip.messages import Rumor, Rumors, Sought
+from starling.protocol.gossip.messages import AddressHint, Rumor, Rumors
 
 
 class Addresses:
@@ -96,10 +96,10 @@ class Addresses:
 
     def _tell(self, peer: Peer, host: str) -> None:
         state = self._state
-        message = Sought(state.me.node_id, state.current_epoch, peer.node_id, host)
+        message = AddressHint(state.me.node_id, state.current_epoch, peer.node_id, host)
         state.send(Address(host, peer.bus_port), message, reliable=True)
 
-    def receive(self, source: Address, message: Sought) -> None:
+    def receive(self, source: Address, message: AddressHint) -> None:
         """Somebody looks for this node, and has found it."""
         state = self._state
         if message.target_id != state.me.node_id:

@@ -22,7 +22,7 @@ from dataclasses import dataclass
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import State
 from starling.protocol.gossip.capabilities import Capability
-from starling.protocol.gossip.messages import FIRST_PROBE_NUMBER, Probe, Receipts, Rumors
+from starling.protocol.gossip.messages import FIRST_PROBE_NUMBER, Probe, RumorAcks, Rumors
 
 BATCH = 32
 BATCH_PERIOD_MS = 50
@@ -91,7 +91,7 @@ class CapabilityExchange:
         valid_until = max(state.incarnation_kept, me.incarnation)
         flags = int(me.capabilities or 0)
         state.answer(
-            source, Receipts(me.node_id, state.current_epoch, message.number, 0, (), flags, valid_until)
+            source, RumorAcks(me.node_id, state.current_epoch, message.number, 0, (), flags, valid_until)
         )
         if source.lacks(Capability.EXTENSIBLE):
             source.capabilities = None
@@ -100,7 +100,7 @@ class CapabilityExchange:
         if source.capabilities is None or message.number & AFTER_START:
             self._ask(source, state.now_ms, is_urgent=True)
 
-    def receive_answer(self, source: Peer, message: Receipts) -> None:
+    def receive_answer(self, source: Peer, message: RumorAcks) -> None:
         query = self._queries.get(source.node_id)
         if query is None or query.number != message.number:
             return

@@ -261,7 +261,7 @@ class Core(Views):
             self._membership.receive_welcome(source, message)
         elif (peer := self._membership.sender_of(message)) is not None:
             self.sees_epoch(message.epoch)
-            if isinstance(message, bus.Sought):
+            if isinstance(message, bus.AddressHint):
                 self._addresses.receive(source, message)
             self.came_by_link = source.by_link
             self._receive_from(peer, message)
@@ -277,17 +277,17 @@ class Core(Views):
                 self._prober.receive_ack(peer, message)
             case bus.ProbeRequest():
                 self._prober.receive_request(peer, message)
-            case bus.Vouch():
+            case bus.IndirectAck():
                 self._prober.receive_vouch(peer, message)
             case bus.Rumors(rumors=()):
                 self._capabilities.receive_query(peer, message)
-            case bus.Receipts(receipts=()):
+            case bus.RumorAcks(acks=()):
                 self._capabilities.receive_answer(peer, message)
             case bus.Rumors():
                 self._gossip.receive_rumors(peer, message)
-            case bus.Receipts():
+            case bus.RumorAcks():
                 self._gossip.receive_receipts(peer, message)
-            case bus.Ballots():
+            case bus.FailureReports():
                 self._suspicion.receive_ballots(peer, message)
             case bus.VoteRequest():
                 self._election.receive_request(peer, message)
@@ -296,11 +296,11 @@ class Core(Views):
                 self._in_sync.receive_vote(peer, message)
             case bus.InSync():
                 self._records.receive(peer, message)
-            case bus.InSyncReceipt():
+            case bus.InSyncAck():
                 self._in_sync.receive_receipt(peer, message)
-            case bus.Hollow():
+            case bus.RestartedWithoutData():
                 self._restart.receive_hollow(peer)
-            case bus.HollowAnswer():
+            case bus.RestartedWithoutDataAck():
                 self._restart.receive_answer(peer, message)
             case bus.VoteRefused():
                 self._election.receive_refusal(peer, message)
@@ -309,7 +309,7 @@ class Core(Views):
                 self._records.withdraw(peer, message)
             case bus.Update():
                 self._merge(message.claim, peer)
-            case bus.Ceded() | bus.StillMigrating() | bus.EpochRequest() | bus.EpochGrant():
+            case bus.SlotsHandedOver() | bus.StillMigrating() | bus.EpochRequest() | bus.EpochGrant():
                 self._receive_migration(peer, message)
             case bus.ViewRequest():
                 self._antientropy.receive_request(peer, message)
@@ -323,14 +323,14 @@ class Core(Views):
                 self._manual.receive_offset(peer, message)
             case bus.Published():
                 self._publishing.receive(peer, message)
-            case bus.PublishReceipt():
+            case bus.PublishAck():
                 self._publishing.receive_receipt(peer, message)
             case bus.ShardPublished():
                 self._publishing.receive_sharded(message)
 
     def _receive_migration(self, peer: Peer, message: bus.Message) -> None:
         match message:
-            case bus.Ceded():
+            case bus.SlotsHandedOver():
                 self._slots.receive_ceded(peer, message)
             case bus.StillMigrating():
                 self._slot_failover.receive_still_migrating(peer, message)
@@ -514,7 +514,7 @@ class Core(Views):
                 return self._membership.merge(fact)
             case bus.ClaimFact():
                 return self._merge_claim(fact)
-            case bus.DoubtFact():
+            case bus.SuspectFact():
                 return self._suspicion.merge_doubt(fact)
             case bus.FailFact():
                 return self._suspicion.merge_fail(fact, source)

@@ -50,15 +50,15 @@ from starling.protocol.gossip.codec import DATAGRAM_BYTES_MAX, RUMORS_BYTES, RUM
 from starling.protocol.gossip.messages import (
     FACT_KINDS,
     ClaimFact,
-    DoubtFact,
     Fact,
     FactKey,
     FailFact,
     MemberFact,
-    Receipt,
-    Receipts,
     Rumor,
+    RumorAck,
+    RumorAcks,
     Rumors,
+    SuspectFact,
     UnknownFact,
     fact_key,
 )
@@ -193,7 +193,9 @@ class Gossip:
         if len(roster) > BITMAP_MEMBERS:
             # The same for all that is said at once, so that it travels together: of one node, or the deaths
             # that one majority has found.
-            subject = fact.roster if isinstance(fact, FailFact) else f"{fact.node_id} {fact.version}"
+            subject = (
+                fact.member_list_hash if isinstance(fact, FailFact) else f"{fact.node_id} {fact.version}"
+            )
             return Ring(zlib.crc32(str(subject).encode()))
         return self._names(fact, roster)
 
@@ -201,7 +203,7 @@ class Gossip:
         """These but for this node, and a subject that said it first or does not answer; as they come on the
         way round the ring from here."""
         me = self._state.me.node_id
-        author = fact.node_id if isinstance(fact, MemberFact | ClaimFact | DoubtFact) else ""
+        author = fact.node_id if isinstance(fact, MemberFact | ClaimFact | SuspectFact) else ""
         others = [node_id for node_id in ids if node_id not in (me, author)]
         turn = bisect_left(others, me)
         return Names((*others[turn:], *others[:turn]))
@@ -209,7 +211,7 @@ class Gossip:
     # receiving
 
     def receive_rumors(self, source: Peer, message: Rumors) -> None:
-        receipts: list[Receipt] = [Receipt(False, 0)] * len(message.rumors)
+        receipts: list[RumorAck] = [RumorAck(False, 0)] * len(message.rumors)
         # Members first: what is said of a stranger is not taken.
         order = sorted(
             range(len(message.rumors)), key=lambda at: not isinstance(message.rumors[at].fact, MemberFact)
@@ -217,54 +219,54 @@ class Gossip:
         for at in order:
             receipts[at] = self._receive(source, message.rumors[at])
         state = self._state
-        answer = Receipts(
+        answer = RumorAcks(
             state.me.node_id, state.current_epoch, message.number, self._roster_hash(), tuple(receipts)
         )
         state.answer(source, answer)
 
-    def _receive(self, source: Peer, rumor: Rumor) -> Receipt:
+    def _receive(self, source: Peer, rumor: Rumor) -> RumorAck:
         fact = rumor.fact
         if isinstance(fact, UnknownFact):
             # Acknowledged with nobody told, so the sender informs the members behind this node itself.
-            return Receipt(True, 0)
+            return RumorAck(True, 0)
         news = self.merge(fact, source)
         if fact.node_id not in self._state.peers:
             # About a node that has not been introduced yet: unacknowledged, it comes again.
-            return Receipt(False, 0)
+            return RumorAck(False, 0)
         current = self._current(fact_key(fact))
         if current is None or current.fact.version < fact.version:
             if not news and not self._holds(fact):
                 # We know better: this version ends here.
-                return Receipt(True, ALL)
+                return RumorAck(True, ALL)
             current = self._begin(fact)
             self._state.hearsay.add(self._state.now_ms, fact, source.node_id)
             first = True
         elif current.fact.version > fact.version:
-            return Receipt(True, ALL)
+            return RumorAck(True, ALL)
         else:
             first = False
         current.has.add(source.node_id)
-        if rumor.roster:
+        if rumor.member_list_hash:
             return self._take_list(source, current, rumor, first=first)
         if rumor.until:
             self._take_on(current, Arc(self._state.me.node_id, rumor.until))
         elif news:
             self._take_on(current, self._everyone(fact))
-        return Receipt(True, ALL)
+        return RumorAck(True, ALL)
 
-    def _take_list(self, source: Peer, current: Spreading, rumor: Rumor, *, first: bool) -> Receipt:
+    def _take_list(self, source: Peer, current: Spreading, rumor: Rumor, *, first: bool) -> RumorAck:
         roster = self._state.roster
-        if len(roster) > BITMAP_MEMBERS or rumor.roster != self._roster_hash():
-            return Receipt(True, 0)
+        if len(roster) > BITMAP_MEMBERS or rumor.member_list_hash != self._roster_hash():
+            return RumorAck(True, 0)
         if first:
-            told = {node_id for place, node_id in enumerate(roster) if rumor.told >> place & 1}
+            told = {node_id for place, node_id in enumerate(roster) if rumor.notified >> place & 1}
             current.has |= told
             rest = tuple(node_id for node_id in roster if node_id not in told)
             self._take_on(current, self._names(current.fact, rest))
         me = self._bitmap({self._state.me.node_id})
         before, until = 2 * me - 1, self._bitmap({source.node_id}) - 1
         behind = until & ~before if before <= until else until | ~before
-        return Receipt(True, me | self._bitmap(current.names) & behind)
+        return RumorAck(True, me | self._bitmap(current.names) & behind)
 
     def _holds(self, fact: Fact) -> bool:
         """Whether the view has just this version."""
@@ -279,32 +281,32 @@ class Gossip:
             case _:
                 return False
 
-    def receive_receipts(self, source: Peer, message: Receipts) -> None:
+    def receive_receipts(self, source: Peer, message: RumorAcks) -> None:
         parcel = self._parcels.get(message.number)
-        if parcel is None or parcel.head != source.node_id or len(message.receipts) != len(parcel.items):
+        if parcel is None or parcel.head != source.node_id or len(message.acks) != len(parcel.items):
             return
         del self._parcels[message.number]
         if parcel.sends == 1:
             self._round_trip.sample(self._state.now_ms - parcel.sent_ms)
-        for (spreading, part), receipt in zip(parcel.items, message.receipts, strict=True):
+        for (spreading, part), receipt in zip(parcel.items, message.acks, strict=True):
             if self._is_current(spreading):
-                self._acknowledged(parcel, spreading, part, receipt, message.roster)
+                self._acknowledged(parcel, spreading, part, receipt, message.member_list_hash)
 
     def _acknowledged(
-        self, parcel: _Parcel, spreading: Spreading, part: Names | Arc, receipt: Receipt, roster: int
+        self, parcel: _Parcel, spreading: Spreading, part: Names | Arc, receipt: RumorAck, roster: int
     ) -> None:
-        if receipt.has:
+        if receipt.has_fact:
             spreading.has.add(parcel.head)
         else:
             self._try_again(parcel, spreading, part)
         if isinstance(part, Names):
             if roster == self._roster_hash():
                 ids = self._state.roster
-                spreading.has.update(ids[place] for place in range(len(ids)) if receipt.told >> place & 1)
+                spreading.has.update(ids[place] for place in range(len(ids)) if receipt.notified >> place & 1)
             part = spreading.open_names(part)
             if not part.ids:
                 return
-        elif receipt.told:
+        elif receipt.notified:
             return
         self._open.append((spreading, part))
 
@@ -355,7 +357,7 @@ class Gossip:
             if isinstance(duty, Names):
                 duty = spreading.open_names(duty)
             # Rumors with the same duty are split alike, so that they travel together.
-            key = (duty, isinstance(spreading.fact, DoubtFact))
+            key = (duty, isinstance(spreading.fact, SuspectFact))
             if key not in parts:
                 # Those who may be dead need not hear who else may be.
                 is_leaf = _nobody_is if key[1] else self._is_leaf
@@ -379,7 +381,7 @@ class Gossip:
         peer = self._state.troubled.get(node_id)
         if peer is not None and (peer.suspected or peer.fail_holds()):
             return True
-        doubt = self._current((FACT_KINDS[DoubtFact], node_id))
+        doubt = self._current((FACT_KINDS[SuspectFact], node_id))
         return doubt is not None and doubt.fact.version >= self._state.peers.look(node_id).incarnation
 
     def _repeat(self, number: int, parcel: _Parcel) -> None:

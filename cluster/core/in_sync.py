@@ -29,7 +29,7 @@ from starling.cluster.core.state import State
 from starling.cluster.core.sync_records import SyncRecords
 from starling.protocol.gossip.messages import (
     InSync,
-    InSyncReceipt,
+    InSyncAck,
     SyncRecord,
     Vote,
     VoteRefused,
@@ -102,12 +102,12 @@ class InSyncSets:
             if voter is not state.me and (self.is_asking() or voter.node_id not in self._takers):
                 state.send(voter, message)
 
-    def receive_receipt(self, source: Peer, message: InSyncReceipt) -> None:
+    def receive_receipt(self, source: Peer, message: InSyncAck) -> None:
         """A voter has taken our record, or has not."""
         record = self._record
         if record is None or (message.term, message.version) != (record.term, record.version):
             return
-        if message.taken:
+        if message.stored:
             self._takers[source.node_id] = self._state.now_ms, message.doubted
             self._count()
         else:

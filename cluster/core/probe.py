@@ -35,7 +35,7 @@ from starling.cluster.core.effects import Address
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.round_trip import RoundTrip
 from starling.cluster.core.state import State
-from starling.protocol.gossip.messages import FIRST_PROBE_NUMBER, Ack, Probe, ProbeRequest, Vouch
+from starling.protocol.gossip.messages import FIRST_PROBE_NUMBER, Ack, IndirectAck, Probe, ProbeRequest
 
 SMALL_CLUSTER = 64
 PERIOD_MAX_MS = 1000
@@ -345,7 +345,7 @@ class Prober:
         for asker_id in self._errands.pop(source.node_id, ()):
             asker = self._state.member(asker_id)
             if asker is not None:
-                vouch = Vouch(self._state.me.node_id, self._state.current_epoch, source.node_id)
+                vouch = IndirectAck(self._state.me.node_id, self._state.current_epoch, source.node_id)
                 self._state.send(asker, vouch)
 
     def forget(self, node_id: str) -> None:
@@ -385,7 +385,7 @@ class Prober:
             self._errands[target.node_id] = askers
             self.probe(target)
 
-    def receive_vouch(self, source: Peer, message: Vouch) -> None:
+    def receive_vouch(self, source: Peer, message: IndirectAck) -> None:
         peer = self._state.member(message.target_id)
         if peer is not None and peer is not source and peer.node_id in self._waiting:
             self._is_alive(peer)

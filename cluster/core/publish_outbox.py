@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections import deque
 from dataclasses import dataclass
 
-from starling.protocol.gossip.messages import Publication, Published, PublishReceipt
+from starling.protocol.gossip.messages import Publication, PublishAck, Published
 
 WINDOW_BYTES = 4 << 20
 FRAME_OVERHEAD_BYTES = 512
@@ -70,7 +70,7 @@ class Outbox:
             frames.append(frame)
         return frames
 
-    def acknowledge(self, now_ms: int, receipt: PublishReceipt) -> list[Frame]:
+    def acknowledge(self, now_ms: int, receipt: PublishAck) -> list[Frame]:
         """Removes the acknowledged frames. Returns earlier ones: a link keeps order, so they are lost."""
         self.timeouts = 0
         lost = []

@@ -217,7 +217,7 @@ class Publishing:
         life, end = receiver.dropped.get(origin, (0, 0))
         return end if life == message.life else 0
 
-    def receive_receipt(self, source: Peer, message: bus.PublishReceipt) -> None:
+    def receive_receipt(self, source: Peer, message: bus.PublishAck) -> None:
         receiver = self._receivers.get(source.node_id)
         if receiver is None:
             return
@@ -308,7 +308,7 @@ class Publishing:
         del self._receipts_due[node_id]
         peer = state.member(node_id)
         if peer is not None:
-            state.send(peer, bus.PublishReceipt(state.me.node_id, state.current_epoch, *self._runs[node_id]))
+            state.send(peer, bus.PublishAck(state.me.node_id, state.current_epoch, *self._runs[node_id]))
 
     # time
 

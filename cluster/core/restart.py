@@ -23,7 +23,7 @@ from starling.cluster.core.orders import OrderRefused, ReplicaReported
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import State
 from starling.cluster.core.sync_records import SyncRecords
-from starling.protocol.gossip.messages import Hollow, HollowAnswer
+from starling.protocol.gossip.messages import RestartedWithoutData, RestartedWithoutDataAck
 from starling.protocol.position import Content, DataReport, Position, Relation, is_newer, relation
 
 RECONNECT_MS = 2000
@@ -235,17 +235,17 @@ class Restart:
         if state.now_ms >= self._next_request_ms:
             self._next_request_ms = state.now_ms + REPEAT_MS
             self._in_sync.allow_election_of(successor.node_id)
-            state.send(successor, Hollow(state.me.node_id, state.current_epoch))
+            state.send(successor, RestartedWithoutData(state.me.node_id, state.current_epoch))
 
     def _log(self, level: str, text: str) -> None:
         if text != self._logged:
             self._logged = text
             self._state.trace(level, text)
 
-    def receive_answer(self, source: Peer, message: HollowAnswer) -> None:
+    def receive_answer(self, source: Peer, message: RestartedWithoutDataAck) -> None:
         """Older releases do not say whether they have restarted. If they have, they decline to take over."""
         entry = self._reports.get(source.node_id)
-        if entry is not None and entry[1].is_estimate and not message.has:
+        if entry is not None and entry[1].is_estimate and not message.has_data:
             self._declined.add(source.node_id)
 
     # the replica
@@ -265,7 +265,7 @@ class Restart:
         # Older releases ask every in-sync replica without comparing data, so only a live one may accept.
         was_chosen = follows and state.primary_is_comparing
         has = was_chosen or (follows and state.synced)
-        state.answer(source, HollowAnswer(state.me.node_id, state.current_epoch, has))
+        state.answer(source, RestartedWithoutDataAck(state.me.node_id, state.current_epoch, has))
         if has:
             try:
                 self._manual.replace_restarted_primary()

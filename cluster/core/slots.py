@@ -50,7 +50,7 @@ from starling.cluster.core.roles import Roles
 from starling.cluster.core.roster import Base
 from starling.cluster.core.state import State
 from starling.protocol.gossip import slotset
-from starling.protocol.gossip.messages import REPLICA_LOADING, Ceded, ClaimFact
+from starling.protocol.gossip.messages import REPLICA_LOADING, ClaimFact, SlotsHandedOver
 from starling.protocol.gossip.slotset import without
 
 OVERRIDE_MS = 1000
@@ -415,11 +415,11 @@ class Slots:
         state = self._state
         for node_id, slots in self._ceded.items():
             if (owner := state.member(node_id)) is not None:
-                message = Ceded(state.me.node_id, state.current_epoch, slots)
+                message = SlotsHandedOver(state.me.node_id, state.current_epoch, slots)
                 state.send(owner, message, reliable=True)
         self._remind_ms = state.now_ms + OVERRIDE_MS if self._ceded else None
 
-    def receive_ceded(self, source: Peer, message: Ceded) -> None:
+    def receive_ceded(self, source: Peer, message: SlotsHandedOver) -> None:
         """Claims what was given to this node, unless it has gone on to a third one since."""
         state = self._state
         given = without(message.slots & (source.owned | state.uncovered), _union(self._ceded))

@@ -32,7 +32,14 @@ from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import State
 from starling.cluster.core.viewhash import digest
 from starling.cluster.core.votes import Votes, bits
-from starling.protocol.gossip.messages import COUNTER_MAX, Ballots, DoubtFact, FailFact, Rumor, Rumors
+from starling.protocol.gossip.messages import (
+    COUNTER_MAX,
+    FailFact,
+    FailureReports,
+    Rumor,
+    Rumors,
+    SuspectFact,
+)
 
 VOTE_PERIOD_MS = 50
 GATHER_MS = 20
@@ -116,9 +123,9 @@ class Suspicion:
     def doubt(self, peer: Peer) -> None:
         """A member has not answered several tries: others should look as well."""
         if not peer.failed:
-            self._gossip.spread(DoubtFact(peer.node_id, peer.incarnation))
+            self._gossip.spread(SuspectFact(peer.node_id, peer.incarnation))
 
-    def merge_doubt(self, fact: DoubtFact) -> bool:
+    def merge_doubt(self, fact: SuspectFact) -> bool:
         """Looks, if our vote counts; whether it is to be passed on."""
         peer = self._state.member(fact.node_id)
         if peer is None or fact.incarnation < peer.incarnation or peer.fail_holds():
@@ -208,7 +215,7 @@ class Suspicion:
         self._next_ms = state.now_ms + self._wait_ms
         self._wait_ms = min(2 * self._wait_ms, max(VOTE_PERIOD_MS, state.settings.node_timeout_ms // 2))
         place = state.place(state.me.node_id) or 0
-        message = Ballots(state.me.node_id, state.current_epoch, self._roster_hash, place, cuts)
+        message = FailureReports(state.me.node_id, state.current_epoch, self._roster_hash, place, cuts)
         for peer in self._some_voters() if cuts else []:
             state.send(peer, message)
 
@@ -225,21 +232,21 @@ class Suspicion:
                     break
         return list(chosen.values())
 
-    def _readable(self, source: Peer, message: Ballots, voters: int) -> int:
+    def _readable(self, source: Peer, message: FailureReports, voters: int) -> int:
         """The votes that we understand, as bits of our own list."""
-        if message.roster == self._roster_hash:
+        if message.member_list_hash == self._roster_hash:
             return voters & ((1 << len(self._roster)) - 1)
         place = self._state.place(source.node_id)
-        return 1 << place if place is not None and voters >> message.place & 1 else 0
+        return 1 << place if place is not None and voters >> message.sender_index & 1 else 0
 
-    def receive_ballots(self, source: Peer, message: Ballots) -> None:
+    def receive_ballots(self, source: Peer, message: FailureReports) -> None:
         """Takes others' votes; looks at those suspects that we have no opinion of."""
         state = self._state
         self._follow_roster()
         self._end_old_rounds()
-        for cut in message.cuts:
+        for cut in message.groups:
             voters = self._readable(source, message, cut.voters)
-            for ballot in cut.ballots:
+            for ballot in cut.reports:
                 if ballot.node_id == state.me.node_id:
                     self.refute(ballot.incarnation)
                     continue
@@ -267,14 +274,14 @@ class Suspicion:
 
     def _fail(self, peer: Peer, fact: FailFact, why: str) -> None:
         # A new list of members is not followed for this, which costs as much as it is long: others name them.
-        voters = tuple(islice(self._names(fact.voters, fact.roster), VOTERS_NAMED))
+        voters = tuple(islice(self._names(fact.voters, fact.member_list_hash), VOTERS_NAMED))
         self._state.emit(Event("notice", why, "fail", peer.node_id, voters=voters))
         peer.failed = True
         peer.reachable = False
         peer.failed_since_ms = self._state.now_ms
         peer.failed_incarnation = fact.incarnation
-        peer.failed_roster_size = fact.roster_size
-        peer.failed_roster = fact.roster
+        peer.failed_roster_size = fact.primary_count
+        peer.failed_roster = fact.member_list_hash
         peer.failed_voters = fact.voters
         self._state.judged(peer)
         self._votes.close(peer.node_id)
@@ -284,7 +291,7 @@ class Suspicion:
 
     def merge_fail(self, fact: FailFact, source: Peer) -> bool:
         """Takes a majority's verdict; whether it was news. Against ourselves: refuted."""
-        if not fact.roster_size // 2 < fact.voters.bit_count() <= fact.roster_size:
+        if not fact.primary_count // 2 < fact.voters.bit_count() <= fact.primary_count:
             return False
         if fact.node_id == self._state.me.node_id:
             self.refute(fact.incarnation)

@@ -32,7 +32,7 @@ from starling.cluster.core import shards
 from starling.cluster.core.granted_votes import GrantedVotes
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import State
-from starling.protocol.gossip.messages import ElectionEnded, InSync, InSyncReceipt, SyncRecord
+from starling.protocol.gossip.messages import ElectionEnded, InSync, InSyncAck, SyncRecord
 
 ID_LENGTH = 40
 _HEX = frozenset("0123456789abcdef")
@@ -215,7 +215,7 @@ class SyncRecords:
             return
         state.answer(
             source,
-            InSyncReceipt(
+            InSyncAck(
                 state.me.node_id, state.current_epoch, record.term, record.version, taken, fence,
                 self.doubted(),
             ),

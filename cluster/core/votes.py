@@ -15,7 +15,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from starling.protocol.gossip.messages import Ballot, Cut
+from starling.protocol.gossip.messages import FailureReport, FailureReportGroup
 
 ROUND_MAX = 0xFFFFFFFF
 
@@ -69,7 +69,7 @@ class Votes:
         self._meant.clear()
         self._tallies.clear()
 
-    def merge(self, suspect: str, ballot: Ballot, voters: int, now_ms: int) -> bool:
+    def merge(self, suspect: str, ballot: FailureReport, voters: int, now_ms: int) -> bool:
         """Takes in what another knows; whether that was news."""
         voters &= ~self.own
         tally = self._tallies.get(suspect)
@@ -104,14 +104,16 @@ class Votes:
                 del self._tallies[suspect]
         return bool(old)
 
-    def cuts(self, now_ms: int) -> tuple[Cut, ...]:
+    def cuts(self, now_ms: int) -> tuple[FailureReportGroup, ...]:
         """All ballots, those with the same voters together."""
-        alike: dict[int, list[Ballot]] = {}
+        alike: dict[int, list[FailureReport]] = {}
         for suspect, tally in self._tallies.items():
             age_ms = min(max(0, now_ms - tally.opened_ms), 0xFFFFFFFF)
-            ballot = Ballot(suspect, tally.incarnation, tally.round, age_ms)
+            ballot = FailureReport(suspect, tally.incarnation, tally.round, age_ms)
             alike.setdefault(tally.voters, []).append(ballot)
-        return tuple(Cut(voters, tuple(ballots)) for voters, ballots in alike.items() if voters)
+        return tuple(
+            FailureReportGroup(voters, tuple(ballots)) for voters, ballots in alike.items() if voters
+        )
 
     def renumber(self, before: tuple[str, ...], after: tuple[str, ...], own: int) -> None:
         """The list of members has changed, and with it what the bits stand for."""

@@ -31,7 +31,7 @@ from starling.cluster.node.bus.bus import Bus
 from starling.cluster.node.errors import RESOURCE_ERRORS, error_text, is_shortage, run_guarded
 from starling.cluster.node.world import Timer, World
 from starling.cluster.spec.options import Options
-from starling.protocol.gossip.messages import Ack, Message, Probe, ProbeRequest, Vouch
+from starling.protocol.gossip.messages import Ack, IndirectAck, Message, Probe, ProbeRequest
 
 SYNC_DELAY_MS = 1000
 """How long what is written of nodes.conf may wait for its fsync: slots move by the hundred, and an fsync is
@@ -46,7 +46,7 @@ HELD_MESSAGES_MAX = 4096
 DEFERRED_MESSAGES_MAX = 16384
 """Datagrams that arrive during a slow command are dropped once so many messages wait for its end."""
 
-_MESSAGES_WHILE_BUSY = (Probe, Ack, ProbeRequest, Vouch)
+_MESSAGES_WHILE_BUSY = (Probe, Ack, ProbeRequest, IndirectAck)
 """Those of the failure detector. Votes, slot claims and the pause of a manual failover have to wait."""
 _EFFECTS_WHILE_BUSY = (Send, Persist, Trace, Event)
 """Those that touch neither the data nor the clients."""

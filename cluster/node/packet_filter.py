@@ -10,6 +10,7 @@ from typing import Final
 from starling.protocol.gossip.messages import (
     Ack,
     FailFact,
+    IndirectAck,
     Meet,
     Message,
     PauseRequest,
@@ -20,14 +21,13 @@ from starling.protocol.gossip.messages import (
     Update,
     Vote,
     VoteRequest,
-    Vouch,
 )
 
 FAIL: Final = 3
 
 KINDS: Final[dict[int, tuple[type[Message], ...]]] = {
     0: (Probe,),  # PING
-    1: (Ack, Vouch),  # PONG, told by others as well
+    1: (Ack, IndirectAck),  # PONG, told by others as well
     2: (Meet,),
     4: (Published,),
     5: (VoteRequest,),

@@ -48,21 +48,19 @@ from starling.protocol.gossip.messages import (
     FACT_KINDS,
     VERSION_MAX,
     Ack,
-    Ballot,
-    Ballots,
-    Ceded,
+    AddressHint,
     ClaimFact,
-    Cut,
-    DoubtFact,
     ElectionEnded,
     EpochGrant,
     EpochRequest,
     Fact,
     FailFact,
-    Hollow,
-    HollowAnswer,
+    FailureReport,
+    FailureReportGroup,
+    FailureReports,
+    IndirectAck,
     InSync,
-    InSyncReceipt,
+    InSyncAck,
     Meet,
     MemberFact,
     Message,
@@ -71,16 +69,19 @@ from starling.protocol.gossip.messages import (
     Probe,
     ProbeRequest,
     Publication,
+    PublishAck,
     Published,
-    PublishReceipt,
-    Receipt,
-    Receipts,
+    RestartedWithoutData,
+    RestartedWithoutDataAck,
     Rumor,
+    RumorAck,
+    RumorAcks,
     Rumors,
     ShardBatch,
     ShardPublished,
-    Sought,
+    SlotsHandedOver,
     StillMigrating,
+    SuspectFact,
     SyncRecord,
     TakeOverRequest,
     UnknownMessage,
@@ -90,7 +91,6 @@ from starling.protocol.gossip.messages import (
     Vote,
     VoteRefused,
     VoteRequest,
-    Vouch,
     Welcome,
 )
 
@@ -145,23 +145,23 @@ _CLAIM_FIELDS = {
 _FAIL_FIELDS = {
     "node_id": NODE_ID,
     "incarnation": VERSION,
-    "roster_size": U32,
-    "roster": U64,
+    "primary_count": U32,
+    "member_list_hash": U64,
     "voters": BITMAP,
 }
 _FACT_LAYOUTS = (
     Layout(MemberFact, _MEMBER_FIELDS),
     Layout(ClaimFact, _CLAIM_FIELDS),
     Layout(FailFact, _FAIL_FIELDS),
-    Layout(DoubtFact, {"node_id": NODE_ID, "incarnation": VERSION}),
+    Layout(SuspectFact, {"node_id": NODE_ID, "incarnation": VERSION}),
 )
 _FACT = facts({FACT_KINDS[each.kind]: each for each in _FACT_LAYOUTS}, short_kinds=frozenset((1, 2, 4, 5)))
 
 # Records have no length, so they cannot grow: add a field to the message that holds them instead.
 _MEMBER = record(MemberFact, _MEMBER_FIELDS)
 _CLAIM = record(ClaimFact, _CLAIM_FIELDS)
-_RUMOR = record(Rumor, {"fact": _FACT, "roster": U32, "told": U64, "until": OPTIONAL_ID})
-_RECEIPT = record(Receipt, {"has": FLAG, "told": U64})
+_RUMOR = record(Rumor, {"fact": _FACT, "member_list_hash": U32, "notified": U64, "until": OPTIONAL_ID})
+_RECEIPT = record(RumorAck, {"has_fact": FLAG, "notified": U64})
 _PUBLISHED = {"channel": BYTES, "message": BYTES}
 _PUBLICATION = record(Publication, _PUBLISHED)
 _BATCH = {
@@ -173,8 +173,8 @@ _BATCH = {
     "until": NODE_ID,
 }
 _BATCH_ADDED = {"floor": U64, "part": U32, "parts": U32}
-_BALLOT = record(Ballot, {"node_id": NODE_ID, "incarnation": VERSION, "round": U32, "age_ms": U32})
-_CUT = record(Cut, {"voters": BITMAP, "ballots": many(_BALLOT, _ITEMS_MAX)})
+_BALLOT = record(FailureReport, {"node_id": NODE_ID, "incarnation": VERSION, "round": U32, "age_ms": U32})
+_CUT = record(FailureReportGroup, {"voters": BITMAP, "reports": many(_BALLOT, _ITEMS_MAX)})
 _SYNC_RECORD = record(
     SyncRecord,
     {
@@ -193,15 +193,15 @@ _PROBE = {"number": U32, "view": U64, "offset": U64, "accused": VERSION}
 _LAYOUTS: dict[int, Layout] = {
     29: Layout(Meet, {"member": _MEMBER, "claim": _CLAIM, "target_host": HOST, "handshake": NODE_ID}),
     30: Layout(Welcome, {"member": _MEMBER, "claim": _CLAIM, "seen_host": HOST, "handshake": NODE_ID}),
-    31: Layout(Sought, {"target_id": NODE_ID, "host": HOST}),
+    31: Layout(AddressHint, {"target_id": NODE_ID, "host": HOST}),
     3: Layout(Probe, _PROBE),
     4: Layout(Ack, {**_PROBE, "stale": FLAG, "doubted": _NODE_IDS}),
     5: Layout(ProbeRequest, {"target_id": NODE_ID}),
-    6: Layout(Vouch, {"target_id": NODE_ID}),
+    6: Layout(IndirectAck, {"target_id": NODE_ID}),
     7: Layout(Rumors, {"number": U32, "rumors": many(_RUMOR, RUMORS_MAX)}),
     8: Layout(
-        Receipts,
-        {"number": U32, "roster": U32, "receipts": many(_RECEIPT, RUMORS_MAX)},
+        RumorAcks,
+        {"number": U32, "member_list_hash": U32, "acks": many(_RECEIPT, RUMORS_MAX)},
         added={"capabilities": U64, "valid_until": VERSION},
     ),
     9: Layout(
@@ -215,30 +215,32 @@ _LAYOUTS: dict[int, Layout] = {
     14: Layout(PauseRequest, {}),
     15: Layout(PausedOffset, {"offset": U64}),
     32: Layout(TakeOverRequest, {}),
-    33: Layout(Ceded, {"slots": SLOTS}),
+    33: Layout(SlotsHandedOver, {"slots": SLOTS}),
     40: Layout(StillMigrating, {"slots": SLOTS}),
     41: Layout(EpochRequest, {"config_epoch": VERSION, "claim": _CLAIM}),
     42: Layout(EpochGrant, {"config_epoch": VERSION, "doubted": _NODE_IDS}),
     23: Layout(VoteRefused, {"election_epoch": VERSION}),
     43: Layout(ElectionEnded, {"primary_id": NODE_ID, "election_epoch": VERSION}),
     17: Layout(ShardPublished, _PUBLISHED),
-    18: Layout(Ballots, {"roster": U64, "place": U32, "cuts": many(_CUT, _ITEMS_MAX)}),
+    18: Layout(
+        FailureReports, {"member_list_hash": U64, "sender_index": U32, "groups": many(_CUT, _ITEMS_MAX)}
+    ),
     24: Layout(InSync, {"record": _SYNC_RECORD}),
     25: Layout(
-        InSyncReceipt,
+        InSyncAck,
         {
             "term": VERSION,
             "version": VERSION,
-            "taken": FLAG,
+            "stored": FLAG,
             "fence": VERSION,
             "doubted": _NODE_IDS,
         },
     ),
-    26: Layout(Hollow, {}),
-    27: Layout(HollowAnswer, {"has": FLAG}),
+    26: Layout(RestartedWithoutData, {}),
+    27: Layout(RestartedWithoutDataAck, {"has_data": FLAG}),
     19: Layout(Published, _BATCH, added=_BATCH_ADDED),
     45: Layout(ShardBatch, _BATCH, added=_BATCH_ADDED),
-    20: Layout(PublishReceipt, {"first": U64, "last": U64}),
+    20: Layout(PublishAck, {"first": U64, "last": U64}),
     21: Layout(ViewRequest, {"hashes": many(U64, _PARTS_MAX), "spread": FLAG}),
     22: Layout(
         View,

@@ -22,7 +22,7 @@ and hears "STARLNG0" from one that does not know this secret, or else
 before it sends records, sealed with a key that only this link has, and numbered by their order:
 
     4      length of what follows
-    1      0, or STANDS_IN: the frame would be a datagram if there were a key for it
+    1      0, or DATAGRAM_FALLBACK: the frame would be a datagram if there were a key for it
            the frame
     16     tag
 
@@ -47,21 +47,21 @@ from typing import Final
 from starling.protocol.gossip.fields import MalformedFrame
 
 PLAIN_LINK: Final = b"STARLNG1"
-SEALED_LINK: Final = b"STARLNG2"
+ENCRYPTED_LINK: Final = b"STARLNG2"
 REFUSAL: Final = b"STARLNG0"
 PREFACE_BYTES: Final = len(PLAIN_LINK) + 2
 NONCE_BYTES: Final = 32
 TAG_BYTES: Final = 16
 HELLO_BYTES: Final = PREFACE_BYTES + NONCE_BYTES + TAG_BYTES
 ANSWER_BYTES: Final = NONCE_BYTES + TAG_BYTES
-STANDS_IN: Final = 1
+DATAGRAM_FALLBACK: Final = 1
 
-SEALED_DATAGRAM: Final = b"SE"
-FORGOTTEN: Final = b"SF"
+ENCRYPTED_DATAGRAM: Final = b"SE"
+UNKNOWN_KEY: Final = b"SF"
 KEY_ID_BYTES: Final = 8
-KEY_ID_END: Final = len(SEALED_DATAGRAM) + KEY_ID_BYTES
+KEY_ID_END: Final = len(ENCRYPTED_DATAGRAM) + KEY_ID_BYTES
 DATAGRAM_HEADER_BYTES: Final = KEY_ID_END + 8
 
 
-class Forged(MalformedFrame):
+class AuthenticationFailed(MalformedFrame):
     """It is not by one who has the key, or was altered on its way, or is there for the second time."""

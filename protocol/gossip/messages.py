@@ -76,7 +76,7 @@ class ClaimFact:
 
 
 @value
-class DoubtFact:
+class SuspectFact:
     """A node does not answer somebody (SUSPECT): those whose votes count should look for themselves."""
 
     node_id: str
@@ -92,13 +92,13 @@ class FailFact:
     """A majority of the primaries that own slots holds a node for dead (FAIL).
 
     The certificate is the voters, and how many primaries owned slots when they were counted: bit i of
-    `voters` stands for the i-th of the member ids in order, of which `roster` is a hash.
+    `voters` stands for the i-th of the member ids in order, of which `member_list_hash` is a hash.
     """
 
     node_id: str
     incarnation: int
-    roster_size: int
-    roster: int
+    primary_count: int
+    member_list_hash: int
     voters: int
 
     @property
@@ -115,11 +115,11 @@ class UnknownFact:
     body: bytes
 
 
-Fact: TypeAlias = MemberFact | ClaimFact | DoubtFact | FailFact
+Fact: TypeAlias = MemberFact | ClaimFact | SuspectFact | FailFact
 FactKey: TypeAlias = tuple[int, str]
 """What a fact is about: its kind's number, and the subject."""
 
-FACT_KINDS: dict[type[Fact], int] = {MemberFact: 1, ClaimFact: 2, FailFact: 4, DoubtFact: 5}
+FACT_KINDS: dict[type[Fact], int] = {MemberFact: 1, ClaimFact: 2, FailFact: 4, SuspectFact: 5}
 
 
 def is_credible(fact: Fact, current_epoch: int) -> bool:
@@ -128,7 +128,7 @@ def is_credible(fact: Fact, current_epoch: int) -> bool:
     match fact:
         case MemberFact():
             return fact.incarnation <= COUNTER_MAX
-        case FailFact() | DoubtFact():
+        case FailFact() | SuspectFact():
             return fact.incarnation < COUNTER_MAX
         case ClaimFact():
             return fact.version <= COUNTER_MAX and fact.config_epoch <= max(COUNTER_MAX, current_epoch)
@@ -142,28 +142,28 @@ def fact_key(fact: Fact) -> FactKey:
 class Rumor:
     """A fact on its way, and whom its receiver is asked to tell it.
 
-    With `roster`, the hash of a list of member ids in order: all but those with a bit in `told`, where bit i
+    With `member_list_hash`, the hash of a list of member ids in order: all but those with a bit in `notified`, where bit i
     stands for the i-th. With `until`: the members behind the receiver on the ring of ids, up to and with this
     one. With neither: everyone.
     """
 
     fact: Fact | UnknownFact
-    roster: int = 0
-    told: int = 0
+    member_list_hash: int = 0
+    notified: int = 0
     until: str = ""
 
 
 @value
-class Receipt:
+class RumorAck:
     """The acknowledgement of a rumor: whether the receiver has the fact now, and those whom it has told it or
-    will tell. `told` is 0 when it will tell nobody, and else counts only for a list of members."""
+    will tell. `notified` is 0 when it will tell nobody, and else counts only for a list of members."""
 
-    has: bool  # rumor
-    told: int
+    has_fact: bool
+    notified: int
 
 
 @value
-class Ballot:
+class FailureReport:
     """Votes against a node at an incarnation, in a round that is so old."""
 
     node_id: str
@@ -173,11 +173,11 @@ class Ballot:
 
 
 @value
-class Cut:
+class FailureReportGroup:
     """Ballots with the same voters."""
 
     voters: int
-    ballots: tuple[Ballot, ...]
+    reports: tuple[FailureReport, ...]
 
 
 @value
@@ -247,7 +247,7 @@ class Welcome(Message):
 
 
 @value
-class Sought(Message):
+class AddressHint(Message):
     """Told to a member that does not answer at its own address, at `host`, where it was heard or where its
     name leads."""
 
@@ -271,7 +271,7 @@ class Probe(Message):
 @value
 class Ack(Message):
     """The answer to a Probe. `stale` says that slots which the prober claims are, or may soon be,
-    another's; `doubted` is as in InSyncReceipt."""
+    another's; `doubted` is as in InSyncAck."""
 
     kind: ClassVar[str] = "pong"
     number: int
@@ -291,7 +291,7 @@ class ProbeRequest(Message):
 
 
 @value
-class Vouch(Message):
+class IndirectAck(Message):
     """The answer to ProbeRequest: the member has answered me."""
 
     kind: ClassVar[str] = "vouch"
@@ -308,9 +308,9 @@ class Rumors(Message):
 
 
 @value
-class Receipts(Message):
-    """The answer to the Rumors of this number, in their order. `roster` is the hash of the list of members
-    that `told` in it is about.
+class RumorAcks(Message):
+    """The answer to the Rumors of this number, in their order. `member_list_hash` is the hash of the list of members
+    that `notified` in it is about.
 
     The answer to a capability query has the sender's `capabilities`, which hold as long as its incarnation
     does not exceed `valid_until`.
@@ -318,8 +318,8 @@ class Receipts(Message):
 
     kind: ClassVar[str] = "receipt"
     number: int
-    roster: int
-    receipts: tuple[Receipt, ...]
+    member_list_hash: int
+    acks: tuple[RumorAck, ...]
     capabilities: int = 0
     valid_until: int = 0
 
@@ -339,7 +339,7 @@ class VoteRequest(Message):
 @value
 class Vote(Message):
     """`records` are all that the voter knows of who is in sync: who wins inherits what the majority knows.
-    `doubted` is as in InSyncReceipt."""
+    `doubted` is as in InSyncAck."""
 
     kind: ClassVar[str] = "auth-ack"
     election_epoch: int
@@ -356,20 +356,20 @@ class InSync(Message):
 
 
 @value
-class InSyncReceipt(Message):
-    """The answer. `taken`: it is on disk here. `fence` as in SyncRecord; `doubted` are those whom the
+class InSyncAck(Message):
+    """The answer. `stored`: it is on disk here. `fence` as in SyncRecord; `doubted` are those whom the
     sender has voted to replace: their words may not be counted together with this one."""
 
     kind: ClassVar[str] = "insync-ack"
     term: int
     version: int
-    taken: bool
+    stored: bool
     fence: int
     doubted: tuple[str, ...]
 
 
 @value
-class Hollow(Message):
+class RestartedWithoutData(Message):
     """A primary was restarted, and cannot know that it still has all that it acknowledged: a replica that has
     it is to take over."""
 
@@ -377,11 +377,11 @@ class Hollow(Message):
 
 
 @value
-class HollowAnswer(Message):
-    """`has`: this replica holds the data, and will try."""
+class RestartedWithoutDataAck(Message):
+    """`has_data`: this replica holds the data, and will try."""
 
     kind: ClassVar[str] = "hollow-ack"
-    has: bool
+    has_data: bool
 
 
 @value
@@ -411,7 +411,7 @@ class Update(Message):
 
 
 @value
-class Ceded(Message):
+class SlotsHandedOver(Message):
     """The sender has given these slots to the receiver, who does not claim them yet."""
 
     kind: ClassVar[str] = "ceded"
@@ -438,7 +438,7 @@ class EpochRequest(Message):
 @value
 class EpochGrant(Message):
     """The sender will vote to replace the receiver only in a greater epoch. `doubted` is as in
-    InSyncReceipt."""
+    InSyncAck."""
 
     kind: ClassVar[str] = "epoch-ack"
     config_epoch: int
@@ -519,7 +519,7 @@ class ShardBatch(Published):
 
 
 @value
-class PublishReceipt(Message):
+class PublishAck(Message):
     """The Published of these numbers have come, both ends and all between."""
 
     kind: ClassVar[str] = "publish-ack"
@@ -545,11 +545,11 @@ class PausedOffset(Message):
 
 
 @value
-class Ballots(Message):
-    """The votes that the sender knows of. `roster` is the hash of the list of members that the voters' bits
-    stand for, `place` the sender's own place in that list."""
+class FailureReports(Message):
+    """The votes that the sender knows of. `member_list_hash` is the hash of the list of members that the voters' bits
+    stand for, `sender_index` the sender's own place in that list."""
 
     kind: ClassVar[str] = "ballots"
-    roster: int
-    place: int
-    cuts: tuple[Cut, ...]
+    member_list_hash: int
+    sender_index: int
+    groups: tuple[FailureReportGroup, ...]

@@ -13,13 +13,13 @@ from starling.cluster.commands.cluster.nodes import CHANGING
 from starling.cluster.core.hearsay import Heard
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import command
-from starling.protocol.gossip.messages import ClaimFact, DoubtFact, Fact, FailFact, MemberFact
+from starling.protocol.gossip.messages import ClaimFact, Fact, FailFact, MemberFact, SuspectFact
 from starling.protocol.resp.types import Reply
 
 _NAMES: Final[dict[type[Fact], bytes]] = {
     MemberFact: b"member",
     ClaimFact: b"claim",
-    DoubtFact: b"doubt",
+    SuspectFact: b"doubt",
     FailFact: b"fail",
 }
 

@@ -32,7 +32,13 @@ from starling.protocol.gossip.codec import (
     encode,
     encoded_bytes,
 )
-from starling.protocol.gossip.envelope import FORGOTTEN, KEY_ID_END, SEALED_DATAGRAM, STANDS_IN, Forged
+from starling.protocol.gossip.envelope import (
+    DATAGRAM_FALLBACK,
+    ENCRYPTED_DATAGRAM,
+    KEY_ID_END,
+    UNKNOWN_KEY,
+    AuthenticationFailed,
+)
 from starling.protocol.gossip.messages import Message, UnknownMessage
 
 if TYPE_CHECKING:
@@ -211,7 +217,7 @@ class Bus:
         link = self._outgoing.get(to)
         if link is not None and link.is_ready:
             link.close()
-        self._link_to(to).send(frame, STANDS_IN)
+        self._link_to(to).send(frame, DATAGRAM_FALLBACK)
 
     def _port_towards(self, host: str) -> DatagramPort | None:
         """Where datagrams to a host leave: a socket that is bound to one network's address may not send to
@@ -281,7 +287,7 @@ class Bus:
         try:
             message = decode(frame)
         except MalformedFrame as error:
-            if frame[: len(SEALED_DATAGRAM)] == SEALED_DATAGRAM:
+            if frame[: len(ENCRYPTED_DATAGRAM)] == ENCRYPTED_DATAGRAM:
                 self.estranged(source)
             else:
                 self.broken(source, error)
@@ -290,15 +296,15 @@ class Bus:
 
     def _opened(self, keyring: KeyRing, data: bytes, host: str, port: int) -> bytes | None:
         """The frame in a sealed datagram; None where it has none that we believe."""
-        start = data[: len(SEALED_DATAGRAM)]
-        if start == SEALED_DATAGRAM:
+        start = data[: len(ENCRYPTED_DATAGRAM)]
+        if start == ENCRYPTED_DATAGRAM:
             keys = keyring.find(data)
             frame = keys.open(data) if keys is not None else None
             if frame is not None:
                 return frame
             if keys is None and len(data) > KEY_ID_END:
                 self._notify(Address(host, port), data)
-        elif start == FORGOTTEN:
+        elif start == UNKNOWN_KEY:
             lost = keyring.forgotten(data)
             if lost is not None:
                 self._send_for_key(Address(*lost[0]), lost[1])
@@ -317,7 +323,7 @@ class Bus:
         self._notices += 1
         datagrams = self._port_towards(source.host)
         if datagrams is not None:
-            self._send_datagram(datagrams, FORGOTTEN + data[len(SEALED_DATAGRAM) : KEY_ID_END], source)
+            self._send_datagram(datagrams, UNKNOWN_KEY + data[len(ENCRYPTED_DATAGRAM) : KEY_ID_END], source)
 
     def received(self, source: Address, message: Message) -> None:
         self.stats.kind_bytes_received[message.kind] += encoded_bytes(message)
@@ -327,7 +333,7 @@ class Bus:
             self._receive(source, message)
 
     def broken(self, source: Address, error: MalformedFrame) -> None:
-        if isinstance(error, Forged):
+        if isinstance(error, AuthenticationFailed):
             self.stats.forged += 1
         else:
             self.stats.corrupt += 1

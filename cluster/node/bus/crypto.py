@@ -26,14 +26,14 @@ from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 from starling.protocol.gossip.codec import FRAME_BYTES_MAX
 from starling.protocol.gossip.envelope import (
     DATAGRAM_HEADER_BYTES,
+    ENCRYPTED_DATAGRAM,
+    ENCRYPTED_LINK,
     KEY_ID_BYTES,
     KEY_ID_END,
     NONCE_BYTES,
     PREFACE_BYTES,
-    SEALED_DATAGRAM,
-    SEALED_LINK,
     TAG_BYTES,
-    Forged,
+    AuthenticationFailed,
 )
 
 WINDOW: Final = 256
@@ -46,7 +46,7 @@ _RECORD_BYTES_MAX: Final = 1 + FRAME_BYTES_MAX + TAG_BYTES
 
 def greeting(secret: bytes, bus_port: int, nonce: bytes) -> bytes:
     """The first words of a link's opener; `nonce` are random bytes of this link."""
-    words = SEALED_LINK + bus_port.to_bytes(2, "big") + nonce
+    words = ENCRYPTED_LINK + bus_port.to_bytes(2, "big") + nonce
     return words + _proof(secret, words)
 
 
@@ -118,7 +118,7 @@ class RecordOpener:
         while len(self._buffer) >= _LENGTH.size:
             (length,) = _LENGTH.unpack_from(self._buffer)
             if not TAG_BYTES < length <= _RECORD_BYTES_MAX:
-                raise Forged("not a sealed record")
+                raise AuthenticationFailed("not a sealed record")
             end = _LENGTH.size + length
             if len(self._buffer) < end:
                 break
@@ -132,7 +132,7 @@ class RecordOpener:
         try:
             opened = self._cipher.decrypt(_nonce(self._count), sealed, length)
         except InvalidTag:
-            raise Forged("a record that was altered, or is not the next one") from None
+            raise AuthenticationFailed("a record that was altered, or is not the next one") from None
         return opened[0], opened[1:]
 
 
@@ -169,7 +169,7 @@ class DatagramKeys:
         """The next datagram."""
         self._sent += 1
         self.last_frame = frame
-        header = SEALED_DATAGRAM + self.key_id + self._sent.to_bytes(8, "big")
+        header = ENCRYPTED_DATAGRAM + self.key_id + self._sent.to_bytes(8, "big")
         return header + ChaCha20Poly1305(self._to_peer).encrypt(_nonce(self._sent), frame, header)
 
     def open(self, data: bytes) -> bytes | None:

@@ -18,7 +18,7 @@ from starling.cluster.node.bus.crypto import (
     greeting,
     is_by,
 )
-from starling.protocol.gossip.envelope import ANSWER_BYTES, KEY_ID_END, NONCE_BYTES, SEALED_DATAGRAM
+from starling.protocol.gossip.envelope import ANSWER_BYTES, ENCRYPTED_DATAGRAM, KEY_ID_END, NONCE_BYTES
 
 PEERS_MAX: Final = 1 << 15
 
@@ -94,7 +94,7 @@ class KeyRing:
 
     def find(self, datagram: bytes) -> DatagramKeys | None:
         """The keys that a datagram names."""
-        return self._by_id.get(datagram[len(SEALED_DATAGRAM) : KEY_ID_END])
+        return self._by_id.get(datagram[len(ENCRYPTED_DATAGRAM) : KEY_ID_END])
 
     def forgotten(self, notice: bytes) -> tuple[Peer, bytes] | None:
         """A peer says that it does not know a key: it is used no more. The peer's address and the frame that

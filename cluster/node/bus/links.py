@@ -15,12 +15,12 @@ from starling.cluster.node.world import TLS_FAILED, Link
 from starling.protocol.gossip.codec import MalformedFrame, StreamDecoder, decode
 from starling.protocol.gossip.envelope import (
     ANSWER_BYTES,
+    DATAGRAM_FALLBACK,
+    ENCRYPTED_LINK,
     HELLO_BYTES,
     PLAIN_LINK,
     PREFACE_BYTES,
     REFUSAL,
-    SEALED_LINK,
-    STANDS_IN,
 )
 from starling.protocol.gossip.messages import Message
 
@@ -269,7 +269,7 @@ class IncomingLink:
         """What has come behind them, once they are whole. Raises MalformedFrame."""
         words = self._first_words
         magic = words[: len(PLAIN_LINK)]
-        if not PLAIN_LINK.startswith(magic) and not SEALED_LINK.startswith(magic):
+        if not PLAIN_LINK.startswith(magic) and not ENCRYPTED_LINK.startswith(magic):
             speaks_tls = words.startswith(_TLS_HANDSHAKE)
             raise MalformedFrame("it has tls-cluster, or is no node" if speaks_tls else "not a Starling node")
         if len(words) < PREFACE_BYTES:
@@ -311,4 +311,7 @@ class IncomingLink:
         if records and self.source is None and self._host.keyring is not None:
             self._host.keyring.take(self._opener[:2], self._accepted.keys)
             self._greeted()
-        return [(self._opener._replace(by_link=kind != STANDS_IN), decode(frame)) for kind, frame in records]
+        return [
+            (self._opener._replace(by_link=kind != DATAGRAM_FALLBACK), decode(frame))
+            for kind, frame in records
+        ]

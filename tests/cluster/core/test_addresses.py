@@ -12,13 +12,13 @@ from tests.cluster.core.alone import ME, introduce, make_core, node_id, pass_tim
 
 def hear(core: Core, number: int, host: str) -> list[Effect]:
     """A member that was introduced sends something from this address."""
-    core.receive(core.now_ms, Address(host, 17100 + number), bus.Vouch(node_id(number), 0, node_id(9)))
+    core.receive(core.now_ms, Address(host, 17100 + number), bus.IndirectAck(node_id(number), 0, node_id(9)))
     return core.take_effects()
 
 
 def seek(core: Core, host: str, *, target: str = "") -> list[Effect]:
     """Member 1 says that this node was found there."""
-    message = bus.Sought(node_id(1), 0, target or core.me.node_id, host)
+    message = bus.AddressHint(node_id(1), 0, target or core.me.node_id, host)
     core.receive(core.now_ms, Address("10.0.0.50", 17101, by_link=True), message)
     return core.take_effects()
 
@@ -28,10 +28,12 @@ def test_who_is_heard_elsewhere_and_not_found_at_home_is_told() -> None:
     introduce(core, 1)
     effects = hear(core, 1, "10.0.0.77")
     assert [send.to for send in sent(effects, bus.Probe)] == [Address(ME.host, 17101)]
-    assert not sent(effects, bus.Sought)
-    found = sent(pass_time(core, 700), bus.Sought)
+    assert not sent(effects, bus.AddressHint)
+    found = sent(pass_time(core, 700), bus.AddressHint)
     assert found[0] == Send(
-        Address("10.0.0.77", 17101), bus.Sought(core.me.node_id, 0, node_id(1), "10.0.0.77"), reliable=True
+        Address("10.0.0.77", 17101),
+        bus.AddressHint(core.me.node_id, 0, node_id(1), "10.0.0.77"),
+        reliable=True,
     )
 
 
@@ -47,7 +49,7 @@ def test_who_answers_at_home_may_send_from_anywhere() -> None:
             core.receive(core.now_ms, Address("10.0.0.77", 17101), answer)
         core.tick(core.deadline_ms() or 0)
         effects = core.take_effects()
-        assert not sent(effects, bus.Sought)
+        assert not sent(effects, bus.AddressHint)
 
 
 def test_an_answer_to_what_was_asked_of_another_is_no_proof_of_an_address() -> None:
@@ -60,14 +62,14 @@ def test_an_answer_to_what_was_asked_of_another_is_no_proof_of_an_address() -> N
     assert isinstance(probe.message, bus.Probe)
     answer = bus.Ack(node_id(1), 0, probe.message.number + 100, core.view_hash, 0, 0, False)
     core.receive(core.now_ms, Address("10.0.0.77", 17101), answer)
-    assert sent(pass_time(core, 700), bus.Sought)
+    assert sent(pass_time(core, 700), bus.AddressHint)
 
 
 def test_a_loopback_address_is_none_for_others() -> None:
     core = make_core()
     introduce(core, 1)
     core.peers[node_id(1)].host = "127.0.0.1"
-    assert sent(hear(core, 1, "10.0.0.77"), bus.Sought)
+    assert sent(hear(core, 1, "10.0.0.77"), bus.AddressHint)
 
 
 def test_a_loopback_address_will_do_where_all_are_on_one_host() -> None:
@@ -135,7 +137,7 @@ def test_who_does_not_answer_is_looked_for_by_name() -> None:
     core._prober.probe(core.peers[node_id(1)], helped=True)
     assert Resolve(node_id(1), "one.example") in pass_time(core, 700)
     core.order(core.now_ms, Located(node_id(1), (ME.host, "10.0.0.77")))
-    assert [send.to.host for send in sent(core.take_effects(), bus.Sought)] == ["10.0.0.77"]
+    assert [send.to.host for send in sent(core.take_effects(), bus.AddressHint)] == ["10.0.0.77"]
 
 
 @pytest.mark.parametrize("seed", [2, 6, 7, 8])

@@ -150,7 +150,7 @@ def test_an_unknown_fact_is_acknowledged_and_the_known_ones_beside_it_are_taken(
     introduce(core, 1)
     unknown = bus.UnknownFact(99, b"later")
     members = [bus.MemberFact(node_id(number), 1, "10.0.0.1", 7000, 17000) for number in (2, 3)]
-    (answer,) = sent(tell(core, 1, rumor(1, unknown, members[0])), bus.Receipts)
-    assert answer.message.receipts[0] == bus.Receipt(True, 0)
+    (answer,) = sent(tell(core, 1, rumor(1, unknown, members[0])), bus.RumorAcks)
+    assert answer.message.acks[0] == bus.RumorAck(True, 0)
     tell(core, 1, bus.View(node_id(1), 0, (unknown, members[1]), 1, (0,), False, False))
     assert len(core.members) == 3

@@ -16,13 +16,13 @@ from starling.protocol.gossip.messages import (
     ClaimFact,
     FactKey,
     FailFact,
+    IndirectAck,
     MemberFact,
     Message,
-    Receipt,
-    Receipts,
     Rumor,
+    RumorAck,
+    RumorAcks,
     Rumors,
-    Vouch,
     fact_key,
 )
 from tests.cluster.core.alone import introduce, make_core, node_id, pass_time, rumor, sent, tell
@@ -69,12 +69,12 @@ class Memories:
         if isinstance(message, Rumors):
             for told in message.rumors:
                 is_first = not self._of(node, told) and not self._times.get(_key(node, told))
-                self._learn(node, told, message.sender, told.told if is_first else 0)
-        elif isinstance(message, Receipts):
+                self._learn(node, told, message.sender, told.notified if is_first else 0)
+        elif isinstance(message, RumorAcks):
             asked = self._asked.get((node.name, message.sender, message.number), ())
-            for told, receipt in zip(asked, message.receipts, strict=False):
-                if receipt.has:
-                    self._learn(node, told, message.sender, receipt.told)
+            for told, receipt in zip(asked, message.acks, strict=False):
+                if receipt.has_fact:
+                    self._learn(node, told, message.sender, receipt.notified)
 
     def _learn(self, node: Node, rumor: Rumor, who: str, told: int) -> None:
         roster = node.core.roster
@@ -258,8 +258,8 @@ def test_a_late_node_hears_what_has_come_before_it_sends_anything_again() -> Non
     (first,) = sent(core.take_effects(), Rumors)
     assert isinstance(first.message, Rumors)
     core.now_ms += PERIOD_MS
-    assert not sent(tell(core, 1, Vouch(node_id(1), 0, node_id(2))), Rumors)
-    tell(core, 1, Receipts(node_id(1), 0, first.message.number, 0, (Receipt(True, ALL),)))
+    assert not sent(tell(core, 1, IndirectAck(node_id(1), 0, node_id(2))), Rumors)
+    tell(core, 1, RumorAcks(node_id(1), 0, first.message.number, 0, (RumorAck(True, ALL),)))
     core.tick(core.now_ms)
     assert not sent(core.take_effects(), Rumors)
 
@@ -285,7 +285,7 @@ def test_an_acknowledged_rumor_is_not_sent_again() -> None:
     (send,) = sent(core.take_effects(), Rumors)
     assert isinstance(send.message, Rumors)
     assert (core.open_rumors, core.watch.rumors) == (1, before + 1)
-    tell(core, 1, Receipts(node_id(1), 0, send.message.number, 0, (Receipt(True, ALL),)))
+    tell(core, 1, RumorAcks(node_id(1), 0, send.message.number, 0, (RumorAck(True, ALL),)))
     assert core.open_rumors == 0
     assert core._gossip.is_idle()
     assert core._gossip.deadline_ms() is None
@@ -299,9 +299,9 @@ def test_receipts_of_what_was_not_sent_are_passed_over() -> None:
     core._gossip.flush()
     rumors = [send.message for send in sent(core.take_effects(), Rumors)]
     numbers = [message.number for message in rumors]  # type: ignore[attr-defined]
-    tell(core, 1, Receipts(node_id(1), 0, 99, 0, (Receipt(True, ALL),)))
-    tell(core, 1, Receipts(node_id(1), 0, numbers[0], 0, ()))
-    tell(core, 1, Receipts(node_id(1), 0, numbers[1], 0, (Receipt(True, ALL),)))
+    tell(core, 1, RumorAcks(node_id(1), 0, 99, 0, (RumorAck(True, ALL),)))
+    tell(core, 1, RumorAcks(node_id(1), 0, numbers[0], 0, ()))
+    tell(core, 1, RumorAcks(node_id(1), 0, numbers[1], 0, (RumorAck(True, ALL),)))
     assert not core._gossip.is_idle()
 
 
@@ -317,7 +317,7 @@ def test_who_takes_nothing_on_leaves_the_rest_to_the_sender() -> None:
         assert isinstance(send.message, Rumors)
         number = send.to.port - 17100
         told.append(number)
-        tell_back = Receipts(node_id(number), 0, send.message.number, 4711, (Receipt(True, 0),))
+        tell_back = RumorAcks(node_id(number), 0, send.message.number, 4711, (RumorAck(True, 0),))
         core.receive(core.now_ms, send.to, tell_back)
     assert sorted(told) == [1, 2, 3]
     assert core._gossip.is_idle()
@@ -330,7 +330,7 @@ def test_a_rumor_heard_twice_is_acknowledged_twice_and_passed_on_once() -> None:
     fact = MemberFact(node_id(1), 9, "10.0.0.1", 7101, 17101)
     first = tell(core, 1, rumor(1, fact))
     again = tell(core, 1, rumor(1, fact))
-    assert len(sent(first, Receipts)) == len(sent(again, Receipts)) == 1
+    assert len(sent(first, RumorAcks)) == len(sent(again, RumorAcks)) == 1
     assert [send.to.port for send in sent(first, Rumors)] == [17102]
     assert not sent(again, Rumors)
 
@@ -341,9 +341,9 @@ def test_a_list_of_other_members_is_not_gone_by() -> None:
     introduce(core, 2)
     fact = MemberFact(node_id(1), 9, "10.0.0.1", 7101, 17101)
     effects = tell(core, 1, Rumors(node_id(1), 0, 5, (Rumor(fact, 4711, 1),)))
-    (answer,) = sent(effects, Receipts)
-    assert isinstance(answer.message, Receipts)
-    assert (answer.message.number, answer.message.receipts) == (5, (Receipt(True, 0),))
+    (answer,) = sent(effects, RumorAcks)
+    assert isinstance(answer.message, RumorAcks)
+    assert (answer.message.number, answer.message.acks) == (5, (RumorAck(True, 0),))
     assert not sent(effects, Rumors)
 
 
@@ -375,7 +375,7 @@ def test_who_has_acknowledged_one_stretch_is_not_sent_another_again() -> None:
     assert [send.to for send in sends] == [sends[0].to] * 2
     first = sends[0].message
     assert isinstance(first, Rumors)
-    tell(core, int(head, 16), Receipts(head, 0, first.number, 0, (Receipt(True, ALL),)))
+    tell(core, int(head, 16), RumorAcks(head, 0, first.number, 0, (RumorAck(True, ALL),)))
     core.now_ms += PERIOD_MS * PERIODS_MIN // 2
     core._gossip.tick()
     core._gossip.flush()
@@ -388,7 +388,7 @@ def test_an_old_version_is_acknowledged_and_harmless() -> None:
     introduce(core, 2)
     core.peers[node_id(1)].incarnation = 9
     effects = tell(core, 1, rumor(1, MemberFact(node_id(1), 3, "10.6.6.6", 1, 2)))
-    assert sent(effects, Receipts)
+    assert sent(effects, RumorAcks)
     assert not sent(effects, Rumors)
     assert core.peers[node_id(1)].host == "10.0.0.1"
 
@@ -397,11 +397,11 @@ def test_a_fact_about_a_stranger_is_not_acknowledged_until_it_is_introduced() ->
     core = make_core()
     introduce(core, 1)
     claim = ClaimFact(node_id(77), 3, 1, "", 1)
-    (answer,) = sent(tell(core, 1, rumor(1, claim)), Receipts)
-    assert answer.message.receipts == (Receipt(False, 0),)  # type: ignore[attr-defined]
+    (answer,) = sent(tell(core, 1, rumor(1, claim)), RumorAcks)
+    assert answer.message.acks == (RumorAck(False, 0),)  # type: ignore[attr-defined]
     member = MemberFact(node_id(77), 1, "10.0.0.1", 7177, 17177)
-    (answer,) = sent(tell(core, 1, rumor(1, claim, member)), Receipts)
-    assert [receipt.has for receipt in answer.message.receipts] == [True, True]  # type: ignore[attr-defined]
+    (answer,) = sent(tell(core, 1, rumor(1, claim, member)), RumorAcks)
+    assert [receipt.has_fact for receipt in answer.message.acks] == [True, True]  # type: ignore[attr-defined]
 
 
 def test_who_could_not_take_it_is_told_again() -> None:
@@ -415,7 +415,7 @@ def test_who_could_not_take_it_is_told_again() -> None:
         for send in sent(core.take_effects(), Rumors):
             sends += 1
             assert isinstance(send.message, Rumors)
-            tell(core, 1, Receipts(node_id(1), 0, send.message.number, 0, (Receipt(False, 0),)))
+            tell(core, 1, RumorAcks(node_id(1), 0, send.message.number, 0, (RumorAck(False, 0),)))
     assert sends == SENDS_MAX
 
 
@@ -467,8 +467,8 @@ def test_who_has_it_already_owns_up_to_those_behind_it_as_seen_from_the_sender(n
     for place in range(1, len(around) - 1):
         sender = around[place]
         again = Rumors(node_id(sender), 0, 5, (Rumor(fact, core._gossip._roster_hash(), 1),))
-        (answer,) = sent(tell(core, sender, again), Receipts)
-        assert isinstance(answer.message, Receipts)
-        (receipt,) = answer.message.receipts
-        told = {int(one, 16) for bit, one in enumerate(core.roster) if receipt.told >> bit & 1}
+        (answer,) = sent(tell(core, sender, again), RumorAcks)
+        assert isinstance(answer.message, RumorAcks)
+        (receipt,) = answer.message.acks
+        told = {int(one, 16) for bit, one in enumerate(core.roster) if receipt.notified >> bit & 1}
         assert told == set(around[:place])

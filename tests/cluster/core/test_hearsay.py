@@ -1,9 +1,9 @@
 from __future__ import annotations
 
 from starling.cluster.core.hearsay import KEPT, UNWATCHED_MS, Hearsay
-from starling.protocol.gossip.messages import DoubtFact
+from starling.protocol.gossip.messages import SuspectFact
 
-FACT = DoubtFact("a", 1)
+FACT = SuspectFact("a", 1)
 
 
 def test_only_what_comes_while_somebody_asks_is_kept() -> None:

@@ -57,7 +57,7 @@ def answer(
     doubted = (doubts,) if doubts else ()
     return tell(
         core, number,
-        bus.InSyncReceipt(node_id(number), 0, record.term, record.version, taken, fence, doubted),
+        bus.InSyncAck(node_id(number), 0, record.term, record.version, taken, fence, doubted),
     )  # fmt: skip
 
 
@@ -247,12 +247,12 @@ def test_a_restarted_primary_serves_when_a_replica_of_an_older_release_declines_
     guess = DataReport(Position("a" * 40, 10), Content.KEYS, is_live=True)
     core.order(core.now_ms + 1, ReplicaReported(R2, guess, is_estimate=True))
     core.order(core.now_ms + 2000, ReplicaReported(R2, guess, is_estimate=True))
-    question, *_ = sent(core.take_effects(), bus.Hollow)
+    question, *_ = sent(core.take_effects(), bus.RestartedWithoutData)
     assert _goes_to(question, 2)
-    tell(core, 2, bus.HollowAnswer(R2, 0, True))
+    tell(core, 2, bus.RestartedWithoutDataAck(R2, 0, True))
     core.tick(core.now_ms + 1000)
     assert core.hollow
-    tell(core, 2, bus.HollowAnswer(R2, 0, False))
+    tell(core, 2, bus.RestartedWithoutDataAck(R2, 0, False))
     core.tick(core.now_ms + 1000)
     assert not core.hollow
 
@@ -273,35 +273,35 @@ def test_a_replica_takes_over_from_a_hollow_primary_if_it_has_the_data() -> None
         introduce(core, 5, slots=range(300, 400), epoch=5)
         core.me.is_replica, core.me.primary_id = True, node_id(1)
         core.order(core.now_ms, ReplicationStatus(10, synced, 0))
-        effects = tell(core, 1, bus.Hollow(node_id(1), 2))
-        (reply,) = sent(effects, bus.HollowAnswer)
-        assert isinstance(reply.message, bus.HollowAnswer)
-        assert reply.message.has is synced
+        effects = tell(core, 1, bus.RestartedWithoutData(node_id(1), 2))
+        (reply,) = sent(effects, bus.RestartedWithoutDataAck)
+        assert isinstance(reply.message, bus.RestartedWithoutDataAck)
+        assert reply.message.has_data is synced
         core.tick(core.now_ms + 1)
         assert bool(sent(core.take_effects(), bus.VoteRequest)) is synced
 
 
 def test_a_replica_that_has_not_heard_of_its_new_primary_does_not_say_that_it_has_nothing() -> None:
     core = candidate(write_acks=1)
-    assert not tell(core, 4, bus.Hollow(node_id(4), 2))
+    assert not tell(core, 4, bus.RestartedWithoutData(node_id(4), 2))
     tell(core, 4, rumor(4, bus.ClaimFact(node_id(4), 9, 9, "", core.peers[node_id(1)].claims, node_id(1))))
-    (reply,) = sent(tell(core, 4, bus.Hollow(node_id(4), 2)), bus.HollowAnswer)
-    assert isinstance(reply.message, bus.HollowAnswer)
-    assert reply.message.has
+    (reply,) = sent(tell(core, 4, bus.RestartedWithoutData(node_id(4), 2)), bus.RestartedWithoutDataAck)
+    assert isinstance(reply.message, bus.RestartedWithoutDataAck)
+    assert reply.message.has_data
 
 
 def test_a_copy_that_a_restarted_primary_has_begun_before_does_not_replace_what_we_have() -> None:
     core = candidate(write_acks=1)
     core.order(core.now_ms, ReplicationStatus(10, False, core.now_ms, syncing=True))
-    assert not tell(core, 1, bus.Hollow(node_id(1), 2))
+    assert not tell(core, 1, bus.RestartedWithoutData(node_id(1), 2))
     core.order(core.now_ms, ReplicationStatus(10, False, core.now_ms))
-    (reply,) = sent(tell(core, 1, bus.Hollow(node_id(1), 2)), bus.HollowAnswer)
-    assert isinstance(reply.message, bus.HollowAnswer)
-    assert reply.message.has
+    (reply,) = sent(tell(core, 1, bus.RestartedWithoutData(node_id(1), 2)), bus.RestartedWithoutDataAck)
+    assert isinstance(reply.message, bus.RestartedWithoutDataAck)
+    assert reply.message.has_data
     core.order(core.now_ms, ReplicationStatus(10, False, core.now_ms, void=True))
-    (reply,) = sent(tell(core, 1, bus.Hollow(node_id(1), 2)), bus.HollowAnswer)
-    assert isinstance(reply.message, bus.HollowAnswer)
-    assert not reply.message.has
+    (reply,) = sent(tell(core, 1, bus.RestartedWithoutData(node_id(1), 2)), bus.RestartedWithoutDataAck)
+    assert isinstance(reply.message, bus.RestartedWithoutDataAck)
+    assert not reply.message.has_data
 
 
 @pytest.mark.parametrize("hollow", [False, True])
@@ -314,6 +314,6 @@ def test_a_replaced_primary_has_what_it_acknowledged_until_its_successor_has_cop
     tell(core, 2, rumor(2, bus.ClaimFact(R2, 9, 9, "", core.me.claims, core.me.node_id)))
     assert core.me.primary_id == R2
     core.order(core.now_ms, ReplicationStatus(10, False, core.now_ms))
-    (reply,) = sent(tell(core, 2, bus.Hollow(R2, 9)), bus.HollowAnswer)
-    assert isinstance(reply.message, bus.HollowAnswer)
-    assert reply.message.has is not hollow
+    (reply,) = sent(tell(core, 2, bus.RestartedWithoutData(R2, 9)), bus.RestartedWithoutDataAck)
+    assert isinstance(reply.message, bus.RestartedWithoutDataAck)
+    assert reply.message.has_data is not hollow

@@ -216,20 +216,20 @@ def test_slots_stay_where_they_were_moved_last(seed: int) -> None:
 def test_who_gave_a_slot_away_says_so_until_the_new_owner_claims_it() -> None:
     core = source()
     core.order(core.now_ms, SetSlotNode(1, node_id(1), 0))
-    given = bus.Ceded(core.me.node_id, core.current_epoch, slotset.from_slots([1]))
+    given = bus.SlotsHandedOver(core.me.node_id, core.current_epoch, slotset.from_slots([1]))
     for _ in range(2):
-        assert [send.message for send in sent(pass_time(core, 1500), bus.Ceded)] == [given]
+        assert [send.message for send in sent(pass_time(core, 1500), bus.SlotsHandedOver)] == [given]
     tell(core, 1, rumor(1, bus.ClaimFact(node_id(1), 2, 4, "", slotset.from_slots([1, *range(10, 20)]))))
-    assert not sent(pass_time(core, 3000), bus.Ceded)
+    assert not sent(pass_time(core, 3000), bus.SlotsHandedOver)
 
 
 def test_a_node_claims_what_it_was_given_unless_a_third_one_has_it() -> None:
     core = source()
     introduce(core, 3, slots=range(30, 31), epoch=6)
     given = slotset.from_slots([10, 30, 40])
-    tell(core, 1, bus.Ceded(node_id(1), 3, given))
+    tell(core, 1, bus.SlotsHandedOver(node_id(1), 3, given))
     assert core.slot_ranges(core.me.node_id) == [(1, 2)], "the sender has taken a new epoch since"
-    tell(core, 1, bus.Ceded(node_id(1), 4, given))
+    tell(core, 1, bus.SlotsHandedOver(node_id(1), 4, given))
     assert core.slot_ranges(core.me.node_id) == [(1, 2), (10, 10), (40, 40)]
     assert core.me.config_epoch == 7
 
@@ -250,7 +250,7 @@ def test_a_node_that_may_have_been_replaced_outbids_nobody() -> None:
     introduce(core, 1, slots=range(10, 20), epoch=4)
     before = core.me.config_epoch
     assert not core.is_ok
-    tell(core, 1, bus.Ceded(node_id(1), 4, slotset.from_slots([10])))
+    tell(core, 1, bus.SlotsHandedOver(node_id(1), 4, slotset.from_slots([10])))
     assert (core.me.config_epoch, core.owners[10]) == (before, core.peers[node_id(1)])
 
 

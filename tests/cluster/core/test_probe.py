@@ -94,12 +94,12 @@ def test_a_helper_vouches_only_for_who_answers_it() -> None:
     asked = tell(core, 1, bus.ProbeRequest(node_id(1), 0, node_id(2)))
     (probe,) = sent(asked, bus.Probe)
     assert probe.to.port == 17102
-    assert not sent(asked, bus.Vouch)
+    assert not sent(asked, bus.IndirectAck)
     assert isinstance(probe.message, bus.Probe)
     answer = bus.Ack(node_id(2), 0, probe.message.number, 0, 0, 0, False)
-    (vouch,) = sent(tell(core, 2, answer), bus.Vouch)
+    (vouch,) = sent(tell(core, 2, answer), bus.IndirectAck)
     assert vouch.to.port == 17101
-    assert not sent(tell(core, 2, answer), bus.Vouch)
+    assert not sent(tell(core, 2, answer), bus.IndirectAck)
 
 
 def test_errands_are_bounded() -> None:
@@ -142,7 +142,7 @@ def test_some_unanswered_tries_make_a_doubt_that_all_are_told_of() -> None:
         asked += len(sent(effects, bus.ProbeRequest))
         for send in sent(effects, bus.Rumors):
             told += isinstance(send.message, bus.Rumors) and isinstance(
-                send.message.rumors[0].fact, bus.DoubtFact
+                send.message.rumors[0].fact, bus.SuspectFact
             )
     assert asked >= 3
     assert told >= 3

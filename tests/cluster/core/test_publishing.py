@@ -42,7 +42,7 @@ class Ears:
         if isinstance(effect, Deliver):
             self.heard.setdefault(node.name, []).append(effect.message)
             return
-        if isinstance(effect, Send) and isinstance(effect.message, bus.Published | bus.PublishReceipt):
+        if isinstance(effect, Send) and isinstance(effect.message, bus.Published | bus.PublishAck):
             self.frames[effect.message.kind] += 1
             if self._rng.random() < self._lost:
                 return
@@ -250,8 +250,8 @@ def test_a_receipt_names_an_unbroken_run() -> None:
     for number in (5, 6, 9, 10):
         tell(core, 1, handed(number, [b"x"], first=number))
         core.tick(core.now_ms + publishing.RECEIPT_MS)
-        runs += [send.message for send in sent(core.take_effects(), bus.PublishReceipt)]
-    assert [(run.first, run.last) for run in runs if isinstance(run, bus.PublishReceipt)] == [
+        runs += [send.message for send in sent(core.take_effects(), bus.PublishAck)]
+    assert [(run.first, run.last) for run in runs if isinstance(run, bus.PublishAck)] == [
         (5, 5), (5, 6), (9, 9), (9, 10),
     ]  # fmt: skip
 
@@ -351,7 +351,7 @@ def test_a_channel_name_may_be_larger_than_a_frame_too():
         for send in sends:
             forwarded = replace(send.message, sender=node_id(1), origin=node_id(1), until=other.me.node_id)
             delivered += [each for each in tell(other, 1, forwarded) if isinstance(each, Deliver)]
-        receipt = bus.PublishReceipt(node_id(1), 0, sends[0].message.number, sends[-1].message.number)
+        receipt = bus.PublishAck(node_id(1), 0, sends[0].message.number, sends[-1].message.number)
         core.receive(core.now_ms, sends[0].to, receipt)
     assert delivered == [Deliver(channel, b"short", False)]
 

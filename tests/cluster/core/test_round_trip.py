@@ -95,7 +95,7 @@ def doubted(core: Core, silent: Peer | None, duration_ms: int) -> int | None:
         effects = core.take_effects()
         for send in sent(effects, bus.Rumors):
             assert isinstance(send.message, bus.Rumors)
-            if any(isinstance(told.fact, bus.DoubtFact) for told in send.message.rumors):
+            if any(isinstance(told.fact, bus.SuspectFact) for told in send.message.rumors):
                 return core.now_ms - begin_ms
         answer(core, effects, silent)
         core.tick(core.deadline_ms() or 0)

@@ -12,14 +12,16 @@ from tests.cluster.core.alone import introduce, make_core, node_id, rumor, sent,
 from tests.cluster.core.cluster import Cluster
 
 
-def ballots(core: Core, suspect: int, *voters: int, incarnation: int = 1, age_ms: int = 0) -> bus.Ballots:
+def ballots(
+    core: Core, suspect: int, *voters: int, incarnation: int = 1, age_ms: int = 0
+) -> bus.FailureReports:
     """Votes against a member, as its voters would tell them."""
     core._suspicion._follow_roster()
     bitmap = sum(1 << (core.place(node_id(voter)) or 0) for voter in voters)
-    ballot = bus.Ballot(node_id(suspect), incarnation, 0, age_ms)
+    ballot = bus.FailureReport(node_id(suspect), incarnation, 0, age_ms)
     place = core.place(node_id(voters[0])) or 0
-    cuts = (bus.Cut(bitmap, (ballot,)),)
-    return bus.Ballots(node_id(voters[0]), 0, core._suspicion._roster_hash, place, cuts)
+    cuts = (bus.FailureReportGroup(bitmap, (ballot,)),)
+    return bus.FailureReports(node_id(voters[0]), 0, core._suspicion._roster_hash, place, cuts)
 
 
 def test_fail_needs_a_majority_of_those_that_own_slots() -> None:
@@ -61,7 +63,7 @@ def test_of_ballots_over_another_list_of_members_the_senders_own_vote_counts() -
     introduce(core, 1)
     tell(core, 2, message)
     assert core.failure_reports(node_id(4)) == 1
-    tell(core, 3, replace(message, sender=node_id(3), place=200))
+    tell(core, 3, replace(message, sender=node_id(3), sender_index=200))
     assert core.failure_reports(node_id(4)) == 1
 
 
@@ -80,8 +82,8 @@ def test_a_vote_for_places_that_no_list_has_is_cut_to_the_list() -> None:
     introduce(core, 1, slots=range(10), epoch=1)
     introduce(core, 2, slots=range(10, 20), epoch=2)
     message = ballots(core, 2, 1)
-    (cut,) = message.cuts
-    tell(core, 1, replace(message, cuts=(replace(cut, voters=cut.voters | 1 << 30_000),)))
+    (cut,) = message.groups
+    tell(core, 1, replace(message, groups=(replace(cut, voters=cut.voters | 1 << 30_000),)))
     assert core.failure_reports(node_id(2)) == 1
     assert core._suspicion._votes.voters(node_id(2), 1).bit_length() <= len(core.roster)
 
@@ -199,9 +201,9 @@ def test_who_is_accused_answers_to_the_accusers_face() -> None:
     assert core.me.incarnation > before
     told = [send for send in sent(effects, bus.Rumors) if send.to.port == 17101]
     assert told
-    against_us = bus.Ballot(core.me.node_id, core.me.incarnation, 0, 0)
-    roster = ballots(core, 1, 1).roster
-    tell(core, 1, bus.Ballots(node_id(1), 0, roster, 0, (bus.Cut(1, (against_us,)),)))
+    against_us = bus.FailureReport(core.me.node_id, core.me.incarnation, 0, 0)
+    roster = ballots(core, 1, 1).member_list_hash
+    tell(core, 1, bus.FailureReports(node_id(1), 0, roster, 0, (bus.FailureReportGroup(1, (against_us,)),)))
     assert core.me.incarnation == before + 2
 
 
@@ -225,7 +227,7 @@ def test_of_many_that_defend_themselves_at_once_only_some_are_looked_at_again() 
 
 def test_hearsay_of_a_suspect_makes_those_look_whose_votes_count() -> None:
     for slots, probed in (((1,), [17102]), ((), [])):
-        for make in (lambda core: ballots(core, 2, 1), lambda core: rumor(1, bus.DoubtFact(node_id(2), 1))):
+        for make in (lambda core: ballots(core, 2, 1), lambda core: rumor(1, bus.SuspectFact(node_id(2), 1))):
             core = make_core()
             if slots:
                 core.order(core.now_ms, AddSlots(slots))
@@ -240,7 +242,7 @@ def test_a_doubt_about_who_has_answered_again_is_passed_on_by_nobody() -> None:
     introduce(core, 1)
     introduce(core, 2)
     core.peers[node_id(2)].incarnation = 5
-    assert not sent(tell(core, 1, rumor(1, bus.DoubtFact(node_id(2), 4))), bus.Rumors)
+    assert not sent(tell(core, 1, rumor(1, bus.SuspectFact(node_id(2), 4))), bus.Rumors)
 
 
 def test_a_node_whose_own_loop_was_late_accuses_nobody() -> None:
@@ -255,7 +257,7 @@ def test_a_node_whose_own_loop_was_late_accuses_nobody() -> None:
         for node in cluster.running():
             assert not any(peer.failed for peer in node.core.members)
     assert not any(
-        isinstance(message, bus.Ballots) for _, source, _, message in cluster.sent if source == "n1"
+        isinstance(message, bus.FailureReports) for _, source, _, message in cluster.sent if source == "n1"
     )
 
 
@@ -279,7 +281,7 @@ def test_only_owners_of_slots_vote(slots: tuple[int, ...]) -> None:
     fall_silent(core, 3)
     core.take_effects()
     core.tick(core.now_ms + 50)
-    assert {send.to.port for send in sent(core.take_effects(), bus.Ballots)} == (
+    assert {send.to.port for send in sent(core.take_effects(), bus.FailureReports)} == (
         {17101, 17102} if slots else set()
     )
 
@@ -307,10 +309,10 @@ def test_many_that_die_at_once_are_voted_on_together() -> None:
         lambda: all(node.core.peers[node_id].failed for node in cluster.running() for node_id in dead), 2500
     )
     cuts = [
-        len(cut.ballots)
+        len(cut.reports)
         for *_, message in cluster.sent
-        if isinstance(message, bus.Ballots)
-        for cut in message.cuts
+        if isinstance(message, bus.FailureReports)
+        for cut in message.groups
     ]
     assert max(cuts) >= 2
 
@@ -365,7 +367,7 @@ def test_who_is_heard_of_again_has_our_vote_no_more(sign: str) -> None:
     fall_silent(core, 3)
     core.tick(core.now_ms + 50)
     effects = core.take_effects()
-    assert sent(effects, bus.Ballots)
+    assert sent(effects, bus.FailureReports)
     if sign == "answers":
         probes = {send.to.port: send.message for send in sent(effects, bus.Probe)}
         probe = probes[17103]
@@ -376,7 +378,7 @@ def test_who_is_heard_of_again_has_our_vote_no_more(sign: str) -> None:
     assert not core.peers[node_id(3)].suspected
     for _ in range(20):
         core.tick(core.now_ms + 50)
-        assert not sent(core.take_effects(), bus.Ballots)
+        assert not sent(core.take_effects(), bus.FailureReports)
 
 
 def test_a_new_incarnation_that_arrives_in_a_meet_clears_fail() -> None:

@@ -25,9 +25,9 @@ def say(core: Core, number: int, what: SyncRecord) -> list[Effect]:
 
 
 def taken(effects: list[Effect]) -> bool:
-    (answer,) = sent(effects, bus.InSyncReceipt)
-    assert isinstance(answer.message, bus.InSyncReceipt)
-    return answer.message.taken
+    (answer,) = sent(effects, bus.InSyncAck)
+    assert isinstance(answer.message, bus.InSyncAck)
+    return answer.message.stored
 
 
 def test_a_replica_that_the_record_leaves_out_gets_no_vote() -> None:
@@ -68,9 +68,9 @@ def test_after_a_vote_against_a_primary_its_word_is_not_taken_in_that_term() -> 
     core = voter()
     say(core, 1, record(1, 2))
     assert sent(ask(core, 2, 9), bus.Vote)
-    (answer,) = sent(say(core, 1, record(1, 3, version=2)), bus.InSyncReceipt)
-    assert isinstance(answer.message, bus.InSyncReceipt)
-    assert (answer.message.taken, answer.message.fence) == (False, 9)
+    (answer,) = sent(say(core, 1, record(1, 3, version=2)), bus.InSyncAck)
+    assert isinstance(answer.message, bus.InSyncAck)
+    assert (answer.message.stored, answer.message.fence) == (False, 9)
     # It survives a restart.
     again = make_core(saved="".join(_saved(core)))
     assert again.sync_records[node_id(1)].fence == 9
@@ -144,9 +144,9 @@ def test_after_a_vote_for_a_primary_to_stay_no_earlier_winners_word_is_taken() -
     assert sent(ask(core, 1, 9, force=True), bus.Vote)
     # 2 has won an earlier election, which others decided.
     tell(core, 2, rumor(2, bus.ClaimFact(node_id(2), 9, 8, "", slotset.from_slots(SLOTS))))
-    (answer,) = sent(say(core, 2, record(2, 3, term=8)), bus.InSyncReceipt)
-    assert isinstance(answer.message, bus.InSyncReceipt)
-    assert (answer.message.taken, answer.message.fence) == (False, 9)
+    (answer,) = sent(say(core, 2, record(2, 3, term=8)), bus.InSyncAck)
+    assert isinstance(answer.message, bus.InSyncAck)
+    assert (answer.message.stored, answer.message.fence) == (False, 9)
 
 
 def test_who_has_just_come_to_its_place_takes_no_record_for_node_timeout() -> None:
@@ -185,8 +185,8 @@ def test_a_vote_carries_what_the_voter_knows_and_names_whom_it_doubts() -> None:
     (vote,) = sent(ask(core, 2, 9), bus.Vote)
     assert isinstance(vote.message, bus.Vote)
     assert record(5, 6, term=4) in vote.message.records
-    (answer,) = sent(say(core, 5, record(5, 7, term=4, version=2)), bus.InSyncReceipt)
-    assert isinstance(answer.message, bus.InSyncReceipt)
+    (answer,) = sent(say(core, 5, record(5, 7, term=4, version=2)), bus.InSyncAck)
+    assert isinstance(answer.message, bus.InSyncAck)
     assert answer.message.doubted == (node_id(1),)
 
 
@@ -247,10 +247,10 @@ def test_a_successors_word_waits_while_the_one_it_replaced_may_count_on_our_answ
 
 def test_a_record_is_taken_only_from_its_primary_or_relayed_by_its_replica() -> None:
     core = voter()
-    assert not sent(say(core, 4, record(1, 2)), bus.InSyncReceipt)
+    assert not sent(say(core, 4, record(1, 2)), bus.InSyncAck)
     assert not taken(say(core, 2, record(2, 3)))
     assert not core.sync_records
-    assert not sent(say(core, 2, record(1, 2)), bus.InSyncReceipt)
+    assert not sent(say(core, 2, record(1, 2)), bus.InSyncAck)
     assert core.sync_records == {node_id(1): record(1, 2)}
 
 

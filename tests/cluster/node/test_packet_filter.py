@@ -4,7 +4,7 @@ import pytest
 
 from starling.cluster.core.effects import Address
 from starling.cluster.node.packet_filter import FAIL, is_dropped
-from starling.protocol.gossip.messages import DoubtFact, FailFact, Message, Probe, Rumor, Rumors
+from starling.protocol.gossip.messages import FailFact, Message, Probe, Rumor, Rumors, SuspectFact
 from tests.cluster.node.single import SingleNode
 
 ID = "a" * 40
@@ -25,7 +25,7 @@ def test_messages_of_the_kind_are_dropped_and_no_others(monkeypatch: pytest.Monk
 
 def test_the_news_that_a_node_has_failed_is_a_rumor_among_others() -> None:
     failed, doubted = (
-        Rumors(ID, 1, 1, (Rumor(fact),)) for fact in (FailFact(ID, 1, 1, 1, 1), DoubtFact(ID, 1))
+        Rumors(ID, 1, 1, (Rumor(fact),)) for fact in (FailFact(ID, 1, 1, 1, 1), SuspectFact(ID, 1))
     )
     assert is_dropped(failed, FAIL)
     assert not is_dropped(doubted, FAIL)

@@ -21,15 +21,15 @@ slots = st.sets(st.integers(0, slotset.SLOTS - 1), max_size=20).map(slotset.from
 members = st.builds(bus.MemberFact, ids, versions, hosts, ports, ports, hosts, st.booleans())
 claims = st.builds(bus.ClaimFact, ids, versions, versions, st.just("") | ids, slots)
 bitmaps = st.integers(0, 1 << 300)
-doubts = st.builds(bus.DoubtFact, ids, versions)
+doubts = st.builds(bus.SuspectFact, ids, versions)
 fails = st.builds(bus.FailFact, ids, versions, u32, u64, bitmaps)
 facts = members | claims | doubts | fails
-ballots = st.builds(bus.Ballot, ids, versions, u32, u32)
-cuts = st.builds(bus.Cut, bitmaps, st.lists(ballots, max_size=4).map(tuple))
+ballots = st.builds(bus.FailureReport, ids, versions, u32, u32)
+cuts = st.builds(bus.FailureReportGroup, bitmaps, st.lists(ballots, max_size=4).map(tuple))
 rumors = st.builds(bus.Rumor, facts, u32, u64, st.just("") | ids)
 many_ids = st.lists(ids, max_size=4).map(tuple)
 sync_records = st.builds(bus.SyncRecord, ids, versions, versions, versions, many_ids)
-receipts = st.builds(bus.Receipt, st.booleans(), u64)
+receipts = st.builds(bus.RumorAck, st.booleans(), u64)
 
 publications = st.lists(
     st.builds(bus.Publication, st.binary(max_size=40), st.binary(max_size=2000)), max_size=4
@@ -37,24 +37,24 @@ publications = st.lists(
 messages: st.SearchStrategy[bus.Message] = st.one_of(
     st.builds(bus.Meet, ids, versions, members, claims, hosts, ids),
     st.builds(bus.Welcome, ids, versions, members, claims, hosts, ids),
-    st.builds(bus.Sought, ids, versions, ids, hosts),
+    st.builds(bus.AddressHint, ids, versions, ids, hosts),
     st.builds(bus.Probe, ids, versions, u32, u64, u64, versions),
     st.builds(bus.Ack, ids, versions, u32, u64, u64, versions, st.booleans(), many_ids),
     st.builds(bus.ProbeRequest, ids, versions, ids),
-    st.builds(bus.Vouch, ids, versions, ids),
+    st.builds(bus.IndirectAck, ids, versions, ids),
     st.builds(bus.Rumors, ids, versions, u32, st.lists(rumors, max_size=4).map(tuple)),
-    st.builds(bus.Receipts, ids, versions, u32, u32, st.lists(receipts, max_size=4).map(tuple)),
-    st.builds(bus.Receipts, ids, versions, u32, u32, st.just(()), u64, versions),
+    st.builds(bus.RumorAcks, ids, versions, u32, u32, st.lists(receipts, max_size=4).map(tuple)),
+    st.builds(bus.RumorAcks, ids, versions, u32, u32, st.just(()), u64, versions),
     st.builds(bus.VoteRequest, ids, versions, versions, versions, slots, st.booleans()),
     st.builds(bus.Vote, ids, versions, versions, st.lists(sync_records, max_size=3).map(tuple), many_ids),
     st.builds(bus.InSync, ids, versions, sync_records),
-    st.builds(bus.InSyncReceipt, ids, versions, versions, versions, st.booleans(), versions, many_ids),
-    st.builds(bus.Hollow, ids, versions),
-    st.builds(bus.HollowAnswer, ids, versions, st.booleans()),
+    st.builds(bus.InSyncAck, ids, versions, versions, versions, st.booleans(), versions, many_ids),
+    st.builds(bus.RestartedWithoutData, ids, versions),
+    st.builds(bus.RestartedWithoutDataAck, ids, versions, st.booleans()),
     st.builds(bus.VoteRefused, ids, versions, versions),
     st.builds(bus.ElectionEnded, ids, versions, ids, versions),
     st.builds(bus.Update, ids, versions, claims),
-    st.builds(bus.Ceded, ids, versions, slots),
+    st.builds(bus.SlotsHandedOver, ids, versions, slots),
     st.builds(bus.StillMigrating, ids, versions, slots),
     st.builds(bus.EpochRequest, ids, versions, versions, claims),
     st.builds(bus.EpochGrant, ids, versions, versions, st.lists(ids, max_size=3).map(tuple)),
@@ -71,10 +71,10 @@ messages: st.SearchStrategy[bus.Message] = st.one_of(
     ),
     st.builds(bus.TakeOverRequest, ids, versions),
     st.builds(bus.PauseRequest, ids, versions),
-    st.builds(bus.Ballots, ids, versions, u64, u32, st.lists(cuts, max_size=4).map(tuple)),
+    st.builds(bus.FailureReports, ids, versions, u64, u32, st.lists(cuts, max_size=4).map(tuple)),
     st.builds(bus.PausedOffset, ids, versions, u64),
     st.builds(bus.Published, ids, versions, ids, versions, u64, publications, u64, ids),
     st.builds(bus.ShardBatch, ids, versions, ids, versions, u64, publications, u64, ids, u64, u32, u32),
-    st.builds(bus.PublishReceipt, ids, versions, u64, u64),
+    st.builds(bus.PublishAck, ids, versions, u64, u64),
     st.builds(bus.ShardPublished, ids, versions, st.binary(max_size=40), st.binary(max_size=2000)),
 )

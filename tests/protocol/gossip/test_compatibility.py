@@ -40,7 +40,7 @@ def test_a_frame_of_a_release_before_41037ec_points_to_the_upgrade_guide():
         decode(bytes(frame))
 
 
-@given(messages.filter(lambda message: not isinstance(message, bus.Receipts | bus.Published)))
+@given(messages.filter(lambda message: not isinstance(message, bus.RumorAcks | bus.Published)))
 def test_fields_after_the_known_ones_are_ignored(message):
     frame = encode(message)
     longer = decode(frame_of(frame[HEADER_BYTES:] + b"new field", kind=frame[3]))
@@ -48,12 +48,12 @@ def test_fields_after_the_known_ones_are_ignored(message):
 
 
 def test_added_fields_are_not_written_while_they_have_their_defaults():
-    assert len(encode(bus.Receipts(SENDER, 5, 1, 0, ()))) == HEADER_BYTES + 12
-    assert len(encode(bus.Receipts(SENDER, 5, 1, 0, (), 3, 0))) == HEADER_BYTES + 28
+    assert len(encode(bus.RumorAcks(SENDER, 5, 1, 0, ()))) == HEADER_BYTES + 12
+    assert len(encode(bus.RumorAcks(SENDER, 5, 1, 0, (), 3, 0))) == HEADER_BYTES + 28
 
 
 def test_known_facts_are_read_around_an_unknown_one():
-    doubt = bus.DoubtFact("cd" * 20, 7)
+    doubt = bus.SuspectFact("cd" * 20, 7)
     view = bus.View(SENDER, 5, (doubt, bus.UnknownFact(99, b"later"), doubt), 0, (), True, False)
     assert decode(encode(view)) == view
     assert encoded_bytes(view) == len(encode(view))

@@ -7,7 +7,7 @@ SENDER, SUBJECT = "ab" * 20, "cd" * 20
 
 
 def test_a_fact_is_known_by_its_kind_and_its_subject() -> None:
-    assert bus.fact_key(bus.DoubtFact("a" * 40, 1)) == (5, "a" * 40)
+    assert bus.fact_key(bus.SuspectFact("a" * 40, 1)) == (5, "a" * 40)
     assert bus.fact_key(bus.MemberFact("a" * 40, 1, "", 1, 2)) == (1, "a" * 40)
 
 
@@ -58,20 +58,22 @@ def test_wire_numbers_and_kind_names_are_stable() -> None:
 
 def test_field_order_on_the_wire_is_stable() -> None:
     for message, body in (
-        (bus.Hollow(SENDER, 5), ""),
-        (bus.HollowAnswer(SENDER, 5, True), "01"),
-        (bus.Vouch(SENDER, 5, SUBJECT), SUBJECT),
-        (bus.Sought(SENDER, 5, SUBJECT, "h"), f"{SUBJECT} 01 68"),
-        (bus.Ceded(SENDER, 5, 0b110), "0001 0001 0002"),
-        (bus.PublishReceipt(SENDER, 5, 1, 2), f"{1:016x} {2:016x}"),
-        (bus.InSyncReceipt(SENDER, 5, 1, 2, True, 3, ()), f"{1:016x} {2:016x} 01 {3:016x} 00000000"),
-        (bus.Receipts(SENDER, 5, 1, 2, (bus.Receipt(True, 3),)), f"00000001 00000002 00000001 01 {3:016x}"),
+        (bus.RestartedWithoutData(SENDER, 5), ""),
+        (bus.RestartedWithoutDataAck(SENDER, 5, True), "01"),
+        (bus.IndirectAck(SENDER, 5, SUBJECT), SUBJECT),
+        (bus.AddressHint(SENDER, 5, SUBJECT, "h"), f"{SUBJECT} 01 68"),
+        (bus.SlotsHandedOver(SENDER, 5, 0b110), "0001 0001 0002"),
+        (bus.PublishAck(SENDER, 5, 1, 2), f"{1:016x} {2:016x}"),
+        (bus.InSyncAck(SENDER, 5, 1, 2, True, 3, ()), f"{1:016x} {2:016x} 01 {3:016x} 00000000"),
+        (bus.RumorAcks(SENDER, 5, 1, 2, (bus.RumorAck(True, 3),)), f"00000001 00000002 00000001 01 {3:016x}"),
         (
             bus.Rumors(SENDER, 5, 1, (bus.Rumor(bus.FailFact(SUBJECT, 2, 3, 4, 5), 6, 7),)),
             f"00000001 00000001 04 {SUBJECT} {2:016x} 00000003 {4:016x} 0001 05 00000006 {7:016x} 00",
         ),
         (
-            bus.Ballots(SENDER, 5, 1, 2, (bus.Cut(3, (bus.Ballot(SUBJECT, 4, 5, 6),)),)),
+            bus.FailureReports(
+                SENDER, 5, 1, 2, (bus.FailureReportGroup(3, (bus.FailureReport(SUBJECT, 4, 5, 6),)),)
+            ),
             f"{1:016x} 00000002 00000001 0001 03 00000001 {SUBJECT} {4:016x} 00000005 00000006",
         ),
     ):

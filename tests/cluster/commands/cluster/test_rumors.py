@@ -2,7 +2,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from starling.protocol.gossip.messages import ClaimFact, DoubtFact, FailFact, MemberFact
+from starling.protocol.gossip.messages import ClaimFact, FailFact, MemberFact, SuspectFact
 from starling.protocol.resp.types import ErrorReply
 from tests.support.local import Local
 
@@ -22,7 +22,7 @@ def test_each_tells_what_there_is_to_say() -> None:
         MemberFact(A, 3, "10.0.0.1", 7000, 17000),
         ClaimFact(A, 4, 9, "", 0b1011),
         ClaimFact(A, 5, 9, B, 0),
-        DoubtFact(A, 6),
+        SuspectFact(A, 6),
         FailFact(A, 7, 3, 1, 3),
     ):
         core.hearsay.add(core.now_ms, fact, B if fact.version == 3 else "")

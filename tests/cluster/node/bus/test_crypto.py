@@ -11,7 +11,7 @@ from starling.cluster.node.bus.crypto import (
     greeting,
     is_by,
 )
-from starling.protocol.gossip.envelope import ANSWER_BYTES, HELLO_BYTES, NONCE_BYTES, Forged
+from starling.protocol.gossip.envelope import ANSWER_BYTES, HELLO_BYTES, NONCE_BYTES, AuthenticationFailed
 
 SECRET = b"nobody else's"
 KEY, OTHER_KEY = b"k" * 32, b"o" * 32
@@ -58,7 +58,7 @@ def test_records_that_are_altered_doubled_left_out_or_by_another_key_are_refused
     ]
     lengths = [bytes(4) + first, b"\xff" + first, b"\0\0\0\x10" + first[4:]]
     for stream in [*altered, *lengths, first + first, second, RecordSealer(OTHER_KEY).seal(0, b"one")]:
-        with pytest.raises(Forged):
+        with pytest.raises(AuthenticationFailed):
             RecordOpener(KEY).feed(stream)
 
 

@@ -6,7 +6,7 @@ import pytest
 
 from starling.cluster.node.bus.bus import GREETING_MS, NOTICES_MAX, STRANGERS_MAX
 from starling.protocol.gossip.codec import encode
-from starling.protocol.gossip.envelope import FORGOTTEN, KEY_ID_END, REFUSAL, SEALED_DATAGRAM
+from starling.protocol.gossip.envelope import ENCRYPTED_DATAGRAM, KEY_ID_END, REFUSAL, UNKNOWN_KEY
 from starling.tools.sim.nodes.cluster import SimCluster
 from tests.cluster.node.bus.bus_pair import FIRST, SECOND, Two, large_view, probe
 
@@ -88,12 +88,12 @@ def test_a_datagram_is_taken_once_and_unaltered() -> None:
 def test_notices_about_unknown_keys_are_few_and_shorter_than_what_came() -> None:
     two = Two((ONE,), (ONE,))
     for number in range(2 * NOTICES_MAX):
-        two.inject(SEALED_DATAGRAM + number.to_bytes(9, "big"))
+        two.inject(ENCRYPTED_DATAGRAM + number.to_bytes(9, "big"))
     stats = two.buses[1].stats
     assert stats.datagrams_sent == NOTICES_MAX
     assert stats.bytes_sent < stats.bytes_received
     two.buses[1].tick()
-    two.inject(SEALED_DATAGRAM + bytes(9))
+    two.inject(ENCRYPTED_DATAGRAM + bytes(9))
     assert stats.datagrams_sent == NOTICES_MAX + 1
 
 
@@ -101,10 +101,10 @@ def test_a_notice_counts_only_with_the_id_of_the_key_in_use() -> None:
     two = Two((ONE,), (ONE,))
     two.send(probe(1))
     two.buses[1].send(FIRST, probe(2))
-    two.inject(FORGOTTEN + bytes(8))
+    two.inject(UNKNOWN_KEY + bytes(8))
     assert two.buses[1].links == 1
     two.send(probe(3))
-    two.inject(FORGOTTEN + two.datagrams[-1][len(SEALED_DATAGRAM) : KEY_ID_END])
+    two.inject(UNKNOWN_KEY + two.datagrams[-1][len(ENCRYPTED_DATAGRAM) : KEY_ID_END])
     two.simulation.run_for(50)
     assert two.buses[1].links == 2
     assert two.got[0] == [(SECOND, probe(2))] * 2

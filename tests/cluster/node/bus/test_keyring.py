@@ -7,7 +7,7 @@ import pytest
 from starling.cluster.node.bus import keyring
 from starling.cluster.node.bus.crypto import DatagramKeys
 from starling.cluster.node.bus.keyring import KeyRing
-from starling.protocol.gossip.envelope import FORGOTTEN
+from starling.protocol.gossip.envelope import UNKNOWN_KEY
 
 A, B = ("10.0.0.1", 17000), ("10.0.0.2", 17000)
 OLD, NEW = b"old", b"new"
@@ -84,10 +84,10 @@ def test_a_peer_may_say_that_it_has_forgotten_the_key_in_use() -> None:
     unused = meet(one, other)
     keys = meet(one, other)
     one.seal(B, b"last")
-    assert one.forgotten(FORGOTTEN + unused.key_id) is None
-    assert one.forgotten(FORGOTTEN + keys.key_id) == (B, b"last")
+    assert one.forgotten(UNKNOWN_KEY + unused.key_id) is None
+    assert one.forgotten(UNKNOWN_KEY + keys.key_id) == (B, b"last")
     assert one.seal(B, b"x") is None
-    assert one.forgotten(FORGOTTEN + keys.key_id) is None
+    assert one.forgotten(UNKNOWN_KEY + keys.key_id) is None
 
 
 def test_so_many_peers_are_remembered(monkeypatch: pytest.MonkeyPatch) -> None:
