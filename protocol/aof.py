@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Final
 
 from starling.protocol.resp.ahead import read_ahead
-from starling.protocol.resp.pieces import encode_command
+from starling.protocol.resp.primitives import encode_command
 from starling.protocol.values import value
 
 HEADER_BYTES_MAX: Final = 32
@@ -31,7 +31,7 @@ class CorruptAof(Exception):
 
 
 @value
-class Remark:
+class Annotation:
     """A line that is no command. `unix_s` is the time that it states, None where it states none. `position`
     is the text of a position_line()."""
 
@@ -39,7 +39,7 @@ class Remark:
     position: bytes = b""
 
 
-AofRecord = list[bytes] | Remark
+AofRecord = list[bytes] | Annotation
 """A command with its arguments, or a remark."""
 
 
@@ -99,15 +99,15 @@ class AofReader:
             self.position += self._at - start
         return record
 
-    def _remark(self) -> Remark | None:
+    def _remark(self) -> Annotation | None:
         line = self._line(self._at, REMARK_BYTES_MAX)
         if line is None:
             return None
         self._at += len(line) + 2
         if line.startswith(_POSITION):
-            return Remark(None, line.removeprefix(_POSITION))
+            return Annotation(None, line.removeprefix(_POSITION))
         digits = line.removeprefix(_TIMESTAMP)
-        return Remark(int(digits) if len(digits) < len(line) and digits.isdigit() else None)
+        return Annotation(int(digits) if len(digits) < len(line) and digits.isdigit() else None)
 
     def _command(self) -> list[bytes] | None:
         buffer, start = self._buffer, self._at

@@ -10,7 +10,7 @@ from io import BytesIO
 from typing import Final
 
 from starling.protocol.integers import parse_integer
-from starling.protocol.resp.inline import split_words
+from starling.protocol.resp.inline import split_args
 from starling.protocol.values import value
 
 BASE: Final = "b"
@@ -113,7 +113,7 @@ def parse_manifest(data: bytes) -> Manifest:
 
 
 def _file(text: bytes) -> AofFile:
-    words = split_words(text)
+    words = split_args(text)
     if words is None or len(words) < 6 or len(words) % 2:
         raise CorruptManifest("Invalid AOF manifest file format")
     fields = {name.lower(): value for name, value in zip(words[::2], words[1::2], strict=True)}

@@ -1,6 +1,6 @@
 cimport cython
 
-from starling.protocol.resp.pieces cimport encode_command
+from starling.protocol.resp.primitives cimport encode_command
 
 
 @cython.final

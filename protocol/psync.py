@@ -11,14 +11,14 @@ Source: https://redis.io/docs/latest/operate/oss_and_stack/management/replicatio
 from __future__ import annotations
 
 from starling.protocol.resp.ahead import read_ahead
-from starling.protocol.resp.pieces import encode_command
+from starling.protocol.resp.primitives import encode_command
 from starling.protocol.resp.reader import MULTIBULK_MAX
 from starling.protocol.values import value
 
 MARKER_BYTES = 40
 LINE_BYTES_MAX = 64 * 1024
 BULK_BYTES_MAX = 4 * 1024**3
-FIELD_ENDS = b"field-ends"
+FIELD_EXPIRY_CAPABILITY = b"field-ends"
 """Our own capability, which redis-server passes over: to read hashes whose fields expire."""
 COMPARING_DATA = b"NOMASTERLINK Can't SYNC: I have restarted, and a replica may have newer data"
 """The reply to PSYNC of a restarted cluster primary that has not decided yet whose data to keep."""
@@ -32,16 +32,16 @@ class PsyncError(Exception):
 class FullResync:
     """The snapshot that follows is that of history `id` at `offset`.
 
-    `parted_at` is up to where what the replica holds was this history as well, where that is known, else -1.
+    `diverged_at` is up to where what the replica holds was this history as well, where that is known, else -1.
     It is our own third word, said to nodes of our own kind only.
     """
 
     id: str
     offset: int
-    parted_at: int = -1
+    diverged_at: int = -1
 
     def line(self) -> bytes:
-        parted = b" %d" % self.parted_at if self.parted_at >= 0 else b""
+        parted = b" %d" % self.diverged_at if self.diverged_at >= 0 else b""
         return b"+FULLRESYNC %s %d%s\r\n" % (self.id.encode(), self.offset, parted)
 
 
@@ -49,15 +49,15 @@ class FullResync:
 class Continue:
     """The stream goes on where it was asked for; `id` is "" when the history's name has not changed.
 
-    `reaches` is how far the stream goes by now, where that is known, else -1. It is our own third word, said
+    `primary_offset` is how far the stream goes by now, where that is known, else -1. It is our own third word, said
     to nodes of our own kind only.
     """
 
     id: str = ""
-    reaches: int = -1
+    primary_offset: int = -1
 
     def line(self) -> bytes:
-        reaches = b" %d" % self.reaches if self.reaches >= 0 else b""
+        reaches = b" %d" % self.primary_offset if self.primary_offset >= 0 else b""
         return b"+CONTINUE %s%s\r\n" % (self.id.encode(), reaches) if self.id else b"+CONTINUE\r\n"
 
 
@@ -68,7 +68,7 @@ class TryLater:
     text: str
 
 
-def parse_answer(line: bytes) -> FullResync | Continue | TryLater:
+def parse_psync_reply(line: bytes) -> FullResync | Continue | TryLater:
     """What the primary said to PSYNC, from its line without the line end. Raises PsyncError."""
     words = line.decode("latin-1").split()
     if words[:1] == ["+FULLRESYNC"]:

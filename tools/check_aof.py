@@ -7,7 +7,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from starling.protocol.aof import AofReader, CorruptAof, Remark
+from starling.protocol.aof import Annotation, AofReader, CorruptAof
 from starling.protocol.aof_manifest import CorruptManifest, Manifest, parse_manifest
 from starling.tools.check_rdb import Say, check_rdb
 
@@ -165,7 +165,7 @@ class Checker:
             record = reader.next()
             if record is None:
                 return False
-            if isinstance(record, Remark):
+            if isinstance(record, Annotation):
                 if self.until_s is not None and record.unix_s is not None and record.unix_s > self.until_s:
                     found.cut_at = start
                     return True

@@ -7,9 +7,9 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from starling.protocol.rdb.file_reader import decode_file
-from starling.protocol.rdb.key_record import KeyRecord
+from starling.protocol.rdb.file_records import KeyRecord
+from starling.protocol.rdb.footer import CHECKSUM_BYTES, CHECKSUM_SINCE
 from starling.protocol.rdb.records import AuxField, BytesLeftOver, CorruptFile
-from starling.protocol.rdb.seal import CHECKSUM_BYTES, CHECKSUM_SINCE
 
 Say = Callable[[str], None]
 

@@ -105,12 +105,12 @@ def first_or_wait(
     """Pops from the first of the keys that has a collection of this kind, or from the first that will have
     one. Raises CommandError where a key before it has another type."""
     for key in keys:
-        value = ctx.db.typed_target(key, kind)
+        value = ctx.db.typed_for_write(key, kind)
         if value is not None:
             return pop(key, value)
 
     def attempt(key: bytes) -> Reply:
-        value = ctx.db.typed_target(key, kind)
+        value = ctx.db.typed_for_write(key, kind)
         return LATER if value is None else pop(key, value)
 
     return wait_for(ctx, keys, attempt, kind=kind, deadline_ms=deadline_ms)

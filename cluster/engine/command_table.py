@@ -9,7 +9,7 @@ from starling.cluster.engine.propagate import ALL, REPLICAS
 from starling.cluster.server.statistics import Statistics
 from starling.cluster.spec.command import COMMANDS, CommandSpec, CommandStats, Handler
 from starling.protocol.keyslot import key_slot
-from starling.protocol.resp.plain import intern_name
+from starling.protocol.resp.fast_reader import intern_name
 
 NO_KEYS, SEVERAL_SLOTS = -1, -2
 

@@ -52,7 +52,7 @@ class EngineCron:
                 database.expire_some(STEP_KEYS)
                 database.expire_fields(STEP_KEYS)
                 if server.replication.primary is not None:
-                    database.expire_own(STEP_KEYS)
+                    database.expire_local(STEP_KEYS)
                 has_more = has_more or database.has_expired()
             self._propagation.flush(together=False)
         return has_more

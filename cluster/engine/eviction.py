@@ -86,10 +86,10 @@ class Eviction:
         """Memory is so many bytes over its limit; by how many it is afterwards, as estimated."""
         server = self._server
         options = server.options
-        if server.leftovers:  # they count until they have gone, and no key has to go for them
+        if server.lazy_free:  # they count until they have gone, and no key has to go for them
             self.has_more = True
             for _ in range(LEFTOVER_STEPS):
-                server.leftovers.step()
+                server.lazy_free.step()
             return over
         most = evictions_max(options.maxmemory_eviction_tenacity)
         most = max(most, min(written_bytes // WRITTEN_BYTES_PER_KEY, WRITTEN_KEYS_MAX))
@@ -103,7 +103,7 @@ class Eviction:
             if victim is None:
                 break
             database, key = victim
-            size = estimated_bytes(key, database.evict(key), SAMPLED_MEMBERS)
+            size = estimated_bytes(key, database.delete_stored(key), SAMPLED_MEMBERS)
             freed += size
             count += 1
             server.key_changed(database.index, key, b"evicted")

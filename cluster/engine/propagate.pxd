@@ -2,7 +2,7 @@ cimport cython
 
 from starling.cluster.replication.replication cimport Replication
 from starling.cluster.server.aof_buffer cimport AofBuffer
-from starling.protocol.resp.pieces cimport encode_command
+from starling.protocol.resp.primitives cimport encode_command
 
 
 @cython.final

@@ -45,7 +45,7 @@ class Background:
         self._is_due = False
         if not self._jobs:
             return
-        self._clock.look()
+        self._clock.refresh()
         job = self._jobs.popleft()  # one that fails is not to be tried again
         end_ns = self._world.stopwatch_ns() + SLICE_NS
         try:

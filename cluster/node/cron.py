@@ -40,7 +40,7 @@ class Cron:
         self.lag_max_ms = max(self.lag_max_ms, self.lag_ms)
         # First, so that nothing that happens below can end the chain of ticks.
         self.schedule()
-        node.clock.look()
+        node.clock.refresh()
         if node.server.faults.pauses_cron:
             return
         for name, step in self._steps():

@@ -283,7 +283,7 @@ class Node:
             return
         # Before the data is here nobody is to count on us.
         if self.driver is not None and self.is_loaded:
-            self.clock.look()
+            self.clock.refresh()
             self.driver.receive(source, message)
 
     def replication_status(self) -> ReplicationStatus:

@@ -23,7 +23,7 @@ class Replica:
     `announced_host` and `port` are what it said with REPLCONF; `host` is where the connection comes from.
     `ack_offset` is what it has applied, `synced_offset` what it has on disk (in its append only file, -1
     where it keeps none), as far as it has told us. `rdb_parts` are those that it wants of a copy. `node_id`
-    is its name in the cluster; `parted_at` is where its history and ours part, as FullResync has it.
+    is its name in the cluster; `diverged_at` is where its history and ours part, as FullResync has it.
     `next_offset` is the place in the stream from which on it has still to be sent all, None before the moment
     of its copy is known. `unsent_bytes` tells how much of what was sent its connection has not taken yet.
     `primary_id` is the node that it expects us to be, and `data` what it says it holds.
@@ -46,7 +46,7 @@ class Replica:
     node_id: str = ""
     primary_id: str = ""
     data: DataReport | None = None
-    parted_at: int = -1
+    diverged_at: int = -1
     next_offset: int | None = None
     unsent_bytes: Callable[[], int] = lambda: 0
 

@@ -15,7 +15,7 @@ from starling.cluster.spec.options import Options
 from starling.protocol import slot_records
 from starling.protocol.psync import (
     COMPARING_DATA,
-    FIELD_ENDS,
+    FIELD_EXPIRY_CAPABILITY,
     LINE_BYTES_MAX,
     CommandStream,
     Continue,
@@ -23,9 +23,9 @@ from starling.protocol.psync import (
     Payload,
     PsyncError,
     TryLater,
-    parse_answer,
+    parse_psync_reply,
 )
-from starling.protocol.resp.pieces import encode_command
+from starling.protocol.resp.primitives import encode_command
 from starling.protocol.values import value
 
 ACK_PERIOD_MS = 1000
@@ -295,7 +295,7 @@ class PrimaryLink:
         if self._replication.primary_id:
             primary_id, data = self._replication.primary_id.encode(), self._replication.describe_data()
             self._ask(_NAME_PRIMARY, b"REPLCONF", b"cluster-primary-id", primary_id, b"cluster-data", data)
-        capabilities = (b"eof", b"psync2", FIELD_ENDS)
+        capabilities = (b"eof", b"psync2", FIELD_EXPIRY_CAPABILITY)
         words = (word for each in capabilities for word in (b"capa", each))
         self._ask("REPLCONF capa", b"REPLCONF", *words)
 
@@ -341,14 +341,14 @@ class PrimaryLink:
         is_failover = self._replication.failover_state == words.FAILING_OVER
         if is_failover:
             self._effects.append(FailoverAnswered(line.startswith((b"+CONTINUE", b"+FULLRESYNC"))))
-        answer = parse_answer(line)
+        answer = parse_psync_reply(line)
         if isinstance(answer, TryLater):
             raise PsyncError(
                 f"Master is currently unable to PSYNC but should be in the future: {answer.text}"
             )
         if isinstance(answer, Continue):
             self._say("notice", "Successful partial resynchronization with master.")
-            self._replication.partial_sync_accepted(answer.reaches)
+            self._replication.partial_sync_accepted(answer.primary_offset)
             if self._replication.rename(answer.id):
                 self._say("warning", f"Master replication ID changed to {answer.id}")
                 self._effects.append(DropReplicas())
@@ -356,8 +356,8 @@ class PrimaryLink:
             self._go_online()
             return
         self._say("notice", f"Full resync from master: {answer.id}:{answer.offset}")
-        if 0 <= answer.parted_at < self._replication.offset:
-            tail = self._replication.discarded(answer.parted_at)
+        if 0 <= answer.diverged_at < self._replication.offset:
+            tail = self._replication.discarded(answer.diverged_at)
             self._say("warning", f"Discarding what I wrote and my new master never had: {tail}.")
         self._copy = answer
         self._phase = _HEADER

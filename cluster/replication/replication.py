@@ -25,7 +25,7 @@ from starling.cluster.replication.primary import ONLINE, Replica, Replicas
 from starling.cluster.spec.options import Options
 from starling.protocol.position import ANCESTORS_MAX, UNCOUNTED, Ancestors, Position
 from starling.protocol.psync import CommandStream, Continue, FullResync
-from starling.protocol.resp.pieces import encode_command
+from starling.protocol.resp.primitives import encode_command
 
 NO_ID = "0" * 40
 NO_DATABASE = -1
@@ -260,13 +260,13 @@ class Replication:
         has_tail = asked_id.lower() == self.id2 and asked_offset > self.offset2
         return self.offset2 - 1 if has_tail and replica.node_id else -1
 
-    def discarded(self, parted_at: int) -> str:
+    def discarded(self, diverged_at: int) -> str:
         """What of our history no other has, for the log: a full copy is about to take its place."""
-        size, count = self.offset - parted_at, 0
-        if self.backlog is None or not self.backlog.covers(parted_at + 1):
+        size, count = self.offset - diverged_at, 0
+        if self.backlog is None or not self.backlog.covers(diverged_at + 1):
             return f"{size} bytes, of commands that are not in the backlog any more"
         stream = CommandStream()
-        stream.feed(self.backlog.since(parted_at + 1) + bytes(self._outgoing))
+        stream.feed(self.backlog.since(diverged_at + 1) + bytes(self._outgoing))
         while (found := stream.next()) is not None:
             argv, _ = found
             count += bool(argv) and argv[0].lower() not in NOT_WRITES

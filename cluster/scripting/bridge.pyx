@@ -13,7 +13,7 @@ from lupa import lua51
 
 from starling.cluster.scripting.values cimport plain
 from starling.cluster.scripting.values import NO_ARGUMENT, WRONG_ARGUMENT, number_text
-from starling.protocol.resp.pieces cimport digits
+from starling.protocol.resp.primitives cimport digits
 from starling.protocol.resp.types import ErrorReply
 
 cdef extern from "<dlfcn.h>" nogil:

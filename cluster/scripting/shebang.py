@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 
-from starling.protocol.resp.inline import split_words
+from starling.protocol.resp.inline import split_args
 
 FLAGS = ("no-writes", "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys")
 
@@ -74,5 +74,5 @@ def check_name(name: str) -> None:
 
 def _words(code: bytes) -> list[str] | None:
     """Of the first line; None where a quote is left open."""
-    words = split_words(code.split(b"\n", 1)[0])
+    words = split_args(code.split(b"\n", 1)[0])
     return None if words is None else [word.decode("latin-1") for word in words]

@@ -5,7 +5,7 @@ from __future__ import annotations
 from starling.cluster.spec.options import Options
 from starling.cluster.store.clock import Clock
 from starling.protocol.aof import timestamp_line
-from starling.protocol.resp.pieces import encode_command
+from starling.protocol.resp.primitives import encode_command
 
 NO_DATABASE = -1
 

@@ -72,7 +72,7 @@ class Context:
 
     def database_replaced(self, database: Keyspace) -> None:
         """Says that a database has other keys now, or none."""
-        self.server.database_replaced(database.index, database.lives)
+        self.server.database_replaced(database.index, database.exists)
 
     def propagate_instead(self, commands: Iterable[list[bytes]]) -> None:
         """Propagates these in place of the request: a deterministic rewrite (EXPIRE as PEXPIREAT, SPOP as

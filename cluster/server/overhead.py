@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import Kind
-from starling.cluster.store.footprint import PLACE_BYTES
+from starling.cluster.store.footprint import TABLE_SHARE_BYTES
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,5 +35,5 @@ def overhead(server: Server) -> Overhead:
             each.memory_bytes() for each in server.sessions.values() if each.kind is not Kind.REPLICA
         ),
         append_only=len(server.aof_buffer.pending),
-        tables=PLACE_BYTES * places,
+        tables=TABLE_SHARE_BYTES * places,
     )

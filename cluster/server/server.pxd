@@ -23,7 +23,7 @@ cdef class Server:
     cdef public TrackingTable tracking
     cdef public Monitors monitors
     cdef public MemoryAccounting memory
-    cdef public object options, core, statistics, scripting, leftovers
+    cdef public object options, core, statistics, scripting, lazy_free
     cdef public bint _loading
     cdef public set in_transfer
     cdef public long long dirty

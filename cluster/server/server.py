@@ -35,7 +35,7 @@ from starling.cluster.spec.options import Options
 from starling.cluster.store.clock import Clock
 from starling.cluster.store.frequency import count_uses
 from starling.cluster.store.keyspace import Keyspace
-from starling.cluster.store.leftovers import Leftovers
+from starling.cluster.store.lazy_free import LazyFreeQueue
 from starling.protocol.rdb.records import PLAIN_BYTES
 from starling.protocol.resp.types import ErrorReply, Reply
 
@@ -130,7 +130,7 @@ class Server:
         "host",
         "in_transfer",
         "lacks_in_sync_replicas",
-        "leftovers",
+        "lazy_free",
         "memory",
         "monitors",
         "near_limit",
@@ -170,9 +170,9 @@ class Server:
         self.clock = clock
         self.random = random
         self.databases = databases
-        self.leftovers = Leftovers(host.in_background)
+        self.lazy_free = LazyFreeQueue(host.in_background)
         for each in databases:
-            each.leftovers = self.leftovers
+            each.lazy_free = self.lazy_free
         self.replication = replication
         self.core = core
         self.host = host

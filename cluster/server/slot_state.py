@@ -23,7 +23,7 @@ from starling.cluster.core.slot_marks import MarkKind, SlotMark
 from starling.cluster.replication.replication import Replication
 from starling.cluster.server.aof_buffer import AofBuffer
 from starling.protocol import slot_records
-from starling.protocol.resp.pieces import encode_command
+from starling.protocol.resp.primitives import encode_command
 from starling.protocol.slot_records import SlotRecord
 
 FENCE = b"FENCE"

@@ -8,4 +8,4 @@ cdef class Clock:
     cdef bint _is_usual
 
     cpdef long long stopwatch_ns(self) except? -1
-    cpdef long long look(self) except? -1
+    cpdef long long refresh(self) except? -1

@@ -24,7 +24,7 @@ class Clock:
         self.stopwatch_ns = stopwatch_ns
         self._unix_ms = unix_ms
 
-    def look(self) -> int:
+    def refresh(self) -> int:
         """What time it is."""
         self.now_ms = self._unix_ms()
         return self.now_ms

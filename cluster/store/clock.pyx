@@ -21,6 +21,6 @@ cdef class Clock:
     cpdef long long stopwatch_ns(self) except? -1:
         return read_ns(CLOCK_MONOTONIC) if self._is_usual else self._stopwatch_ns()
 
-    cpdef long long look(self) except? -1:
+    cpdef long long refresh(self) except? -1:
         self.now_ms = read_ns(CLOCK_REALTIME) // 1_000_000 if self._is_usual else self._unix_ms()
         return self.now_ms

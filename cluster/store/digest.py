@@ -11,7 +11,7 @@ from hashlib import sha1
 from typing import Final
 
 from starling.cluster.store.keyspace import Keyspace, type_name
-from starling.cluster.store.table import Entry
+from starling.cluster.store.table import KeyEntry
 from starling.cluster.store.values.hash import Hash
 from starling.cluster.store.values.list import List
 from starling.cluster.store.values.set import Set
@@ -36,12 +36,12 @@ def dataset_digest(databases: Iterable[Keyspace]) -> bytes:
     return _as_bytes(made).hex().encode()
 
 
-def value_digest(entry: Entry | None) -> bytes:
+def value_digest(entry: KeyEntry | None) -> bytes:
     """The digest of one value, in hexadecimal; zeros for none."""
     return _as_bytes(0 if entry is None else _with_value(0, entry)).hex().encode()
 
 
-def _with_value(made: int, entry: Entry) -> int:
+def _with_value(made: int, entry: KeyEntry) -> int:
     value = entry.value
     made = _mixed(made, _TYPE_CODES[type_name(value)].to_bytes(4, "big"))
     if isinstance(value, (bytes, bytearray)):

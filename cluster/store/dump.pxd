@@ -1,8 +1,8 @@
 cimport cython
 
 from starling.cluster.store.keyspace cimport Keyspace
-from starling.cluster.store.table cimport Entry
-from starling.protocol.rdb.key_record cimport KeyRecord
+from starling.cluster.store.table cimport KeyEntry
+from starling.protocol.rdb.file_records cimport KeyRecord
 
 
 cdef class Loader:

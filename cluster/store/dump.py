@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
 from starling.cluster.store.frequency import counts_uses, frequency
 from starling.cluster.store.keyspace import Keyspace, Value
-from starling.cluster.store.table import Entry
+from starling.cluster.store.table import KeyEntry
 from starling.cluster.store.values.expiring_hash import ExpiringHash
 from starling.cluster.store.values.hash import Hash
 from starling.cluster.store.values.limits import DEFAULT_LIMITS, Limits
@@ -17,7 +17,7 @@ from starling.cluster.store.values.stream import Stream
 from starling.protocol.rdb.decode import parse_payload
 from starling.protocol.rdb.encode import dump_payload, encode_file
 from starling.protocol.rdb.file_reader import FileReader
-from starling.protocol.rdb.key_record import KeyRecord
+from starling.protocol.rdb.file_records import KeyRecord
 from starling.protocol.rdb.records import (
     PLAIN_BYTES,
     AuxField,
@@ -35,7 +35,7 @@ from starling.protocol.rdb.records import (
 
 KEYS_A_STEP = 32
 
-Uses = Callable[[Entry], tuple[int | None, int | None]]
+Uses = Callable[[KeyEntry], tuple[int | None, int | None]]
 """What a file says of a key's use: for how many seconds it has been idle, or its frequency."""
 
 
@@ -106,7 +106,7 @@ def load(
 
 class Loader:
     """Puts the keys of an RDB file into databases as it comes: feed() the pieces and go through the steps()
-    after each; end() when nothing more comes. `is_over` says that the file has ended well.
+    after each; end() when nothing more comes. `is_done` says that the file has ended well.
 
     Keys whose expiry lies before `alive_at_ms` (unix time) are left out and added to `expired`, with their
     database: a primary drops them, a replica (0) keeps them until its primary's DEL. `libraries` is the code
@@ -137,8 +137,8 @@ class Loader:
         self.rest = self._reader.rest
 
     @property
-    def is_over(self) -> bool:
-        return self._reader.is_over
+    def is_done(self) -> bool:
+        return self._reader.is_done
 
     @property
     def offset(self) -> int:
@@ -177,7 +177,7 @@ class Loader:
         else:
             value = _value(record, self._limits)
             is_new = database.load(key, value, part.expire_ms)
-            database.note_fields(key, value, is_new=True)
+            database.track_field_expiry(key, value, is_new=True)
         if not is_new and self._is_alone:
             shown = key[:128].decode(errors="replace")
             raise CorruptFile(self.offset, f"RDB has duplicated key '{shown}' in DB {part.database}")
@@ -206,8 +206,8 @@ def _record(value: Value) -> Record:
     if isinstance(value, (bytes, bytearray)):
         return bytes(value)
     if isinstance(value, Hash):
-        ends = value.ends if isinstance(value, ExpiringHash) else None
-        return HashRecord(value.fields, value.encoding(), ends)
+        expiries = value.expiries if isinstance(value, ExpiringHash) else None
+        return HashRecord(value.fields, value.encoding(), expiries)
     if isinstance(value, List):
         return ListRecord(value.elements)
     if isinstance(value, Set):
@@ -223,9 +223,9 @@ def _value(record: Record, limits: Limits) -> Value:
     match record:
         case bytes():
             return record
-        case HashRecord(fields, encoding, ends):
+        case HashRecord(fields, encoding, expiries):
             made = Hash.from_items(fields.items(), limits, packed=encoding != "hashtable")
-            return ExpiringHash.of(made, ends) if ends else made
+            return ExpiringHash.of(made, expiries) if expiries else made
         case ListRecord(items=items):
             return List.from_items(items)
         case SetRecord(members):

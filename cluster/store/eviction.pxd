@@ -1,7 +1,7 @@
 cimport cython
 
 from starling.cluster.store.keyspace cimport Keyspace
-from starling.cluster.store.table cimport Entry
+from starling.cluster.store.table cimport KeyEntry
 
 
 @cython.final
@@ -14,11 +14,11 @@ cdef class Evictor:
     cdef long long _now_ms
 
     cpdef begin(self, long long now_ms)
-    @cython.locals(database=Keyspace, entry=Entry, score=cython.double)
+    @cython.locals(database=Keyspace, entry=KeyEntry, score=cython.double)
     cpdef tuple choose(self)
     @cython.locals(database=Keyspace)
     cdef tuple _any(self)
-    @cython.locals(database=Keyspace, entry=Entry, score=cython.double, lowest=cython.double)
+    @cython.locals(database=Keyspace, entry=KeyEntry, score=cython.double, lowest=cython.double)
     cdef bint _add_candidates(self) except -1
-    cdef double _score(self, Entry entry)
+    cdef double _score(self, KeyEntry entry)
     cdef list _sample(self, Keyspace database, Py_ssize_t count, long long before_ms)

@@ -20,7 +20,7 @@ from sys import intern
 from starling.cluster.spec.options import Options
 from starling.cluster.store.frequency import MOST, frequency
 from starling.cluster.store.keyspace import END_OF_TIME_MS, Keyspace
-from starling.cluster.store.table import Entry
+from starling.cluster.store.table import KeyEntry
 
 ROUND_KEYS = 120
 """So many keys are looked at in one go, for several victims of the same millisecond: to find a random place
@@ -104,7 +104,7 @@ class Evictor:
         del pool[:-POOL_MAX]
         return bool(pool)
 
-    def _score(self, entry: Entry) -> float:
+    def _score(self, entry: KeyEntry) -> float:
         """The higher, the sooner a key goes; only one that is used, or given more time, gets a lower one.
         Floats are sorted much sooner than integers of this size."""
         if self._order == "lru":
@@ -113,7 +113,7 @@ class Evictor:
             return float(MOST - frequency(entry, self._now_ms, self._options.lfu_decay_time))
         return -float(entry.expire_ms)
 
-    def _sample(self, database: Keyspace, count: int, before_ms: int) -> list[tuple[bytes, Entry]]:
+    def _sample(self, database: Keyspace, count: int, before_ms: int) -> list[tuple[bytes, KeyEntry]]:
         count = min(count, 2 * len(database))  # or a few keys would fill the pool, each many times
         if not self._spares_lasting:
             return database.sample(self._random, count, before_ms)

@@ -15,7 +15,7 @@ cdef class Part:
 @cython.final
 cdef class ExpiryIndex:
     cdef readonly list parts
-    cdef public ExpiryIndex own
+    cdef public ExpiryIndex local
     cdef Py_ssize_t _next
 
     @cython.locals(part=Part)

@@ -77,13 +77,13 @@ class Part:
 class ExpiryIndex:
     """Keys with a time to live, in parts by their names: one, or `PARTS` when there are many keys.
 
-    `own` are those of the keys whose end nobody else will tell of, where there are such: see Keyspace.
+    `local` are those of the keys whose end nobody else will tell of, where there are such: see Keyspace.
     """
 
-    __slots__ = ("_next", "own", "parts")
+    __slots__ = ("_next", "local", "parts")
 
     def __init__(self) -> None:
-        self.own: ExpiryIndex | None = None
+        self.local: ExpiryIndex | None = None
         self.parts = [Part()]
         self._next = 0
 
@@ -107,21 +107,21 @@ class ExpiryIndex:
                 self._part(each).note(each, its_owner)
 
     def note_own(self, key: bytes, owner: HasExpiry) -> None:
-        """As note(), for one of `own`."""
+        """As note(), for one of `local`."""
         self.note(key, owner)
-        if self.own is None:
-            self.own = ExpiryIndex()
-        self.own.note(key, owner)
+        if self.local is None:
+            self.local = ExpiryIndex()
+        self.local.note(key, owner)
 
     def forget(self, key: bytes) -> None:
         """Says that the key is gone, or has no expiry any more."""
         part = self._part(key)
         part.forget(key)
-        if self.own is not None:
-            self.own.forget(key)
+        if self.local is not None:
+            self.local.forget(key)
 
     def clear(self) -> None:
-        self.own = None
+        self.local = None
         self.parts = [Part()]
 
     def dismantled(self) -> Iterator[bool]:

@@ -47,7 +47,7 @@ class FieldExpiry:
     def has_ends(self, find: Find) -> bool:
         """Whether there is a hash with a field that has an end."""
         return any(
-            type(value) is ExpiringHash and value.ends for value in (find(key) for _, key in self._heap)
+            type(value) is ExpiringHash and value.expiries for value in (find(key) for _, key in self._heap)
         )
 
     def is_due(self, now_ms: int) -> bool:

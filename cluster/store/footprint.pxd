@@ -1,6 +1,6 @@
 cimport cython
 
-from starling.cluster.store.table cimport Entry, Slot, value_in
+from starling.cluster.store.table cimport KeyEntry, Slot, value_in
 
 cdef Py_ssize_t _STRING_BYTES, _EXPIRING_STRING_BYTES
 
@@ -18,8 +18,8 @@ cdef class Footprint:
     cpdef count(self, Py_ssize_t size, double weight=*)
 
 
-cpdef Footprint footprint(bytes key, Entry entry, Py_ssize_t samples)
-cpdef Py_ssize_t estimated_bytes(bytes key, Entry entry, Py_ssize_t samples) except -1
+cpdef Footprint footprint(bytes key, KeyEntry entry, Py_ssize_t samples)
+cpdef Py_ssize_t estimated_bytes(bytes key, KeyEntry entry, Py_ssize_t samples) except -1
 cpdef Footprint footprint_in(Slot slot, bytes key, Py_ssize_t samples)
 @cython.locals(found=Footprint)
-cdef Footprint _without_place(bytes key, Entry entry, Py_ssize_t samples)
+cdef Footprint _without_place(bytes key, KeyEntry entry, Py_ssize_t samples)

@@ -15,12 +15,12 @@ from typing import Any, Final
 
 from sortedcontainers import SortedList
 
-from starling.cluster.store.table import IS_PACKED, Entry, Slot, value_in
+from starling.cluster.store.table import IS_PACKED, KeyEntry, Slot, value_in
 from starling.cluster.store.values.expiring_hash import ExpiringHash
 from starling.cluster.store.values.packed import Packed
 from starling.cluster.store.values.ranking import Ranking
 from starling.cluster.store.values.sparse_registers import EditableSketch
-from starling.cluster.store.values.stream_groups import Pending
+from starling.cluster.store.values.stream_groups import PendingEntry
 
 POOLED_BYTES_MAX = 512
 STEP_BYTES = 16
@@ -28,7 +28,7 @@ CHUNK_HEADER_BYTES = 8
 DEPTH_MAX = 8
 """Values are shallower; a deeper one is a cycle."""
 
-PLACE_BYTES: Final = 24 if IS_PACKED else 40
+TABLE_SHARE_BYTES: Final = 24 if IS_PACKED else 40
 """A key's share of its slot's table, at its usual fill."""
 
 SEEN_MAX = 4096
@@ -54,8 +54,8 @@ _SORTED_LIST_BYTES: Final = 64
 """What holds a SortedList's attributes. To ask for its __dict__ would alone make it grow."""
 
 _FOLLOWED: Final[dict[type, tuple[str, ...]]] = {
-    Pending: ("delivered_ms",),
-    ExpiringHash: ("ends", "_heap"),
+    PendingEntry: ("delivered_ms",),
+    ExpiringHash: ("expiries", "_heap"),
     Ranking: (),
 }
 """Where not all attributes lead to something of the object's own."""
@@ -147,14 +147,14 @@ class Footprint:
             self.large_bytes += weight * (-(-(size + CHUNK_HEADER_BYTES) // STEP_BYTES) * STEP_BYTES)
 
 
-def footprint(key: bytes, entry: Entry, samples: int) -> Footprint:
+def footprint(key: bytes, entry: KeyEntry, samples: int) -> Footprint:
     """What a key takes up with all that belongs to it."""
     found = _without_place(key, entry, samples)
-    found.large_bytes += PLACE_BYTES
+    found.large_bytes += TABLE_SHARE_BYTES
     return found
 
 
-def estimated_bytes(key: bytes, entry: Entry, samples: int) -> int:
+def estimated_bytes(key: bytes, entry: KeyEntry, samples: int) -> int:
     """About the total of footprint(), and for a string in a tenth of the time."""
     value = value_in(entry)
     if type(value) is not bytes:
@@ -169,7 +169,7 @@ def footprint_in(slot: Slot, key: bytes, samples: int) -> Footprint:
     return found
 
 
-def _without_place(key: bytes, entry: Entry, samples: int) -> Footprint:
+def _without_place(key: bytes, entry: KeyEntry, samples: int) -> Footprint:
     found = Footprint()
     found.count(getsizeof(entry))
     value = entry.value

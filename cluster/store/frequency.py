@@ -18,13 +18,13 @@ from random import Random
 
 from starling.cluster.spec.options import Options
 from starling.cluster.store.keyspace import Keyspace
-from starling.cluster.store.table import START, Entry
+from starling.cluster.store.table import START, KeyEntry
 
 MOST = 255
 MINUTE_MS = 60_000
 
 
-def frequency(entry: Entry, now_ms: int, decay_minutes: int) -> int:
+def frequency(entry: KeyEntry, now_ms: int, decay_minutes: int) -> int:
     """The counter as it is now, the decay since the last access taken off. A decay time of 0 is none."""
     if not decay_minutes:
         return entry.frequency
@@ -53,6 +53,6 @@ def count_uses(database: Keyspace, options: Options, random: Random) -> None:
         database.on_use = partial(_count, database, options, random)
 
 
-def _count(database: Keyspace, options: Options, random: Random, entry: Entry) -> None:
+def _count(database: Keyspace, options: Options, random: Random, entry: KeyEntry) -> None:
     counter = frequency(entry, database.clock.now_ms, options.lfu_decay_time)
     entry.frequency = raised(counter, options.lfu_log_factor, random)

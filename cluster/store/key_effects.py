@@ -16,7 +16,7 @@ from typing import Any, Final
 
 from starling.cluster.store.dump import dump
 from starling.cluster.store.keyspace import Keyspace, Value, type_name
-from starling.cluster.store.table import Entry
+from starling.cluster.store.table import KeyEntry
 from starling.cluster.store.values.expiring_hash import ExpiringHash
 from starling.cluster.store.values.hash import Hash
 from starling.cluster.store.values.stream import Stream
@@ -25,8 +25,8 @@ from starling.protocol.stream_id import format_id
 SNAPSHOT_ELEMENTS_MAX: Final = 128
 
 _READS: Final = frozenset(
-    ("at", "copy", "draw", "encoding", "entry", "flat", "get", "items", "last_living_id", "lex_bounds",
-     "lowest_id", "names", "range", "rank", "scan", "score", "score_bounds", "shown", "slice")
+    ("at", "copy", "draw", "encoding", "entry", "flat", "get", "items", "last_live_id", "lex_bounds",
+     "lowest_id", "names", "range", "rank", "scan", "score", "score_bounds", "range_reply", "slice")
 )  # fmt: skip
 """Methods of collections that change nothing and return nothing through which they could be changed."""
 
@@ -98,14 +98,14 @@ class KeyEffects:
             self._is_exposed = True
             self._take_snapshot()
 
-    def hand_out(self, found: Value | Entry) -> Any:
+    def hand_out(self, found: Value | KeyEntry) -> Any:
         """What the handler gets for the result of a lookup."""
-        value = found.value if isinstance(found, Entry) else found
+        value = found.value if isinstance(found, KeyEntry) else found
         is_large = not isinstance(value, (bytes, bytearray)) and len(value) > SNAPSHOT_ELEMENTS_MAX
         if self._is_exposed or not is_large:
             self.expose()
             return found
-        return EntryProxy(found, self) if isinstance(found, Entry) else CollectionProxy(found, self)
+        return EntryProxy(found, self) if isinstance(found, KeyEntry) else CollectionProxy(found, self)
 
     def write(self, value: Any, method: str, *args: Any, **kwargs: Any) -> Any:
         """Calls a method from _WRITES and logs its command."""
@@ -139,7 +139,7 @@ class KeyEffects:
             return [(b"del", [b"DEL", self.key])]
         # The handler may have assigned to the entry, or given hash fields a TTL: active expiry must know.
         self.database.set_expire(self.key, expire_ms)
-        self.database.note_fields(self.key, value, is_new=is_whole)
+        self.database.track_field_expiry(self.key, value, is_new=is_whole)
         if is_whole:
             return [_whole(self.key, value, expire_ms)]
         effects = [(command[0].lower(), command) for command in self._log]
@@ -154,7 +154,7 @@ class KeyEffects:
         if entry is not None:
             if self._backup is not None:
                 entry.value = self._backup
-                self.database.note_fields(self.key, self._backup, is_new=True)
+                self.database.track_field_expiry(self.key, self._backup, is_new=True)
             self.database.set_expire(self.key, self._expire_ms)
 
     def finish(self, seen: dict[int, Value]) -> None:
@@ -167,7 +167,7 @@ class KeyEffects:
             self.database.discard(self.key)
         elif id(value) in seen:
             entry.value = value.copy()
-            self.database.note_fields(self.key, entry.value, is_new=True)
+            self.database.track_field_expiry(self.key, entry.value, is_new=True)
         seen[id(value)] = value
 
 
@@ -210,7 +210,7 @@ class CollectionProxy:
 class EntryProxy:
     """Stands in for the entry of a large collection."""
 
-    def __init__(self, entry: Entry, effects: KeyEffects) -> None:
+    def __init__(self, entry: KeyEntry, effects: KeyEffects) -> None:
         vars(self).update(_entry=entry, _effects=effects)
 
     def __getattr__(self, name: str) -> Any:
@@ -245,7 +245,7 @@ def _content(value: Value | None) -> object:
     if isinstance(value, Stream):
         return Stream, dump(value, compress=False)
     if isinstance(value, Hash):
-        return value.flat(), dict(value.ends) if isinstance(value, ExpiringHash) else {}
+        return value.flat(), dict(value.expiries) if isinstance(value, ExpiringHash) else {}
     return type(value), [*value]
 
 

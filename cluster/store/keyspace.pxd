@@ -3,7 +3,7 @@ cimport cython
 from starling.cluster.store.clock cimport Clock
 from starling.cluster.store.expiry cimport ExpiryIndex
 from starling.cluster.store.random_keys cimport RandomKeys
-from starling.cluster.store.table cimport Entry, Slot, collection_in, put_in, value_in
+from starling.cluster.store.table cimport KeyEntry, Slot, collection_in, put_in, value_in
 from starling.protocol.keyslot cimport key_slot
 
 
@@ -14,43 +14,43 @@ cdef class Keyspace:
     cdef public bytearray _filled
     cdef public Py_ssize_t _count
     cdef public ExpiryIndex expiry
-    cdef public object on_expired, field_expiry, on_fields_expired, on_new, on_miss, on_use, leftovers
+    cdef public object on_expired, field_expiry, on_fields_expired, on_new, on_miss, on_use, lazy_free
     cdef public bint deletes_expired, owns_expiry, hides_expired
     cdef public long long hits, misses, expired
     cdef public RandomKeys _random
     cdef dict _lists
 
-    @cython.locals(slot=Slot, entry=Entry)
+    @cython.locals(slot=Slot, entry=KeyEntry)
     cpdef object get(self, bytes key)
-    @cython.locals(slot=Slot, entry=Entry)
-    cpdef Entry entry(self, bytes key)
-    @cython.locals(slot=Slot, entry=Entry)
-    cpdef Entry target(self, bytes key)
-    @cython.locals(slot=Slot, entry=Entry)
-    cpdef Entry peek(self, bytes key)
+    @cython.locals(slot=Slot, entry=KeyEntry)
+    cpdef KeyEntry entry(self, bytes key)
+    @cython.locals(slot=Slot, entry=KeyEntry)
+    cpdef KeyEntry lookup_for_write(self, bytes key)
+    @cython.locals(slot=Slot, entry=KeyEntry)
+    cpdef KeyEntry peek(self, bytes key)
     @cython.locals(slot=Slot)
-    cpdef Entry stored(self, bytes key)
-    @cython.locals(slot=Slot, entry=Entry)
+    cpdef KeyEntry stored(self, bytes key)
+    @cython.locals(slot=Slot, entry=KeyEntry)
     cpdef object typed(self, bytes key, object kind)
-    @cython.locals(slot=Slot, entry=Entry)
+    @cython.locals(slot=Slot, entry=KeyEntry)
     cpdef object typed_or_new(self, bytes key, object kind)
-    @cython.locals(slot=Slot, entry=Entry)
-    cpdef object typed_target(self, bytes key, object kind)
-    @cython.locals(slot=Slot, entry=Entry)
+    @cython.locals(slot=Slot, entry=KeyEntry)
+    cpdef object typed_for_write(self, bytes key, object kind)
+    @cython.locals(slot=Slot, entry=KeyEntry)
     cpdef put(self, bytes key, object value, long long expire_ms=*)
-    @cython.locals(slot=Slot, entry=Entry)
+    @cython.locals(slot=Slot, entry=KeyEntry)
     cpdef bint load(self, bytes key, object value, long long expire_ms=*) except -1
-    @cython.locals(slot=Slot, entry=Entry)
+    @cython.locals(slot=Slot, entry=KeyEntry)
     cpdef bint delete(self, bytes key) except -1
     cdef Slot _begin_slot(self, bytes key)
     @cython.locals(keys=Slot)
     cpdef tighten(self, int slot)
-    @cython.locals(slot=Slot, entry=Entry, count=Py_ssize_t)
-    cpdef Entry evict(self, bytes key)
+    @cython.locals(slot=Slot, entry=KeyEntry, count=Py_ssize_t)
+    cpdef KeyEntry delete_stored(self, bytes key)
     cpdef bint may_have_keys(self) except -1
     cpdef list sample(self, object random, Py_ssize_t count, long long before_ms=*)
     cdef _let_go(self, object value)
     cpdef swap(self, Keyspace other)
-    cpdef missed(self, bytes key)
+    cpdef record_miss(self, bytes key)
     cdef bint _is_over(self, bytes key) except -1
     cpdef _remove_expired(self, bytes key)

@@ -15,10 +15,10 @@ from starling.cluster.spec.errors import WRONG_TYPE, CommandError
 from starling.cluster.store.clock import Clock
 from starling.cluster.store.expiry import ExpiryIndex
 from starling.cluster.store.field_expiry import FieldExpiry
-from starling.cluster.store.leftovers import Leftovers, Members
+from starling.cluster.store.lazy_free import LazyFreeQueue, Members
 from starling.cluster.store.random_keys import RANDOM_POOL, RandomKeys
 from starling.cluster.store.scan import CURSOR_BITS, scan_members
-from starling.cluster.store.table import Entry, Slot, collection_in, put_in, value_in
+from starling.cluster.store.table import KeyEntry, Slot, collection_in, put_in, value_in
 from starling.cluster.store.values.expiring_hash import ExpiringHash
 from starling.cluster.store.values.hash import Hash
 from starling.cluster.store.values.list import List
@@ -27,7 +27,7 @@ from starling.cluster.store.values.set import Set
 from starling.cluster.store.values.sorted_set import SortedSet
 from starling.cluster.store.values.sparse_registers import EditableSketch
 from starling.cluster.store.values.stream import Stream
-from starling.cluster.store.values.string import Sum, Unshared
+from starling.cluster.store.values.string import FloatResult, UnsharedInteger
 from starling.protocol.keyslot import key_slot
 
 Collection: TypeAlias = Hash | List | Set | SortedSet | Stream
@@ -38,8 +38,8 @@ _TYPE_NAMES: dict[type, bytes] = {
     bytes: b"string",
     bytearray: b"string",
     EditableSketch: b"string",
-    Sum: b"string",
-    Unshared: b"string",
+    FloatResult: b"string",
+    UnsharedInteger: b"string",
     Hash: b"hash",
     ExpiringHash: b"hash",
     List: b"list",
@@ -81,7 +81,7 @@ class Keyspace:
     `on_fields_expired(key, fields, emptied)` for fields of a hash, and whether the key went with its last.
     `deletes_expired` is False on a replica: there an expired key reads as absent but waits for the primary's
     DEL. For a key to which a client of a writable replica has given its end no DEL will come: while
-    `owns_expiry` says that we are one, those are noted, and expire_own() removes them.
+    `owns_expiry` says that we are one, those are noted, and expire_local() removes them.
     `hides_expired` is False while the primary's stream is applied: the primary's clock decides what was alive
     when it wrote. Were a replica to judge by its own, an INCR sent just before a key's end would find nothing
     here and begin anew without an expiry, and the copies would differ for ever.
@@ -89,7 +89,7 @@ class Keyspace:
     `on_new(key)`, `on_miss(key)` and `on_use(entry)`, where set, are called for each key that is added, for
     each that a reader looks for in vain, and for each that is read or about to be changed.
 
-    `leftovers`, where set, gets the collections that no key has any more.
+    `lazy_free`, where set, gets the collections that no key has any more.
 
     `hits`, `misses` and `expired` count since the start (or since they were set to 0).
     """
@@ -110,8 +110,8 @@ class Keyspace:
         self.on_fields_expired: Callable[[bytes, list[bytes], bool], None] = lambda _key, _fields, _gone: None
         self.on_new: Callable[[bytes], None] | None = None
         self.on_miss: Callable[[bytes], None] | None = None
-        self.on_use: Callable[[Entry], None] | None = None
-        self.leftovers: Leftovers | None = None
+        self.on_use: Callable[[KeyEntry], None] | None = None
+        self.lazy_free: LazyFreeQueue | None = None
         self.hits = 0
         self.misses = 0
         self.expired = 0
@@ -125,7 +125,7 @@ class Keyspace:
         slot = self.slots[key_slot(key)]
         entry = slot.get(key)
         if entry is None or (0 < entry.expire_ms < self.clock.now_ms and self._is_over(key)):
-            self.missed(key)
+            self.record_miss(key)
             return None
         self.hits += 1
         if self.on_use is not None:
@@ -133,12 +133,12 @@ class Keyspace:
         entry.access_ms = self.clock.now_ms
         return value_in(entry)
 
-    def entry(self, key: bytes) -> Entry | None:
+    def entry(self, key: bytes) -> KeyEntry | None:
         """As get(), with expiry and access time."""
         slot = self.slots[key_slot(key)]
         entry = slot.get(key)
         if entry is None or (0 < entry.expire_ms < self.clock.now_ms and self._is_over(key)):
-            self.missed(key)
+            self.record_miss(key)
             return None
         self.hits += 1
         if self.on_use is not None:
@@ -146,7 +146,7 @@ class Keyspace:
         entry.access_ms = self.clock.now_ms
         return entry
 
-    def target(self, key: bytes) -> Entry | None:
+    def lookup_for_write(self, key: bytes) -> KeyEntry | None:
         """As entry(), for a command that is going to write: counts neither hit nor miss."""
         slot = self.slots[key_slot(key)]
         entry = slot.get(key)
@@ -157,7 +157,7 @@ class Keyspace:
         entry.access_ms = self.clock.now_ms
         return entry
 
-    def peek(self, key: bytes) -> Entry | None:
+    def peek(self, key: bytes) -> KeyEntry | None:
         """The live entry, or None. Touches no access time and counts nothing."""
         slot = self.slots[key_slot(key)]
         entry = slot.get(key)
@@ -165,12 +165,12 @@ class Keyspace:
             return None
         return entry
 
-    def stored(self, key: bytes) -> Entry | None:
+    def stored(self, key: bytes) -> KeyEntry | None:
         """The entry, whether it is expired or not."""
         slot = self.slots[key_slot(key)]
         return slot.get(key)
 
-    def lives(self, key: bytes) -> bool:
+    def exists(self, key: bytes) -> bool:
         """Whether there is a live key. Removes nothing."""
         entry = self.stored(key)
         return entry is not None and not (self.hides_expired and 0 < entry.expire_ms < self.clock.now_ms)
@@ -192,7 +192,7 @@ class Keyspace:
     def typed_or_new(self, key: bytes, kind: type[_V]) -> _V:
         """The live value of that type; an empty one is added where the key is absent. Raises
         CommandError(WRONG_TYPE)."""
-        entry = self.target(key)
+        entry = self.lookup_for_write(key)
         if entry is None:
             made = kind()
             self.put(key, made)
@@ -206,9 +206,9 @@ class Keyspace:
             self.put(key, narrowed)
         return narrowed
 
-    def typed_target(self, key: bytes, kind: type[_V]) -> _V | None:
+    def typed_for_write(self, key: bytes, kind: type[_V]) -> _V | None:
         """As typed(), for a command that is going to write: counts neither hit nor miss."""
-        entry = self.target(key)
+        entry = self.lookup_for_write(key)
         if entry is None:
             return None
         value = value_in(entry)
@@ -243,7 +243,7 @@ class Keyspace:
     def _purge(self, key: bytes, value: ExpiringHash) -> None:
         gone = value.purge(self.clock.now_ms)
         emptied = not len(value) and self.delete(key)
-        self.note_fields(key, value)
+        self.track_field_expiry(key, value)
         self.on_fields_expired(key, gone, emptied)
 
     # Writing
@@ -283,8 +283,8 @@ class Keyspace:
         is_new = slot.get(key) is None
         if slot is _NOTHING or self._lists or not is_new:
             self.put(key, value, expire_ms)
-            if self.expiry.own is not None:
-                self.expiry.own.forget(key)
+            if self.expiry.local is not None:
+                self.expiry.local.forget(key)
             return is_new
         entry = slot.add(key, value, expire_ms, self.clock.now_ms)
         self._count += 1
@@ -306,17 +306,17 @@ class Keyspace:
         entry = slot.get(key)
         if entry is None or (0 < entry.expire_ms < self.clock.now_ms and self._is_over(key)):
             return False
-        self.evict(key)
+        self.delete_stored(key)
         return True
 
     def discard(self, key: bytes) -> bool:
         """Removes a key, expired or not: to nobody it has expired. Whether it was stored."""
         if self.stored(key) is None:
             return False
-        self.evict(key)
+        self.delete_stored(key)
         return True
 
-    def evict(self, key: bytes) -> Entry:
+    def delete_stored(self, key: bytes) -> KeyEntry:
         """Removes a key that is stored, expired or not."""
         number = key_slot(key)
         slot = self.slots[number]
@@ -335,8 +335,8 @@ class Keyspace:
 
     def _let_go(self, value: Members) -> None:
         """A key has this value no longer."""
-        if self.leftovers is not None:
-            self.leftovers.add(value)
+        if self.lazy_free is not None:
+            self.lazy_free.add(value)
 
     def _begin_slot(self, key: bytes) -> Slot:
         if self.slots is _EMPTY:
@@ -365,7 +365,7 @@ class Keyspace:
         else:
             self.expiry.forget(key)
 
-    def _note_expiry(self, key: bytes, entry: Entry) -> None:
+    def _note_expiry(self, key: bytes, entry: KeyEntry) -> None:
         if self.owns_expiry and self.hides_expired:
             self.expiry.note_own(key, entry)
         else:
@@ -428,7 +428,7 @@ class Keyspace:
 
     def sample(
         self, random: Random, count: int, before_ms: int = END_OF_TIME_MS
-    ) -> list[tuple[bytes, Entry]]:
+    ) -> list[tuple[bytes, KeyEntry]]:
         """Up to `count` keys, expired ones among them: see RandomKeys."""
         return self._random.sample(self.slots, self._filled, self._count, random, count, before_ms)
 
@@ -478,7 +478,7 @@ class Keyspace:
         self.field_expiry.clear()
         self._random.forget()
 
-    def take_out(self) -> Keyspace:
+    def detach_all(self) -> Keyspace:
         """All keys, as a database that no client sees; this one is empty."""
         taken = Keyspace(self.clock, self.index)
         self.swap(taken)
@@ -526,16 +526,16 @@ class Keyspace:
         """Whether the active cycle, ours or a replica's own, has more to look at."""
         now_ms = self.clock.now_ms
         if not self.deletes_expired:
-            return self.expiry.own is not None and self.expiry.own.is_due(now_ms)
+            return self.expiry.local is not None and self.expiry.local.is_due(now_ms)
         return self.expiry.is_due(now_ms) or self.field_expiry.is_due(now_ms)
 
-    def expire_own(self, budget: int) -> None:
+    def expire_local(self, budget: int) -> None:
         """The active cycle of a replica, for what its own clients have given an end."""
-        if self.expiry.own is not None:
-            for key in self.expiry.own.due(self.clock.now_ms, budget):
+        if self.expiry.local is not None:
+            for key in self.expiry.local.due(self.clock.now_ms, budget):
                 self._remove_expired(key)
 
-    def missed(self, key: bytes) -> None:
+    def record_miss(self, key: bytes) -> None:
         """A reader has looked for this key in vain."""
         self.misses += 1
         if self.on_miss is not None:
@@ -547,11 +547,11 @@ class Keyspace:
             for key, value in self.field_expiry.due(self._stored_value, self.clock.now_ms, budget):
                 self._purge(key, value)
 
-    def note_fields(self, key: bytes, value: object, *, is_new: bool = False) -> None:
+    def track_field_expiry(self, key: bytes, value: object, *, is_new: bool = False) -> None:
         """The fields of a key's value have other ends now, or (`is_new`) the value has come to this key."""
         self.field_expiry.note(self._stored_value, key, value, is_new=is_new)
 
-    def has_field_ends(self) -> bool:
+    def has_expiring_fields(self) -> bool:
         """Whether there is a hash with a field that has an end."""
         return self.field_expiry.has_ends(self._stored_value)
 
@@ -568,6 +568,6 @@ class Keyspace:
         return True
 
     def _remove_expired(self, key: bytes) -> None:
-        self.evict(key)
+        self.delete_stored(key)
         self.expired += 1
         self.on_expired(key)

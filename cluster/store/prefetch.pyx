@@ -5,7 +5,7 @@ reads only what the loop before it has asked for."""
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_GET_SIZE
 from libc.string cimport memcmp
 
-from starling.cluster.store.table cimport AN_OBJECT, CACHE_LINE_BYTES, Entry, Slot, fetch, held_in
+from starling.cluster.store.table cimport AN_OBJECT, CACHE_LINE_BYTES, KeyEntry, Slot, fetch, held_in
 from starling.cluster.store.values.large cimport Large
 from starling.protocol.keyslot cimport key_slot
 
@@ -112,9 +112,9 @@ cdef fetch_members(list requests, Py_ssize_t start, int count, void** entries):
     cdef int at, step, found = 0
     for at in range(count):
         member = word_of(<list>requests[start + at], 2)
-        if member is None or entries[at] == NULL or (<Entry>entries[at])._text_bytes != AN_OBJECT:
+        if member is None or entries[at] == NULL or (<KeyEntry>entries[at])._text_bytes != AN_OBJECT:
             continue
-        value = <object>held_in(<Entry>entries[at])
+        value = <object>held_in(<KeyEntry>entries[at])
         if type(value) is Large and (<Large>value).count:
             members = (<Large>value).part_of(member)
             dicts[found], hashes[found] = <void*>members, hash(member)

@@ -1,6 +1,6 @@
 cimport cython
 
-from starling.cluster.store.table cimport Entry, Slot, gather
+from starling.cluster.store.table cimport KeyEntry, Slot, gather
 from starling.protocol.keyslot cimport key_slot
 
 

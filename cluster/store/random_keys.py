@@ -9,7 +9,7 @@ from itertools import chain
 from random import Random
 from sys import getsizeof
 
-from starling.cluster.store.table import DRAWN_SLOT_MAX, Entry, Slot, gather
+from starling.cluster.store.table import DRAWN_SLOT_MAX, KeyEntry, Slot, gather
 from starling.protocol.keyslot import key_slot
 
 RANDOM_POOL = 256
@@ -57,11 +57,11 @@ class RandomKeys:
 
     def sample(
         self, slots: list[Slot], filled: bytearray, size: int, random: Random, count: int, before_ms: int
-    ) -> list[tuple[bytes, Entry]]:
+    ) -> list[tuple[bytes, KeyEntry]]:
         """Up to `count` keys with their entries, none only where there are none, each about as likely as any
         other. Unless some slots are crowded they come from neighbouring ones: to go elsewhere in memory for
         each takes longer than all else here. Of those used since `before_ms` any may be left out."""
-        found: list[tuple[bytes, Entry]] = []
+        found: list[tuple[bytes, KeyEntry]] = []
         if size > RANDOM_POOL:
             ends = self._slot_ends(slots, count // NEIGHBOURS + 1)
             if not self._has_crowds:

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from starling.cluster.store.key_effects import KeyEffects, unwrapped
 from starling.cluster.store.keyspace import Collection, Keyspace
-from starling.cluster.store.table import Entry
+from starling.cluster.store.table import KeyEntry
 from starling.cluster.store.values.stream import Stream
 
 
@@ -59,7 +59,7 @@ class Recorder:
         return None if found is None else self.track(key).hand_out(found)
 
     def _look_up_or_create(self, method: Callable[..., Any], key: bytes, kind: type[Any]) -> Any:
-        found = self._look_up(self.database.typed_target, key, kind)
+        found = self._look_up(self.database.typed_for_write, key, kind)
         if found is None:
             self._check_writable(key)
             found = self._look_up(method, key, kind)
@@ -67,7 +67,7 @@ class Recorder:
                 self.track(key).replaced()
         return found
 
-    def _sample(self, method: Callable[..., list[tuple[bytes, Entry]]], *args: Any, **kwargs: Any) -> Any:
+    def _sample(self, method: Callable[..., list[tuple[bytes, KeyEntry]]], *args: Any, **kwargs: Any) -> Any:
         return [(key, self.track(key).hand_out(entry)) for key, entry in method(*args, **kwargs)]
 
     def _put(self, method: Callable[..., Any], key: bytes, value: Any, *args: Any, **kwargs: Any) -> Any:
@@ -94,7 +94,9 @@ class Recorder:
         self.track(key)
         method(key, at_ms)
 
-    def _note_fields(self, method: Callable[..., None], key: bytes, value: object, **kwargs: Any) -> None:
+    def _track_field_expiry(
+        self, method: Callable[..., None], key: bytes, value: object, **kwargs: Any
+    ) -> None:
         method(key, unwrapped(value), **kwargs)
 
     def _clear(self, method: Callable[..., Any]) -> Any:
@@ -124,15 +126,16 @@ def _check_expiry(at_ms: object) -> None:
 
 _INTERCEPTED: Final[dict[str, Callable[..., Any]]] = {
     **dict.fromkeys(
-        ("get", "entry", "target", "peek", "stored", "string", "typed", "typed_target"), Recorder._look_up
+        ("get", "entry", "lookup_for_write", "peek", "stored", "string", "typed", "typed_for_write"),
+        Recorder._look_up,
     ),
     **dict.fromkeys(("put", "load", "replace_value"), Recorder._put),
-    **dict.fromkeys(("delete", "discard", "evict"), Recorder._delete),
-    **dict.fromkeys(("clear", "take_out"), Recorder._clear),
+    **dict.fromkeys(("delete", "discard", "delete_stored"), Recorder._delete),
+    **dict.fromkeys(("clear", "detach_all"), Recorder._clear),
     "typed_or_new": Recorder._look_up_or_create,
     "sample": Recorder._sample,
     "set_expire": Recorder._set_expire,
-    "note_fields": Recorder._note_fields,
+    "track_field_expiry": Recorder._track_field_expiry,
     "clear_slot": Recorder._clear_slot,
     "swap": Recorder._swap,
 }

@@ -12,7 +12,7 @@ from starling.cluster.store.values.hash import Hash
 from starling.cluster.store.values.list import List
 from starling.cluster.store.values.set import Set
 from starling.cluster.store.values.sorted_set import SortedSet
-from starling.protocol.resp.pieces import encode_command
+from starling.protocol.resp.primitives import encode_command
 
 ITEMS_A_COMMAND = 64
 _CHUNK_BYTES = 64 * 1024
@@ -61,7 +61,7 @@ def _of(key: bytes, value: Value) -> Iterator[list[bytes]]:
     elif isinstance(value, Hash):
         yield from _batches([b"HMSET", key], value.fields.items())
         if isinstance(value, ExpiringHash):
-            for field, at_ms in value.ends.items():
+            for field, at_ms in value.expiries.items():
                 yield [b"HPEXPIREAT", key, b"%d" % at_ms, b"FIELDS", b"1", field]
     else:
         # No commands bring back all of a stream: its groups' counters and its deleted entries' ids.

@@ -13,7 +13,7 @@ cdef enum:
 
 @cython.final
 @cython.no_gc
-cdef class Entry:
+cdef class KeyEntry:
     cdef public long long expire_ms, access_ms
     cdef unsigned int _key_bytes
     cdef short _text_bytes  # of a string that lies here; negative for what else there may be
@@ -29,22 +29,22 @@ cdef struct Words:  # of a small collection; they follow, up to `end` bytes from
 @cython.freelist(16)
 @cython.no_gc
 cdef class View:
-    cdef Entry _home
+    cdef KeyEntry _home
     cdef short _code  # that its words have as their Entry._text_bytes
 
-    cdef int move_to(self, Entry home) except -1
+    cdef int move_to(self, KeyEntry home) except -1
 
 
-cdef inline char* key_of(Entry entry) noexcept:
+cdef inline char* key_of(KeyEntry entry) noexcept:
     return <char*>&entry.frequency + 1
 
 
-cdef inline char* value_of(Entry entry) noexcept:
+cdef inline char* value_of(KeyEntry entry) noexcept:
     """Where it begins; a pointer need not be aligned there."""
     return key_of(entry) + entry._key_bytes
 
 
-cdef inline void* held_in(Entry entry) noexcept:
+cdef inline void* held_in(KeyEntry entry) noexcept:
     """The pointer of an entry that has one."""
     cdef void* found
     memcpy(&found, value_of(entry), POINTER_BYTES)
@@ -54,9 +54,9 @@ cdef inline void* held_in(Entry entry) noexcept:
 cdef void release(short code, void* held) noexcept
 
 
-cpdef object value_in(Entry entry)
-cpdef put_in(Entry entry, object value)
-cpdef object collection_in(Entry entry)
+cpdef object value_in(KeyEntry entry)
+cpdef put_in(KeyEntry entry, object value)
+cpdef object collection_in(KeyEntry entry)
 
 
 cdef packed struct Place:
@@ -71,16 +71,16 @@ cdef class Slot:
     cdef unsigned int _mask, _room, _used, _count, _changes
     cdef void** _parts  # of a large one: its keys by other bits of their hashes, each in a slot of its own
 
-    cpdef Entry get(self, bytes key)
-    cpdef Entry add(self, bytes key, object value, long long expire_ms, long long access_ms)
-    cpdef Entry pop(self, bytes key)
+    cpdef KeyEntry get(self, bytes key)
+    cpdef KeyEntry add(self, bytes key, object value, long long expire_ms, long long access_ms)
+    cpdef KeyEntry pop(self, bytes key)
     cpdef tighten(self)
     cdef void fetch_place(self, unsigned int hash) noexcept
     cdef void* likely_entry(self, unsigned int hash) noexcept
     cdef bytes _drawn(self, random)
     cdef Slot _part(self, unsigned int hash)
     cdef int _split(self) except -1
-    cdef int _place(self, Entry entry, unsigned int hash) except -1
+    cdef int _place(self, KeyEntry entry, unsigned int hash) except -1
     cdef Place* _find(self, bytes key) noexcept
     cdef int _resize(self, Py_ssize_t room) except -1
 

@@ -15,7 +15,7 @@ from starling.cluster.store.values.large import Large
 
 if TYPE_CHECKING:
     from starling.cluster.store.keyspace import Value
-    from starling.cluster.store.leftovers import Members
+    from starling.cluster.store.lazy_free import Members
     from starling.cluster.store.values.hash import Hash
     from starling.cluster.store.values.list import List
     from starling.cluster.store.values.set import Set
@@ -69,7 +69,7 @@ class View:
 
     def __init__(self) -> None:
         """An empty one, in an entry of its own."""
-        self._home = Entry(None, 0, 0)
+        self._home = KeyEntry(None, 0, 0)
         self._home.held = Words((self.kind_number, 0))
 
     def __eq__(self, other: object) -> bool:
@@ -78,14 +78,14 @@ class View:
 
     __hash__ = None  # type: ignore[assignment]
 
-    def move_to(self, home: Entry) -> None:
+    def move_to(self, home: KeyEntry) -> None:
         if self._home is not home:
             home.held = self._home.held
             self._home.held = Words((self.kind_number, 0))
             self._home = home
 
 
-class Entry:
+class KeyEntry:
     """A key's value, its expiry (unix milliseconds, 0 for none) and its last access (unix milliseconds).
 
     `frequency` says how often it is used, where uses are counted: see cluster.store.frequency. Slot.add()
@@ -110,7 +110,7 @@ class Entry:
         put_in(self, value)
 
 
-def value_in(entry: Entry) -> Value:
+def value_in(entry: KeyEntry) -> Value:
     """As `entry.value`: a property takes longer than a function."""
     held = entry.held
     value: Value = held
@@ -125,7 +125,7 @@ def value_in(entry: Entry) -> Value:
     return view
 
 
-def put_in(entry: Entry, value: Value | None) -> Members | None:
+def put_in(entry: KeyEntry, value: Value | None) -> Members | None:
     """Sets `entry.value`; what collection_in() has given before."""
     old = None if type(entry.held) is bytes else collection_in(entry)
     if type(value) is bytes:
@@ -144,22 +144,22 @@ def _share(value: bytes) -> bytes:
     return value
 
 
-def collection_in(entry: Entry) -> Members | None:
+def collection_in(entry: KeyEntry) -> Members | None:
     """What an entry has that may have many members: no string, and no words."""
     return None if isinstance(entry.held, (bytes, bytearray)) else entry.held
 
 
-class Slot(dict[bytes, Entry]):
+class Slot(dict[bytes, KeyEntry]):
     """The keys of one slot, in the order in which they have come."""
 
     __slots__ = ()
 
-    def add(self, key: bytes, value: Value, expire_ms: int, access_ms: int) -> Entry:
+    def add(self, key: bytes, value: Value, expire_ms: int, access_ms: int) -> KeyEntry:
         """Adds a key that is not there."""
-        entry = self[key] = Entry(value, expire_ms, access_ms)
+        entry = self[key] = KeyEntry(value, expire_ms, access_ms)
         return entry
 
-    def read_items(self) -> Iterable[tuple[bytes, Entry]]:
+    def read_items(self) -> Iterable[tuple[bytes, KeyEntry]]:
         """As items(), for a forked child that changes nothing. The compiled form gives copies: to count a
         reference to an entry is to write to its page, which the child then no longer shares."""
         return self.items()
@@ -168,7 +168,7 @@ class Slot(dict[bytes, Entry]):
         """So many times one of the keys, each as likely as any other; there are some."""
         return random.choices(list(self), k=count)
 
-    def shed(self, count: int) -> list[Entry]:
+    def shed(self, count: int) -> list[KeyEntry]:
         """Takes out up to so many entries; the slot is not asked for any of the others then."""
         return [self.popitem()[1] for _ in range(min(count, len(self)))]
 
@@ -178,11 +178,11 @@ class Slot(dict[bytes, Entry]):
         tighten(self, 0)
 
 
-def gather(slots: list[Slot], random: Random, count: int, before_ms: int) -> list[tuple[bytes, Entry]]:
+def gather(slots: list[Slot], random: Random, count: int, before_ms: int) -> list[tuple[bytes, KeyEntry]]:
     """Looks at up to `count` keys: all of one slot after the other, and drawn ones of the slot that has too
     many for that. Returns, with their entries, the first of them and those last used before that unix time.
     """
-    found: list[tuple[bytes, Entry]] = []
+    found: list[tuple[bytes, KeyEntry]] = []
     for slot in filter(None, slots):
         if len(slot) > count:
             if len(slot) <= DRAWN_SLOT_MAX:

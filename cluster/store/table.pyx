@@ -69,8 +69,8 @@ cdef class View:
     def __eq__(self, other):
         return isinstance(other, View) and (<View>other)._home is self._home
 
-    cdef int move_to(self, Entry home) except -1:
-        cdef Entry old = self._home
+    cdef int move_to(self, KeyEntry home) except -1:
+        cdef KeyEntry old = self._home
         if old is not home:
             empty(home, self._code)
             if old._text_bytes < 0:
@@ -81,20 +81,20 @@ cdef class View:
         return 0
 
 
-cdef View view_of(Entry entry, kind, short code):
+cdef View view_of(KeyEntry entry, kind, short code):
     cdef View made = <View>(<PyTypeObject*>kind).tp_new(kind, <PyObject*>NO_ARGUMENTS, NULL)
     made._home, made._code = entry, code
     return made
 
 
-cdef void empty(Entry entry, short code) noexcept:
+cdef void empty(KeyEntry entry, short code) noexcept:
     """An empty collection, whatever was there."""
     cdef void* nothing = NULL
     entry._text_bytes = code
     memcpy(value_of(entry), &nothing, POINTER_BYTES)
 
 
-cdef int keep(Entry entry, value) except -1:
+cdef int keep(KeyEntry entry, value) except -1:
     """Puts a value in, whatever was there."""
     cdef void* kept = <void*>value
     if type(value) is bytes and PyBytes_GET_SIZE(value) <= entry._room * STEP_BYTES:
@@ -119,7 +119,7 @@ cdef void release(short code, void* held) noexcept:
 
 @cython.final
 @cython.no_gc
-cdef class Entry:
+cdef class KeyEntry:
     @property
     def value(self):
         return value_in(self)
@@ -135,7 +135,7 @@ cdef class Entry:
         release(self._text_bytes, held_in(self))
 
 
-cpdef object value_in(Entry entry):
+cpdef object value_in(KeyEntry entry):
     if entry._text_bytes >= 0:
         return PyBytes_FromStringAndSize(value_of(entry), entry._text_bytes)
     if entry._text_bytes <= WORDS:
@@ -146,7 +146,7 @@ cpdef object value_in(Entry entry):
     return view_of(entry, (<Large>value).kind, code_of((<Large>value).kind))
 
 
-cpdef put_in(Entry entry, object value):
+cpdef put_in(KeyEntry entry, object value):
     cdef short code = entry._text_bytes
     cdef void* held = held_in(entry)
     old = collection_in(entry)
@@ -156,23 +156,23 @@ cpdef put_in(Entry entry, object value):
     return old
 
 
-cpdef object collection_in(Entry entry):
+cpdef object collection_in(KeyEntry entry):
     if entry._text_bytes != AN_OBJECT:
         return None
     value = <object>held_in(entry)
     return None if isinstance(value, (bytes, bytearray)) else value
 
 
-cdef Entry new_entry(bytes key, value, long long expire_ms, long long access_ms):
+cdef KeyEntry new_entry(bytes key, value, long long expire_ms, long long access_ms):
     cdef Py_ssize_t key_bytes = PyBytes_GET_SIZE(key), room = POINTER_BYTES
     cdef void* memory
-    cdef Entry entry
+    cdef KeyEntry entry
     if type(value) is bytes and POINTER_BYTES < PyBytes_GET_SIZE(value) <= TEXT_BYTES_MAX:
         room = (PyBytes_GET_SIZE(value) + STEP_BYTES - 1) // STEP_BYTES * STEP_BYTES
-    memory = PyObject_Malloc(<size_t>key_of(<Entry>NULL) + key_bytes + room)
+    memory = PyObject_Malloc(<size_t>key_of(<KeyEntry>NULL) + key_bytes + room)
     if memory == NULL:
         raise MemoryError
-    entry = <Entry>PyObject_Init(memory, <PyTypeObject*>Entry)
+    entry = <KeyEntry>PyObject_Init(memory, <PyTypeObject*>KeyEntry)
     Py_DECREF(entry)  # it is counted for PyObject_Init() and for the cast
     entry._key_bytes, entry._room = key_bytes, room // STEP_BYTES
     entry.expire_ms, entry.access_ms, entry.frequency = expire_ms, access_ms, START
@@ -181,9 +181,9 @@ cdef Entry new_entry(bytes key, value, long long expire_ms, long long access_ms)
     return entry
 
 
-cdef Entry copy_of(Entry entry):
+cdef KeyEntry copy_of(KeyEntry entry):
     """One without a key, made without a write to this one. A large value is the same object in both."""
-    cdef Entry made = new_entry(b"", b"", entry.expire_ms, entry.access_ms)
+    cdef KeyEntry made = new_entry(b"", b"", entry.expire_ms, entry.access_ms)
     cdef void* held = held_in(entry)
     cdef void* words = NULL
     made.frequency = entry.frequency
@@ -209,8 +209,8 @@ cdef inline bint is_of(Place* place, unsigned int hash, bytes key) noexcept:
     return (
         place.hash == hash
         and place.entry != NULL
-        and (<Entry>place.entry)._key_bytes == PyBytes_GET_SIZE(key)
-        and not memcmp(key_of(<Entry>place.entry), PyBytes_AS_STRING(key), PyBytes_GET_SIZE(key))
+        and (<KeyEntry>place.entry)._key_bytes == PyBytes_GET_SIZE(key)
+        and not memcmp(key_of(<KeyEntry>place.entry), PyBytes_AS_STRING(key), PyBytes_GET_SIZE(key))
     )
 
 
@@ -269,7 +269,7 @@ cdef class Slot:
         self._parts = parts
         for at in range(self._used):
             if self._places[at].entry != NULL:
-                self._part(self._places[at].hash)._place(<Entry>self._places[at].entry, self._places[at].hash)
+                self._part(self._places[at].hash)._place(<KeyEntry>self._places[at].entry, self._places[at].hash)
                 Py_DECREF(<object>self._places[at].entry)
         PyMem_Free(self._places)
         PyMem_Free(self._index)
@@ -319,21 +319,21 @@ cdef class Slot:
                 return self._places[at].entry
         return NULL
 
-    cpdef Entry get(self, bytes key):
+    cpdef KeyEntry get(self, bytes key):
         cdef Place* found
         if self._parts != NULL:
             return self._part(<unsigned int>PyObject_Hash(key)).get(key)
         found = self._find(key)
-        return None if found == NULL else <Entry>found.entry
+        return None if found == NULL else <KeyEntry>found.entry
 
-    cpdef Entry add(self, bytes key, object value, long long expire_ms, long long access_ms):
-        cdef Entry entry = new_entry(key, value, expire_ms, access_ms)
+    cpdef KeyEntry add(self, bytes key, object value, long long expire_ms, long long access_ms):
+        cdef KeyEntry entry = new_entry(key, value, expire_ms, access_ms)
         self._place(entry, <unsigned int>PyObject_Hash(key))
         if self._count > WHOLE_MAX and self._parts == NULL:
             self._split()
         return entry
 
-    cdef int _place(self, Entry entry, unsigned int hash) except -1:
+    cdef int _place(self, KeyEntry entry, unsigned int hash) except -1:
         if self._parts != NULL:
             self._part(hash)._place(entry, hash)
         else:
@@ -349,10 +349,10 @@ cdef class Slot:
         self._changes += 1
         return 0
 
-    cpdef Entry pop(self, bytes key):
+    cpdef KeyEntry pop(self, bytes key):
         cdef Place* found
         cdef unsigned int at
-        cdef Entry entry
+        cdef KeyEntry entry
         cdef Slot part
         if self._parts != NULL:
             part = self._part(<unsigned int>PyObject_Hash(key))
@@ -365,7 +365,7 @@ cdef class Slot:
         found = self._find(key)
         if found == NULL:
             raise KeyError(key)
-        entry = <Entry>found.entry
+        entry = <KeyEntry>found.entry
         Py_DECREF(entry)
         found.entry = NULL
         if self._index != NULL:
@@ -390,7 +390,7 @@ cdef class Slot:
         while True:
             place = &self._places[<Py_ssize_t>(<double>random.random() * self._used)]
             if place.entry != NULL:
-                return PyBytes_FromStringAndSize(key_of(<Entry>place.entry), (<Entry>place.entry)._key_bytes)
+                return PyBytes_FromStringAndSize(key_of(<KeyEntry>place.entry), (<KeyEntry>place.entry)._key_bytes)
 
     def shed(self, Py_ssize_t count):
         cdef list taken = []
@@ -404,7 +404,7 @@ cdef class Slot:
         while self._count and len(taken) < count:
             self._used -= 1
             if self._places[self._used].entry != NULL:
-                taken.append(<Entry>self._places[self._used].entry)
+                taken.append(<KeyEntry>self._places[self._used].entry)
                 Py_DECREF(<object>self._places[self._used].entry)
                 self._places[self._used].entry = NULL
                 self._count -= 1
@@ -482,8 +482,8 @@ cdef class Slot:
                 fetch(<char*>self._places[at + AHEAD].entry + CACHE_LINE_BYTES)
             entry = self._places[at].entry
             if entry != NULL:
-                key = PyBytes_FromStringAndSize(key_of(<Entry>entry), (<Entry>entry)._key_bytes)
-                yield key, copy_of(<Entry>entry) if copies else <Entry>entry
+                key = PyBytes_FromStringAndSize(key_of(<KeyEntry>entry), (<KeyEntry>entry)._key_bytes)
+                yield key, copy_of(<KeyEntry>entry) if copies else <KeyEntry>entry
                 if self._changes != changes:
                     raise RuntimeError("a slot changed while its keys were gone through")
             at += 1
@@ -493,7 +493,7 @@ cpdef list gather(list slots, random, Py_ssize_t count, long long before_ms):
     """Slots, their places and their entries are each asked for together, and so waited for once."""
     cdef list whole = [], drawn = [], found = []
     cdef Slot slot
-    cdef Entry entry
+    cdef KeyEntry entry
     cdef unsigned int at
     for slot in slots:
         if slot._count > count or slot._parts != NULL:
@@ -511,12 +511,12 @@ cpdef list gather(list slots, random, Py_ssize_t count, long long before_ms):
     for slot in whole:
         for at in range(slot._used):
             if slot._places[at].entry != NULL:
-                add_if_idle(found, <Entry>slot._places[at].entry, before_ms)
+                add_if_idle(found, <KeyEntry>slot._places[at].entry, before_ms)
     for entry in drawn:
         add_if_idle(found, entry, before_ms)
     return found
 
 
-cdef inline add_if_idle(list found, Entry entry, long long before_ms):
+cdef inline add_if_idle(list found, KeyEntry entry, long long before_ms):
     if entry.access_ms < before_ms or not found:
         found.append((PyBytes_FromStringAndSize(key_of(entry), entry._key_bytes), entry))

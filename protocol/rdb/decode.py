@@ -19,8 +19,8 @@ from starling.protocol.rdb import codes
 from starling.protocol.rdb.legacy import read_ziplist, read_zipmap
 from starling.protocol.rdb.packed import read_intset, read_listpack
 from starling.protocol.rdb.records import (
-    FIELD_END_MAX_MS,
     FIELD_ENDS_VERSION,
+    FIELD_EXPIRY_MAX_MS,
     RDB_VERSION,
     BadFooter,
     CorruptPayload,
@@ -47,7 +47,7 @@ def parse_payload(payload: bytes, *, checksum: bool = True) -> Record:
 
     Bytes left over behind the value are passed over, as in Redis.
     """
-    newest = FIELD_ENDS_VERSION if payload[:1] == bytes((codes.HASH_WITH_ENDS,)) else RDB_VERSION
+    newest = FIELD_ENDS_VERSION if payload[:1] == bytes((codes.HASH_METADATA,)) else RDB_VERSION
     source = Source(payload, 0, checked_body(payload, newest, checksum=checksum))
     record = source.value(source.byte())
     if is_empty(record):
@@ -215,18 +215,18 @@ def _hash(items: list[bytes], encoding: str) -> HashRecord:
 def _hash_with_ends(source: Source) -> HashRecord:
     first_ms = _U64.unpack(source.take(8))[0]
     fields: dict[bytes, bytes] = {}
-    ends: dict[bytes, int] = {}
+    expiries: dict[bytes, int] = {}
     count = source.length()
     for _ in range(count):
         later, field = source.length(), source.string()
         fields[field] = source.string()
         if later:
-            ends[field] = first_ms + later - 1
-            if ends[field] > FIELD_END_MAX_MS:
+            expiries[field] = first_ms + later - 1
+            if expiries[field] > FIELD_EXPIRY_MAX_MS:
                 raise CorruptPayload("a field that ends beyond all times")
     if len(fields) != count:
         raise CorruptPayload("Duplicate hash fields detected")
-    return HashRecord(fields, "hashtable", ends)
+    return HashRecord(fields, "hashtable", expiries)
 
 
 def _sorted_set(pairs: list[tuple[bytes, float]], encoding: str) -> SortedSetRecord:
@@ -296,7 +296,7 @@ _READERS: Final[dict[int, Callable[[Source], Record]]] = {
     codes.HASH_ZIPLIST: lambda source: _hash(read_ziplist(source.string()), "listpack"),
     codes.LIST_QUICKLIST: _ziplist_nodes,
     codes.HASH_LISTPACK: lambda source: _hash(read_listpack(source.string()), "listpack"),
-    codes.HASH_WITH_ENDS: _hash_with_ends,
+    codes.HASH_METADATA: _hash_with_ends,
     codes.ZSET_LISTPACK: lambda source: _packed_sorted_set(read_listpack(source.string())),
     codes.LIST_QUICKLIST_2: _quicklist,
     codes.SET_LISTPACK: lambda source: SetRecord(

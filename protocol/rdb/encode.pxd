@@ -1,6 +1,6 @@
 cimport cython
 
-from starling.protocol.rdb.key_record cimport KeyRecord
+from starling.protocol.rdb.file_records cimport KeyRecord
 
 
 @cython.final

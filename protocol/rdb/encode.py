@@ -14,7 +14,7 @@ from starling.protocol import lzf
 from starling.protocol.checksum import crc64
 from starling.protocol.integers import parse_integer
 from starling.protocol.rdb import codes
-from starling.protocol.rdb.key_record import KeyRecord
+from starling.protocol.rdb.file_records import KeyRecord
 from starling.protocol.rdb.packed import (
     LISTPACK_EMPTY_BYTES,
     join_listpack,
@@ -52,7 +52,7 @@ def dump_payload(record: Record, *, compress: bool = True) -> bytes:
     out = bytearray((_kind(record),))
     _Writer(out, compress).value(record)
     kind = out[0]
-    out += (FIELD_ENDS_VERSION if kind == codes.HASH_WITH_ENDS else RDB_VERSION).to_bytes(2, "little")
+    out += (FIELD_ENDS_VERSION if kind == codes.HASH_METADATA else RDB_VERSION).to_bytes(2, "little")
     return bytes(out) + _U64.pack(crc64(bytes(out)))
 
 
@@ -118,8 +118,8 @@ def _kind(record: Record) -> int:
         case SetRecord():
             return codes.SET_INTSET if record.encoding == "intset" else codes.SET
         case HashRecord():
-            if record.ends:
-                return codes.HASH_WITH_ENDS
+            if record.expiries:
+                return codes.HASH_METADATA
             return codes.HASH_LISTPACK if record.encoding.startswith("listpack") else codes.HASH
         case SortedSetRecord():
             return codes.ZSET_LISTPACK if record.encoding == "listpack" else codes.ZSET_2
@@ -187,9 +187,9 @@ class _Writer:
                 self._quicklist(record)
             case SetRecord(members, encoding):
                 self._set(members, encoding)
-            case HashRecord(fields, encoding, ends):
-                if ends:
-                    self._hash_with_ends(fields, ends)
+            case HashRecord(fields, encoding, expiries):
+                if expiries:
+                    self._hash_with_ends(fields, expiries)
                 else:
                     self._hash(fields, encoding)
             case SortedSetRecord(members, encoding):
@@ -221,15 +221,15 @@ class _Writer:
         for item in flat:
             self.string(item)
 
-    def _hash_with_ends(self, fields: Mapping[bytes, bytes], ends: Mapping[bytes, int]) -> None:
+    def _hash_with_ends(self, fields: Mapping[bytes, bytes], expiries: Mapping[bytes, int]) -> None:
         """As Redis 7.4 has it: the first end, then for each field how much later it ends, plus 1, or 0 for
         never.
         """
-        first = min(ends.values())
+        first = min(expiries.values())
         self.out += _U64.pack(first)
         self.length(len(fields))
         for field, value in fields.items():
-            self.length(ends[field] - first + 1 if field in ends else 0)
+            self.length(expiries[field] - first + 1 if field in expiries else 0)
             self.string(field)
             self.string(value)
 

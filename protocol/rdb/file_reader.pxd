@@ -1,9 +1,9 @@
 from starling.protocol.rdb.decode cimport Source
-from starling.protocol.rdb.key_record cimport KeyRecord
+from starling.protocol.rdb.file_records cimport KeyRecord
 
 
 cdef class FileReader:
-    cdef public bint is_over
+    cdef public bint is_done
     cdef bint _checksum, _is_last
     cdef Source _source
     cdef list _pieces

@@ -15,7 +15,7 @@ from typing import Final
 from starling.protocol.checksum import crc64
 from starling.protocol.rdb import codes
 from starling.protocol.rdb.decode import Source, UnexpectedEnd, is_empty
-from starling.protocol.rdb.key_record import KeyRecord
+from starling.protocol.rdb.file_records import KeyRecord
 from starling.protocol.rdb.records import (
     RDB_VERSION,
     AuxField,
@@ -49,12 +49,12 @@ def decode_file(data: bytes, databases: int = 2**31) -> Iterator[FilePart]:
 
 class FileReader:
     """An RDB file in pieces: feed() them, and take the parts() that are whole by then; end() when nothing
-    more comes. `is_over` says that the file has ended well; rest() is what was fed behind it. Not
+    more comes. `is_done` says that the file has ended well; rest() is what was fed behind it. Not
     `checksum`: that at the end is not looked at, as with rdbchecksum no.
     """
 
     def __init__(self, databases: int = 2**31, *, checksum: bool = True) -> None:
-        self.is_over = False
+        self.is_done = False
         self._checksum = checksum
         self._databases = databases
         self._database = 0
@@ -89,14 +89,14 @@ class FileReader:
 
     def parts(self) -> Iterator[FilePart]:
         """Each part that is whole, as far as they go now. Raises CorruptFile."""
-        if self.is_over or (self._unjoined_bytes < self._wanted_bytes and not self._is_last):
+        if self.is_done or (self._unjoined_bytes < self._wanted_bytes and not self._is_last):
             return
         self._join()
         source, start = self._source, self._source.position
         try:
             if not self._version:
                 self._read_version(source)
-            while not self.is_over:
+            while not self.is_done:
                 start = self._mark = source.position
                 part = self._next(source)
                 if part is not None:
@@ -116,7 +116,7 @@ class FileReader:
             return
         source = self._source
         used = source.position
-        if used and not self.is_over:
+        if used and not self.is_done:
             self._crc = crc64(source.data[:used], self._crc)
         self._base += used
         data = b"".join((source.data[used:], *self._pieces))
@@ -193,7 +193,7 @@ class FileReader:
             stored = _U64.unpack(source.take(8))[0]
             if self._checksum and stored and stored != seen:
                 raise CorruptPayload("Wrong RDB checksum")
-        self.is_over = True
+        self.is_done = True
 
 
 _NO_VALUES: Final = frozenset(

@@ -12,7 +12,7 @@ from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final, TypeAlias
 
-from starling.protocol.rdb.key_record import KeyRecord
+from starling.protocol.rdb.file_records import KeyRecord
 
 if TYPE_CHECKING:
     from starling.protocol.rdb.stream_node import StreamNode
@@ -23,7 +23,7 @@ FIELD_ENDS_VERSION: Final = 12
 them for ever.
 """
 
-FIELD_END_MAX_MS: Final = (1 << 46) - 1
+FIELD_EXPIRY_MAX_MS: Final = (1 << 46) - 1
 """The latest end that a hash's field can have, as unix time."""
 
 
@@ -72,13 +72,13 @@ class SetRecord:
 
 @dataclass(slots=True)
 class HashRecord:
-    """encoding: listpack, listpackex or hashtable. `ends` are the fields that expire, with when (unix
+    """encoding: listpack, listpackex or hashtable. `expiries` are the fields that expire, with when (unix
     milliseconds); None for a hash that has never had one.
     """
 
     fields: Mapping[bytes, bytes]
     encoding: str = "hashtable"
-    ends: Mapping[bytes, int] | None = None
+    expiries: Mapping[bytes, int] | None = None
 
 
 @dataclass(slots=True)

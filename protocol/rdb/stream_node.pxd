@@ -21,7 +21,7 @@ cdef class StreamNode:
 
     cpdef bint has_room(self, Py_ssize_t more_bytes, Py_ssize_t bytes_max) noexcept
     cpdef list entries(self, Id low=*, Id high=*, Py_ssize_t most=*, bint reverse=*, bint deleted=*)
-    cpdef list shown(self, Id low, Id high, Py_ssize_t most, bint reverse)
+    cpdef list range_reply(self, Id low, Id high, Py_ssize_t most, bint reverse)
     cdef list _find(self, Id low, Id high, Py_ssize_t most, bint reverse, bint deleted, bint shown)
     cpdef Id outermost_id(self, bint last) noexcept
     cpdef append(self, Id id_, tuple items, bint deleted=*)

@@ -123,7 +123,7 @@ class StreamNode:
         chosen = (place for place in (reversed(places) if reverse else places) if (place in gone) is deleted)
         return [(ids[place], entries[place]) for place in (chosen if most < 0 else islice(chosen, most))]
 
-    def shown(self, low: int, high: int, most: int, reverse: bool) -> list[Reply]:
+    def range_reply(self, low: int, high: int, most: int, reverse: bool) -> list[Reply]:
         """As entries(), of those that live, the way clients see them: each its id, and fields and values
         in turn."""
         return [[format_id(id_), [*items]] for id_, items in self.entries(low, high, most, reverse)]

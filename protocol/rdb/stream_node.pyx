@@ -12,7 +12,7 @@ from cpython.ref cimport Py_INCREF
 from cpython.tuple cimport PyTuple_GET_ITEM, PyTuple_GET_SIZE, PyTuple_New, PyTuple_SET_ITEM
 from libc.string cimport memcmp, memcpy
 
-from starling.protocol.resp.pieces cimport digits, read_integer
+from starling.protocol.resp.primitives cimport digits, read_integer
 from starling.protocol.stream_id cimport Id, format_id, make_id
 
 cdef enum:
@@ -227,7 +227,7 @@ cdef class StreamNode:
     ):
         return self._find(low, high, most, reverse, deleted, False)
 
-    cpdef list shown(self, Id low, Id high, Py_ssize_t most, bint reverse):
+    cpdef list range_reply(self, Id low, Id high, Py_ssize_t most, bint reverse):
         return self._find(low, high, most, reverse, False, True)
 
     cdef list _find(self, Id low, Id high, Py_ssize_t most, bint reverse, bint deleted, bint shown):

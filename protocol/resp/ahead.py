@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from starling.protocol.resp.plain import read_plain
+from starling.protocol.resp.fast_reader import read_plain
 
 _OLD_BYTES_MAX = 1 << 14
 """A longer beginning of a command is not looked at again with each further piece."""

@@ -20,7 +20,7 @@ _DOUBLE_ESCAPE: Final = re.compile(rb"\\(?:x([0-9a-fA-F]{2})|(.))", re.DOTALL)
 _CONTROL: Final = {b"n": b"\n", b"r": b"\r", b"t": b"\t", b"a": b"\a", b"b": b"\b"}
 
 
-def split_words(line: bytes) -> list[bytes] | None:
+def split_args(line: bytes) -> list[bytes] | None:
     """The words of a line; None when its quotes are unbalanced."""
     words: list[bytes] = []
     position, end = 0, len(line)

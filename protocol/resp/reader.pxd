@@ -1,6 +1,6 @@
 cimport cython
 
-from starling.protocol.resp.plain cimport read_plain
+from starling.protocol.resp.fast_reader cimport read_plain
 
 
 cdef class Limits:

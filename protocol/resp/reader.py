@@ -11,8 +11,8 @@ from typing import Final, cast
 import hiredis
 
 from starling.protocol.integers import parse_integer
-from starling.protocol.resp.inline import split_words
-from starling.protocol.resp.plain import read_plain
+from starling.protocol.resp.fast_reader import read_plain
+from starling.protocol.resp.inline import split_args
 from starling.protocol.resp.types import ErrorReply, Reply
 
 
@@ -218,7 +218,7 @@ class RequestReader:
         line = self._line(b"\n", "too big inline request")
         if line is None:
             return None
-        words = split_words(line)
+        words = split_args(line)
         if words is None:
             raise ProtocolError("Protocol error: unbalanced quotes in request")
         self._advance(self._position + len(line) + 1)

@@ -1,4 +1,4 @@
-from starling.protocol.resp.pieces cimport add_array, add_bulk, add_bulks, add_integer, add_line, add_ok
+from starling.protocol.resp.primitives cimport add_array, add_bulk, add_bulks, add_integer, add_line, add_ok
 
 
 cpdef encode(object value, int protocol, bytearray out)

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Final
 
-from starling.protocol.resp.pieces import add_array, add_bulk, add_bulks, add_integer, add_line, add_ok
+from starling.protocol.resp.primitives import add_array, add_bulk, add_bulks, add_integer, add_line, add_ok
 from starling.protocol.resp.types import (
     LATER,
     NO_REPLY,

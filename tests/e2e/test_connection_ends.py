@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from starling.protocol.resp.pieces import encode_command
+from starling.protocol.resp.primitives import encode_command
 from starling.tools.admin.waiting import wait_until
 from tests.support import connecting
 from tests.support.process import Start, ready

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from starling.protocol.resp.pieces import encode_command
+from starling.protocol.resp.primitives import encode_command
 from starling.tools.admin.waiting import wait_until
 from tests.cluster.node.single import SingleNode
 from tests.conftest import NO_SERVER, REQUIRED

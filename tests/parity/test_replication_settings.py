@@ -13,8 +13,8 @@ import pytest
 
 from starling.protocol.rdb.encode import encode_file
 from starling.protocol.rdb.file_reader import decode_file
-from starling.protocol.rdb.key_record import KeyRecord
-from starling.protocol.resp.pieces import encode_command
+from starling.protocol.rdb.file_records import KeyRecord
+from starling.protocol.resp.primitives import encode_command
 from starling.tools.up.ports import free_port
 from tests.conftest import NO_SERVER, REQUIRED
 from tests.support.oracle import SERVER, Connection

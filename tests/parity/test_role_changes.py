@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from starling.protocol.resp.pieces import encode_command
+from starling.protocol.resp.primitives import encode_command
 from tests.conftest import NO_SERVER, REQUIRED
 from tests.support.frames import parse_reply
 from tests.support.oracle import SERVER, Connection

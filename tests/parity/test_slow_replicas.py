@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from starling.protocol.resp.pieces import encode_command
+from starling.protocol.resp.primitives import encode_command
 from tests.conftest import NO_SERVER, REQUIRED
 from tests.support.oracle import SERVER
 from tests.support.raw_replica import RawReplica

@@ -7,7 +7,7 @@ import contextlib
 import pytest
 
 from starling.hot_path import IS_COMPILED
-from starling.protocol.resp.pieces import encode_command
+from starling.protocol.resp.primitives import encode_command
 from tests.support.oracle import Connection
 from tests.support.server_process import SERVER_TIMEOUT_S, ServerProcess
 

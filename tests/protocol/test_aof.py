@@ -4,13 +4,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from starling.protocol.aof import AofReader, CorruptAof, Remark, timestamp_line
-from starling.protocol.resp.pieces import encode_command
+from starling.protocol.aof import Annotation, AofReader, CorruptAof, timestamp_line
+from starling.protocol.resp.primitives import encode_command
 
 COMMANDS = st.lists(st.lists(st.binary(max_size=40), min_size=1, max_size=5), max_size=8)
 
 
-def read_all(reader: AofReader) -> list[list[bytes] | Remark]:
+def read_all(reader: AofReader) -> list[list[bytes] | Annotation]:
     found = []
     while (record := reader.next()) is not None:
         found.append(record)
@@ -21,7 +21,7 @@ def read_all(reader: AofReader) -> list[list[bytes] | Remark]:
 def test_what_is_written_is_read_however_it_is_cut(commands: list[list[bytes]], part_bytes: int) -> None:
     data = b"".join(map(encode_command, commands))
     reader = AofReader()
-    found: list[list[bytes] | Remark] = []
+    found: list[list[bytes] | Annotation] = []
     for at in range(0, len(data), part_bytes):
         reader.feed(data[at : at + part_bytes])
         found += read_all(reader)
@@ -33,7 +33,7 @@ def test_what_is_written_is_read_however_it_is_cut(commands: list[list[bytes]], 
 def test_remarks_tell_the_time() -> None:
     reader = AofReader(100)
     reader.feed(timestamp_line(1628217473) + b"#something else\r\n" + encode_command([b"PING"]))
-    assert read_all(reader) == [Remark(1628217473), Remark(None), [b"PING"]]
+    assert read_all(reader) == [Annotation(1628217473), Annotation(None), [b"PING"]]
     assert reader.position == 100 + len(b"#TS:1628217473\r\n#something else\r\n*1\r\n$4\r\nPING\r\n")
 
 

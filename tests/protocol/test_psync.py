@@ -13,9 +13,9 @@ from starling.protocol.psync import (
     Payload,
     PsyncError,
     TryLater,
-    parse_answer,
+    parse_psync_reply,
 )
-from starling.protocol.resp.pieces import encode_command
+from starling.protocol.resp.primitives import encode_command
 from starling.protocol.resp.reader import MULTIBULK_MAX
 
 ID = "0123456789abcdef0123456789abcdef01234567"
@@ -24,12 +24,12 @@ MARKER = b"m" * 20 + b"k" * 20
 
 def test_answers_are_read_as_they_are_written() -> None:
     for answer in (FullResync(ID, 17), Continue(ID), Continue(ID, 18), Continue()):
-        assert parse_answer(answer.line().rstrip(b"\r\n")) == answer
+        assert parse_psync_reply(answer.line().rstrip(b"\r\n")) == answer
 
 
 @pytest.mark.parametrize("line", [b"-NOMASTERLINK Can't SYNC", b"-LOADING Redis is loading"])
 def test_a_busy_primary_is_asked_again_later(line: bytes) -> None:
-    assert parse_answer(line) == TryLater(line.decode())
+    assert parse_psync_reply(line) == TryLater(line.decode())
 
 
 @pytest.mark.parametrize(
@@ -38,7 +38,7 @@ def test_a_busy_primary_is_asked_again_later(line: bytes) -> None:
 )
 def test_other_answers_are_refused(line: bytes) -> None:
     with pytest.raises(PsyncError):
-        parse_answer(line)
+        parse_psync_reply(line)
 
 
 @given(st.binary(max_size=200), st.lists(st.integers(1, 50), max_size=12))
@@ -126,7 +126,7 @@ def test_garbage_is_refused(wire: bytes) -> None:
 def test_a_full_copy_may_say_where_the_histories_part() -> None:
     told = FullResync("a" * 40, 7, 5)
     assert told.line() == b"+FULLRESYNC " + b"a" * 40 + b" 7 5\r\n"
-    assert parse_answer(told.line().rstrip()) == told
+    assert parse_psync_reply(told.line().rstrip()) == told
     assert FullResync("a" * 40, 7).line().endswith(b" 7\r\n")
 
 

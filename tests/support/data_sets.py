@@ -6,7 +6,7 @@ import random
 from collections.abc import Callable, Iterator, Sequence, Set
 from typing import Final
 
-from starling.protocol.resp.pieces import encode_command
+from starling.protocol.resp.primitives import encode_command
 from tests.support.frames import Frame, parse_reply
 from tests.support.oracle import Connection, to_argv
 

@@ -9,7 +9,7 @@ import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
-from starling.protocol.resp.pieces import encode_command
+from starling.protocol.resp.primitives import encode_command
 from starling.protocol.resp.types import LATER, NO_REPLY
 from starling.protocol.resp.writer import encode
 from tests.support.engine_harness import Client, EngineHarness

@@ -10,7 +10,7 @@ import time
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 
-from starling.protocol.resp.pieces import encode_command
+from starling.protocol.resp.primitives import encode_command
 from starling.tools.up.ports import free_port
 from tests.support.frames import Frame, Incomplete, parse_frame, parse_reply
 

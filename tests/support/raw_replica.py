@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import socket
 
-from starling.protocol.resp.pieces import encode_command
+from starling.protocol.resp.primitives import encode_command
 from tests.support.server_process import SERVER_TIMEOUT_S, ServerProcess
 
 

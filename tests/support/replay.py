@@ -12,7 +12,7 @@ from hashlib import sha1
 from random import Random
 
 import starling
-from starling.protocol.resp.pieces import encode_command
+from starling.protocol.resp.primitives import encode_command
 from tests.cluster.node.single import RawClient, SingleNode
 from tests.parity.drive import LATER, SOON, Family
 from tests.parity.test_families import families

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from starling.cluster.store.dump import snapshot
-from starling.protocol.resp.pieces import encode_command
+from starling.protocol.resp.primitives import encode_command
 from starling.tools.check_aof import Checker, CheckFailed
 from tests.support.engine_harness import NOW_MS, EngineHarness
 

@@ -10,7 +10,7 @@ from typing import cast
 
 import uvloop
 
-from starling.protocol.resp.pieces import encode_command
+from starling.protocol.resp.primitives import encode_command
 from starling.tools.admin.client import AdminError, ServerError, UnreachableError
 from starling.tools.admin.waiting import wait_until
 from starling.tools.bench.load import CLIENTS

@@ -14,7 +14,7 @@ from pathlib import Path
 from threading import current_thread, main_thread
 
 import starling
-from starling.protocol.resp.inline import split_words
+from starling.protocol.resp.inline import split_args
 from starling.tools.admin.client import AdminError, Client, ServerError, UnreachableError
 from starling.tools.admin.waiting import wait_until
 from starling.tools.up.fork_server import CAN_FORK, ForkServer, Process
@@ -65,7 +65,7 @@ class NodeDir:
     def saved(self, directive: str) -> str:
         """The first word of what the config file says last of a directive; "" where it says nothing."""
         for line in reversed(self._config_lines()):
-            args = split_words(line.encode()) or []
+            args = split_args(line.encode()) or []
             if len(args) > 1 and args[0].lower() == directive.encode():
                 return args[1].decode(errors="replace")
         return ""

@@ -83,7 +83,7 @@ def watch(ctx: Context, *keys: bytes) -> Reply:
     if ctx.session.queue is not None:
         raise CommandError("ERR WATCH inside MULTI is not allowed")
     for key in keys:
-        ctx.server.watches.watch(ctx.session, (ctx.db.index, key), ctx.db.lives(key))
+        ctx.server.watches.watch(ctx.session, (ctx.db.index, key), ctx.db.exists(key))
     return OK
 
 
@@ -104,6 +104,6 @@ def _is_broken(server: Server, session: Session) -> bool:
     if session.watch_broken:
         return True
     return any(
-        existed and not server.databases[index].lives(key)
+        existed and not server.databases[index].exists(key)
         for (index, key), existed in session.watched.items()
     )

@@ -135,7 +135,7 @@ def cluster_reset(ctx: Context, *words: bytes) -> Reply:
         # They were a copy of another node's keys, and this node has nothing to do with that one any more.
         for database in ctx.server.databases:
             count = len(database)
-            ctx.server.leftovers.add_databases([database.take_out()])
+            ctx.server.lazy_free.add_databases([database.detach_all()])
             ctx.flushed(database, count)
     return reply
 

@@ -16,9 +16,9 @@ from starling.cluster.store.values.geohash import (
     LATITUDE_MAX,
     LONGITUDE_MAX,
     cell_at,
+    coordinates_of,
     distance_m,
     geohash_text,
-    place_of,
 )
 from starling.cluster.store.values.sorted_set import SortedSet
 from starling.protocol.resp.types import NULL_ARRAY, DoubleText, Reply
@@ -92,7 +92,7 @@ def geodist(ctx: Context, key: bytes, member: bytes, other: bytes, *words: bytes
     scores = (value.score(member), value.score(other)) if value is not None else (None, None)
     if scores[0] is None or scores[1] is None:
         return None
-    return shown_distance(distance_m(*place_of(scores[0]), *place_of(scores[1])) / metres)
+    return shown_distance(distance_m(*coordinates_of(scores[0]), *coordinates_of(scores[1])) / metres)
 
 
 @command("GEOHASH", "key member+", group="geo", since="3.2.0", flags="READONLY", keys="RO ACCESS", arity=-2,
@@ -108,7 +108,7 @@ def geohash(ctx: Context, key: bytes, *members: bytes) -> Reply:
 def geopos(ctx: Context, key: bytes, *members: bytes) -> Reply:
     """Tells where members are, as longitude and latitude."""
     scores = _scores(ctx, key, members)
-    return [NULL_ARRAY if score is None else shown_place(*place_of(score)) for score in scores]
+    return [NULL_ARRAY if score is None else shown_place(*coordinates_of(score)) for score in scores]
 
 
 def _scores(ctx: Context, key: bytes, members: tuple[bytes, ...]) -> list[float | None]:

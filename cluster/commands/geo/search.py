@@ -14,7 +14,7 @@ from starling.cluster.commands.geo.places import place, shown_distance, shown_pl
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import SYNTAX, CommandError
-from starling.cluster.store.values.geohash import Cell, place_of
+from starling.cluster.store.values.geohash import Cell, coordinates_of
 from starling.cluster.store.values.geoshapes import Box, Circle, Shape, cells_of
 from starling.cluster.store.values.ranges import ScoreRange
 from starling.cluster.store.values.sorted_set import SortedSet
@@ -67,7 +67,7 @@ class _Request:
         score = self.value.score(member)
         if score is None:
             raise CommandError("ERR could not decode requested zset member")
-        self.centre = place_of(score)
+        self.centre = coordinates_of(score)
 
     def give_radius(self, radius_text: bytes, unit: bytes) -> None:
         """Raises CommandError."""
@@ -206,7 +206,7 @@ class _Request:
 def _points(value: SortedSet, shape: Shape) -> Iterator[_Point]:
     for cell in cells_of(shape):
         for member, score in _members(value, cell):
-            place_ = place_of(score)
+            place_ = coordinates_of(score)
             distance_m = shape.distance_m(*place_)
             if distance_m is not None:
                 yield _Point(distance_m, member, score, place_)

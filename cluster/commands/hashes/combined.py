@@ -32,7 +32,7 @@ _TIMES: Final = (
          keys="RW ACCESS DELETE", complexity=EACH)  # fmt: skip
 def hgetdel(ctx: Context, key: bytes, *words: bytes) -> Reply:
     """Returns the values of fields of a hash and removes the fields, and the hash with its last one."""
-    value = ctx.db.typed_target(key, Hash)
+    value = ctx.db.typed_for_write(key, Hash)
     fields = named_fields(words)
     if value is None:
         return [None] * len(fields)
@@ -53,7 +53,7 @@ def hgetdel(ctx: Context, key: bytes, *words: bytes) -> Reply:
          complexity=EACH)  # fmt: skip
 def hgetex(ctx: Context, key: bytes, *words: bytes) -> Reply:
     """Returns the values of fields of a hash and may change when the fields expire."""
-    value = ctx.db.typed_target(key, Hash)
+    value = ctx.db.typed_for_write(key, Hash)
     option, at_ms = words[0].upper(), 0
     if option in TIME_UNITS:
         at_ms = _end(ctx, option, words[1], "hgetex")
@@ -81,13 +81,13 @@ def hgetex(ctx: Context, key: bytes, *words: bytes) -> Reply:
 def hsetex(ctx: Context, key: bytes, *words: bytes) -> Reply:
     """Sets fields of a hash and when they expire, if all or none of them exist."""
     options = _options(ctx, words)
-    value = ctx.db.typed_target(key, Hash)
+    value = ctx.db.typed_for_write(key, Hash)
     fields = options.data[::2]
     wants = options.condition == b"FXX"
     if options.condition and any((value is not None and field in value) != wants for field in fields):
         return 0
     value = ctx.db.typed_or_new(key, Hash)
-    put = value.alter if options.expiry == b"KEEPTTL" else value.set
+    put = value.set_keep_ttl if options.expiry == b"KEEPTTL" else value.set
     for field, text in zip(fields, options.data[1::2], strict=True):
         put(field, text, ctx.server.options)
     ctx.changed(key, b"hset", len(fields))

@@ -19,7 +19,7 @@ from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import CommandError
 from starling.cluster.store.values.expiring_hash import ExpiringHash
 from starling.cluster.store.values.hash import Hash
-from starling.protocol.rdb.records import FIELD_END_MAX_MS
+from starling.protocol.rdb.records import FIELD_EXPIRY_MAX_MS
 from starling.protocol.resp.types import Reply
 
 NO_FIELD = -2
@@ -99,7 +99,7 @@ def hpexpiretime(ctx: Context, key: bytes, *words: bytes) -> Reply:
          complexity=EACH)  # fmt: skip
 def hpersist(ctx: Context, key: bytes, *words: bytes) -> Reply:
     """Has fields of a hash live for ever again."""
-    value = ctx.db.typed_target(key, Hash)
+    value = ctx.db.typed_for_write(key, Hash)
     fields = named_fields(words)
     if value is None:
         return [NO_FIELD] * len(fields)
@@ -137,7 +137,7 @@ def _ends(ctx: Context, key: bytes, words: tuple[bytes, ...], shown: Callable[[i
     fields = named_fields(words)
     if value is None:
         return [NO_FIELD] * len(fields)
-    ends = value.ends if isinstance(value, ExpiringHash) else {}
+    ends = value.expiries if isinstance(value, ExpiringHash) else {}
     return [
         shown(ends[field]) if field in ends else NO_END if field in value else NO_FIELD for field in fields
     ]
@@ -153,7 +153,7 @@ def _expire(
     unit_ms: int,
     relative: bool,
 ) -> Reply:
-    value = ctx.db.typed_target(key, Hash)
+    value = ctx.db.typed_for_write(key, Hash)
     at_ms = end_of_field(ctx, time, name, unit_ms=unit_ms, relative=relative)
     condition = words[0].upper() if words[0].upper() in CONDITIONS else b""
     fields = named_fields(words[1:] if condition else words, _TOO_FEW_TO_SET)
@@ -182,7 +182,7 @@ def set_ends(
         changed = list(dict.fromkeys(changed))
         removed(ctx, key, b"hdel", len(changed), value)
         return replies, [b"HDEL", key, *changed]
-    ctx.db.note_fields(key, value)
+    ctx.db.track_field_expiry(key, value)
     ctx.changed(key, b"hexpire", len(changed))
     return replies, [b"HPEXPIREAT", key, b"%d" % at_ms, b"FIELDS", b"%d" % len(changed), *changed]
 
@@ -193,7 +193,7 @@ def end_of_field(ctx: Context, text: bytes, name: str, *, unit_ms: int, relative
     if time < 0:
         raise CommandError("ERR invalid expire time, must be >= 0")
     at_ms = time * unit_ms + (ctx.now_ms if relative else 0)
-    if at_ms > FIELD_END_MAX_MS:
+    if at_ms > FIELD_EXPIRY_MAX_MS:
         raise CommandError(f"ERR invalid expire time in '{name}' command")
     return at_ms
 
@@ -201,7 +201,7 @@ def end_of_field(ctx: Context, text: bytes, name: str, *, unit_ms: int, relative
 def _expire_field(value: ExpiringHash, field: bytes, at_ms: int, condition: bytes, *, deletes: bool) -> int:
     if field not in value:
         return NO_FIELD
-    if condition and not _holds(condition, value.ends.get(field), at_ms):
+    if condition and not _holds(condition, value.expiries.get(field), at_ms):
         return REFUSED
     if deletes:
         value.delete(field)

@@ -24,7 +24,7 @@ from starling.protocol.resp.types import OK, MapReply, Reply
 
 def end_of(key: bytes, value: Hash, field: bytes) -> list[list[bytes]]:
     """The command that gives a field its end; none where it has none."""
-    at_ms = value.ends.get(field) if isinstance(value, ExpiringHash) else None
+    at_ms = value.expiries.get(field) if isinstance(value, ExpiringHash) else None
     return [] if at_ms is None else [[b"HPEXPIREAT", key, b"%d" % at_ms, b"FIELDS", b"1", field]]
 
 
@@ -65,7 +65,7 @@ def _set_fields(ctx: Context, key: bytes, words: tuple[bytes, ...], name: str) -
          keys="RW INSERT")  # fmt: skip
 def hsetnx(ctx: Context, key: bytes, field: bytes, text: bytes) -> Reply:
     """Sets a field of a hash unless it is there already."""
-    value = ctx.db.typed_target(key, Hash)
+    value = ctx.db.typed_for_write(key, Hash)
     if value is not None and field in value:
         return 0
     ctx.db.typed_or_new(key, Hash).set(field, text, ctx.server.options)
@@ -140,7 +140,7 @@ def hexists(ctx: Context, key: bytes, field: bytes) -> Reply:
          history=(("2.4.0", "Takes more than one field."),))  # fmt: skip
 def hdel(ctx: Context, key: bytes, *fields: bytes) -> Reply:
     """Removes fields of a hash, and the hash with its last one."""
-    value = ctx.db.typed_target(key, Hash)
+    value = ctx.db.typed_for_write(key, Hash)
     if value is None:
         return 0
     count = sum(map(value.delete, fields))
@@ -154,7 +154,7 @@ def hdel(ctx: Context, key: bytes, *fields: bytes) -> Reply:
 def hincrby(ctx: Context, key: bytes, field: bytes, increment: bytes) -> Reply:
     """Adds an integer to a field of a hash; a missing one counts as 0."""
     step = integer(increment)
-    value = ctx.db.typed_target(key, Hash)
+    value = ctx.db.typed_for_write(key, Hash)
     old = value.get(field) if value is not None else None
     total = step
     if old is not None:
@@ -163,7 +163,7 @@ def hincrby(ctx: Context, key: bytes, field: bytes, increment: bytes) -> Reply:
         raise CommandError("ERR increment or decrement would overflow")
     if value is None:
         value = ctx.db.typed_or_new(key, Hash)
-    value.alter(field, b"%d" % total, ctx.server.options)
+    value.set_keep_ttl(field, b"%d" % total, ctx.server.options)
     ctx.changed(key, b"hincrby")
     return total
 
@@ -175,7 +175,7 @@ def hincrbyfloat(ctx: Context, key: bytes, field: bytes, increment: bytes) -> Re
     step = long_double(increment)
     if step is None:
         raise CommandError("ERR value is NaN or Infinity")
-    value = ctx.db.typed_target(key, Hash)
+    value = ctx.db.typed_for_write(key, Hash)
     old = value.get(field) if value is not None else None
     start = long_double(old, "ERR hash value is not a float") if old is not None else LONG_ZERO
     total = add_long_doubles(start, step)
@@ -184,7 +184,7 @@ def hincrbyfloat(ctx: Context, key: bytes, field: bytes, increment: bytes) -> Re
     text = format_long_double(total)
     if value is None:
         value = ctx.db.typed_or_new(key, Hash)
-    value.alter(field, text, ctx.server.options)
+    value.set_keep_ttl(field, text, ctx.server.options)
     # A replica on another processor might round otherwise, so it is told the sum; and the end, which HSET
     # takes away.
     ctx.propagate_instead([[b"HSET", key, field, text], *end_of(key, value, field)])

@@ -137,15 +137,15 @@ def _flush(ctx: Context, databases: Sequence[Keyspace], words: tuple[bytes, ...]
     mode = words[0].upper() if words else b""
     for each in databases:
         count = len(each)
-        old = each.take_out()
+        old = each.detach_all()
         if mode == b"ASYNC" or (not mode and ctx.server.options.lazyfree_lazy_user_flush):
-            ctx.server.leftovers.add_databases([old])
+            ctx.server.lazy_free.add_databases([old])
         ctx.flushed(each, count)
 
 
 def _flushed(ctx: Context) -> None:
     ctx.server.tracking.flushed()
-    if not ctx.server.leftovers:
+    if not ctx.server.lazy_free:
         ctx.server.memory.recount()  # or the next keys would be evicted for those that have gone
     ctx.propagate_instead([ctx.argv])  # also where there was nothing, which counts as no change
 

@@ -75,7 +75,7 @@ def pexpireat(ctx: Context, key: bytes, milliseconds: bytes, *words: bytes) -> R
 @command("PERSIST", "key", group="generic", since="2.2.0", flags="WRITE FAST", keys="RW UPDATE")
 def persist(ctx: Context, key: bytes) -> Reply:
     """Takes a key's expiry away."""
-    entry = ctx.db.target(key)
+    entry = ctx.db.lookup_for_write(key)
     if entry is None or not entry.expire_ms:
         return 0
     ctx.db.set_expire(key, 0)
@@ -158,7 +158,7 @@ def _expire(
 ) -> int:
     conditions = _conditions(words)
     at_ms = expiry_of_key(ctx, time, name, unit_ms=unit_ms, relative=relative)
-    entry = ctx.db.target(key)
+    entry = ctx.db.lookup_for_write(key)
     if entry is None or not _holds(conditions, entry.expire_ms, at_ms):
         return 0
     if is_over(ctx, at_ms):

@@ -7,8 +7,8 @@ from starling.cluster.server.context import Context
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import NO_SUCH_KEY, NOT_AN_INTEGER, SYNTAX, CommandError
 from starling.cluster.store.keyspace import Keyspace, Value, type_name
-from starling.cluster.store.table import Entry
-from starling.cluster.store.values.string import Unshared, string_encoding
+from starling.cluster.store.table import KeyEntry
+from starling.cluster.store.values.string import UnsharedInteger, string_encoding
 from starling.protocol.resp.types import OK, Reply, Status
 
 SAME_OBJECT = "ERR source and destination objects are the same"
@@ -18,12 +18,12 @@ INDEX_OUT_OF_RANGE = "ERR value is out of range, value must between -2147483648 
 EACH_SHARD = ("request_policy:multi_shard", "response_policy:agg_sum")
 
 
-def look(ctx: Context, key: bytes, *, notifies: bool = True) -> Entry | None:
+def look(ctx: Context, key: bytes, *, notifies: bool = True) -> KeyEntry | None:
     """The live entry, for a command that asks about the key and so does not count as a use of it. With
     `notifies` its absence is a keyspace event."""
     entry = ctx.db.peek(key)
     if entry is None and notifies:
-        ctx.db.missed(key)
+        ctx.db.record_miss(key)
     elif entry is None:
         ctx.db.misses += 1
     else:
@@ -148,27 +148,27 @@ def rename(ctx: Context, key: bytes, new: bytes) -> Reply:
 def renamenx(ctx: Context, key: bytes, new: bytes) -> Reply:
     """Gives a key another name unless that is taken."""
     entry = _source(ctx, key)
-    if ctx.db.target(new) is not None:
+    if ctx.db.lookup_for_write(new) is not None:
         return 0
     _rename(ctx, key, entry, new)
     return 1
 
 
-def _source(ctx: Context, key: bytes) -> Entry:
-    entry = ctx.db.target(key)
+def _source(ctx: Context, key: bytes) -> KeyEntry:
+    entry = ctx.db.lookup_for_write(key)
     if entry is None:
         raise CommandError(NO_SUCH_KEY)
     return entry
 
 
-def _put_moved(target: Keyspace, key: bytes, entry: Entry) -> None:
+def _put_moved(target: Keyspace, key: bytes, entry: KeyEntry) -> None:
     """Gives a new key all that a deleted one had."""
     target.put(key, entry.value, entry.expire_ms)
     target.set_frequency(key, entry.frequency)
-    target.note_fields(key, entry.value, is_new=True)
+    target.track_field_expiry(key, entry.value, is_new=True)
 
 
-def _rename(ctx: Context, key: bytes, entry: Entry, new: bytes) -> None:
+def _rename(ctx: Context, key: bytes, entry: KeyEntry, new: bytes) -> None:
     ctx.db.delete(key)
     ctx.db.delete(new)
     _put_moved(ctx.db, new, entry)
@@ -191,12 +191,12 @@ def copy(ctx: Context, key: bytes, new: bytes, *words: bytes) -> Reply:
     if target is ctx.db and key == new:
         raise CommandError(SAME_OBJECT)
     entry = ctx.db.entry(key)
-    if entry is None or (not replace and target.target(new) is not None):
+    if entry is None or (not replace and target.lookup_for_write(new) is not None):
         return 0
     twin = _twin(entry.value)
     target.delete(new)
     target.put(new, twin, entry.expire_ms)
-    target.note_fields(new, twin, is_new=True)
+    target.track_field_expiry(new, twin, is_new=True)
     ctx.changed(new, b"copy_to", database=target)
     return 1
 
@@ -223,7 +223,7 @@ def _twin(value: Value) -> Value:
     """A copy that no later change to either can reach."""
     if not isinstance(value, bytes):
         return value.copy()
-    return Unshared(value) if string_encoding(value) == "int" else value
+    return UnsharedInteger(value) if string_encoding(value) == "int" else value
 
 
 @command(
@@ -236,8 +236,8 @@ def move(ctx: Context, key: bytes, index: bytes) -> Reply:
     target = database(ctx, database_index(index))
     if target is ctx.db:
         raise CommandError(SAME_OBJECT)
-    entry = ctx.db.target(key)
-    if entry is None or target.target(key) is not None:
+    entry = ctx.db.lookup_for_write(key)
+    if entry is None or target.lookup_for_write(key) is not None:
         return 0
     ctx.db.delete(key)
     _put_moved(target, key, entry)

@@ -60,7 +60,7 @@ def dump_(ctx: Context, key: bytes) -> Reply:
 def restore_(ctx: Context, key: bytes, ttl_text: bytes, payload: bytes, *words: bytes) -> Reply:
     """Makes a key of a value that DUMP has given."""
     options = _options(words) if words else _PLAIN
-    if not options.replace and ctx.db.target(key) is not None:
+    if not options.replace and ctx.db.lookup_for_write(key) is not None:
         raise CommandError("BUSYKEY Target key name already exists.")
     ttl_ms = integer(ttl_text)
     if ttl_ms < 0:
@@ -74,7 +74,7 @@ def restore_(ctx: Context, key: bytes, ttl_text: bytes, payload: bytes, *words: 
         return OK
     ctx.db.discard(key)
     ctx.db.put(key, value, expire_ms)
-    ctx.db.note_fields(key, value, is_new=True)
+    ctx.db.track_field_expiry(key, value, is_new=True)
     if words:
         _set_use(ctx, key, options)
     ctx.changed(key, b"restore")

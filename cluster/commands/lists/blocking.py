@@ -106,6 +106,6 @@ def _move(
         ctx.propagate_instead([instead])
         return element
 
-    if ctx.db.typed_target(source, List) is not None:
+    if ctx.db.typed_for_write(source, List) is not None:
         return attempt(source)
     return wait_for(ctx, (source,), attempt, kind=List, deadline_ms=deadline_ms, in_exec=None)

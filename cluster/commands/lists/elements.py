@@ -77,7 +77,7 @@ def _pop(ctx: Context, key: bytes, count: tuple[bytes, ...], left: bool) -> Repl
     if len(count) > 1:
         raise wrong_arity("lpop" if left else "rpop")
     wanted = positive(count[0]) if count else 1
-    value = ctx.db.typed_target(key, List)
+    value = ctx.db.typed_for_write(key, List)
     if value is None:
         return NULL_ARRAY if count else None
     if count:
@@ -118,7 +118,7 @@ def lindex(ctx: Context, key: bytes, index: bytes) -> Reply:
          keys="RW UPDATE", complexity="O(N) for N elements between the index and the nearer end")  # fmt: skip
 def lset(ctx: Context, key: bytes, index: bytes, element: bytes) -> Reply:
     """Replaces the element at an index."""
-    value = ctx.db.typed_target(key, List)
+    value = ctx.db.typed_for_write(key, List)
     if value is None:
         raise CommandError(NO_SUCH_KEY)
     place = integer(index)
@@ -154,7 +154,7 @@ def bounds(first: int, last: int, size: int) -> tuple[int, int]:
 def ltrim(ctx: Context, key: bytes, start: bytes, stop: bytes) -> Reply:
     """Removes all elements of a list but those between two indexes."""
     first, last = integer(start), integer(stop)
-    value = ctx.db.typed_target(key, List)
+    value = ctx.db.typed_for_write(key, List)
     if value is not None:
         size = len(value)
         value.keep(*bounds(first, last, size))
@@ -167,7 +167,7 @@ def ltrim(ctx: Context, key: bytes, start: bytes, stop: bytes) -> Reply:
 def lrem(ctx: Context, key: bytes, count: bytes, element: bytes) -> Reply:
     """Removes elements equal to one: the first ones, the last ones when negative, or all when 0."""
     wanted = integer(count)
-    value = ctx.db.typed_target(key, List)
+    value = ctx.db.typed_for_write(key, List)
     if value is None:
         return 0
     gone = value.remove(element, wanted)
@@ -184,7 +184,7 @@ def linsert(ctx: Context, key: bytes, where: bytes, pivot: bytes, element: bytes
     side = where.lower()
     if side not in (b"before", b"after"):
         raise CommandError(SYNTAX)
-    value = ctx.db.typed_target(key, List)
+    value = ctx.db.typed_for_write(key, List)
     if value is None:
         return 0
     if not value.insert(pivot, element, before=side == b"before"):

@@ -39,10 +39,10 @@ def rpoplpush(ctx: Context, source: bytes, destination: bytes) -> Reply:
 
 def move(ctx: Context, source: bytes, destination: bytes, *, from_left: bool, to_left: bool) -> Reply:
     """Moves an element, if the source has any, and returns it. Raises CommandError before anything moves."""
-    giver = ctx.db.typed_target(source, List)
+    giver = ctx.db.typed_for_write(source, List)
     if giver is None:
         return None
-    taker = ctx.db.typed_target(destination, List)
+    taker = ctx.db.typed_for_write(destination, List)
     element = giver.pop(from_left)
     if taker is None:
         taker = ctx.db.typed_or_new(destination, List)
@@ -59,7 +59,7 @@ def lmpop(ctx: Context, numkeys: bytes, *words: bytes) -> Reply:
     """Pops elements from the first of several lists that is not empty."""
     keys, left, count = first_of_several(numkeys, words, (b"left", b"right"))
     for key in keys:
-        value = ctx.db.typed_target(key, List)
+        value = ctx.db.typed_for_write(key, List)
         if value is not None:
             found = pop_elements(ctx, key, value, count, left=left)
             ctx.propagate_instead([[b"LPOP" if left else b"RPOP", key, b"%d" % len(found)]])

@@ -83,10 +83,10 @@ def _read(source: bytes, destination: bytes, sides: Sequence[bytes], words: Sequ
 def _attempt(ctx: Context, move: _Move) -> Reply:
     """What has been moved, in the order in which it lies now; LATER when there is not enough. Raises
     CommandError before anything moves."""
-    giver = ctx.db.typed_target(move.source, List)
+    giver = ctx.db.typed_for_write(move.source, List)
     if giver is None or (move.whole and len(giver) < move.count):
         return LATER
-    taker = ctx.db.typed_target(move.destination, List)
+    taker = ctx.db.typed_for_write(move.destination, List)
     taken = [giver.pop(move.from_left) for _ in range(min(move.count, len(giver)))]
     turns = move.to_left if move.one_by_one else not move.from_left
     moved = taken[::-1] if turns else taken

@@ -10,7 +10,7 @@ from starling.cluster.commands.cluster.members import core_of
 from starling.cluster.commands.helptext import wrong_subcommand
 from starling.cluster.server.context import Context
 from starling.cluster.spec.errors import CommandError
-from starling.protocol.resp.pieces import encode_command
+from starling.protocol.resp.primitives import encode_command
 from starling.protocol.resp.types import OK, Reply
 
 _ABORTED, _SEGFAULT = -6, -11

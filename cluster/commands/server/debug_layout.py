@@ -11,7 +11,7 @@ from starling.cluster.commands.helptext import wrong_subcommand
 from starling.cluster.commands.keys.objects import encoding
 from starling.cluster.server.context import Context
 from starling.cluster.spec.errors import NO_SUCH_KEY, CommandError
-from starling.cluster.store.table import Entry, Slot
+from starling.cluster.store.table import KeyEntry, Slot
 from starling.protocol.glob import matcher
 from starling.protocol.rdb.encode import quicklist_nodes
 from starling.protocol.rdb.records import ListRecord
@@ -21,7 +21,7 @@ _TRIES = 1000
 _BUCKET_BYTES_MIN, _BUCKETS = 1 << 15, 19
 
 
-def _entry(ctx: Context, key: bytes) -> Entry:
+def _entry(ctx: Context, key: bytes) -> KeyEntry:
     entry = ctx.db.stored(key)
     if entry is None:
         raise CommandError(NO_SUCH_KEY)

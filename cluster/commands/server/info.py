@@ -207,7 +207,7 @@ def _stats(ctx: Context) -> Fields:
         "latest_fork_usec": usage.last_fork_us,
         "total_forks": usage.forks,
         "migrate_cached_sockets": 0,
-        "slave_expires_tracked_keys": sum(len(each.expiry.own or ()) for each in server.databases),
+        "slave_expires_tracked_keys": sum(len(each.expiry.local or ()) for each in server.databases),
         **dict.fromkeys(_DEFRAG, 0),
         "tracking_total_keys": server.tracking.key_count,
         "tracking_total_items": server.tracking.item_count,

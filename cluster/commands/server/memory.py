@@ -12,7 +12,7 @@ from starling.cluster.server.context import Context
 from starling.cluster.server.overhead import overhead
 from starling.cluster.spec.command import command, container
 from starling.cluster.spec.errors import SYNTAX, CommandError
-from starling.cluster.store.footprint import PLACE_BYTES, footprint
+from starling.cluster.store.footprint import TABLE_SHARE_BYTES, footprint
 from starling.protocol.resp.types import OK, Reply, Verbatim
 
 SAMPLES_DEFAULT = 5
@@ -64,8 +64,8 @@ def memory_stats(ctx: Context) -> Reply:
     beside = overhead(server)
     tables: dict[bytes, Reply] = {
         b"db.%d" % database.index: {
-            b"overhead.hashtable.main": len(database) * PLACE_BYTES,
-            b"overhead.hashtable.expires": len(database.expiry) * PLACE_BYTES,
+            b"overhead.hashtable.main": len(database) * TABLE_SHARE_BYTES,
+            b"overhead.hashtable.expires": len(database.expiry) * TABLE_SHARE_BYTES,
             b"overhead.hashtable.slot-to-keys": 0,
         }
         for database in server.databases

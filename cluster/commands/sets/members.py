@@ -42,7 +42,7 @@ def _add(ctx: Context, key: bytes, members: tuple[bytes, ...]) -> int:
          history=(("2.4.0", "Takes more than one member."),))  # fmt: skip
 def srem(ctx: Context, key: bytes, *members: bytes) -> Reply:
     """Removes members of a set, and the set with its last one."""
-    value = ctx.db.typed_target(key, Set)
+    value = ctx.db.typed_for_write(key, Set)
     if value is None:
         return 0
     count = sum(map(value.remove, members))
@@ -87,10 +87,10 @@ def smove(ctx: Context, source: bytes, destination: bytes, member: bytes) -> Rep
     """Moves a member from one set to another; whether it was there."""
     for key in (source, destination):
         ctx.db.peek(key)  # as in Redis, what is over goes before anything else is found out
-    giver = ctx.db.typed_target(source, Set)
+    giver = ctx.db.typed_for_write(source, Set)
     if giver is None:
         return 0
-    taker = ctx.db.typed_target(destination, Set)
+    taker = ctx.db.typed_for_write(destination, Set)
     if source == destination:
         return int(member in giver)
     if not giver.remove(member):
@@ -114,10 +114,10 @@ def spop(ctx: Context, key: bytes, *options: bytes) -> Reply:
 
 
 def _pop(ctx: Context, key: bytes) -> Reply:
-    value = ctx.db.typed_target(key, Set)
+    value = ctx.db.typed_for_write(key, Set)
     if value is None:
         return None
-    member = value.take_one(ctx.server.random)
+    member = value.pop_random(ctx.server.random)
     # Which one is for this node to say: a replica is told its name.
     ctx.rewritten = [[b"SREM", key, member] if len(value) else [b"DEL", key]]
     removed(ctx, key, b"spop", 1, value)
@@ -125,7 +125,7 @@ def _pop(ctx: Context, key: bytes) -> Reply:
 
 
 def _pop_several(ctx: Context, key: bytes, count: int) -> Reply:
-    value = ctx.db.typed_target(key, Set)
+    value = ctx.db.typed_for_write(key, Set)
     if value is None:
         return SetReply()
     found = value.draw(ctx.server.random, count)

@@ -52,7 +52,7 @@ def _add(ctx: Context, key: bytes, flags: frozenset[bytes], words: tuple[bytes, 
         _check_flags(flags, len(words))
     scores = [double(text) for text in words[::2]]
     increments = b"incr" in flags
-    found = ctx.db.typed_target(key, SortedSet)
+    found = ctx.db.typed_for_write(key, SortedSet)
     if found is None and b"xx" in flags:
         return None if increments else 0
     value = SortedSet() if found is None else found
@@ -104,7 +104,7 @@ def _new_score(flags: frozenset[bytes], old: float | None, score: float) -> floa
          history=(("2.4.0", "Takes more than one member."),))  # fmt: skip
 def zrem(ctx: Context, key: bytes, *members: bytes) -> Reply:
     """Removes members of a sorted set, and the sorted set with its last one."""
-    value = ctx.db.typed_target(key, SortedSet)
+    value = ctx.db.typed_for_write(key, SortedSet)
     if value is None:
         return 0
     count = sum(map(value.remove, members))

@@ -34,7 +34,7 @@ def _pop(ctx: Context, key: bytes, options: tuple[bytes, ...], *, lowest: bool) 
     if len(options) > 1:
         raise CommandError(SYNTAX)
     count = positive(options[0]) if options else 1
-    value = ctx.db.typed_target(key, SortedSet)
+    value = ctx.db.typed_for_write(key, SortedSet)
     if value is None:
         return []
     found = pop_members(ctx, key, value, count, lowest=lowest)
@@ -62,7 +62,7 @@ def zmpop(ctx: Context, numkeys: bytes, *words: bytes) -> Reply:
     """Pops members from the first of several sorted sets that is not empty."""
     keys, lowest, count = first_of_several(numkeys, words, (b"min", b"max"))
     for key in keys:
-        value = ctx.db.typed_target(key, SortedSet)
+        value = ctx.db.typed_for_write(key, SortedSet)
         if value is not None:
             found = pop_members(ctx, key, value, count, lowest=lowest)
             ctx.propagate_instead([[b"ZPOPMIN" if lowest else b"ZPOPMAX", key, b"%d" % len(found)]])

@@ -226,7 +226,7 @@ def zremrangebylex(ctx: Context, key: bytes, low: bytes, high: bytes) -> Reply:
 
 
 def _remove(ctx: Context, key: bytes, within: _Range, event: bytes) -> int:
-    value = ctx.db.typed_target(key, SortedSet)
+    value = ctx.db.typed_for_write(key, SortedSet)
     if value is None:
         return 0
     gone = value.remove_ranks(*_find(value, within))

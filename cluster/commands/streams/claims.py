@@ -22,7 +22,7 @@ from starling.cluster.session.session import Kind
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import SYNTAX, WRONG_TYPE, CommandError, c_string
 from starling.cluster.store.values.stream import Items, Stream
-from starling.cluster.store.values.stream_groups import Consumer, Pending
+from starling.cluster.store.values.stream_groups import Consumer, PendingEntry
 from starling.cluster.store.values.string import INT64_MAX
 from starling.protocol.resp.types import NULL_ARRAY, Reply
 from starling.protocol.stream_id import format_id
@@ -61,7 +61,7 @@ def _summary(named: Named) -> Reply:
         for consumer in named.group.sorted_consumers()
         if len(consumer.pending)
     ]
-    low, high = pending.ends()
+    low, high = pending.id_bounds()
     return [len(pending), format_id(low), format_id(high), consumers]
 
 
@@ -97,13 +97,13 @@ def _pending(ctx: Context, named: Named, query: _Query) -> Reply:
         if len(found) >= query.count:
             break
         if not _is_fresh(ctx, pending, query.idle_ms):
-            is_owned = pending.consumer is not named.group.nobody
+            is_owned = pending.consumer is not named.group.unowned
             idle_ms = max(0, ctx.now_ms - pending.delivered_ms) if is_owned else _RELEASED_IDLE_MS
             found.append([format_id(id_), pending.consumer.name, idle_ms, pending.deliveries])
     return found
 
 
-def _is_fresh(ctx: Context, pending: Pending, idle_ms: int) -> bool:
+def _is_fresh(ctx: Context, pending: PendingEntry, idle_ms: int) -> bool:
     """Whether an entry has not been idle for so long; with 0 none is, wherever the clock has gone."""
     return idle_ms != 0 and ctx.now_ms - pending.delivered_ms < idle_ms
 
@@ -155,7 +155,7 @@ def _shown(id_: int, items: Items, *, just_id: bool) -> Reply:
 def _owner(ctx: Context, named: Named, name: bytes, delivered_ms: int) -> Consumer:
     """The consumer that claims something, made where it is not there; it has been seen now."""
     if not name and not delivered_ms and ctx.session.kind is Kind.PRIMARY:
-        return named.group.nobody  # XNACK is propagated so
+        return named.group.unowned  # XNACK is propagated so
     found = named.group.consumers.get(name)
     if found is None:
         return add_consumer(ctx, named.key, named.group, name)

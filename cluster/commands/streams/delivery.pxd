@@ -4,7 +4,7 @@ from starling.cluster.commands.streams.arguments cimport Named
 from starling.cluster.commands.streams.groups cimport claim_command
 from starling.cluster.commands.streams.read_requests cimport ReadRequest, Room
 from starling.cluster.server.context cimport Context
-from starling.cluster.store.values.stream_groups cimport Consumer, Group, Pending
+from starling.cluster.store.values.stream_groups cimport Consumer, Group, PendingEntry
 from starling.protocol.stream_id cimport format_id
 
 
@@ -17,7 +17,7 @@ cdef class Delivery:
     cdef list _propagated
 
     cpdef list new(self, Named named)
-    @cython.locals(group=Group, pending=Pending, text=bytes, shown=list)
+    @cython.locals(group=Group, pending=PendingEntry, text=bytes, shown=list)
     cdef list _deliver(self, Named named, Consumer consumer, object id_, tuple items)
     @cython.locals(found=Consumer)
     cdef Consumer _consumer(self, Named named)

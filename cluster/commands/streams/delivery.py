@@ -13,11 +13,11 @@ from starling.cluster.commands.streams.groups import add_consumer, claim_command
 from starling.cluster.commands.streams.read_requests import ReadRequest, Room
 from starling.cluster.server.context import Context
 from starling.cluster.store.values.stream import Items
-from starling.cluster.store.values.stream_groups import Consumer, Pending
+from starling.cluster.store.values.stream_groups import Consumer, PendingEntry
 from starling.protocol.resp.types import NULL_ARRAY, Reply
 from starling.protocol.stream_id import ID_MAX, format_id
 
-_Left = tuple[int, Pending, Items]
+_Left = tuple[int, PendingEntry, Items]
 """An entry that is pending for some consumer: its id, and its fields and values."""
 
 

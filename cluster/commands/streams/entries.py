@@ -48,7 +48,7 @@ def _add(ctx: Context, key: bytes, words: tuple[bytes, ...]) -> Reply:
         raise wrong_arity("xadd")
     if options.id_ == 0 and options.has_seq:
         raise CommandError("ERR The ID specified in XADD must be greater than 0-0")
-    found = ctx.db.typed_target(key, Stream)
+    found = ctx.db.typed_for_write(key, Stream)
     if found is None and not options.makes_stream:
         return None
     stream = Stream() if found is None else found
@@ -115,7 +115,7 @@ def xtrim(ctx: Context, key: bytes, *_words: bytes) -> Reply:
 
 def _trim(ctx: Context, key: bytes) -> int:
     options = parse_options(ctx, False)
-    stream = ctx.db.typed_target(key, Stream)
+    stream = ctx.db.typed_for_write(key, Stream)
     trim = options.trim
     if stream is None or trim is None:
         return 0
@@ -130,7 +130,7 @@ def _trim(ctx: Context, key: bytes) -> int:
          complexity="O(log N) for each entry removed")  # fmt: skip
 def xdel(ctx: Context, key: bytes, *ids: bytes) -> Reply:
     """Removes entries of a stream by their ids; the reply is how many were there."""
-    stream = ctx.db.typed_target(key, Stream)
+    stream = ctx.db.typed_for_write(key, Stream)
     if stream is None:
         return 0
     deleted = stream.delete([stream_id(text) for text in ids])
@@ -172,7 +172,7 @@ def _range(
         return []
     if count == 0:
         return NULL_ARRAY
-    return stream.shown(*interval, -1 if count is None else count, reverse)
+    return stream.range_reply(*interval, -1 if count is None else count, reverse)
 
 
 @command("XSETID", "key last-id entries_added=[ENTRIESADDED entries_added:integer]"
@@ -183,11 +183,11 @@ def xsetid(ctx: Context, key: bytes, top: bytes, *options: bytes) -> Reply:
     """Sets a stream's last id, as a replica is told to."""
     id_ = stream_id(top)
     entries_added, max_deleted_id = _setid_options(options, id_)
-    stream = ctx.db.typed_target(key, Stream)
+    stream = ctx.db.typed_for_write(key, Stream)
     if stream is None:
         raise CommandError(NO_SUCH_KEY)
     if len(stream):
-        if id_ < stream.last_living_id():
+        if id_ < stream.last_live_id():
             raise CommandError("ERR The ID specified in XSETID is smaller than the target stream top item")
         if entries_added is not None and entries_added < len(stream):
             raise CommandError(

@@ -20,7 +20,7 @@ from starling.cluster.spec.command import command, container
 from starling.cluster.spec.errors import CommandError, c_string
 from starling.cluster.store.values.integers import integer_text
 from starling.cluster.store.values.stream import Stream
-from starling.cluster.store.values.stream_groups import Consumer, Group, Pending
+from starling.cluster.store.values.stream_groups import Consumer, Group, PendingEntry
 from starling.protocol.resp.types import OK, Reply
 from starling.protocol.stream_id import format_id
 
@@ -42,7 +42,7 @@ container("XGROUP", "Makes and removes consumer groups", group="stream", since="
 def create(ctx: Context, key: bytes, name: bytes, last: bytes, *words: bytes) -> Reply:
     """Makes a consumer group, which is to read what comes behind an id."""
     makes_stream, entries_read = _options(ctx, words, takes_mkstream=True)
-    stream = ctx.db.typed_target(key, Stream)
+    stream = ctx.db.typed_for_write(key, Stream)
     if stream is None and not makes_stream:
         raise CommandError(_NO_STREAM)
     if len(words) > _CREATE_OPTIONS_MAX:
@@ -84,7 +84,7 @@ def destroy(ctx: Context, key: bytes, name: bytes) -> Reply:
     stream = _stream(ctx, key)
     if stream.groups.pop(name, None) is None:
         return 0
-    stream.news += 1
+    stream.wakeups += 1
     ctx.metadata_changed(key, b"xgroup-destroy")
     ctx.server.waiters.touch((ctx.db.index, key))
     return 1
@@ -140,7 +140,7 @@ def add_consumer(ctx: Context, key: bytes, group: Group, name: bytes) -> Consume
     return group.add_consumer(name, ctx.now_ms)
 
 
-def claim_command(named: Named, id_: bytes, pending: Pending) -> list[bytes]:
+def claim_command(named: Named, id_: bytes, pending: PendingEntry) -> list[bytes]:
     """What a replica is to be told of a pending entry: whose it is, since when, and how far the group is.
 
     JUSTID spares it looking the entry up; FORCE makes it pending whether or not it was.
@@ -177,7 +177,7 @@ def _options(ctx: Context, words: tuple[bytes, ...], *, takes_mkstream: bool) ->
 
 
 def _stream(ctx: Context, key: bytes) -> Stream:
-    stream = ctx.db.typed_target(key, Stream)
+    stream = ctx.db.typed_for_write(key, Stream)
     if stream is None:
         raise CommandError(_NO_STREAM)
     return stream

@@ -15,7 +15,7 @@ from starling.cluster.server.context import Context
 from starling.cluster.spec.command import command, container
 from starling.cluster.spec.errors import NO_SUCH_KEY, CommandError
 from starling.cluster.store.values.stream import Stream
-from starling.cluster.store.values.stream_groups import Consumer, Group, Pending
+from starling.cluster.store.values.stream_groups import Consumer, Group, PendingEntry
 from starling.cluster.store.values.stream_producers import Producers
 from starling.cluster.store.values.string import as_int64
 from starling.protocol.resp.types import Reply
@@ -127,8 +127,8 @@ def _brief(stream: Stream, now_ms: int) -> Reply:
     return {
         **_head(stream, now_ms),
         b"groups": len(stream.groups),
-        b"first-entry": _one(stream.shown(0, ID_MAX, 1)),
-        b"last-entry": _one(stream.shown(0, ID_MAX, 1, reverse=True)),
+        b"first-entry": _one(stream.range_reply(0, ID_MAX, 1)),
+        b"last-entry": _one(stream.range_reply(0, ID_MAX, 1, reverse=True)),
     }
 
 
@@ -140,13 +140,13 @@ def _full(stream: Stream, count: int, now_ms: int) -> Reply:
     """As XINFO STREAM FULL tells it, at most `count` (0: all) of each kind of entries."""
     return {
         **_head(stream, now_ms),
-        b"entries": stream.shown(0, ID_MAX, count or -1),
+        b"entries": stream.range_reply(0, ID_MAX, count or -1),
         b"groups": [_full_group(stream, name, group, count) for name, group in stream.sorted_groups()],
     }
 
 
 def _full_group(stream: Stream, name: bytes, group: Group, count: int) -> Reply:
-    released = len(group.nobody.pending)
+    released = len(group.unowned.pending)
     return {
         b"name": name,
         b"last-delivered-id": format_id(group.last_id),
@@ -174,7 +174,7 @@ def _full_consumer(consumer: Consumer, count: int) -> Reply:
     }
 
 
-def _first(items: Iterable[tuple[int, Pending]], count: int) -> Iterable[tuple[int, Pending]]:
+def _first(items: Iterable[tuple[int, PendingEntry]], count: int) -> Iterable[tuple[int, PendingEntry]]:
     return (item for at, item in zip(range(count), items, strict=False)) if count else items
 
 

@@ -89,7 +89,7 @@ def _settings_note(key: bytes, producers: Producers) -> list[bytes]:
          group="stream", since="8.6.0", flags="WRITE FAST", keys="RW UPDATE")  # fmt: skip
 def xcfgset(ctx: Context, key: bytes, *words: bytes) -> Reply:
     """Sets for how long, and how many, messages of each producer a stream remembers."""
-    stream = ctx.db.typed_target(key, Stream)
+    stream = ctx.db.typed_for_write(key, Stream)
     if stream is None:
         raise CommandError(NO_SUCH_KEY)
     producers = stream.producers or _producers(ctx)

@@ -61,7 +61,7 @@ def xread(ctx: Context, *words: bytes) -> Reply:
     for key, id_ in after:
         stream = ctx.db.typed(key, Stream)  # Redis looks twice as well, and each look is a hit or a miss
         first.setdefault(key, id_)
-        if stream is not None and stream.last_living_id() > id_ and not room.is_full():
+        if stream is not None and stream.last_live_id() > id_ and not room.is_full():
             found.append((key, _entries(room, key, stream, id_ + 1, request.count)))
     if found:
         return _reply(ctx, found)
@@ -71,7 +71,7 @@ def xread(ctx: Context, *words: bytes) -> Reply:
     count = request.count or _WAITED_COUNT
 
     def attempt(key: bytes) -> Reply:
-        stream = ctx.db.typed_target(key, Stream)
+        stream = ctx.db.typed_for_write(key, Stream)
         if stream is None or not news.has_come(key, stream) or stream.last_id <= first[key]:
             return LATER
         room = Room(request, ctx.session.protocol)
@@ -91,7 +91,7 @@ def _after(text: bytes, stream: Stream | None) -> int:
 def _entries(room: Room, key: bytes, stream: Stream, low: int, count: int) -> list[Reply]:
     """The entries from an id on that there is room for, at most `count` (0: all)."""
     if not room.is_limited:
-        return stream.shown(low, ID_MAX, count or -1)
+        return stream.range_reply(low, ID_MAX, count or -1)
     found = stream.range(low, ID_MAX, count or -1)
     return room.fill(key, ([format_id(id_), [*items]] for id_, items in found))
 
@@ -107,12 +107,12 @@ class _News:
         for key in keys:
             entry = ctx.db.peek(key)
             stream = entry.value if entry is not None and isinstance(entry.value, Stream) else None
-            self._seen[key] = (stream, 0 if stream is None else stream.news)
+            self._seen[key] = (stream, 0 if stream is None else stream.wakeups)
 
     def has_come(self, key: bytes, stream: Stream) -> bool:
         before, count = self._seen[key]
-        self._seen[key] = (stream, stream.news)
-        return stream is not before or stream.news != count
+        self._seen[key] = (stream, stream.wakeups)
+        return stream is not before or stream.wakeups != count
 
 
 @command("XREADGROUP", f"group_consumer=GROUP{{group consumer}} [COUNT count:integer] {_LIMITS}"
@@ -138,7 +138,7 @@ def _read_group(ctx: Context, words: tuple[bytes, ...]) -> Reply:
             continue
         if id_ != _NEW:
             found.append((each.key, delivery.history(each, id_ + 1)))
-        elif each.stream.last_living_id() > each.group.last_id or delivery.can_claim(each):
+        elif each.stream.last_live_id() > each.group.last_id or delivery.can_claim(each):
             found.append((each.key, delivery.new(each)))
     if found:
         delivery.propagate()
@@ -171,7 +171,7 @@ def _group_attempt(ctx: Context, request: ReadRequest) -> Callable[[bytes], Repl
     news = _News(ctx, request.keys)
 
     def attempt(key: bytes) -> Reply:
-        entry = ctx.db.target(key)
+        entry = ctx.db.lookup_for_write(key)
         if entry is None or not isinstance(entry.value, Stream):
             raise CommandError(_KEY_GONE)
         stream = entry.value

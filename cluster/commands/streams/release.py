@@ -39,9 +39,9 @@ def xnack(ctx: Context, key: bytes, name: bytes, mode: bytes, *words: bytes) -> 
         if pending is None:
             if not release.force or not is_there:
                 continue
-            pending = group.deliver(id_, group.nobody, 0)
+            pending = group.deliver(id_, group.unowned, 0)
             pending.deliveries = 0
-        group.assign(id_, pending, group.nobody, 0)
+        group.assign(id_, pending, group.unowned, 0)
         pending.deliveries = release.deliveries(pending.deliveries)
         propagated.append(claim_command(named, text, pending))
         if not is_there:

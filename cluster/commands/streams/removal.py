@@ -72,7 +72,7 @@ def remove(
          keys="RW DELETE", complexity="O(log N) for each id")  # fmt: skip
 def xdelex(ctx: Context, key: bytes, *words: bytes) -> Reply:
     """Removes entries of a stream, with regard to groups that have them pending."""
-    stream = ctx.db.typed_target(key, Stream)
+    stream = ctx.db.typed_for_write(key, Stream)
     how, texts = _removal(words)
     if stream is None:
         return [_MISSING] * len(texts)
@@ -85,7 +85,7 @@ def xdelex(ctx: Context, key: bytes, *words: bytes) -> Reply:
          keys="RW UPDATE DELETE", complexity="O(log N) for each id")  # fmt: skip
 def xackdel(ctx: Context, key: bytes, name: bytes, *words: bytes) -> Reply:
     """Says that entries have been dealt with, and removes them from the stream."""
-    stream = ctx.db.typed_target(key, Stream)
+    stream = ctx.db.typed_for_write(key, Stream)
     how, texts = _removal(words)
     group = None if stream is None else stream.groups.get(name)
     if stream is None or group is None:

@@ -106,7 +106,7 @@ def trim_stream(
     """Trims a stream: how many entries went, and what is to be propagated besides the request."""
     if how is None or how is References.KEPT:
         return stream.trim(trim), []
-    ids = stream.expendable(trim, acknowledged=how is References.HEEDED)
+    ids = stream.trimmable_ids(trim, acknowledged=how is References.HEEDED)
     return len(ids), remove(key, stream, ids, how)[1]
 
 

@@ -35,7 +35,7 @@ def writable(ctx: Context, key: bytes, last_bit: int) -> tuple[bytearray, bool]:
 
     Raises CommandError(WRONG_TYPE).
     """
-    entry = ctx.db.target(key)
+    entry = ctx.db.lookup_for_write(key)
     value = b"" if entry is None else entry.value
     if not isinstance(value, (bytes, bytearray)):
         raise CommandError(WRONG_TYPE)

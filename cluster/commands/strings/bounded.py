@@ -116,7 +116,7 @@ def increx(ctx: Context, key: bytes, *words: bytes) -> Reply:
         raise CommandError("ERR ENX flag requires an expiration")
     expire_ms = StringOptions(unit=unit, time=given.get(unit, b"")).expire_ms(ctx, "increx")
 
-    entry = ctx.db.target(key)
+    entry = ctx.db.lookup_for_write(key)
     old = numbers.read(digits(entry), "value")
     total = numbers.fit(old + step) or old + step
     new = min(max(total, low), high)

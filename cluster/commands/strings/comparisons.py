@@ -51,7 +51,7 @@ def delex(ctx: Context, key: bytes, *words: bytes) -> Reply:
     """Removes a key if its string value, or the digest of it, is the given one, or is not."""
     if len(words) not in (0, 2):
         raise wrong_arity("delex")
-    entry = ctx.db.target(key)
+    entry = ctx.db.lookup_for_write(key)
     if entry is None:
         return 0
     if words:
@@ -70,7 +70,7 @@ def delex(ctx: Context, key: bytes, *words: bytes) -> Reply:
          keys="RW ACCESS DELETE")  # fmt: skip
 def delifeq(ctx: Context, key: bytes, value: bytes) -> Reply:
     """Removes a key if it has the given string value: what the holder of a lock does."""
-    entry = ctx.db.target(key)
+    entry = ctx.db.lookup_for_write(key)
     if entry is None:
         return 0
     if not isinstance(entry.value, (bytes, bytearray)):

@@ -7,9 +7,9 @@ from starling.cluster.commands.long_doubles import add_long_doubles, format_long
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import WRONG_TYPE, CommandError
-from starling.cluster.store.table import Entry, put_in, value_in
+from starling.cluster.store.table import KeyEntry, put_in, value_in
 from starling.cluster.store.values.integers import integer_text
-from starling.cluster.store.values.string import INT64_MAX, INT64_MIN, Sum, is_integer
+from starling.cluster.store.values.string import INT64_MAX, INT64_MIN, FloatResult, is_integer
 from starling.protocol.resp.types import Reply
 
 FLAGS = "WRITE DENYOOM FAST"
@@ -46,7 +46,7 @@ def decrby(ctx: Context, key: bytes, decrement: bytes) -> Reply:
 @command("INCRBYFLOAT", "key increment:double", group="string", since="2.6.0", flags=FLAGS, keys=KEYS)
 def incrbyfloat(ctx: Context, key: bytes, increment: bytes) -> Reply:
     """Adds to a number that need not be whole; an absent key counts as 0."""
-    entry = ctx.db.target(key)
+    entry = ctx.db.lookup_for_write(key)
     old = long_double(digits(entry))
     total = add_long_doubles(old, long_double(increment))
     if total is None:
@@ -60,7 +60,7 @@ def incrbyfloat(ctx: Context, key: bytes, increment: bytes) -> Reply:
 
 
 def _add(ctx: Context, key: bytes, amount: int) -> int:
-    entry = ctx.db.target(key)
+    entry = ctx.db.lookup_for_write(key)
     total = integer(digits(entry)) + amount
     if not INT64_MIN <= total <= INT64_MAX:
         raise CommandError("ERR increment or decrement would overflow")
@@ -75,10 +75,10 @@ def _add(ctx: Context, key: bytes, amount: int) -> int:
 
 def kept_sum(text: bytes) -> bytes:
     """What a key holds of a sum of numbers that need not be whole."""
-    return Sum(text) if is_integer(text) else text
+    return FloatResult(text) if is_integer(text) else text
 
 
-def digits(entry: Entry | None) -> bytes:
+def digits(entry: KeyEntry | None) -> bytes:
     """The text of a number; an absent key's is 0. Raises CommandError for what is no string."""
     if entry is None:
         return b"0"

@@ -11,7 +11,7 @@ from random import Random
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import WRONG_TYPE, CommandError
-from starling.cluster.store.table import Entry
+from starling.cluster.store.table import KeyEntry
 from starling.cluster.store.values import hyperloglog
 from starling.cluster.store.values.hyperloglog import Sketch, is_sketch, is_sparse
 from starling.cluster.store.values.sparse_registers import REGISTERS, CorruptSketch, EditableSketch
@@ -31,7 +31,7 @@ def _checked(value: object) -> Sketch:
     return value
 
 
-def _writable(entry: Entry) -> EditableSketch:
+def _writable(entry: KeyEntry) -> EditableSketch:
     """The entry's sketch in a form that can be changed, which it keeps. Raises CommandError."""
     value = _checked(entry.value)
     if not isinstance(value, EditableSketch):
@@ -41,7 +41,7 @@ def _writable(entry: Entry) -> EditableSketch:
 
 def _made_or_writable(ctx: Context, key: bytes) -> tuple[EditableSketch, bool]:
     """The key's sketch, and whether it is a new one. Raises CommandError."""
-    entry = ctx.db.target(key)
+    entry = ctx.db.lookup_for_write(key)
     if entry is not None:
         return _writable(entry), False
     sketch = hyperloglog.new_sketch()
@@ -133,7 +133,7 @@ def _signed(count: int) -> int:
          keys="RW ACCESS", complexity="O(N) for N registers", doc_flags=("syscmd",))  # fmt: skip
 def pfdebug(ctx: Context, name: bytes, key: bytes) -> Reply:
     """Shows how a HyperLogLog is kept, for tests."""
-    entry = ctx.db.target(key)
+    entry = ctx.db.lookup_for_write(key)
     if entry is None:
         raise CommandError("ERR The specified key does not exist")
     sketch = _writable(entry)

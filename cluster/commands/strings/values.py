@@ -16,7 +16,7 @@ from starling.cluster.commands.strings.comparisons import compare
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import SYNTAX, WRONG_TYPE, CommandError
-from starling.cluster.store.table import Entry
+from starling.cluster.store.table import KeyEntry
 from starling.protocol.resp.types import OK, Reply
 
 TOO_LONG = "ERR string exceeds maximum allowed size (proto-max-bulk-len)"
@@ -131,7 +131,7 @@ def set_(ctx: Context, key: bytes, value: bytes, *words: bytes) -> Reply:
     old = get(ctx, key) if options.get else None
     entry = ctx.db.peek(key)
     if not _may_set(options, entry):
-        ctx.db.target(key)  # it counts as used all the same
+        ctx.db.lookup_for_write(key)  # it counts as used all the same
         return old
     _store(ctx, key, value, entry.expire_ms if entry and options.keep else expire_ms)
     if expire_ms:
@@ -146,7 +146,7 @@ def set_(ctx: Context, key: bytes, value: bytes, *words: bytes) -> Reply:
     return old if options.get else OK
 
 
-def _may_set(options: StringOptions, entry: Entry | None) -> bool:
+def _may_set(options: StringOptions, entry: KeyEntry | None) -> bool:
     """Raises CommandError where a value is to be compared that is no string."""
     if options.condition in COMPARISONS:
         if entry is None:
@@ -158,7 +158,7 @@ def _may_set(options: StringOptions, entry: Entry | None) -> bool:
 @command("SETNX", "key value", group="string", since="1.0.0", flags="WRITE DENYOOM FAST", keys="OW INSERT")
 def setnx(ctx: Context, key: bytes, value: bytes) -> Reply:
     """Sets the string value of a key unless the key exists."""
-    if ctx.db.target(key) is not None:
+    if ctx.db.lookup_for_write(key) is not None:
         return 0
     _store(ctx, key, value)
     return 1
@@ -283,7 +283,7 @@ def msetnx(ctx: Context, *pairs: bytes) -> Reply:
     """Sets the string values of several keys unless any of the keys exists."""
     if len(pairs) % 2:
         raise CommandError("ERR wrong number of arguments for 'msetnx' command")
-    if any(ctx.db.target(key) is not None for key in pairs[::2]):
+    if any(ctx.db.lookup_for_write(key) is not None for key in pairs[::2]):
         return 0
     _store_all(ctx, pairs)
     return 1
@@ -311,11 +311,11 @@ def msetex(ctx: Context, numkeys: bytes, *words: bytes) -> Reply:
         raise CommandError(SYNTAX)
     expire_ms = options.expire_ms(ctx, "msetex")
     keys = words[:size:2]
-    if not all(_may_set(options, ctx.db.target(key)) for key in keys):
+    if not all(_may_set(options, ctx.db.lookup_for_write(key)) for key in keys):
         return 0
     instead = []
     for key, value in zip(keys, words[1:size:2], strict=True):
-        entry = ctx.db.target(key) if options.keep else None
+        entry = ctx.db.lookup_for_write(key) if options.keep else None
         at_ms = entry.expire_ms if entry else expire_ms
         _store(ctx, key, value, at_ms)
         if expire_ms:
@@ -338,7 +338,7 @@ def msetex(ctx: Context, numkeys: bytes, *words: bytes) -> Reply:
 )
 def append(ctx: Context, key: bytes, value: bytes) -> Reply:
     """Adds to the end of a string value, which an absent key begins."""
-    entry = ctx.db.target(key)
+    entry = ctx.db.lookup_for_write(key)
     if entry is None:
         ctx.db.put(key, value)
         size = len(value)
@@ -365,7 +365,7 @@ def setrange(ctx: Context, key: bytes, offset_text: bytes, value: bytes) -> Repl
     offset = integer(offset_text)
     if offset < 0:
         raise CommandError("ERR offset is out of range")
-    entry = ctx.db.target(key)
+    entry = ctx.db.lookup_for_write(key)
     old = _string(entry) if entry else b""
     if not value:
         return len(old)
@@ -402,13 +402,13 @@ def _text(value: object) -> bytes:
     raise CommandError(WRONG_TYPE)
 
 
-def _string(entry: Entry) -> bytes | bytearray:
+def _string(entry: KeyEntry) -> bytes | bytearray:
     if isinstance(entry.value, (bytes, bytearray)):
         return entry.value
     raise CommandError(WRONG_TYPE)
 
 
-def _buffer(entry: Entry) -> bytearray:
+def _buffer(entry: KeyEntry) -> bytearray:
     """The entry's string in a form that can grow, which it keeps."""
     value = _string(entry)
     if type(value) is not bytearray:
@@ -416,7 +416,7 @@ def _buffer(entry: Entry) -> bytearray:
     return value
 
 
-def _entry(ctx: Context, key: bytes) -> Entry:
+def _entry(ctx: Context, key: bytes) -> KeyEntry:
     """The entry of a key that is there, and has been counted as used."""
     entry = ctx.db.peek(key)
     assert entry is not None

@@ -239,7 +239,7 @@ class ClientConnection:
             return
         self._link = link
         self._clients.accepted += 1
-        self._clock.look()
+        self._clock.refresh()
         self.session = host.engine.open(
             shown_address(link.peer_address), shown_address(link.local_address), self.deliver, self._kill
         )
@@ -427,7 +427,7 @@ class ClientConnection:
         """Serves all whole requests that are here, and writes their replies at once."""
         if self._link is None or self._waiting:
             return
-        self.heard_ms = self._clock.look()
+        self.heard_ms = self._clock.refresh()
         began_ns = self._clock.stopwatch_ns()
         self._turn_ends_ns = began_ns + TURN_NS
         if not 0 < began_ns - self._clients.prepared_ns < PREPARED_NS:

@@ -18,7 +18,7 @@ from starling.cluster.node.persistence.loading import LoadError, Work
 from starling.cluster.node.world import World
 from starling.cluster.server.server import Server
 from starling.cluster.store import dump
-from starling.protocol.aof import AofReader, CorruptAof, Remark
+from starling.protocol.aof import Annotation, AofReader, CorruptAof
 from starling.protocol.aof_manifest import AofFile
 from starling.protocol.position import Position, parse_position
 from starling.protocol.rdb.records import CorruptFile
@@ -122,7 +122,7 @@ class AofLoader:
             while part:
                 loader.feed(part)
                 yield from self._steps(loader)
-                part = b"" if loader.is_over else next(parts, b"")
+                part = b"" if loader.is_done else next(parts, b"")
             loader.end()
             yield from self._steps(loader)
         except CorruptFile as error:
@@ -157,7 +157,7 @@ class AofLoader:
                 record = reader.next()
                 if record is None:
                     break
-                if isinstance(record, Remark):
+                if isinstance(record, Annotation):
                     if record.position and begun is None:
                         self._note_position(record.position)
                     continue

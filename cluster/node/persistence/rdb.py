@@ -105,7 +105,7 @@ class RdbPersistence:
             for part in self._world.files.read_parts(name, PART_BYTES):
                 loader.feed(part)
                 yield from self._steps(loader)
-                if loader.is_over:  # whatever may follow is no part of it
+                if loader.is_done:  # whatever may follow is no part of it
                     break
             loader.end()
             yield from self._steps(loader)
@@ -114,7 +114,7 @@ class RdbPersistence:
                 raise LoadError(f"{name}: {error.strerror}") from error
             return
         except (*RESOURCE_ERRORS, CorruptFile) as error:
-            self._server.leftovers.add_databases([each.take_out() for each in self._server.databases])
+            self._server.lazy_free.add_databases([each.detach_all() for each in self._server.databases])
             raise LoadError(f"{name}: {error_text(error)}") from error
         self.aux = loader.aux
         self._server.restore_slot_state(loader.aux)

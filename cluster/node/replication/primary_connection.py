@@ -124,7 +124,7 @@ class Following:
     def _take(self, data: bytes) -> None:
         if self._over or self._stopped:
             return
-        self._host.clock.look()
+        self._host.clock.refresh()
         if self._session is not None:
             self._session.last_interaction_ms = self._host.clock.now_ms
         self._machine.received(self._host.clock.now_ms, data)

@@ -15,8 +15,8 @@ from starling.cluster.session.session import Kind, Session
 from starling.cluster.spec.errors import NOT_AN_INTEGER
 from starling.cluster.store.values.integers import parse_integer
 from starling.protocol.position import parse_report
-from starling.protocol.psync import FIELD_ENDS, Continue
-from starling.protocol.resp.inline import split_words
+from starling.protocol.psync import FIELD_EXPIRY_CAPABILITY, Continue
+from starling.protocol.resp.inline import split_args
 from starling.protocol.resp.types import NO_REPLY, OK, ErrorReply, Reply
 
 KEEPALIVE_MS = 1000
@@ -230,7 +230,7 @@ class ReplicaLinks:
             outlet.connection.write(answer.line())
             self._flush_soon()
         else:
-            outlet.replica.parted_at = answer.parted_at
+            outlet.replica.diverged_at = answer.diverged_at
             outlet.moved_ms = self._host.world.unix_ms()
             if self._host.options.repl_diskless_sync and self._host.options.repl_diskless_sync_delay:
                 self._host.log("notice", "Delay next BGSAVE for diskless SYNC")
@@ -334,7 +334,7 @@ class ReplicaLinks:
         elif word == b"capa":
             replica.supports_eof |= value.lower() == b"eof"
             replica.supports_psync2 |= value.lower() == b"psync2"
-            replica.supports_field_expiry |= value.lower() == FIELD_ENDS
+            replica.supports_field_expiry |= value.lower() == FIELD_EXPIRY_CAPABILITY
         elif word == b"rdb-filter-only":
             return _note_parts(replica, value)
         else:
@@ -363,7 +363,7 @@ class ReplicaLinks:
 
 def _note_parts(replica: Replica, text: bytes) -> bytes:
     """Notes of which parts a replica wants a copy; why not, when there are no such parts."""
-    words = split_words(text)
+    words = split_args(text)
     if words is None:
         return b"Missing rdb-filter-only values"
     replica.rdb_parts = frozenset()

@@ -30,9 +30,9 @@ from starling.cluster.spec.options import Options
 from starling.cluster.store import dump
 from starling.cluster.store.clock import Clock
 from starling.cluster.store.keyspace import Keyspace
-from starling.cluster.store.leftovers import freed
+from starling.cluster.store.lazy_free import free_database
+from starling.protocol.rdb.footer import FooterCheck
 from starling.protocol.rdb.records import CorruptFile
-from starling.protocol.rdb.seal import Seal
 
 UNLOADED_BYTES_PAUSE = 1 << 20
 """So much may have arrived and not been loaded before the link waits."""
@@ -90,18 +90,18 @@ class FileCopy:
         # A file left by a failed attempt would be appended to, and its older snapshot would be loaded.
         host.world.files.remove(self._name)
         self._file: AppendFile | None = host.world.open_append(self._name)
-        self._seal = Seal(checksum=host.server.verifies_checksums)
+        self._seal = FooterCheck(checksum=host.server.verifies_checksums)
         self._is_abandoned = False
         self.is_loading = False
 
     def take(self, data: bytes) -> None:
         assert self._file is not None
         self._file.write(data)
-        self._seal.pass_by(data)
+        self._seal.feed(data)
 
     def end(self) -> None:
         assert self._file is not None
-        fault = self._seal.fault()
+        fault = self._seal.error()
         if fault:
             self._remove()
             self._done({}, fault)
@@ -113,7 +113,7 @@ class FileCopy:
         if self.is_loading:
             self._host.loading.stop()
             server = self._host.server
-            server.leftovers.add_databases([each.take_out() for each in server.databases])
+            server.lazy_free.add_databases([each.detach_all() for each in server.databases])
         self._remove()
 
     def _remove(self) -> None:
@@ -156,9 +156,9 @@ class FileCopy:
     def _work(self, old: Sequence[Keyspace]) -> Work:
         try:
             for each in old:
-                yield from freed(each)
+                yield from free_database(each)
         except GeneratorExit:  # it is abandoned, which is no reason to let go of the rest at once
-            self._host.server.leftovers.add_databases(old)
+            self._host.server.lazy_free.add_databases(old)
             raise
         yield from self._host.rdb.load(alive_at_ms=0)
 
@@ -208,12 +208,12 @@ class SocketCopy:
 
     def _let_go(self) -> None:
         """Of what has been loaded in vain: it may be gigabytes, and would stay until the next copy comes."""
-        self._host.server.leftovers.add_databases(self._fresh)
+        self._host.server.lazy_free.add_databases(self._fresh)
 
     def _work(self) -> Work:
         loader = self._loader
         try:
-            while not loader.is_over:
+            while not loader.is_done:
                 seen = self._taken_bytes, self._is_whole
                 for _ in slowed(loader, self._host.world, self._host.options):
                     self.loaded_bytes = loader.offset
@@ -248,7 +248,7 @@ class SocketCopy:
         for mine, fresh in zip(host.server.databases, self._fresh, strict=True):
             mine.swap(fresh)
         host.log("notice", "MASTER <-> REPLICA sync: Discarding old DB in background")
-        host.server.leftovers.add_databases(old)
+        host.server.lazy_free.add_databases(old)
         host.server.restore_libraries(self._loader.libraries)
         host.server.restore_slot_state(self._loader.aux)
         self._done(self._loader.aux, "")
@@ -260,11 +260,11 @@ def taken_out(host: CopyHost, fresh: Sequence[Keyspace] = ()) -> list[Keyspace]:
     server, old = host.server, []
     for database in server.databases:
         index = database.index
-        old.append(database.take_out())
+        old.append(database.detach_all())
         server.database_replaced(index, partial(_lives_in, fresh[index : index + 1]))
     server.tracking.flushed()
     return old
 
 
 def _lives_in(databases: Sequence[Keyspace], key: bytes) -> bool:
-    return any(database.lives(key) for database in databases)
+    return any(database.exists(key) for database in databases)

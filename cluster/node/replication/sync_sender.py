@@ -166,7 +166,7 @@ class FullCopies:
     def _able(self, waiting: list[Outlet]) -> list[Outlet]:
         """Those that can read what we have: a redis-server 7.0 ends itself over a hash whose fields have
         ends. The others are sent off, to ask again; who only keeps the file (redis-cli --rdb) may have it."""
-        if not any(each.has_field_ends() for each in self._host.server.databases):
+        if not any(each.has_expiring_fields() for each in self._host.server.databases):
             return waiting
         able = []
         for each in waiting:
@@ -191,7 +191,7 @@ class FullCopies:
             outlet.replica.next_offset = replication.offset + 1
             outlet.moved_ms = self._host.world.unix_ms()
             if not outlet.replica.old_protocol:
-                answer = FullResync(replication.id, replication.offset, outlet.replica.parted_at)
+                answer = FullResync(replication.id, replication.offset, outlet.replica.diverged_at)
                 outlet.connection.write(answer.line())
 
     def _failed(self, copy: FullCopy, failure: str) -> None:

@@ -33,7 +33,7 @@ from starling.cluster.spec.options import Options
 from starling.cluster.store import dump
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.keyslot import key_slot
-from starling.protocol.resp.pieces import encode_command
+from starling.protocol.resp.primitives import encode_command
 from starling.protocol.resp.types import OK, ErrorReply, Reply
 
 IDLE_MS_MAX = 10_000
@@ -315,7 +315,7 @@ class Transfer:
             # A manual failover has fixed the offset at which the replica takes over. It would miss our DEL.
             self._host.world.call_at(self._host.world.now_ms() + PAUSED_RETRY_MS, self._finish)
             return
-        server.clock.look()
+        server.clock.refresh()
         self._doubt_unclear()
         reply = self._delete_moved()
         server.in_transfer.difference_update(self._request.keys)

@@ -12,7 +12,7 @@ from starling.cluster.session.acl.rules import SYNTAX, RuleError, apply, selecto
 from starling.cluster.session.acl.selector import Denial, Selector, access_of
 from starling.cluster.spec.command import CommandSpec
 from starling.protocol.glob import Glob
-from starling.protocol.resp.inline import split_words
+from starling.protocol.resp.inline import split_args
 
 _HASH: Final = re.compile(rb"[0-9a-f]{64}\Z")
 _BAD_HASH: Final = (
@@ -105,7 +105,7 @@ class User:
 
     def _add_selector(self, text: bytes) -> None:
         made = Selector(all_channels=self._all_channels)
-        rules = split_words(text)
+        rules = split_args(text)
         if rules is None:
             raise RuleError(SYNTAX)
         for rule in rules:

@@ -18,44 +18,44 @@ SLACK = 16
 
 
 class ExpiringHash(Hash):
-    """`ends` (field to unix milliseconds) may be read by anyone and is changed only here.
+    """`expiries` (field to unix milliseconds) may be read by anyone and is changed only here.
 
     `noted_ms` belongs to the database's FieldExpiry: for when it has the hash in its notes, 0 for never.
     """
 
-    __slots__ = ("_heap", "ends", "noted_ms")
+    __slots__ = ("_heap", "expiries", "noted_ms")
 
     def __init__(self) -> None:
         super().__init__()
-        self.ends: dict[bytes, int] = {}
+        self.expiries: dict[bytes, int] = {}
         self.noted_ms = 0
         self._heap: list[tuple[int, bytes]] = []
 
     @classmethod
-    def of(cls, plain: Hash, ends: Mapping[bytes, int] | None = None) -> ExpiringHash:
+    def of(cls, plain: Hash, expiries: Mapping[bytes, int] | None = None) -> ExpiringHash:
         """Takes over what a plain hash has, and leaves that empty."""
         made = cls()
         made.take(plain)
-        made.ends.update(ends or {})
+        made.expiries.update(expiries or {})
         made._tidy()
         return made
 
     def copy(self) -> ExpiringHash:
         """An independent hash of the same content, ends and encoding."""
-        return ExpiringHash.of(super().copy(), self.ends)
+        return ExpiringHash.of(super().copy(), self.expiries)
 
     def set(self, field: bytes, value: bytes, limits: Limits = DEFAULT_LIMITS) -> bool:
         """As Hash has it; the new value has no end."""
-        self.ends.pop(field, None)
+        self.expiries.pop(field, None)
         return super().set(field, value, limits)
 
-    def alter(self, field: bytes, value: bytes, limits: Limits = DEFAULT_LIMITS) -> None:
+    def set_keep_ttl(self, field: bytes, value: bytes, limits: Limits = DEFAULT_LIMITS) -> None:
         """As Hash has it: the end stays."""
         super().set(field, value, limits)
 
     def delete(self, field: bytes) -> bool:
         """Whether it was there."""
-        self.ends.pop(field, None)
+        self.expiries.pop(field, None)
         return super().delete(field)
 
     def shed(self, count: int) -> None:
@@ -63,26 +63,26 @@ class ExpiringHash(Hash):
         large = self.large()
         if large is not None:
             large.shed(count)
-        for _ in range(min(count, len(self.ends))):
-            self.ends.popitem()
+        for _ in range(min(count, len(self.expiries))):
+            self.expiries.popitem()
         del self._heap[-2 * count :]
 
     def expire(self, field: bytes, at_ms: int) -> None:
         """Gives a field that is there an end."""
-        self.ends[field] = at_ms
+        self.expiries[field] = at_ms
         heappush(self._heap, (at_ms, field))
-        if len(self._heap) > 2 * len(self.ends) + SLACK:
+        if len(self._heap) > 2 * len(self.expiries) + SLACK:
             self._tidy()
 
     def persist(self, field: bytes) -> bool:
         """Takes a field's end away; whether it had one."""
-        return self.ends.pop(field, None) is not None
+        return self.expiries.pop(field, None) is not None
 
     @property
     def next_ms(self) -> int:
         """When the first field ends; 0 for never."""
         heap = self._heap
-        while heap and self.ends.get(heap[0][1]) != heap[0][0]:
+        while heap and self.expiries.get(heap[0][1]) != heap[0][0]:
             heappop(heap)
         return heap[0][0] if heap else 0
 
@@ -104,5 +104,5 @@ class ExpiringHash(Hash):
         return "hashtable" if self.is_marked() else "listpackex"
 
     def _tidy(self) -> None:
-        self._heap = [(at_ms, field) for field, at_ms in self.ends.items()]
+        self._heap = [(at_ms, field) for field, at_ms in self.expiries.items()]
         heapify(self._heap)

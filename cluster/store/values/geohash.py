@@ -108,7 +108,7 @@ def cell_at(
     return Cell(_spread(int(north_part)) | _spread(int(east_part)) << 1, steps)
 
 
-def place_of(score: float) -> tuple[float, float]:
+def coordinates_of(score: float) -> tuple[float, float]:
     """Longitude and latitude of a score: the middle of its smallest cell."""
     area = Cell(_unsigned(score), STEPS).area()
     longitude, latitude = (area.west + area.east) / 2, (area.south + area.north) / 2
@@ -127,7 +127,7 @@ def _unsigned(score: float) -> int:
 
 def geohash_text(score: float) -> bytes:
     """The score's place as the usual text of 11 letters, which counts latitudes up to the poles."""
-    bits = cell_at(*place_of(score), latitude_max=90.0).bits
+    bits = cell_at(*coordinates_of(score), latitude_max=90.0).bits
     letters = [_ALPHABET[bits >> (2 * STEPS - 5 * at) & 31] for at in range(1, _TEXT_LENGTH)]
     # 52 bits are ten letters and two bits, which Redis leaves out.
     return "".join((*letters, "0")).encode()

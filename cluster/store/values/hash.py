@@ -103,7 +103,7 @@ class Hash(Packed):
                 self.mark()
         return is_new
 
-    def alter(self, field: bytes, value: bytes, limits: Limits = DEFAULT_LIMITS) -> None:
+    def set_keep_ttl(self, field: bytes, value: bytes, limits: Limits = DEFAULT_LIMITS) -> None:
         """As set(), for what makes a new value of the old: where the field has an end, that stays."""
         self.set(field, value, limits)
 

@@ -3,7 +3,7 @@
 
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
 
-from starling.protocol.resp.pieces cimport digits, read_integer
+from starling.protocol.resp.primitives cimport digits, read_integer
 
 cdef enum:
     LONGEST = 20

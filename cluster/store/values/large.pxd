@@ -21,7 +21,7 @@ cdef class Large:
     @cython.locals(sampler=Sampler, members=dict, place=cython.Py_ssize_t)
     cpdef bint remove(self, bytes member) except -1
     @cython.locals(members=dict, place=cython.Py_ssize_t)
-    cpdef bytes take_one(self, random)
+    cpdef bytes pop_random(self, random)
     @cython.locals(members=dict, place=cython.Py_ssize_t, left=cython.Py_ssize_t)
     cdef Py_ssize_t _any_place(self, random) except -1
     cpdef Sampler sampler(self, Py_ssize_t place)

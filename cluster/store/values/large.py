@@ -110,10 +110,10 @@ class Large:
     def _one(self, random: Random) -> bytes:
         return self.sampler(self._any_place(random)).one(random)
 
-    def take_one(self, random: Random) -> bytes:
+    def pop_random(self, random: Random) -> bytes:
         """Removes a random member, and says which it was; there is one."""
         place = self._any_place(random)
-        member = self.sampler(place).take_one(random)
+        member = self.sampler(place).pop_random(random)
         members = self.dicts[place]
         del members[member]
         self.count -= 1

@@ -11,7 +11,7 @@ from cpython.mem cimport PyMem_Realloc
 from libc.string cimport memcmp, memcpy, memmove
 
 from starling.cluster.store.table cimport AN_OBJECT, POINTER_BYTES, held_in, release, value_of
-from starling.protocol.resp.pieces cimport digits, read_integer
+from starling.protocol.resp.primitives cimport digits, read_integer
 
 cdef enum:
     HEADER_BYTES = 9

@@ -10,7 +10,7 @@ cdef class Sampler:
     cpdef add(self, object member)
     cpdef remove(self, object member)
     @cython.locals(place=cython.Py_ssize_t)
-    cpdef object take_one(self, random)
+    cpdef object pop_random(self, random)
     cpdef object one(self, random)
     @cython.locals(place=cython.Py_ssize_t)
     cdef Py_ssize_t _place(self, random) except -1

@@ -70,7 +70,7 @@ class Sampler:
         """Lets go of up to so many members, of which nobody will hear any more."""
         del self._held[max(0, len(self._held) - count) :]
 
-    def take_one(self, random: Random) -> bytes:
+    def pop_random(self, random: Random) -> bytes:
         """A random member, which is going to go from the collection: no need to tell of that."""
         place = self._place(random)
         member = self._held[place]

@@ -10,6 +10,6 @@ cdef class Set(Packed):
     @cython.locals(large=Large, is_marked=cython.bint)
     cpdef bint add(self, bytes member, object limits=*) except -1
     @cython.locals(large=Large, place=cython.Py_ssize_t)
-    cpdef object take_one(self, random)
+    cpdef object pop_random(self, random)
     @cython.locals(large=Large)
     cpdef bint remove(self, bytes member) except -1

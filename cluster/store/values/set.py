@@ -92,11 +92,11 @@ class Set(Packed):
         members = self._listed()
         return [members[int(random.random() * size)]] if count == 1 else Sampler(members).draw(random, count)
 
-    def take_one(self, random: Random) -> bytes:
+    def pop_random(self, random: Random) -> bytes:
         """Removes a random member, and says which it was; there is one."""
         large = self.large()
         if large is not None:
-            return large.take_one(random)
+            return large.pop_random(random)
         place = self.place(int(random.random() * self.count()))
         member = self.word(place)
         self.splice(place, 1, ())

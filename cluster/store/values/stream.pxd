@@ -18,19 +18,19 @@ cdef class Trim:
 cdef class Stream:
     cdef public list _nodes
     cdef public Id first_id, last_id, max_deleted_id
-    cdef public long long length, news
+    cdef public long long length, wakeups
     cdef public object entries_added
     cdef public dict groups
     cdef public object producers
 
     @cython.locals(node=StreamNode, place=cython.Py_ssize_t, left=cython.Py_ssize_t)
-    cpdef list shown(self, Id low, Id high, Py_ssize_t most=*, bint reverse=*)
+    cpdef list range_reply(self, Id low, Id high, Py_ssize_t most=*, bint reverse=*)
     @cython.locals(first=cython.Py_ssize_t, last=cython.Py_ssize_t)
     cdef object _places(self, object low, object high, bint reverse)
     @cython.locals(node=StreamNode)
     cpdef object entry(self, Id id_)
     @cython.locals(node=StreamNode)
-    cpdef Id last_living_id(self) except? 0
+    cpdef Id last_live_id(self) except? 0
     @cython.locals(node=StreamNode, more_bytes=cython.longlong, word=bytes)
     cpdef append(self, Id id_, tuple items, object limits)
     @cython.locals(at=cython.Py_ssize_t)

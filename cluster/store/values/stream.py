@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, Protocol
 
-from starling.cluster.store.values.stream_groups import Consumer, Group, Pending
+from starling.cluster.store.values.stream_groups import Consumer, Group, PendingEntry
 from starling.cluster.store.values.stream_producers import Producers
 from starling.cluster.store.values.string import as_int64
 from starling.protocol.rdb.records import (
@@ -60,7 +60,7 @@ class Trim:
 class Stream:
     """`first_id` is 0 while there are no entries; `entries_added` counts what was ever appended.
 
-    `news` counts what Redis wakes those for who wait for entries: one was appended, or a group destroyed.
+    `wakeups` counts what Redis wakes those for who wait for entries: one was appended, or a group destroyed.
     `producers` is None until one names itself.
     """
 
@@ -72,8 +72,8 @@ class Stream:
         "last_id",
         "length",
         "max_deleted_id",
-        "news",
         "producers",
+        "wakeups",
     )
 
     def __init__(self) -> None:
@@ -83,7 +83,7 @@ class Stream:
         self.last_id = 0
         self.max_deleted_id = 0
         self.entries_added = 0
-        self.news = 0
+        self.wakeups = 0
         self.groups: dict[bytes, Group] = {}
         self.producers: Producers | None = None
 
@@ -108,7 +108,7 @@ class Stream:
             yield from found
             most -= len(found) if most > 0 else 0
 
-    def shown(self, low: int, high: int, most: int = -1, reverse: bool = False) -> list[Reply]:
+    def range_reply(self, low: int, high: int, most: int = -1, reverse: bool = False) -> list[Reply]:
         """The same entries as range() has, the way clients see them."""
         shown: list[Reply] = []
         for place in self._places(low, high, reverse):
@@ -116,7 +116,7 @@ class Stream:
             if not left:
                 break
             node = self._nodes[place]
-            shown += node.shown(low, high, left, reverse)
+            shown += node.range_reply(low, high, left, reverse)
         return shown
 
     def _places(self, low: int, high: int, reverse: bool) -> Sequence[int]:
@@ -150,7 +150,7 @@ class Stream:
         found = node.entries(id_, id_, 1)
         return found[0][1] if found else None
 
-    def last_living_id(self) -> int:
+    def last_live_id(self) -> int:
         """The id of the last entry; 0 when there is none."""
         for node in reversed(self._nodes):
             if node.living:
@@ -182,7 +182,7 @@ class Stream:
         node.append(id_, items)
         self.length += 1
         self.entries_added += 1
-        self.news += 1
+        self.wakeups += 1
         self.last_id = id_
         if self.length == 1:
             self.first_id = id_
@@ -244,7 +244,7 @@ class Stream:
             return self.length - gone - node.living >= trim.length_max
         return node.last_id < trim.id_min
 
-    def expendable(self, trim: Trim, *, acknowledged: bool) -> list[int]:
+    def trimmable_ids(self, trim: Trim, *, acknowledged: bool) -> list[int]:
         """What trim() would remove, or of the `acknowledged` entries only: it passes over the others."""
         read_by_all = min((group.last_id for group in self.groups.values()), default=ID_MAX)
         found: list[int] = []
@@ -400,9 +400,9 @@ def _is_full(node: StreamNode, more_bytes: int, limits: NodeLimits) -> bool:
 
 def _group_record(name: bytes, group: Group) -> StreamGroupRecord:
     consumers, pending = group.sorted_consumers(), group.pending
-    released = [id_ for id_, _ in group.nobody.pending.listed()]
+    released = [id_ for id_, _ in group.unowned.pending.listed()]
     if released and b"" not in group.consumers:
-        consumers.insert(0, Consumer(b"", group.nobody.seen_ms))
+        consumers.insert(0, Consumer(b"", group.unowned.seen_ms))
     return StreamGroupRecord(
         name,
         group.last_id,
@@ -422,11 +422,11 @@ def _group(record: StreamGroupRecord) -> Group:
     made = Group(record.last_id, None if read is None else as_int64(read))
     delivered = {id_: (at_ms, deliveries) for id_, at_ms, deliveries in record.pending}
     for each in record.consumers:
-        is_nobody = not each.name and each.seen_ms == made.nobody.seen_ms
-        consumer = made.nobody if is_nobody else made.add_consumer(each.name, each.seen_ms)
+        is_nobody = not each.name and each.seen_ms == made.unowned.seen_ms
+        consumer = made.unowned if is_nobody else made.add_consumer(each.name, each.seen_ms)
         for id_ in each.pending:
             at_ms, deliveries = delivered[id_]
-            pending = Pending(consumer if each.name or at_ms else made.nobody, at_ms, deliveries)
+            pending = PendingEntry(consumer if each.name or at_ms else made.unowned, at_ms, deliveries)
             pending.consumer.pending.put(id_, pending)
             made.pending.put(id_, pending)
     return made

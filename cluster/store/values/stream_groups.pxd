@@ -4,7 +4,7 @@ from starling.protocol.stream_id cimport Id
 
 
 @cython.final
-cdef class Pending:
+cdef class PendingEntry:
     cdef public Consumer consumer
     cdef public long long delivered_ms
     cdef public object deliveries
@@ -15,9 +15,9 @@ cdef class PendingList:
     cdef public dict _by_id
     cdef public object _order
 
-    cpdef Pending get(self, object id_)
-    cpdef put(self, object id_, Pending pending)
-    cpdef Pending pop(self, object id_)
+    cpdef PendingEntry get(self, object id_)
+    cpdef put(self, object id_, PendingEntry pending)
+    cpdef PendingEntry pop(self, object id_)
 
 
 @cython.final
@@ -33,12 +33,12 @@ cdef class Group:
     cdef public object entries_read
     cdef public PendingList pending
     cdef public dict consumers
-    cdef public Consumer nobody
+    cdef public Consumer unowned
     cdef public object _by_age
 
     cpdef Consumer add_consumer(self, bytes name, long long now_ms)
-    @cython.locals(pending=Pending)
-    cpdef Pending deliver(self, object id_, Consumer consumer, long long now_ms)
-    cpdef assign(self, object id_, Pending pending, Consumer consumer, long long delivered_ms)
-    @cython.locals(pending=Pending)
+    @cython.locals(pending=PendingEntry)
+    cpdef PendingEntry deliver(self, object id_, Consumer consumer, long long now_ms)
+    cpdef assign(self, object id_, PendingEntry pending, Consumer consumer, long long delivered_ms)
+    @cython.locals(pending=PendingEntry)
     cpdef bint acknowledge(self, object id_) except -1

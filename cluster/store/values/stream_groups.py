@@ -16,7 +16,7 @@ from starling.cluster.store.tightening import tighten
 from starling.cluster.store.values.string import INT64_MAX
 
 
-class Pending:
+class PendingEntry:
     """An entry that a consumer got and has not acknowledged: when last (unix milliseconds), and how often.
 
     Only its group changes `consumer` and `delivered_ms`.
@@ -41,27 +41,27 @@ class PendingList:
     __slots__ = ("_by_id", "_order")
 
     def __init__(self) -> None:
-        self._by_id: dict[int, Pending] = {}
+        self._by_id: dict[int, PendingEntry] = {}
         self._order: SortedList | None = None
 
     def __len__(self) -> int:
         return len(self._by_id)
 
-    def get(self, id_: int) -> Pending | None:
+    def get(self, id_: int) -> PendingEntry | None:
         """What is there, or None."""
         return self._by_id.get(id_)
 
-    def __getitem__(self, id_: int) -> Pending:
+    def __getitem__(self, id_: int) -> PendingEntry:
         """What is there. Raises KeyError."""
         return self._by_id[id_]
 
-    def put(self, id_: int, pending: Pending) -> None:
+    def put(self, id_: int, pending: PendingEntry) -> None:
         """Adds one whose id is not there."""
         self._by_id[id_] = pending
         if self._order is not None:
             self._order.add(id_)
 
-    def pop(self, id_: int) -> Pending:
+    def pop(self, id_: int) -> PendingEntry:
         """Removes what is there. Raises KeyError."""
         pending = self._by_id.pop(id_)
         if not len(self._by_id) & (len(self._by_id) - 1):
@@ -77,7 +77,7 @@ class PendingList:
         self._by_id.clear()
         self._order = None
 
-    def listed(self) -> Iterable[tuple[int, Pending]]:
+    def listed(self) -> Iterable[tuple[int, PendingEntry]]:
         """All of them with their ids, as they have come. The list must not change meanwhile."""
         return self._by_id.items()
 
@@ -85,12 +85,12 @@ class PendingList:
         """All ids, the lowest first."""
         return sorted(self._by_id)
 
-    def items(self, low: int = 0, high: int | None = None) -> Iterator[tuple[int, Pending]]:
+    def items(self, low: int = 0, high: int | None = None) -> Iterator[tuple[int, PendingEntry]]:
         """Those between two ids, both included, the lowest first. The list must not change meanwhile."""
         by_id = self._by_id
         return ((id_, by_id[id_]) for id_ in self._ordered().irange(low, high))
 
-    def ends(self) -> tuple[int, int]:
+    def id_bounds(self) -> tuple[int, int]:
         """The lowest and the highest id of a list that is not empty."""
         order = self._ordered()
         return order[0], order[-1]
@@ -116,23 +116,23 @@ class Group:
     """A consumer group.
 
     `last_id` is the last entry delivered, `entries_read` how many entries of the stream lie up to there,
-    counting those that are gone; None where that cannot be known. `nobody` stands for the owner of what has
+    counting those that are gone; None where that cannot be known. `unowned` stands for the owner of what has
     been given back, and is none of the `consumers`.
     """
 
-    __slots__ = ("_by_age", "consumers", "entries_read", "last_id", "nobody", "pending")
+    __slots__ = ("_by_age", "consumers", "entries_read", "last_id", "pending", "unowned")
 
     def __init__(self, last_id: int, entries_read: int | None) -> None:
         self.last_id = last_id
         self.entries_read = entries_read
         self.pending = PendingList()
         self.consumers: dict[bytes, Consumer] = {}
-        self.nobody = Consumer(b"", 0)
+        self.unowned = Consumer(b"", 0)
         self._by_age: SortedList | None = None
 
     def __del__(self) -> None:
         # A consumer and what is pending for it lead to each other, and would wait for the cyclic collector.
-        for consumer in (self.nobody, *self.consumers.values()):
+        for consumer in (self.unowned, *self.consumers.values()):
             consumer.pending.clear()
 
     def shed(self, count: int) -> bool:
@@ -160,27 +160,27 @@ class Group:
             self.acknowledge(id_)
         return count
 
-    def deliver(self, id_: int, consumer: Consumer, now_ms: int) -> Pending:
+    def deliver(self, id_: int, consumer: Consumer, now_ms: int) -> PendingEntry:
         """Makes an entry pending for a consumer, anew if it was pending already (XGROUP SETID went back)."""
         pending = self.pending.get(id_)
         if pending is not None:
             self.assign(id_, pending, consumer, now_ms)
             pending.deliveries = 1
             return pending
-        pending = Pending(consumer, now_ms, 1)
+        pending = PendingEntry(consumer, now_ms, 1)
         self.pending.put(id_, pending)
         consumer.pending.put(id_, pending)
         if self._by_age is not None:
             self._by_age.add((now_ms, id_))
         return pending
 
-    def assign(self, id_: int, pending: Pending, consumer: Consumer, delivered_ms: int) -> None:
+    def assign(self, id_: int, pending: PendingEntry, consumer: Consumer, delivered_ms: int) -> None:
         """Makes a pending entry this consumer's, as if delivered at that time."""
         if self._by_age is not None:
             self._by_age.remove((pending.delivered_ms, id_))
             self._by_age.add((delivered_ms, id_))
         pending.delivered_ms = delivered_ms
-        if pending.consumer is not consumer or consumer is self.nobody:
+        if pending.consumer is not consumer or consumer is self.unowned:
             pending.consumer.pending.pop(id_)
             consumer.pending.put(id_, pending)
             pending.consumer = consumer
@@ -196,7 +196,7 @@ class Group:
             self._by_age.remove((pending.delivered_ms, id_))
         return True
 
-    def by_age(self) -> Iterator[tuple[int, Pending]]:
+    def by_age(self) -> Iterator[tuple[int, PendingEntry]]:
         """All that is pending: what nobody has, then the rest by when it was delivered. Nothing may change
         meanwhile.
 
@@ -204,20 +204,20 @@ class Group:
         """
         if self._by_age is None:
             self._by_age = SortedList((each.delivered_ms, id_) for id_, each in self.pending.listed())
-        yield from self.nobody.pending.listed()
+        yield from self.unowned.pending.listed()
         for _, id_ in self._by_age:
             pending = self.pending[id_]
-            if pending.consumer is not self.nobody:
+            if pending.consumer is not self.unowned:
                 yield id_, pending
 
     def copy(self) -> Group:
         """An independent group of the same content."""
         made = Group(self.last_id, self.entries_read)
-        twins = [(self.nobody, made.nobody)]
+        twins = [(self.unowned, made.unowned)]
         twins += [(each, made.add_consumer(name, each.seen_ms)) for name, each in self.consumers.items()]
         for consumer, twin in twins:
             for id_, pending in consumer.pending.listed():
-                same = Pending(twin, pending.delivered_ms, pending.deliveries)
+                same = PendingEntry(twin, pending.delivered_ms, pending.deliveries)
                 twin.pending.put(id_, same)
                 made.pending.put(id_, same)
         return made

@@ -12,13 +12,13 @@ INT64_MAX: Final = (1 << 63) - 1
 _EMBEDDED_BYTES_MAX = 44
 
 
-class Sum(bytes):
+class FloatResult(bytes):
     """What INCRBYFLOAT has left when it is a whole number: Redis keeps it as text all the same."""
 
     __slots__ = ()
 
 
-class Unshared(bytes):
+class UnsharedInteger(bytes):
     """A whole number that COPY has made: Redis shares small ones among keys, but not a copy."""
 
     __slots__ = ()
@@ -42,4 +42,4 @@ def string_encoding(value: bytes | bytearray) -> str:
     """As OBJECT ENCODING names it."""
     if isinstance(value, bytearray) or len(value) > _EMBEDDED_BYTES_MAX:
         return "raw"
-    return "int" if type(value) is not Sum and is_integer(value) else "embstr"
+    return "int" if type(value) is not FloatResult and is_integer(value) else "embstr"

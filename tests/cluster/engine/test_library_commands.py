@@ -121,15 +121,15 @@ WRITES = {
     "persist": lambda ctx: ctx.db.set_expire(b"l", 0),
     "entry expiry": lambda ctx: setattr(ctx.db.entry(b"z"), "expire_ms", LATER_MS),
     "entry value": lambda ctx: setattr(ctx.db.peek(b"z"), "value", b"v"),
-    "through entry": lambda ctx: ctx.db.target(b"h").value.set(b"f", b"v"),
+    "through entry": lambda ctx: ctx.db.lookup_for_write(b"h").value.set(b"f", b"v"),
     "bytearray": lambda ctx: ctx.db.string(b"s").extend(b"!"),
     "hash set": lambda ctx: ctx.db.typed(b"h", Hash).set(b"1", b"v"),
     "hash delete": lambda ctx: ctx.db.get(b"h").delete(b"1"),
     "new hash": lambda ctx: ctx.db.typed_or_new(b"new", Hash).set(b"f", b"v"),
     "set add": lambda ctx: ctx.db.get(b"set").add(b"1000"),
     "set remove": lambda ctx: ctx.db.get(b"set").remove(b"1"),
-    "set pop": lambda ctx: ctx.db.get(b"set").take_one(ctx.server.random),
-    "zset set": lambda ctx: ctx.db.typed_target(b"z", SortedSet).set(b"1", 0.1 + 0.2),
+    "set pop": lambda ctx: ctx.db.get(b"set").pop_random(ctx.server.random),
+    "zset set": lambda ctx: ctx.db.typed_for_write(b"z", SortedSet).set(b"1", 0.1 + 0.2),
     "zset remove": lambda ctx: ctx.db.get(b"z").remove(b"1"),
     "list push": lambda ctx: ctx.db.get(b"l").push([b"a", b"b"], left=True),
     "list replace": lambda ctx: ctx.db.get(b"l").replace(-2, b"v"),
@@ -248,7 +248,7 @@ def test_built_in_handlers_can_be_reused():
 
 @pytest.mark.skipif(IS_COMPILED, reason="compiled functions refuse the proxy of an entry")
 def test_a_large_value_that_is_taken_from_its_entry_is_still_watched():
-    pair = Pair(lambda ctx: value_in(ctx.db.target(b"h")).set(b"f", b"v"), size=140)
+    pair = Pair(lambda ctx: value_in(ctx.db.lookup_for_write(b"h")).set(b"f", b"v"), size=140)
     assert pair.call("CUSTOM", "k") == OK
     assert pair.replicate()
 
@@ -309,13 +309,13 @@ def test_a_blocked_command_propagates_its_effects_when_it_is_served():
 def flush_all(ctx):
     for database in ctx.server.databases:
         count = len(database)
-        database.take_out()
+        database.detach_all()
         ctx.flushed(database, count)
 
 
 def swap_two(ctx):
     one, other = ctx.server.databases[:2]
-    ctx.db.typed_target(b"l", List).push([b"pushed"], True)
+    ctx.db.typed_for_write(b"l", List).push([b"pushed"], True)
     one.swap(other)
     ctx.database_replaced(one)
     ctx.database_replaced(other)

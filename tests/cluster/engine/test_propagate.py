@@ -1,6 +1,6 @@
 from __future__ import annotations
 
-from starling.protocol.resp.pieces import encode_command
+from starling.protocol.resp.primitives import encode_command
 from tests.support.engine_harness import EngineHarness
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from starling.cluster.spec.options import Options
 from starling.protocol.keyslot import key_slot
-from starling.protocol.resp.pieces import encode_command
+from starling.protocol.resp.primitives import encode_command
 from starling.protocol.resp.types import ErrorReply, Push
 from tests.support.engine_harness import Client, EngineHarness
 from tests.support.local import Local

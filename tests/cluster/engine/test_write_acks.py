@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from starling.cluster.node.world import Link
-from starling.protocol.resp.pieces import encode_command
+from starling.protocol.resp.primitives import encode_command
 from starling.tools.sim.nodes.cluster import PORT, SimCluster, SimHost
 
 TIMEOUT_MS = 1000

@@ -8,7 +8,7 @@ from itertools import count
 from starling.cluster.node.server import Node
 from starling.cluster.node.world import Link
 from starling.cluster.spec.options import Options
-from starling.protocol.resp.pieces import encode_command
+from starling.protocol.resp.primitives import encode_command
 from starling.tools.sim.clock import Simulation
 from starling.tools.sim.nodes.network import Network
 from starling.tools.sim.nodes.world import SimDisk, SimWorld

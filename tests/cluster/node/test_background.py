@@ -4,24 +4,24 @@ from collections.abc import Iterator
 
 import pytest
 
-from starling.cluster.store.leftovers import PIECE
+from starling.cluster.store.lazy_free import STEP_ELEMENTS
 from tests.cluster.node.single import fill, slow
 
 
 def test_flushall_async_lets_go_later_and_flushall_at_once() -> None:
     single, raw = slow()
-    fill(raw, 2 * PIECE)
+    fill(raw, 2 * STEP_ELEMENTS)
     assert raw.send(b"FLUSHALL ASYNC\r\nDBSIZE\r\n", wait_ms=3) == b"+OK\r\n:0\r\n"
-    assert single.node.server.leftovers
+    assert single.node.server.lazy_free
     single.simulation.run_for(20_000)
-    assert not single.node.server.leftovers
-    fill(raw, 2 * PIECE)
+    assert not single.node.server.lazy_free
+    fill(raw, 2 * STEP_ELEMENTS)
     assert raw.send(b"FLUSHALL\r\nDBSIZE\r\n", wait_ms=3) == b"+OK\r\n:0\r\n"
-    assert not single.node.server.leftovers
-    fill(raw, 2 * PIECE)
+    assert not single.node.server.lazy_free
+    fill(raw, 2 * STEP_ELEMENTS)
     raw.send(b"CONFIG SET lazyfree-lazy-user-flush yes\r\n")
     raw.send(b"FLUSHDB\r\n", wait_ms=3)
-    assert single.node.server.leftovers
+    assert single.node.server.lazy_free
 
 
 def test_a_job_that_fails_is_not_tried_again_and_the_others_go_on() -> None:

@@ -5,7 +5,7 @@ import pytest
 from starling.cluster.node.clients.ports import StartError
 from starling.cluster.replication.replication import CONNECTED
 from starling.protocol.keyslot import key_slot
-from starling.protocol.resp.pieces import encode_command
+from starling.protocol.resp.primitives import encode_command
 from starling.tools.sim.nodes.cluster import SimCluster, SimHost
 from tests.cluster.node.single import SingleNode
 

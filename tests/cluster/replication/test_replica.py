@@ -20,7 +20,7 @@ from starling.cluster.replication.replica import (
 )
 from starling.cluster.replication.replication import Replication
 from starling.cluster.spec.options import Options
-from starling.protocol.resp.pieces import encode_command
+from starling.protocol.resp.primitives import encode_command
 
 HISTORY = "a" * 40
 OTHER = "b" * 40

@@ -8,7 +8,7 @@ from starling.cluster.replication.primary import ONLINE, Replica
 from starling.cluster.replication.replication import NO_ID, Replication
 from starling.cluster.spec.options import Options
 from starling.protocol.psync import Continue, FullResync
-from starling.protocol.resp.pieces import encode_command
+from starling.protocol.resp.primitives import encode_command
 
 SET = encode_command([b"SET", b"k", b"v"])
 SELECT_0 = encode_command([b"SELECT", b"0"])
@@ -232,17 +232,17 @@ def test_a_former_primary_is_told_where_the_histories_part_and_what_it_discards(
     old.attach(Replica(1, "h"), 0)
     old.feed(encode_command([b"SET", b"k", b"1"]))
     new.adopt(old.id, old.offset)
-    parted_at = old.offset
+    diverged_at = old.offset
     old.feed(encode_command([b"SET", b"k", b"2"]))
     old.feed(encode_command([b"PING"]))
     old.take_outgoing()
     new.replicate_from("h", 1, 0)
     new.promote(0)
-    for node_id, told in (("", -1), ("a" * 40, parted_at)):
+    for node_id, told in (("", -1), ("a" * 40, diverged_at)):
         answer, _ = new.answer_psync(Replica(2, "h", node_id=node_id), old.id, old.offset + 1)
         assert isinstance(answer, FullResync)
-        assert answer.parted_at == told
-    assert old.discarded(parted_at) == f"{old.offset - parted_at} bytes, 1 commands"
+        assert answer.diverged_at == told
+    assert old.discarded(diverged_at) == f"{old.offset - diverged_at} bytes, 1 commands"
     assert "not in the backlog" in old.discarded(-1)
 
 

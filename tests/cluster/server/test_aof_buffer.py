@@ -3,7 +3,7 @@ from __future__ import annotations
 from starling.cluster.server.aof_buffer import AofBuffer
 from starling.cluster.spec.options import Options
 from starling.cluster.store.clock import Clock
-from starling.protocol.resp.pieces import encode_command
+from starling.protocol.resp.primitives import encode_command
 from tests.support.engine_harness import EngineHarness
 
 SELECT = [encode_command([b"SELECT", b"%d" % number]) for number in range(4)]

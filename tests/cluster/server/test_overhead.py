@@ -5,7 +5,7 @@ from __future__ import annotations
 from starling.cluster.replication.primary import ONLINE, Replica
 from starling.cluster.server.overhead import overhead
 from starling.cluster.session.session import SESSION_BYTES
-from starling.protocol.resp.pieces import encode_command
+from starling.protocol.resp.primitives import encode_command
 from tests.support.local import NOW_MS, Local
 
 SIZE_BYTES = 16384

@@ -17,7 +17,7 @@ from starling.cluster.spec.option_kinds import (
     parse_memory,
     quote,
 )
-from starling.protocol.resp.inline import split_words
+from starling.protocol.resp.inline import split_args
 
 
 @pytest.mark.parametrize(
@@ -85,4 +85,4 @@ def test_invalid_values_give_the_reason(
 
 @given(st.text(st.characters(min_codepoint=32, max_codepoint=126), max_size=20))
 def test_quoting_round_trips(text: str) -> None:
-    assert split_words(quote(text).encode()) == [text.encode()]
+    assert split_args(quote(text).encode()) == [text.encode()]

@@ -17,7 +17,7 @@ from starling.cluster.store.values.sorted_set import SortedSet
 from starling.cluster.store.values.stream import Stream
 from starling.protocol.rdb.encode import dump_payload, encode_file
 from starling.protocol.rdb.file_reader import decode_file
-from starling.protocol.rdb.key_record import KeyRecord
+from starling.protocol.rdb.file_records import KeyRecord
 from starling.protocol.rdb.records import CorruptFile, DatabaseRecord, HashRecord
 from tests.protocol.rdb.values import commands, packed
 from tests.support.oracle import Oracle
@@ -218,7 +218,7 @@ def test_fields_keep_their_ends_in_a_file_and_still_go_by_themselves() -> None:
     load(b"".join(snapshot([source], {})), [loaded])
     value = loaded.typed(b"k", Hash)
     assert isinstance(value, ExpiringHash)
-    assert value.ends == {b"a": source.clock.now_ms + 100}
+    assert value.expiries == {b"a": source.clock.now_ms + 100}
     loaded.clock.now_ms += 100
     loaded.expire_fields(10)
     assert list(value) == [b"b"]

@@ -36,7 +36,7 @@ class Room:
             if victim is None:
                 break
             database, key = victim
-            database.evict(key)
+            database.delete_stored(key)
             gone.append((database.index, key))
         return gone
 

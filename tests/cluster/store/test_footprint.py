@@ -11,7 +11,7 @@ import pytest
 import starling
 from starling.cluster.store.footprint import Footprint, estimated_bytes, footprint, footprint_in, shares
 from starling.cluster.store.keyspace import Value
-from starling.cluster.store.table import Entry, Slot
+from starling.cluster.store.table import KeyEntry, Slot
 from starling.cluster.store.values.hash import Hash
 from starling.cluster.store.values.list import List
 from starling.cluster.store.values.set import Set
@@ -125,7 +125,7 @@ def test_what_keys_share_is_shared_out() -> None:
     assert total_of(entries[0]) < total_of(Slot().add(b"key", b"value", 0, int("1700000000001")))
 
 
-def total_of(entry: Entry) -> int:
+def total_of(entry: KeyEntry) -> int:
     return footprint(b"key", entry, 0).total_bytes
 
 

@@ -74,7 +74,7 @@ def test_a_database_counts_only_under_such_a_policy() -> None:
     assert counting(database)
     database.get(b"k")
     database.entry(b"k")
-    database.target(b"k")
+    database.lookup_for_write(b"k")
     database.peek(b"k")
     entry = database.stored(b"k")
     assert entry is not None

@@ -59,9 +59,9 @@ def test_what_is_over_can_be_asked_for_and_taken_away_without_expiring(db: Keysp
     expired: list[bytes] = []
     db.on_expired = expired.append
     db.put(b"key", b"value", NOW_MS + 100)
-    assert db.lives(b"key")
+    assert db.exists(b"key")
     clock.now_ms += 101
-    assert not db.lives(b"key")
+    assert not db.exists(b"key")
     assert db.discard(b"key")
     assert not db.discard(b"key")
     assert (expired, db.expired, len(db), len(db.expiry)) == ([], 0, 0, 0)
@@ -73,8 +73,8 @@ def test_reads_count_and_touch_but_peeks_and_targets_do_not_count(db: Keyspace, 
     peeked = db.peek(b"key")
     assert peeked is not None
     assert peeked.access_ms == NOW_MS
-    db.target(b"key")
-    db.target(b"none")
+    db.lookup_for_write(b"key")
+    db.lookup_for_write(b"none")
     assert (db.hits, db.misses) == (0, 0)
     assert peeked.access_ms == clock.now_ms
     db.get(b"key")
@@ -107,7 +107,7 @@ def test_type_names() -> None:
     ]  # fmt: skip
 
 
-@pytest.mark.parametrize("read", ["get", "entry", "target", "peek", "delete"])
+@pytest.mark.parametrize("read", ["get", "entry", "lookup_for_write", "peek", "delete"])
 def test_an_expired_key_is_gone_for_whoever_asks(db: Keyspace, clock: Clock, read: str) -> None:
     told: list[bytes] = []
     db.on_expired = told.append
@@ -226,7 +226,7 @@ def test_a_scan_of_a_very_big_slot_finds_who_stays_however_the_others_come_and_g
             clock.now_ms = NOW_MS + 101
             db.peek(key)
         elif key.endswith(b"2"):
-            db.evict(key)
+            db.delete_stored(key)
         else:
             db.delete(key)
         db.put(b"{tag}new:%d" % number, b"")
@@ -336,11 +336,11 @@ def test_a_replica_removes_only_what_its_own_clients_gave_an_end() -> None:
     database.hides_expired = True
     database.load(b"copied", b"", 2000)
     database.put(b"renewed", b"")
-    assert database.expiry.own is not None
-    assert set(database.expiry.own) == {b"own"}
+    assert database.expiry.local is not None
+    assert set(database.expiry.local) == {b"own"}
     clock.now_ms = 3000
     assert not database.expire_some(10)
-    database.expire_own(10)
+    database.expire_local(10)
     assert [key for key in (b"own", b"renewed", b"theirs", b"copied") if database.stored(key)] == [
         b"renewed",
         b"theirs",
@@ -371,7 +371,7 @@ def test_a_slot_shrinks_with_its_keys() -> None:
     assert database.slot_keys(slot, 9) == keys[:8]
     assert getsizeof(database.slots[slot]) < full_bytes // 8
     for key in keys[:8]:
-        database.evict(key)
+        database.delete_stored(key)
     assert (database.slot_count(slot), database.slots[slot]) == (0, database.slots[slot - 1])
     database.put(keys[0], b"again")
     assert database.get(keys[0]) == b"again"

@@ -26,7 +26,7 @@ def test_a_sample_is_of_the_keys_that_are_here(tag: bytes) -> None:
     assert len(drawn) > 0.99 * size
     assert max(drawn.values()) < 50  # each comes 10 times on average
     for key in list(drawn)[1:]:
-        database.evict(key)
+        database.delete_stored(key)
     left = {key for key, entry in database.sample(source, 5) if entry is database.stored(key)}
     assert left
     assert all(map(database.stored, left))
@@ -43,5 +43,5 @@ def test_keys_that_have_gone_are_not_drawn_any_more() -> None:
         assert keys.issuperset(drawn)
         assert len(set(drawn)) > RANDOM_POOL
         for key in keys:
-            database.evict(key)
+            database.delete_stored(key)
     assert database.random_key(source) is None

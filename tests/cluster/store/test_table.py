@@ -15,7 +15,7 @@ from starling.cluster.store.values.list import List
 from starling.cluster.store.values.set import Set
 from starling.cluster.store.values.sorted_set import SortedSet
 from starling.cluster.store.values.stream import Stream
-from starling.cluster.store.values.string import Sum
+from starling.cluster.store.values.string import FloatResult
 
 NOW_MS = 1_700_000_000_000
 
@@ -39,7 +39,7 @@ def test_it_is_what_a_dict_is(seed: int) -> None:
         b"y" * 1020,
         b"z" * 1021,
         bytearray(b"w"),
-        Sum(b"1"),
+        FloatResult(b"1"),
         Stream(),
     ]
     for _ in range(20_000):

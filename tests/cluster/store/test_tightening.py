@@ -37,7 +37,7 @@ def drained_set() -> list[int]:
     value = Set.from_items(NAMES)
     left = set(NAMES)
     for _ in NAMES[1:]:
-        left.remove(value.take_one(Random(1)))
+        left.remove(value.pop_random(Random(1)))
     assert {*value} == left
     return sizes(value)
 

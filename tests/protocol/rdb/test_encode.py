@@ -4,7 +4,7 @@ from hypothesis import given, settings
 from starling.protocol.rdb.decode import parse_payload
 from starling.protocol.rdb.encode import dump_payload, encode_file, score_text
 from starling.protocol.rdb.file_reader import decode_file
-from starling.protocol.rdb.key_record import KeyRecord
+from starling.protocol.rdb.file_records import KeyRecord
 from starling.protocol.rdb.records import (
     AuxField,
     DatabaseRecord,
@@ -113,7 +113,7 @@ def test_a_hash_with_ends_has_the_form_of_redis_7_4() -> None:
     read = parse_payload(payload)
     assert isinstance(read, HashRecord)
     assert read.fields == record.fields
-    assert read.ends == record.ends
+    assert read.expiries == record.expiries
 
 
 def test_a_hash_that_has_no_ends_any_more_is_written_as_a_plain_one() -> None:

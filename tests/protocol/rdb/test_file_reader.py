@@ -6,7 +6,7 @@ from hypothesis import strategies as st
 
 from starling.protocol.rdb.encode import dump_payload, encode_file
 from starling.protocol.rdb.file_reader import FileReader, decode_file
-from starling.protocol.rdb.key_record import KeyRecord
+from starling.protocol.rdb.file_records import KeyRecord
 from starling.protocol.rdb.records import (
     BytesLeftOver,
     CorruptFile,
@@ -43,7 +43,7 @@ def test_pieces_of_any_size_say_the_same_as_the_whole(values: list[Record], size
     data = written(values)
     found, reader = in_pieces(data, size)
     assert found == list(decode_file(data))
-    assert reader.is_over
+    assert reader.is_done
     assert reader.offset == len(data)
 
 
@@ -66,7 +66,7 @@ def test_a_cut_between_any_two_bytes_says_the_same_as_the_whole() -> None:
         reader.feed(data[cut:])
         reader.end()
         assert [*found, *reader.parts()] == parts, cut
-        assert reader.is_over
+        assert reader.is_done
 
 
 def test_what_is_whole_is_handed_out_before_the_end() -> None:
@@ -74,7 +74,7 @@ def test_what_is_whole_is_handed_out_before_the_end() -> None:
     reader = FileReader()
     reader.feed(data[: data.index(b"key:1") + 8])
     assert [part.key for part in reader.parts() if isinstance(part, KeyRecord)] == [b"key:0"]
-    assert not reader.is_over
+    assert not reader.is_done
 
 
 def test_a_large_value_is_not_tried_with_every_piece() -> None:
@@ -99,7 +99,7 @@ def test_a_large_value_is_not_tried_with_every_piece() -> None:
         assert not list(reader.parts()) or start > 900_000
     reader.end()
     list(reader.parts())
-    assert reader.is_over
+    assert reader.is_done
     assert tries < 30
 
 
@@ -142,4 +142,4 @@ def test_what_comes_while_parts_are_taken_still_counts() -> None:
     reader.end()
     found = [*parts, *reader.parts()]
     assert [part.key for part in found if isinstance(part, KeyRecord)] == [b"key:0", b"key:1"]
-    assert reader.is_over
+    assert reader.is_done

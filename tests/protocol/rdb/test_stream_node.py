@@ -111,7 +111,7 @@ def test_against_a_plain_list(script: list[tuple[str, int]]) -> None:
         ends = [model[0][0], model[-1][0]] if model else [0, 0]
         assert [node.outermost_id(last) for last in (False, True)] == ends
         shown = [[format_id(id_), [*items]] for id_, items in reversed(model) if id_ <= 12]
-        assert node.shown(0, 12, 2, True) == shown[:2]
+        assert node.range_reply(0, 12, 2, True) == shown[:2]
         assert len(model) == node.living == node.count - len([*node.entries(deleted=True)])
         assert fills(node, node.pack())
         assert not node.count or node.last_id == last_id

@@ -10,7 +10,7 @@ import pytest
 from starling.protocol.aof import AofReader
 from starling.protocol.psync import CommandStream
 from starling.protocol.resp.ahead import read_ahead
-from starling.protocol.resp.pieces import encode_command
+from starling.protocol.resp.primitives import encode_command
 
 PADDED = b"*1\r\n$04\r\nPING\r\n"
 

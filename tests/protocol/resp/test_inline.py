@@ -2,7 +2,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from starling.protocol.resp.inline import split_words
+from starling.protocol.resp.inline import split_args
 
 
 @pytest.mark.parametrize(
@@ -22,21 +22,21 @@ from starling.protocol.resp.inline import split_words
     ],
 )
 def test_words(line: bytes, words: list[bytes]) -> None:
-    assert split_words(line) == words
+    assert split_args(line) == words
 
 
 @pytest.mark.parametrize("line", [b'"', b"'", b'"a', b"a'b", b'"a"b', b"'a'b", b'"a\\', b'"a\\"', b"'a\\'"])
 def test_unbalanced_quotes(line: bytes) -> None:
-    assert split_words(line) is None
+    assert split_args(line) is None
 
 
 @given(st.lists(st.binary()))
 def test_everything_can_be_quoted(words: list[bytes]) -> None:
     quoted = [b'"%b"' % b"".join(b"\\x%02x" % byte for byte in word) for word in words]
-    assert split_words(b" ".join(quoted)) == words
+    assert split_args(b" ".join(quoted)) == words
 
 
 @given(st.text(alphabet="ab\\\"' x4", max_size=60))
 def test_never_fails(line: str) -> None:
-    words = split_words(line.encode())
+    words = split_args(line.encode())
     assert words is None or all(isinstance(word, bytes) for word in words)

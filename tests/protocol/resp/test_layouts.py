@@ -6,7 +6,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from starling.protocol.resp.layouts import BYTES_MAX, LAYOUTS_MAX, LEARNT_EVERY, Layout, Layouts
-from starling.protocol.resp.pieces import encode_command
+from starling.protocol.resp.primitives import encode_command
 
 
 @given(st.lists(st.lists(st.binary(max_size=12), min_size=1, max_size=4), max_size=4), st.integers(1, 255))

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from starling.cluster.node.server import Node
 from starling.cluster.node.world import Endpoint, Link
 from starling.cluster.spec.options import Options
-from starling.protocol.resp.pieces import encode_command
+from starling.protocol.resp.primitives import encode_command
 from starling.protocol.resp.reader import ReplyReader
 from starling.protocol.resp.types import ErrorReply, Reply
 from starling.tools.sim.clock import Simulation

@@ -11,7 +11,7 @@ import random
 from dataclasses import dataclass
 
 from starling.cluster.node.world import Link
-from starling.protocol.resp.pieces import encode_command
+from starling.protocol.resp.primitives import encode_command
 from starling.protocol.resp.reader import ReplyReader
 from starling.protocol.resp.types import ErrorReply
 from starling.tools.sim.clock import Simulation

@@ -11,7 +11,7 @@ import pytest
 
 from starling.cluster.spec.errors import WRONG_TYPE
 from starling.cluster.store.field_expiry import FieldExpiry
-from starling.protocol.rdb.records import FIELD_END_MAX_MS as LATEST
+from starling.protocol.rdb.records import FIELD_EXPIRY_MAX_MS as LATEST
 from starling.protocol.resp.types import OK, Reply
 from tests.support.local import NOW_MS, Local
 

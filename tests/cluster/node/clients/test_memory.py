@@ -3,7 +3,7 @@ from __future__ import annotations
 import pytest
 
 from starling.cluster.session.session import SESSION_BYTES
-from starling.protocol.resp.pieces import encode_command
+from starling.protocol.resp.primitives import encode_command
 from tests.cluster.node.single import RawClient, SingleNode
 
 HALF_A_REQUEST = b"*2\r\n$4\r\nECHO\r\n$400000\r\n" + b"x" * 200_000

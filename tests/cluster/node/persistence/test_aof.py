@@ -2,7 +2,7 @@ from __future__ import annotations
 
 import pytest
 
-from starling.protocol.resp.pieces import encode_command
+from starling.protocol.resp.primitives import encode_command
 from starling.tools.sim.nodes.world import SimAppendFile
 from tests.cluster.node.single import SingleNode
 

@@ -3,7 +3,7 @@ from __future__ import annotations
 import pytest
 
 from starling.cluster.node.clients.ports import StartError
-from starling.protocol.resp.pieces import encode_command
+from starling.protocol.resp.primitives import encode_command
 from tests.cluster.node.single import SingleNode
 
 MANIFEST = "appendonlydir/appendonly.aof.manifest"

@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterable
 import pytest
 
 from starling.protocol.aof_manifest import parse_manifest
-from starling.protocol.resp.pieces import encode_command
+from starling.protocol.resp.primitives import encode_command
 from starling.tools.sim.nodes.cluster import PORT, SimCluster
 from starling.tools.sim.nodes.world import SimAppendFile, SimWorld
 from tests.cluster.node.single import SingleNode

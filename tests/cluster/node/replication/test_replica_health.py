@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from starling.protocol.resp.pieces import encode_command
+from starling.protocol.resp.primitives import encode_command
 from tests.cluster.node.replication.shard import AOF, KEY, TIMEOUT_MS, Shard, is_down
 
 

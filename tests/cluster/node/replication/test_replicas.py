@@ -6,7 +6,7 @@ import pytest
 
 from starling.cluster.node.server import Node
 from starling.cluster.store.keyspace import Keyspace
-from starling.protocol.resp.pieces import encode_command
+from starling.protocol.resp.primitives import encode_command
 from starling.protocol.resp.types import ErrorReply
 from starling.tools.sim.nodes.cluster import PORT, SimCluster, SimHost
 from starling.tools.sim.nodes.network import SimLink

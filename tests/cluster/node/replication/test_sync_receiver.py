@@ -9,11 +9,11 @@ from starling.cluster.node.persistence.loading import SLICE_NS
 from starling.cluster.node.replication import sync_receiver
 from starling.cluster.store.clock import Clock
 from starling.cluster.store.keyspace import Keyspace
-from starling.cluster.store.leftovers import PIECE
+from starling.cluster.store.lazy_free import STEP_ELEMENTS
 from starling.protocol.rdb.encode import encode_file
-from starling.protocol.rdb.key_record import KeyRecord
+from starling.protocol.rdb.file_records import KeyRecord
 from starling.protocol.rdb.records import DatabaseRecord
-from starling.protocol.resp.pieces import encode_command
+from starling.protocol.resp.primitives import encode_command
 from starling.tools.sim.nodes.world import SimDisk, SimWorld
 from tests.cluster.node.single import SingleNode
 
@@ -130,17 +130,17 @@ def test_old_data_go_bit_by_bit_even_when_the_copy_is_given_up_meanwhile() -> No
     single = SingleNode()
     single.restart_slow(1_000_000)
     database = single.node.server.databases[0]
-    for number in range(20 * PIECE):
+    for number in range(20 * STEP_ELEMENTS):
         database.put(b"{tag}%d" % number, b"v")
     (slot,) = filter(None, database.slots)
     copy = sync_receiver.FileCopy(single.node, lambda _aux, _error: None)
-    work = copy._work([database.take_out()])
+    work = copy._work([database.detach_all()])
     next(work)
     assert isinstance(work, Generator)
     work.close()
-    assert 19 * PIECE <= len(slot) < 20 * PIECE
+    assert 19 * STEP_ELEMENTS <= len(slot) < 20 * STEP_ELEMENTS
     single.simulation.run_for(3)
-    assert 0 < len(slot) < 19 * PIECE
+    assert 0 < len(slot) < 19 * STEP_ELEMENTS
     single.simulation.run_for(1000)
     assert not len(slot)
 

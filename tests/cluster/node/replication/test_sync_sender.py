@@ -6,8 +6,8 @@ import pytest
 
 from starling.cluster.node.replication.sync_sender import UNSENT_BYTES_PAUSE
 from starling.protocol.rdb.file_reader import decode_file
-from starling.protocol.rdb.key_record import KeyRecord
-from starling.protocol.resp.pieces import encode_command
+from starling.protocol.rdb.file_records import KeyRecord
+from starling.protocol.resp.primitives import encode_command
 from tests.cluster.node.replication.test_replicas import caught_up, follow, keys, lines, standalone
 from tests.cluster.node.single import SingleNode
 

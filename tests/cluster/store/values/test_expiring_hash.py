@@ -8,9 +8,9 @@ from starling.cluster.store.values.expiring_hash import SLACK, ExpiringHash
 from starling.cluster.store.values.hash import Hash
 
 
-def expiring(**ends: int) -> ExpiringHash:
-    plain = Hash.from_items((name.encode(), b"v") for name in ends)
-    return ExpiringHash.of(plain, {name.encode(): at for name, at in ends.items() if at})
+def expiring(**expiries: int) -> ExpiringHash:
+    plain = Hash.from_items((name.encode(), b"v") for name in expiries)
+    return ExpiringHash.of(plain, {name.encode(): at for name, at in expiries.items() if at})
 
 
 def test_it_takes_over_a_plain_hash() -> None:
@@ -34,7 +34,7 @@ def test_fields_end_in_the_order_of_their_times() -> None:
 def test_a_new_value_has_no_end_and_an_altered_one_keeps_it() -> None:
     value = expiring(a=10, b=10)
     value.set(b"a", b"new")
-    value.alter(b"b", b"new")
+    value.set_keep_ttl(b"b", b"new")
     assert value.purge(10) == [b"b"]
     assert value.get(b"a") == b"new"
 
@@ -56,7 +56,7 @@ def test_a_copy_is_independent() -> None:
     twin = value.copy()
     twin.purge(10)
     assert list(value) == [b"a"]
-    assert value.ends == {b"a": 10}
+    assert value.expiries == {b"a": 10}
     assert not len(twin)
 
 

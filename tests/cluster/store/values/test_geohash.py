@@ -11,11 +11,11 @@ from starling.cluster.store.values.geohash import (
     STEPS,
     Cell,
     cell_at,
+    coordinates_of,
     degrees_of,
     distance_m,
     geohash_text,
     latitude_distance_m,
-    place_of,
 )
 
 longitudes = st.floats(-180, 179.999)
@@ -25,7 +25,7 @@ PALERMO, CATANIA = (13.361389, 38.115556), (15.087269, 37.502669)
 
 @given(longitudes, latitudes)
 def test_a_score_keeps_a_place_within_a_metre(longitude: float, latitude: float) -> None:
-    there = place_of(float(cell_at(longitude, latitude).bits))
+    there = coordinates_of(float(cell_at(longitude, latitude).bits))
     assert distance_m(longitude, latitude, *there) < 1
 
 
@@ -59,12 +59,14 @@ def test_known_places() -> None:
     scores = [float(cell_at(*place).bits) for place in (PALERMO, CATANIA)]
     assert scores == [3479099956230698, 3479447370796909]
     assert [geohash_text(score) for score in scores] == [b"sqc8b49rny0", b"sqdtr74hyu0"]
-    assert distance_m(*place_of(scores[0]), *place_of(scores[1])) == pytest.approx(166274.1516, abs=1e-4)
+    assert distance_m(*coordinates_of(scores[0]), *coordinates_of(scores[1])) == pytest.approx(
+        166274.1516, abs=1e-4
+    )
 
 
 @pytest.mark.parametrize("score", [0.0, -1.0, 3.5, 1e300, -1e300, math.inf, -math.inf, 2.0**63, 2.0**64])
 def test_any_score_is_some_place(score: float) -> None:
-    longitude, latitude = place_of(score)
+    longitude, latitude = coordinates_of(score)
     assert abs(longitude) <= 180
     assert abs(latitude) <= LATITUDE_MAX
     assert len(geohash_text(score)) == 11

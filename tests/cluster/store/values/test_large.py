@@ -100,7 +100,7 @@ def test_each_member_of_parts_is_as_likely_as_any_other() -> None:
     times = Counter(value.draw(Random(1), -40_000))
     assert len(times) == 40
     assert all(850 < count < 1150 for count in times.values())
-    taken = [value.take_one(Random(seed)) for seed in range(40)]
+    taken = [value.pop_random(Random(seed)) for seed in range(40)]
     assert sorted(taken) == sorted(MEMBERS[:40])
     assert not len(value)
 

@@ -54,7 +54,7 @@ def test_members_are_taken_one_after_the_other_until_none_is_left() -> None:
     sampler.remove(b"7")
     taken = []
     while source:
-        taken.append(sampler.take_one(random))
+        taken.append(sampler.pop_random(random))
         del source[taken[-1]]
     assert sorted(taken, key=int) == [b"%d" % number for number in range(40) if number != 7]
     source[b"7"] = None

@@ -35,9 +35,9 @@ def test_ranges() -> None:
     assert ids(stream, 1000) == [1000]
     assert ids(stream, 1001) == ids(stream, 5, 4) == []
     shown = [[b"0-%d" % id_, [b"f", b"%d" % id_]] for id_ in range(250, 0, -1)]
-    assert stream.shown(0, 250, 120, reverse=True) == shown[:120]
-    assert stream.shown(0, 250) == shown[::-1]
-    assert stream.shown(5, 4) == Stream().shown(0, 9) == []
+    assert stream.range_reply(0, 250, 120, reverse=True) == shown[:120]
+    assert stream.range_reply(0, 250) == shown[::-1]
+    assert stream.range_reply(5, 4) == Stream().range_reply(0, 9) == []
     assert stream.entry(7) == (b"f", b"7")
     assert stream.entry(1001) is None
 
@@ -85,7 +85,7 @@ def test_against_a_plain_list(script: list[tuple[str, int]]) -> None:
         assert ids(stream) == model
         assert len(stream) == len(model)
         assert stream.first_id == (model[0] if model else 0)
-        assert stream.last_living_id() == (model[-1] if model else 0)
+        assert stream.last_live_id() == (model[-1] if model else 0)
 
 
 def test_approximate_trimming_removes_whole_nodes_only() -> None:
@@ -198,8 +198,8 @@ def test_what_a_trimming_would_remove(script: list[tuple[str, int]], exact: bool
             stream.delete([number])
         else:
             trim = Trim(number if what == "length" else None, number, exact)
-            before, expected = ids(stream), stream.expendable(trim, acknowledged=False)
-            assert stream.expendable(trim, acknowledged=True) == expected
+            before, expected = ids(stream), stream.trimmable_ids(trim, acknowledged=False)
+            assert stream.trimmable_ids(trim, acknowledged=True) == expected
             stream.trim(trim)
             assert expected + ids(stream) == before
 
@@ -210,11 +210,11 @@ def test_a_trimming_passes_over_what_a_group_needs() -> None:
     for id_ in (1, 2, 5):
         group.deliver(id_, group.consumers.get(b"ann") or group.add_consumer(b"ann", 0), 0)
     assert [id_ for id_ in range(1, 13) if stream.is_needed(id_)] == [1, 2, 5, 9, 10, 11, 12]
-    assert stream.expendable(Trim(0), acknowledged=True) == [3, 4, 6, 7, 8]
-    assert stream.expendable(Trim(10), acknowledged=True) == [3, 4]
-    assert stream.expendable(Trim(None, 7), acknowledged=True) == [3, 4, 6]
-    assert stream.expendable(Trim(None, 6, exact=False), acknowledged=True) == [3]
-    assert stream.expendable(Trim(0, exact=False, limit=4), acknowledged=True) == [3, 4, 6]
+    assert stream.trimmable_ids(Trim(0), acknowledged=True) == [3, 4, 6, 7, 8]
+    assert stream.trimmable_ids(Trim(10), acknowledged=True) == [3, 4]
+    assert stream.trimmable_ids(Trim(None, 7), acknowledged=True) == [3, 4, 6]
+    assert stream.trimmable_ids(Trim(None, 6, exact=False), acknowledged=True) == [3]
+    assert stream.trimmable_ids(Trim(0, exact=False, limit=4), acknowledged=True) == [3, 4, 6]
 
 
 def test_a_consumer_without_a_name_is_told_from_nobody() -> None:
@@ -224,7 +224,7 @@ def test_a_consumer_without_a_name_is_told_from_nobody() -> None:
     for id_ in (1, 2, 3):
         group.deliver(id_, nameless, 100)
     for id_ in (3, 1):
-        group.assign(id_, group.pending[id_], group.nobody, 0)
+        group.assign(id_, group.pending[id_], group.unowned, 0)
     restored = Stream.from_record(stream.record()).groups[b"g"]
-    assert [id_ for id_, _ in restored.nobody.pending.listed()] == [3, 1]
+    assert [id_ for id_, _ in restored.unowned.pending.listed()] == [3, 1]
     assert restored.consumers[b""].pending.ids() == [2]

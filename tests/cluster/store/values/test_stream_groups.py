@@ -74,13 +74,13 @@ def test_ranges_of_what_is_pending() -> None:
     entries = filled().pending
     assert [id_ for id_, _ in entries.items(2)] == [2, 3]
     assert [id_ for id_, _ in entries.items(0, 2)] == [1, 2]
-    assert (entries.ends(), entries.ids()) == ((1, 3), [1, 2, 3])
+    assert (entries.id_bounds(), entries.ids()) == ((1, 3), [1, 2, 3])
 
 
 def test_the_order_stays_true_whatever_comes_and_goes() -> None:
     group = filled()
     ann, entries = group.consumers[b"ann"], group.pending
-    assert entries.ends() == (1, 3)
+    assert entries.id_bounds() == (1, 3)
     for id_ in (7, 5, 2):
         group.deliver(id_, ann, 2000)
     group.acknowledge(3)
@@ -88,7 +88,7 @@ def test_the_order_stays_true_whatever_comes_and_goes() -> None:
     for id_ in entries.ids():
         group.acknowledge(id_)
     group.deliver(9, ann, 3000)
-    assert (entries.ends(), [id_ for id_, _ in ann.pending.items()]) == ((9, 9), [9])
+    assert (entries.id_bounds(), [id_ for id_, _ in ann.pending.items()]) == ((9, 9), [9])
 
 
 def ages(group: Group) -> list[int]:
@@ -111,13 +111,13 @@ def test_the_longest_idle_come_first_whatever_happens() -> None:
 def test_what_nobody_has_comes_before_in_the_order_in_which_it_was_given_back() -> None:
     group = filled()
     for id_ in (3, 1, 3):
-        group.assign(id_, group.pending[id_], group.nobody, 0)
+        group.assign(id_, group.pending[id_], group.unowned, 0)
         assert len(ages(group)) == 3
     assert ages(group) == ages(group.copy()) == [1, 3, 2]
     assert group.remove_consumer(b"ann") == 0
     assert group.acknowledge(1)
     group.assign(3, group.pending[3], group.consumers[b"bob"], 2000)
-    assert (ages(group), len(group.nobody.pending)) == ([2, 3], 0)
+    assert (ages(group), len(group.unowned.pending)) == ([2, 3], 0)
 
 
 def test_deliveries_stay_a_number_that_fits_64_bits() -> None:

@@ -2,7 +2,7 @@ from __future__ import annotations
 
 import pytest
 
-from starling.cluster.store.values.string import Sum, is_integer, string_encoding
+from starling.cluster.store.values.string import FloatResult, is_integer, string_encoding
 
 
 def test_whole_numbers_are_told_apart() -> None:
@@ -18,7 +18,7 @@ def test_whole_numbers_are_told_apart() -> None:
         (b"x" * 44, "embstr"),
         (b"x" * 45, "raw"),
         (bytearray(b"12"), "raw"),
-        (Sum(b"12"), "embstr"),
+        (FloatResult(b"12"), "embstr"),
     ],
 )
 def test_encodings(value: bytes | bytearray, encoding: str) -> None:

@@ -16,8 +16,8 @@ CHECKSUM_BYTES: Final = 8
 CHECKSUM_SINCE: Final = 5
 
 
-class Seal:
-    """Give it all bytes with pass_by(); fault() then says what is wrong with them, "" for nothing. Not
+class FooterCheck:
+    """Give it all bytes with feed(); fault() then says what is wrong with them, "" for nothing. Not
     `checksum`: that at the end is not looked at, as with rdbchecksum no."""
 
     def __init__(self, *, checksum: bool = True) -> None:
@@ -27,7 +27,7 @@ class Seal:
         self._end = -1
         self._crc = 0
 
-    def pass_by(self, data: bytes) -> None:
+    def feed(self, data: bytes) -> None:
         """The next bytes of the file."""
         if len(self._head) < _HEADER_BYTES:
             self._head += data[: _HEADER_BYTES - len(self._head)]
@@ -37,7 +37,7 @@ class Seal:
             self._end = data[-CHECKSUM_BYTES - 1]
         self._tail = data[-CHECKSUM_BYTES:]
 
-    def fault(self) -> str:
+    def error(self) -> str:
         """To be asked behind the last byte."""
         magic, digits = self._head[:5], self._head[5:]
         if magic != b"REDIS" or len(digits) != 4 or not digits.isdigit():

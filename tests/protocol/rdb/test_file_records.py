@@ -1,4 +1,4 @@
-from starling.protocol.rdb.key_record import KeyRecord
+from starling.protocol.rdb.file_records import KeyRecord
 
 
 def test_a_key_lives_for_ever_unless_told() -> None:

@@ -1,4 +1,4 @@
-"""The twin of protocol/resp/plain.py, in the form that runs."""
+"""The twin of protocol/resp/fast_reader.py, in the form that runs."""
 
 from __future__ import annotations
 
@@ -6,9 +6,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from starling.protocol.resp.fast_reader import read_plain
 from starling.protocol.resp.layouts import LEARNT_EVERY
-from starling.protocol.resp.pieces import encode_command
-from starling.protocol.resp.plain import read_plain
+from starling.protocol.resp.primitives import encode_command
 
 PING = b"*1\r\n$4\r\nPING\r\n"
 

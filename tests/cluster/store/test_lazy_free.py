@@ -1,4 +1,4 @@
-"""The twin of cluster/store/leftovers.py."""
+"""The twin of cluster/store/lazy_free.py."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import pytest
 
 from starling.cluster.store.clock import Clock
 from starling.cluster.store.keyspace import Collection, Keyspace
-from starling.cluster.store.leftovers import PIECE, Leftovers
+from starling.cluster.store.lazy_free import STEP_ELEMENTS, LazyFreeQueue
 from starling.cluster.store.values.expiring_hash import ExpiringHash
 from starling.cluster.store.values.hash import Hash
 from starling.cluster.store.values.list import List
@@ -20,7 +20,7 @@ from starling.protocol.keyslot import key_slot
 from tests.support.local import Local
 
 STEPS = 4
-MEMBERS = [b"%d" % number for number in range(STEPS * PIECE)]
+MEMBERS = [b"%d" % number for number in range(STEPS * STEP_ELEMENTS)]
 
 
 class StreamLimits:
@@ -52,13 +52,13 @@ class Store:
         self.jobs: list[Iterator[bool]] = []
         self.clock = Clock(1000)
         self.db = Keyspace(self.clock)
-        self.db.leftovers = Leftovers(self.jobs.append)
+        self.db.lazy_free = LazyFreeQueue(self.jobs.append)
 
     def steps(self) -> int:
         """How many it takes until nothing is left."""
         count = sum(len(list(job)) for job in self.jobs)
         self.jobs.clear()
-        assert not self.db.leftovers
+        assert not self.db.lazy_free
         return count
 
 
@@ -85,19 +85,19 @@ def test_what_was_scanned_goes_with_its_list_of_members() -> None:
     value.scan(0, 10)
     large = value.large()
     assert large is not None
-    large.shed(PIECE)
-    assert len(value) == len(MEMBERS) - PIECE
-    assert len(large.sampler(0)._held) == len(MEMBERS) - PIECE
+    large.shed(STEP_ELEMENTS)
+    assert len(value) == len(MEMBERS) - STEP_ELEMENTS
+    assert len(large.sampler(0)._held) == len(MEMBERS) - STEP_ELEMENTS
 
 
 def test_the_ends_of_fields_go_with_them() -> None:
     plain = Hash.from_items((member, member) for member in MEMBERS)
     value = ExpiringHash.of(plain, dict.fromkeys(MEMBERS, 9))
-    value.shed(PIECE)
-    assert len(value) == len(value.ends) == len(MEMBERS) - PIECE
+    value.shed(STEP_ELEMENTS)
+    assert len(value) == len(value.expiries) == len(MEMBERS) - STEP_ELEMENTS
     for _ in range(STEPS - 1):
-        value.shed(PIECE)
-    assert not value.ends
+        value.shed(STEP_ELEMENTS)
+    assert not value.expiries
     assert not value._heap
 
 
@@ -116,7 +116,7 @@ def test_rename_and_move_keep_the_value() -> None:
     local.call("SADD", "old", *MEMBERS)
     jobs: list[Iterator[bool]] = []
     for each in local.server.databases:
-        each.leftovers = Leftovers(jobs.append)
+        each.lazy_free = LazyFreeQueue(jobs.append)
     local.call("RENAME", "old", "new")
     local.call("MOVE", "new", "1")
     for job in jobs:
@@ -138,7 +138,7 @@ def test_a_hash_whose_fields_get_ends_keeps_them() -> None:
 
 def test_a_small_value_goes_at_once() -> None:
     store = Store()
-    store.db.put(b"key", Set.from_items(MEMBERS[:PIECE]))
+    store.db.put(b"key", Set.from_items(MEMBERS[:STEP_ELEMENTS]))
     store.db.delete(b"key")
     assert not store.jobs
 
@@ -148,13 +148,13 @@ def test_a_database_goes_a_piece_at_a_time() -> None:
     for member in MEMBERS:
         store.db.put(b"{tag}" + member, b"v", 5000)
     store.db.put(b"set", Set.from_items(MEMBERS))
-    assert store.db.leftovers is not None
-    old = store.db.take_out()
-    store.db.leftovers.add_databases([old])
+    assert store.db.lazy_free is not None
+    old = store.db.detach_all()
+    store.db.lazy_free.add_databases([old])
     assert len(store.db) == 0
     assert len(old) == len(MEMBERS) + 1
     seen = [len(MEMBERS), *(old.slot_count(key_slot(b"tag")) for _ in store.jobs[0])]
     pieces = [before - after for before, after in pairwise(seen) if after < before]
     assert sum(pieces) == len(MEMBERS)
-    assert 1 == pieces[-1] == pieces[-10] < max(pieces) <= PIECE
+    assert 1 == pieces[-1] == pieces[-10] < max(pieces) <= STEP_ELEMENTS
     assert (len(old), len(old.expiry)) == (0, 0)

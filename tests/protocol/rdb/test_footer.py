@@ -3,18 +3,18 @@ from __future__ import annotations
 import pytest
 
 from starling.protocol.rdb.encode import encode_file
-from starling.protocol.rdb.key_record import KeyRecord
+from starling.protocol.rdb.file_records import KeyRecord
+from starling.protocol.rdb.footer import FooterCheck
 from starling.protocol.rdb.records import DatabaseRecord
-from starling.protocol.rdb.seal import Seal
 
 FILE = b"".join(encode_file([DatabaseRecord(0, 1, 0, [KeyRecord(0, b"key", b"value")])], {b"a": b"b"}))
 
 
 def fault(data: bytes, size: int = 1000) -> str:
-    seal = Seal()
+    seal = FooterCheck()
     for start in range(0, len(data), size):
-        seal.pass_by(data[start : start + size])
-    return seal.fault()
+        seal.feed(data[start : start + size])
+    return seal.error()
 
 
 @pytest.mark.parametrize("size", [1, 3, 8, 9, 17, 1000])

@@ -14,7 +14,7 @@ from starling.cluster.store.table import collection_in
 if TYPE_CHECKING:
     from starling.cluster.store.keyspace import Keyspace
 
-PIECE = 500
+STEP_ELEMENTS = 500
 """So many keys or members go in one step; a collection with no more than that goes as a whole."""
 LEFT_SHARE = 32
 """No more than this share of the keys that are left goes in a step."""
@@ -29,7 +29,7 @@ class Members(Protocol):
         """Lets go of up to so many members, of which nobody will hear any more."""
 
 
-class Leftovers:
+class LazyFreeQueue:
     """Of one node. `begin(steps)` is called when there is something to do again; its steps are to be gone
     through, sooner or later."""
 
@@ -43,18 +43,18 @@ class Leftovers:
 
     def add(self, value: Members) -> None:
         """What a key had."""
-        if len(value) > PIECE:
+        if len(value) > STEP_ELEMENTS:
             self._wait(_dismantled(value))
 
     def add_databases(self, databases: Iterable[Keyspace]) -> None:
         """Databases that no client sees any more. A small one goes at once: a thousand flushes in a row must
         not keep a thousand databases."""
         for each in databases:
-            if len(each) > PIECE:
-                self._wait(freed(each))
+            if len(each) > STEP_ELEMENTS:
+                self._wait(free_database(each))
                 continue
             for slot in each.filled_slots() if len(each) else ():
-                for entry in each.slots[slot].shed(PIECE):
+                for entry in each.slots[slot].shed(STEP_ELEMENTS):
                     value = collection_in(entry)
                     if value is not None:
                         self.add(value)
@@ -82,7 +82,7 @@ class Leftovers:
         return False
 
 
-def freed(database: Keyspace) -> Iterator[bool]:
+def free_database(database: Keyspace) -> Iterator[bool]:
     """Lets go of a database that no client sees."""
     yield from database.expiry.dismantled()  # first, or it would keep the entries
     left = len(database)
@@ -92,7 +92,7 @@ def freed(database: Keyspace) -> Iterator[bool]:
             left -= len(entries)
             for entry in entries:
                 value = collection_in(entry)
-                if value is not None and len(value) > PIECE:
+                if value is not None and len(value) > STEP_ELEMENTS:
                     yield from _shed(value)
             yield True
         database.tighten(number)
@@ -102,7 +102,7 @@ def freed(database: Keyspace) -> Iterator[bool]:
 def _piece(left: int) -> int:
     """How many keys go in the next step, of those left. Memory goes back to the system by the megabyte,
     when the last object in one has gone; so nearly all of it goes with the last few, at 0.2 ms each."""
-    return min(PIECE, left // LEFT_SHARE + 1)
+    return min(STEP_ELEMENTS, left // LEFT_SHARE + 1)
 
 
 def _references(value: object) -> Iterator[int]:
@@ -122,5 +122,5 @@ def _dismantled(value: Members) -> Iterator[bool]:
 
 def _shed(value: Members) -> Iterator[bool]:
     while len(value):
-        value.shed(PIECE)
+        value.shed(STEP_ELEMENTS)
         yield True

@@ -1,4 +1,4 @@
-"""The twin of protocol/resp/pieces.py, in the form that runs."""
+"""The twin of protocol/resp/primitives.py, in the form that runs."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from starling.protocol.resp.pieces import add_array, add_bulk, add_integer, add_line, encode_command
+from starling.protocol.resp.primitives import add_array, add_bulk, add_integer, add_line, encode_command
 from starling.protocol.resp.types import ErrorReply, Status
 
 

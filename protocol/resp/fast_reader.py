@@ -11,7 +11,7 @@ import re
 from typing import Final
 
 from starling.protocol.resp.layouts import Layouts
-from starling.protocol.resp.pieces import BULK_HEADERS
+from starling.protocol.resp.primitives import BULK_HEADERS
 
 _PARTS: Final = {b"*%d" % count: 2 * count for count in range(1, 1025)}
 """The count line of a plain request, and how many parts follow it."""
