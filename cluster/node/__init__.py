@@ -1,1 +1,1 @@
-"""The process: the only sockets, files, clock, entropy and child processes."""
+"""The node process. This is the only layer that uses sockets, files, the clock, entropy or fork()."""

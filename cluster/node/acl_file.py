@@ -1,4 +1,4 @@
-"""Where users are kept: the ACL file, or `user` lines in the config file."""
+"""Loads ACL users from the ACL file or from `user` directives in the config file."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from starling.cluster.spec.options import Options
 
 
 def read_text(files: Files, path: str) -> str:
-    """Raises OSError."""
+    """Reads the ACL file. Raises OSError, also if the file does not exist."""
     found = files.read(path)
     if found is None:
         raise FileNotFoundError(2, "No such file or directory")
@@ -17,7 +17,7 @@ def read_text(files: Files, path: str) -> str:
 
 
 def load_users(users: Users, files: Files, options: Options) -> None:
-    """The users that a node begins with. Raises StartError."""
+    """Loads the ACL users at startup. Raises StartError."""
     if options.aclfile and options.user:
         raise StartError(
             "Configuring Redis with users defined in redis.conf and at the same setting an ACL file path is "

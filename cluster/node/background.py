@@ -1,5 +1,5 @@
-"""Work that takes long, done in the loop a little at a time: clients are not to wait until a million keys
-have expired, or have been thrown away.
+"""Runs long jobs on the event loop in short time slices, so that clients do not have to wait while a million
+keys are expired or freed.
 """
 
 from __future__ import annotations
@@ -12,41 +12,43 @@ from starling.cluster.store.clock import Clock
 
 SLICE_NS = 1_000_000
 REST_MS = 3
-"""Between two slices: all jobs together take a quarter of the time at the most, as active expiry does in
-Redis."""
+"""The pause between two slices. It limits all jobs together to 25% of the time, like active expiry in
+Redis.
+"""
 
 
 class Background:
-    """Jobs that take turns; each step of a job is short. `settle` is called behind each slice, for what the
-    jobs have written."""
+    """Runs jobs round-robin. A job is an iterator whose steps are short. `after_slice` is called after each
+    time slice to flush the jobs' writes.
+    """
 
-    def __init__(self, world: World, clock: Clock, settle: Callable[[], None]) -> None:
+    def __init__(self, world: World, clock: Clock, after_slice: Callable[[], None]) -> None:
         self._world = world
         self._clock = clock
-        self._settle = settle
+        self._after_slice = after_slice
         self._jobs: deque[Iterator[object]] = deque()
-        self._is_due = False
+        self._is_scheduled = False
 
     def add(self, job: Iterator[object]) -> None:
-        """Goes through it."""
+        """Schedules a job, which runs until its iterator is exhausted."""
         self._jobs.append(job)
-        self._go_on_at(self._world.now_ms())
+        self._schedule(self._world.now_ms())
 
     def stop(self) -> None:
-        """Nothing more is done."""
+        """Discards all unfinished jobs."""
         self._jobs.clear()
 
-    def _go_on_at(self, when_ms: int) -> None:
-        if not self._is_due:
-            self._is_due = True
-            self._world.call_at(when_ms, self._go_on)
+    def _schedule(self, when_ms: int) -> None:
+        if not self._is_scheduled:
+            self._is_scheduled = True
+            self._world.call_at(when_ms, self._run_slice)
 
-    def _go_on(self) -> None:
-        self._is_due = False
+    def _run_slice(self) -> None:
+        self._is_scheduled = False
         if not self._jobs:
             return
         self._clock.refresh()
-        job = self._jobs.popleft()  # one that fails is not to be tried again
+        job = self._jobs.popleft()  # Removed first, so that a job that raises is not retried.
         end_ns = self._world.stopwatch_ns() + SLICE_NS
         try:
             for _ in job:
@@ -57,5 +59,5 @@ class Background:
             self._world.report_error("a background job", error)
         finally:
             if self._jobs:
-                self._go_on_at(self._world.now_ms() + REST_MS)
-            self._settle()
+                self._schedule(self._world.now_ms() + REST_MS)
+            self._after_slice()

@@ -1,4 +1,4 @@
-"""What the process does about its options: at the start, and when CONFIG SET changes one."""
+"""Applies configuration directives to the running node, at startup and on CONFIG SET."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ from starling.cluster.node.clients.ports import ClientPorts, StartError
 from starling.cluster.node.driver import update_settings
 from starling.cluster.node.errors import RESOURCE_ERRORS, error_text
 from starling.cluster.node.log import Log
-from starling.cluster.node.persistence.aof_rewrite import Rewriter
+from starling.cluster.node.persistence.aof_rewrite import AofRewriter
 from starling.cluster.node.persistence.rdb import RdbPersistence
 from starling.cluster.node.world import TlsError, World
 from starling.cluster.spec.options import Options
 
 DESCRIPTORS_RESERVED = 32
-"""For what is not a client: files, the bus, our own connections."""
+"""File descriptors kept back from clients, for files, the cluster bus and outgoing connections."""
 
 _CLIENT_LIMITS = frozenset(
     (
@@ -30,11 +30,13 @@ _CLIENT_LIMITS = frozenset(
         "maxmemory",
     )
 )
-_TOLD_TO_CORE = frozenset(("port", "tls-port", "tls-cluster", "tls-replication", "appendonly", "appendfsync"))
+_CORE_DIRECTIVES = frozenset(
+    ("port", "tls-port", "tls-cluster", "tls-replication", "appendonly", "appendfsync")
+)
 
 
-class ChangingHost(Protocol):
-    """What has to follow the options."""
+class ConfigHost(Protocol):
+    """The components of a node that configuration changes affect."""
 
     world: World
     log: Log
@@ -45,24 +47,24 @@ class ChangingHost(Protocol):
     bus: Bus | None
     write_acks: WriteAcks
     rdb: RdbPersistence
-    aof_rewriter: Rewriter
+    aof_rewriter: AofRewriter
     clients: Clients
     ports: ClientPorts
 
 
-class Changes:
-    """Has the parts of a node follow its options."""
+class ConfigChanges:
+    """Passes changed directives on to the components that use them."""
 
-    def __init__(self, host: ChangingHost) -> None:
+    def __init__(self, host: ConfigHost) -> None:
         self._host = host
 
     def begin_tls(self) -> None:
-        """Reads certificates and keys, where they are to be used. Raises StartError."""
+        """Loads the TLS certificates and keys if TLS is enabled. Raises StartError."""
         if not self._use_tls():
             raise StartError("Failed to configure TLS. Check logs for more info.")
 
     def _use_tls(self) -> bool:
-        """Whether new connections can go by the options now; why they can't is in the log."""
+        """Applies the tls-* directives to new connections. Logs the reason and returns False on failure."""
         options = self._host.options
         if options.tls_port or options.tls_replication or options.tls_cluster:
             try:
@@ -73,7 +75,9 @@ class Changes:
         return True
 
     def apply(self, name: str) -> None:
-        """CONFIG SET. Raises OSError when a port or a folder cannot be had; the old one is then kept."""
+        """Applies a directive after CONFIG SET has changed it. Raises OSError if, for example, the new port
+        or directory is unavailable; the old one then stays in use.
+        """
         host, options = self._host, self._host.options
         if name == "loglevel":
             host.log.level = options.loglevel
@@ -83,7 +87,7 @@ class Changes:
             else:
                 host.aof_rewriter.switch_off()
         elif name in ("save", "stop-writes-on-bgsave-error"):
-            host.rdb.refuse_writes()
+            host.rdb.update_write_refusal()
         elif name == "dir":
             options.dir = host.world.files.enter(options.dir)
         elif name == "tcp-keepalive":
@@ -108,23 +112,24 @@ class Changes:
         if name in ("port", "tls-port", "metrics-port", "bind"):
             host.ports.move(name)
         if name in ("cluster-secret", "tls-cluster") and host.bus is not None:
-            host.bus.trust(host.options.cluster_secret, by_tls=host.options.tls_cluster)
+            host.bus.set_secrets(host.options.cluster_secret, by_tls=host.options.tls_cluster)
         if name == "cluster-link-sendbuf-limit" and host.bus is not None:
             host.bus.sendbuf_limit = host.options.cluster_link_sendbuf_limit
         if name.startswith("tls-") and host.options.tls_cluster and host.bus is not None:
-            host.bus.authenticate_anew()
+            host.bus.reauthenticate()
         if host.bus is not None and host.options.bus_port() != host.bus_port:
-            # The bus stays where the others know it, and by CONFIG REWRITE after a restart as well.
+            # The bus keeps the port that peers know. Pinning cluster-port lets CONFIG REWRITE preserve it
+            # across a restart too.
             host.options.cluster_port = host.bus_port
-        if name.startswith("cluster-") or name in _TOLD_TO_CORE:
+        if name.startswith("cluster-") or name in _CORE_DIRECTIVES:
             update_settings(host.settings, host.options, host.bus_port)
             if host.core is not None:
                 host.core.settings_changed(host.world.now_ms())
-            # From the next request on: who has asked for a promise counts on it.
+            # Apply at once: a client that has just enabled write acks relies on them for its next request.
             host.write_acks.tick(host.world.now_ms())
 
     def _reserve_descriptors(self) -> None:
-        """A client is a descriptor. Raises OSError where the system does not allow so many."""
+        """Raises the descriptor limit to fit maxclients. Raises OSError if the system does not allow that."""
         wanted = self._host.options.maxclients + DESCRIPTORS_RESERVED
         possible = self._host.world.allow_descriptors(wanted)
         if possible < wanted:
@@ -134,15 +139,15 @@ class Changes:
             )
 
     def adjust_oom_score(self) -> bool:
-        """Whether it could be done: to be ended later than others takes a privilege."""
+        """Applies oom-score-adj and returns whether it succeeded. Lowering the score needs a privilege."""
         options, world = self._host.options, self._host.world
-        way, values = options.oom_score_adj, [int(word) for word in options.oom_score_adj_values]
+        mode, values = options.oom_score_adj, [int(value) for value in options.oom_score_adj_values]
         own = values[0] if options.replicaof is None else values[1]
         try:
-            if way == "no":
+            if mode == "no":
                 world.restore_oom_score()
             else:
-                world.set_oom_score(own, values[2], is_relative=way != "absolute")
+                world.set_oom_score(own, values[2], is_relative=mode != "absolute")
         except RESOURCE_ERRORS as error:
             self._host.log("warning", f"Unable to write oom_score_adj: {error_text(error)}")
             return False

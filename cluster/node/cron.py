@@ -38,7 +38,7 @@ class Cron:
             return
         self.lag_ms = node.world.now_ms() - due_ms
         self.lag_max_ms = max(self.lag_max_ms, self.lag_ms)
-        # First, so that nothing that happens below can end the chain of ticks.
+        # Schedule the next tick first, so that a failure below cannot stop the cron.
         self.schedule()
         node.clock.refresh()
         if node.server.faults.pauses_cron:
@@ -48,7 +48,7 @@ class Cron:
                 run_guarded(node.world, f"cron ({name})", step)
 
     def _steps(self) -> Iterator[tuple[str, Callable[[], object]]]:
-        """The steps of one tick. Each condition is evaluated after the steps before it have run."""
+        """Yields the steps of one tick. Each condition is evaluated after the steps before it have run."""
         node = self._node
         if node.is_loaded:
             yield from self._data_steps()
@@ -75,6 +75,6 @@ class Cron:
             yield "RDB save", node.rdb.tick
         yield "AOF fsync", node.aof.tick
         if node.errors.count != self._errors_seen:
-            # If a flush failed, no other is scheduled: that only happens when the buffer was empty.
+            # A flush is scheduled only when the buffer was empty, so one that raised has to be repeated here.
             self._errors_seen = node.errors.count
             yield "replication stream", node.replicas.flush

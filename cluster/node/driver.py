@@ -1,4 +1,4 @@
-"""The core's driver: feeds it the time and its messages, and carries out what it asks for, in order."""
+"""Drives the I/O-free cluster core: feeds it messages and timer ticks, and executes its effects in order."""
 
 from __future__ import annotations
 
@@ -34,26 +34,31 @@ from starling.cluster.spec.options import Options
 from starling.protocol.gossip.messages import Ack, IndirectAck, Message, Probe, ProbeRequest
 
 SYNC_DELAY_MS = 1000
-"""How long what is written of nodes.conf may wait for its fsync: slots move by the hundred, and an fsync is
-slow."""
+"""How long a non-durable write of nodes.conf may wait for its fsync. Resharding changes the file hundreds of
+times, and an fsync is slow.
+"""
 
 RETRY_MS = 100
 """The delay before a failed tick or a failed write of nodes.conf is tried again."""
 
 HELD_MESSAGES_MAX = 4096
-"""Messages that may wait for nodes.conf. Beyond that the oldest are lost, as on a congested network."""
+"""The limit on outgoing messages that wait for nodes.conf to be written. Beyond it the oldest are dropped, as
+on a congested network.
+"""
 
 DEFERRED_MESSAGES_MAX = 16384
-"""Datagrams that arrive during a slow command are dropped once so many messages wait for its end."""
+"""During a slow command, further datagrams are dropped once this many messages have been deferred."""
 
 _MESSAGES_WHILE_BUSY = (Probe, Ack, ProbeRequest, IndirectAck)
-"""Those of the failure detector. Votes, slot claims and the pause of a manual failover have to wait."""
+"""The failure detector's messages, which are handled even during a slow command. Votes, slot claims and the
+pause request of a manual failover are deferred.
+"""
 _EFFECTS_WHILE_BUSY = (Send, Persist, Trace, Event)
-"""Those that touch neither the data nor the clients."""
+"""The effects that may run during a slow command, because they touch neither the data nor the clients."""
 
 
 class CoreHost(Protocol):
-    """What the driver needs of the node to carry out the core's effects."""
+    """The callbacks through which the driver applies the core's effects to the node."""
 
     def replication_status(self) -> ReplicationStatus: ...
 
@@ -72,7 +77,7 @@ class CoreHost(Protocol):
     def published(self, channel: bytes, message: bytes, *, sharded: bool) -> None: ...
 
     def fatal(self, text: str) -> None:
-        """Logs and ends the process."""
+        """Logs the message and stops the process."""
 
     def log(self, level: str, text: str) -> None: ...
 
@@ -80,7 +85,9 @@ class CoreHost(Protocol):
 
 
 class CoreDriver:
-    """One timer, set anew by the core's own deadline after each input."""
+    """Connects the core to the bus, nodes.conf and the node. After each input it sets a single timer to the
+    core's next deadline.
+    """
 
     def __init__(self, world: World, core: Core, bus: Bus, host: CoreHost, config_file: str) -> None:
         self._world = world
@@ -102,7 +109,7 @@ class CoreDriver:
         self._is_busy = self._has_deferred = False
         self._deferred_messages: list[tuple[Address, Message]] = []
         self._deferred_effects: list[Effect] = []
-        self._carry_out: dict[type[Effect], Callable[..., None]] = {
+        self._handlers: dict[type[Effect], Callable[..., None]] = {
             Send: self._send,
             Persist: self._persist,
             RoleChanged: self._role_changed,
@@ -123,7 +130,7 @@ class CoreDriver:
         return self._unsaved is None
 
     def receive(self, source: Address, message: Message) -> None:
-        """A message from the bus."""
+        """Passes a bus message to the core, or defers it during a slow command."""
         if not self._is_busy:
             self.catch_up()
         elif not isinstance(message, _MESSAGES_WHILE_BUSY):
@@ -141,8 +148,9 @@ class CoreDriver:
                 self._input_failed("a cluster bus message", error)
 
     def run_while_busy(self, poll_bus: Callable[[], None]) -> None:
-        """Runs the failure detector in the middle of a slow command, and defers all else: see keepalive.py.
-        `poll_bus` passes what has arrived to receive(), and sends what is queued."""
+        """Runs the failure detector in the middle of a slow command and defers everything else; see
+        keepalive.py. `poll_bus` must pass incoming messages to receive() and send queued ones.
+        """
         if self._settling or self._stopped:
             return
         if not self._has_deferred:
@@ -158,7 +166,9 @@ class CoreDriver:
             self._is_busy = False
 
     def catch_up(self) -> None:
-        """Handles what run_while_busy() has deferred. Must precede the next request: slots may be lost."""
+        """Handles the work that run_while_busy() deferred. Must run before the next request, because the node
+        may have lost slots in the meantime.
+        """
         if self._has_deferred:
             self.settle()
 
@@ -169,13 +179,13 @@ class CoreDriver:
         for source, message in messages:
             self._feed(source, message)
         for effect in effects:
-            self._carry_out_unless_stopped(effect)
+            self._execute(effect)
 
     def tick(self) -> None:
-        """Time has passed."""
+        """Runs the core's timers and executes the resulting effects."""
         now_ms = self._world.now_ms()
         try:
-            # The core ranks elections by these, so that it must not decide on old ones.
+            # The core ranks election candidates by replication status, so refresh it first.
             self._core.order(now_ms, self._host.replication_status())
             self._core.tick(now_ms)
         except Exception as error:
@@ -185,17 +195,20 @@ class CoreDriver:
         self.settle()
 
     def _input_failed(self, where: str, error: Exception) -> None:
-        """The core asks for nodes.conf to be saved at the end of an input. One that was cut short may have
-        queued a vote without that, so a save is put in front of its effects."""
+        """Reports an exception from the core and forces a save of nodes.conf.
+
+        The core normally requests the save at the end of an input. An interrupted input may have queued a
+        vote without that request, and the vote must not be sent before it is saved.
+        """
         self._world.report_error(where, error)
         if not run_guarded(self._world, where, lambda: self._core.order(self._world.now_ms(), SaveConfig())):
             self._host.fatal("Fatal: can't update cluster config file.")
 
     def settle(self) -> None:
-        """Carries out all that the core has asked for, and sees to the next tick.
+        """Executes all pending effects of the core and resets the timer.
 
-        To be called after whatever may have given the core an order: an effect may ask something of the
-        engine, and that of the core again, so it goes on until the core is silent.
+        Call this after anything that may have given the core a command. An effect can call the engine, which
+        can call the core again, so this loops until no effects are left.
         """
         if self._settling or self._stopped or (self._core.is_settled and not self._has_deferred):
             return
@@ -205,25 +218,25 @@ class CoreDriver:
                 self._run_deferred()
             while effects := self._core.take_effects():
                 for effect in effects:
-                    self._carry_out_unless_stopped(effect)
+                    self._execute(effect)
         finally:
             self._settling = False
         self._set_timer()
 
     def stop(self) -> None:
-        """No more input, no more effects: the node is ending."""
+        """Stops processing inputs and effects, at shutdown."""
         self._stopped = True
         if self._timer is not None:
             self._timer.cancel()
 
-    def _carry_out_unless_stopped(self, effect: Effect) -> None:
+    def _execute(self, effect: Effect) -> None:
         if self._is_busy and not isinstance(effect, _EFFECTS_WHILE_BUSY):
             self._deferred_effects.append(effect)
-        elif not self._stopped:  # a failed Persist stops the node: the Send behind it must not leave
+        elif not self._stopped:  # A failed Persist stops the node, and a Send after it must not go out.
             try:
-                self._carry_out[type(effect)](effect)
+                self._handlers[type(effect)](effect)
             except Exception as error:
-                # The core hands out each effect once, so the rest of the batch must still happen.
+                # The core emits each effect only once, so the rest of the batch must still run.
                 self._world.report_error(f"a cluster effect ({type(effect).__name__})", error)
 
     def _set_timer(self) -> None:
@@ -236,9 +249,9 @@ class CoreDriver:
         if self._timer is not None:
             self._timer.cancel()
         self._due_ms = due_ms
-        self._timer = None if due_ms is None else self._world.call_at(due_ms, self._timed)
+        self._timer = None if due_ms is None else self._world.call_at(due_ms, self._on_timer)
 
-    def _timed(self) -> None:
+    def _on_timer(self) -> None:
         self._due_ms = None
         self._timer = None
         if not run_guarded(self._world, "the cluster timer", self.tick) and not self._stopped:
@@ -251,12 +264,12 @@ class CoreDriver:
             self._held.append(effect)
 
     def _persist(self, effect: Persist) -> None:
-        """In place before this returns, so before any later Send.
+        """Writes nodes.conf synchronously, so that it precedes any later Send.
 
-        A vote that was sent but not kept could be given a second time in its epoch after a crash, and two
-        replicas would win it. A node that cannot write must not go on voting. After a disk error it exits,
-        and is failed over as any dead node. A shortage of descriptors or memory passes, so then it only sends
-        nothing until a retry succeeds.
+        A vote that was sent but not saved could be cast again in the same epoch after a crash, and two
+        replicas could win. A node that cannot write the file must therefore stop voting. After a disk error
+        it exits and is failed over like any dead node. A shortage of descriptors or memory is temporary, so
+        in that case it only stops sending until a retry succeeds.
         """
         if self._unsaved is not None and self._unsaved.durable:
             effect = replace(effect, durable=True)
@@ -271,7 +284,7 @@ class CoreDriver:
             self._unsaved = None
             self._host.log("warning", f"{self._config_file} is saved again; resuming cluster bus traffic.")
             while self._held:
-                self._carry_out_unless_stopped(self._held.popleft())
+                self._execute(self._held.popleft())
 
     def _persist_failed(self, effect: Persist, error: Exception) -> None:
         is_first, self._unsaved = self._unsaved is None, effect
@@ -291,7 +304,7 @@ class CoreDriver:
     def _retry_save(self) -> None:
         self._will_retry_save = False
         if self._unsaved is not None:
-            self._carry_out_unless_stopped(self._unsaved)
+            self._execute(self._unsaved)
 
     def _sync_later(self) -> None:
         if not self._will_sync:
@@ -309,7 +322,9 @@ class CoreDriver:
         self._apply_role(effect)
 
     def _apply_role(self, effect: RoleChanged) -> None:
-        """Retries until it succeeds or is superseded: the core announces a role only once."""
+        """Applies a role change, retrying until it succeeds or is superseded. The core announces it only
+        once.
+        """
         if effect is not self._role or self._stopped:
             return
         primary = None if effect.host is None or effect.port is None else (effect.host, effect.port)
@@ -352,7 +367,9 @@ class CoreDriver:
 
 
 def update_settings(settings: Settings, options: Options, bus_port: int) -> None:
-    """What the core goes by is what the options say now. `bus_port` is where the bus listens."""
+    """Copies the cluster directives into the core's settings. `bus_port` is the port that the bus
+    listens on.
+    """
     settings.node_timeout_ms = options.cluster_node_timeout
     settings.gossip_fanout = options.cluster_gossip_fanout
     settings.link_sendbuf_limit = options.cluster_link_sendbuf_limit

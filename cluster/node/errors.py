@@ -12,7 +12,7 @@ from starling.cluster.node.log import Log
 from starling.cluster.node.world import World
 
 RESOURCE_ERRORS: Final = (OSError, MemoryError)
-"""What a World call raises when the disk, the descriptor table or memory lets it down."""
+"""The exceptions that a World call raises on a disk error or when descriptors or memory run out."""
 
 LOG_INTERVAL_MS = 10_000
 _FRAMES_MAX = 20
@@ -28,7 +28,9 @@ def error_text(error: BaseException) -> str:
 
 
 def is_shortage(error: BaseException) -> bool:
-    """Whether descriptors or memory ran out. Unlike a disk error, that passes when the load does."""
+    """Whether descriptors or memory ran out. Unlike a disk error, such a shortage ends when the load
+    drops.
+    """
     return isinstance(error, MemoryError) or (isinstance(error, OSError) and error.errno in _SHORTAGES)
 
 
@@ -43,9 +45,9 @@ def run_guarded(world: World, where: str, step: Callable[[], object]) -> bool:
 
 
 class ErrorLog:
-    """Counts every error and logs its traceback, at most once per LOG_INTERVAL_MS for each place and type.
+    """Counts every error and logs its traceback, at most once per LOG_INTERVAL_MS for each source and type.
 
-    The limit is per place so that a step that fails on every tick does not hide a different error.
+    The limit is per source, so that a step that fails on every tick does not hide a different error.
     """
 
     def __init__(self, log: Log, now_ms: Callable[[], int]) -> None:

@@ -1,12 +1,12 @@
 """Keeps a node in the cluster while a slow command blocks its event loop.
 
-Python needs 5 to 100 times as long as Redis for the same command, so one that Redis finishes well within the
-node timeout could get a healthy primary failed over. Instead, a CPU timer interrupts the command and runs the
-failure detector: the node answers probes and sends its own, which also keeps its lease.
+Python takes 5 to 100 times as long as Redis for the same command, so a command that Redis finishes well
+within the node timeout could get a healthy primary failed over. To prevent that, a CPU timer interrupts the
+command and runs the failure detector: the node answers probes and sends its own, which also renews its lease.
 
-The command stays atomic, because nothing else runs: no client, cron job or replication stream. Other bus
-messages, and everything that the core asks of the engine, wait until it ends (CoreDriver.run_while_busy). To
-the other nodes that is a network that delays some messages, which the protocol must tolerate anyway.
+The command stays atomic, because no client, cron job or replication stream runs. Other bus messages, and all
+effects on the engine, are deferred until it ends (CoreDriver.run_while_busy). To other nodes this looks like
+a network that delays some messages, which the protocol must tolerate anyway.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ _NOT_INTERRUPTIBLE = (
     # A node that is saving in order to exit should not delay its own failover.
     "starling.cluster.node.shutdown",
 )
-"""Modules that must be nowhere on the stack."""
+"""A command is not interrupted if any of these modules is on the stack."""
 
 _NODE_LAYER = "starling.cluster.node."
 _INTERRUPTIBLE_IN_NODE_LAYER = (
@@ -46,11 +46,13 @@ _INTERRUPTIBLE_IN_NODE_LAYER = (
     "starling.cluster.node.replication.primary_connection",
 )
 """The node layer shares sockets, timers and the log with the bus, so its own code is not interrupted. These
-are exempt: compiled code has no frames, so a slow save, load or replicated command appears to run in them."""
+modules are exempt: compiled code has no frames, so a slow save, load or replicated command appears to run in
+them.
+"""
 
 
 class KeepAlive:
-    """The callback of a BusyTimer."""
+    """The BusyTimer callback that runs the failure detector during a slow command."""
 
     def __init__(self, world: OsWorld, node: Node) -> None:
         self._world = world
@@ -68,7 +70,8 @@ class KeepAlive:
         except Exception as error:
             self._world.report_error("the failure detector during a slow command", error)
         finally:
-            node.clock.now_ms = now_ms  # no key may expire in the middle of a command
+            # Restore the cached time: no key may expire in the middle of a command.
+            node.clock.now_ms = now_ms
 
     def _is_within_limit(self, busy_ms: int) -> bool:
         limit_ms = max(LIMIT_MIN_MS, LIMIT_NODE_TIMEOUTS * self._node.options.cluster_node_timeout)
@@ -81,13 +84,14 @@ class KeepAlive:
 
     def _poll_bus(self) -> None:
         self._world.poll_datagrams()
-        # Links also carry Pub/Sub, which is better left in the socket, unless probes have no other way.
+        # Read TCP links only if probes depend on them. They also carry Pub/Sub traffic, which is better left
+        # in the socket.
         if self._node.core is not None and self._node.core.by_link:
             self._world.poll_links((IncomingLink, OutgoingLink))
 
 
 def is_interruptible(frame: FrameType) -> bool:
-    """Whether the core and the bus may run on top of this stack."""
+    """Whether it is safe to run the core and the bus on top of this call stack."""
     innermost = frame.f_globals.get("__name__", "")
     if innermost.startswith(_NODE_LAYER) and not innermost.startswith(_INTERRUPTIBLE_IN_NODE_LAYER):
         return False

@@ -1,4 +1,4 @@
-"""load-library: files in Python that bring commands and functions of their own."""
+"""Implements `load-library`, which loads Python files that define extra commands and functions."""
 
 from __future__ import annotations
 
@@ -12,14 +12,14 @@ from starling.cluster.node.log import Log
 
 
 def load_libraries(paths: list[str], log: Log) -> None:
-    """Runs the files: what they declare is there when the node begins. Raises StartError."""
+    """Executes the files before the node starts, which registers their commands. Raises StartError."""
     for path in paths:
-        # A name of its own: a file may be called as a module of Python's is.
+        # Use a private namespace, because the file may have the same name as a standard module.
         name = f"starling_libraries.{Path(path).stem}"
         try:
             spec = spec_from_file_location(name, path)
             if spec is None or spec.loader is None:
-                raise ImportError("its name does not end in .py")
+                raise ImportError("the file name does not end in .py")
             module = sys.modules[name] = module_from_spec(spec)
             spec.loader.exec_module(module)
         except (Exception, SystemExit) as error:

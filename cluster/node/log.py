@@ -11,7 +11,9 @@ _LINE_CHARACTERS_MAX = 1024
 
 
 class Log:
-    """`role` is C (child, or not started), M (primary) or S (replica); `level` hides what is below it."""
+    """The server log. `role` is C (child, or not yet started), M (primary) or S (replica). Lines below
+    `level` are suppressed.
+    """
 
     def __init__(self, write: Callable[[str], None], unix_ms: Callable[[], int], pid: int) -> None:
         self._write = write
@@ -26,26 +28,26 @@ class Log:
             return
         now_ms = self._unix_ms()
         moment = datetime.fromtimestamp(now_ms // 1000).strftime("%d %b %Y %H:%M:%S")
-        # One event is one line, whatever a client has put into it.
+        # Escape line breaks, so that client-supplied text cannot forge log lines.
         shown = text.replace("\r", "\\r").replace("\n", "\\n")[:_LINE_CHARACTERS_MAX]
         self._write(f"{self.pid}:{self.role} {moment}.{now_ms % 1000:03d} {_MARKS[level]} {shown}")
 
 
 class Throttle:
-    """Lets one line a second through, and counts what it held back."""
+    """Writes at most one log line per interval, and reports how many were suppressed."""
 
     def __init__(self, log: Log, now_ms: Callable[[], int], interval_ms: int = 1000) -> None:
         self._log = log
         self._now_ms = now_ms
         self._interval_ms = interval_ms
         self._last_ms = -interval_ms
-        self._held = 0
+        self._suppressed = 0
 
     def __call__(self, level: str, text: str) -> None:
         now_ms = self._now_ms()
         if now_ms - self._last_ms < self._interval_ms:
-            self._held += 1
+            self._suppressed += 1
             return
-        more = f" ({self._held} more since the last such line)" if self._held else ""
-        self._last_ms, self._held = now_ms, 0
+        more = f" ({self._suppressed} more since the last such line)" if self._suppressed else ""
+        self._last_ms, self._suppressed = now_ms, 0
         self._log(level, text + more)

@@ -1,4 +1,4 @@
-"""nodes.conf at the start: the node's place in the cluster. The core's driver writes later changes."""
+"""Loads nodes.conf at startup. Later changes are written by driver.py."""
 
 from __future__ import annotations
 
@@ -12,10 +12,10 @@ from starling.cluster.spec.options import Options
 
 
 def load_core(world: World, log: Log, options: Options, settings: Settings, bus_port: int) -> Core:
-    """The node's place in the cluster: what nodes.conf says, or that of a new node. Raises StartError."""
+    """Creates the cluster core from nodes.conf, or as a new node if there is no file. Raises StartError."""
     files, name = world.files, options.cluster_config_file
     try:
-        # The lock is on a file of its own: nodes.conf itself is replaced with each change.
+        # Lock a separate file, because nodes.conf itself is replaced on every change.
         if not files.lock(f"{name}.lock"):
             raise StartError(
                 f"Sorry, the cluster configuration file {name} is already used by a different Redis "
@@ -23,7 +23,7 @@ def load_core(world: World, log: Log, options: Options, settings: Settings, bus_
                 "files."
             )
         saved = files.read(name)
-        # An empty file is no file: redis-server makes one when it takes its lock, before it has a view.
+        # Treat an empty file as missing: redis-server creates one for its lock before it has any state.
         text = saved.decode() if saved else None
         core = Core(
             settings,
@@ -37,7 +37,7 @@ def load_core(world: World, log: Log, options: Options, settings: Settings, bus_
     except (CorruptSnapshot, UnicodeDecodeError) as error:
         log("warning", f"{name}: {error}")
         if files.read(name + SYNCED) is not None:
-            log("warning", f"If the power was cut: {name}{SYNCED} is what the disk had last. Copy it there.")
+            log("warning", f"After a power cut, copy {name}{SYNCED} (the last fsynced version) to {name}.")
         raise StartError("Unrecoverable error: corrupted cluster config file.") from error
     except OSError as error:
         raise StartError(f"Can't open {name} in order to acquire a lock: {error.strerror}") from error

@@ -1,4 +1,6 @@
-"""Keeps a primary's replicas informed of its open slots, and answers CLUSTER SETSLOT once they are."""
+"""Replicates a primary's MIGRATING and IMPORTING slot states ("marks") to its replicas, and delays the reply
+to CLUSTER SETSLOT until they have them.
+"""
 
 from __future__ import annotations
 
@@ -14,13 +16,15 @@ from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.resp.types import LATER, OK, ErrorReply, Reply
 
 REPLICA_WAIT_MS = 1000
-"""Without cluster-write-acks: how long SETSLOT waits for replicas before it answers OK anyway."""
+"""How long SETSLOT waits for replicas before it replies OK anyway, if cluster-write-acks is off."""
 SILENT_REPLICA_MS = 2000
-"""Replicas acknowledge every second. One that has been silent for longer is not waited for."""
+"""Replicas send an ack every second. SETSLOT does not wait for one that has been silent longer than this."""
 CONSENT_WAIT_MS = 2000
-"""With cluster-write-acks: the least time that SETSLOT waits. It may need several fsyncs on other nodes."""
+"""The minimum SETSLOT timeout with cluster-write-acks. The command may need several fsyncs on other nodes."""
 LOST_SLOT_GRACE_MS = 2000
-"""`redis-cli --cluster fix` gives an open slot to the target first, and migrates the remaining keys then."""
+"""How long keys stay in doubt after their slot is lost. `redis-cli --cluster fix` first assigns an open slot
+to the target and only then migrates the remaining keys.
+"""
 
 UNCONFIRMED = ErrorReply(
     b"NOREPLICAS The slot's new state was not confirmed by the replicas and the other primaries in time. "
@@ -38,7 +42,7 @@ class OpenSlots:
         self._batches: list[SetslotBatch] = []
         self._is_new_term = True
         self._offset = 0
-        """Where the replication stream was after the last change of marks."""
+        """The replication offset after the last change of marks."""
         self._reported = 0
         self._lost_ms: dict[int, int] = {}
         core.waits_for_replicas = True
@@ -50,12 +54,12 @@ class OpenSlots:
         self.update()
 
     def update(self) -> None:
-        """Called whenever the core's view of the slots may have changed, before any request is served."""
+        """Replicates changed marks. Called before the next request whenever slot state may have changed."""
         core = self._core
         if core.me.is_replica:
             primary = core.primary()
             if primary is not None and primary.lacks(Capability.SLOT_FAILOVER):
-                # An older release will never say that the slots of its predecessor were closed.
+                # A primary on an older release never reports that its predecessor's open slots were closed.
                 self._state.load({})
         elif self._may_write():
             self._publish()
@@ -76,13 +80,15 @@ class OpenSlots:
                 self._server.replication.ask_for_acks()
         if self._is_new_term:
             self._is_new_term = False
-            # A MIGRATE may have been running at the failover or the crash, with any of these keys.
+            # A MIGRATE of any of these keys may have been in flight at the failover or crash.
             database = self._server.databases[0]
             for slot in core.migrating:
                 state.doubt(slot, database.slot_keys(slot, database.slot_count(slot)))
 
     def _expire_doubts(self) -> None:
-        """Once another shard serves a slot, its copies may be newer than ours."""
+        """Clears the in-doubt keys of slots that another shard now serves, because its copies may be
+        newer.
+        """
         core, state, now_ms = self._core, self._state, self._world.now_ms()
         lost = [slot for slot in state.in_doubt if core.owners[slot] not in (core.me, None)]
         self._lost_ms = {slot: self._lost_ms.get(slot, now_ms) for slot in lost}
@@ -91,15 +97,16 @@ class OpenSlots:
                 state.resolve(slot, list(state.in_doubt[slot]))
 
     def setslot_done(self, session: Session, slot: int, *, may_wait: bool) -> Reply:
-        """The reply to a SETSLOT that the core has carried out: OK, or LATER."""
+        """Returns OK for a SETSLOT that the core has executed, or LATER if it has to wait for replicas."""
         core, before = self._core, self._offset
         if self._may_write():
             self._publish()
-        # The source of a finished migration keeps its mark, and a third node has none: nothing to wait for.
+        # No mark changed and the slot is not open here, so there is nothing to wait for. This covers third
+        # nodes, and the source of a finished migration, which keeps its mark.
         if self._offset == before and not (slot in core.migrating or slot in core.importing):
             return OK
         if self._write_acks.is_on and (self._offset != before or not self._is_replicated(self._offset)):
-            # Like a write: a replica that does not acknowledge it leaves the in-sync set.
+            # Treat it as a write: a replica that does not acknowledge it leaves the in-sync set.
             self._state.written()
             self._write_acks.look(self._world.now_ms())
         consent_ms = max(CONSENT_WAIT_MS, self._server.options.cluster_write_acks_timeout_ms)
@@ -115,7 +122,7 @@ class OpenSlots:
         return LATER
 
     def check(self) -> None:
-        """Called when a replica has acknowledged, and by the cron."""
+        """Completes the waiting SETSLOT commands that are done. Called on replica acks and by the cron."""
         core = self._core
         if (self._state.in_doubt or self._lost_ms) and self._may_write():
             self._expire_doubts()
@@ -135,7 +142,7 @@ class OpenSlots:
                 batch.finish()
 
     def _reply(self, request: Setslot) -> Reply:
-        """None while the request has to wait."""
+        """Returns a waiting command's reply, or None if it must keep waiting."""
         if not self._core.me.is_replica:
             if self._is_done(request):
                 return OK
@@ -151,8 +158,8 @@ class OpenSlots:
     def _is_replicated(self, offset: int) -> bool:
         if self._write_acks.is_on and self._core.can_be_failed_over():
             return self._write_acks.confirmed >= offset
-        heard_ms = self._world.unix_ms() - SILENT_REPLICA_MS
+        oldest_ack_ms = self._world.unix_ms() - SILENT_REPLICA_MS
         replicas = self._server.replication.replicas
         return all(
-            each.ack_offset >= offset for each in replicas if each.is_online and each.ack_ms > heard_ms
+            each.ack_offset >= offset for each in replicas if each.is_online and each.ack_ms > oldest_ack_ms
         )

@@ -1,4 +1,4 @@
-"""Which of our messages are what Redis's cluster bus has a number for: DEBUG DROP-CLUSTER-PACKET-FILTER.
+"""Maps Redis's cluster bus packet types to Starling's messages, for DEBUG DROP-CLUSTER-PACKET-FILTER.
 
 Source: https://redis.io/docs/latest/operate/oss_and_stack/reference/cluster-spec/
 """
@@ -27,7 +27,7 @@ FAIL: Final = 3
 
 KINDS: Final[dict[int, tuple[type[Message], ...]]] = {
     0: (Probe,),  # PING
-    1: (Ack, IndirectAck),  # PONG, told by others as well
+    1: (Ack, IndirectAck),  # PONG, direct or relayed
     2: (Meet,),
     4: (Published,),
     5: (VoteRequest,),
@@ -39,7 +39,7 @@ KINDS: Final[dict[int, tuple[type[Message], ...]]] = {
 
 
 def is_dropped(message: Message, number: int) -> bool:
-    """Whether the message is of the kind of this number."""
+    """Whether a message corresponds to the Redis packet type `number`."""
     if number == FAIL:
         return isinstance(message, Rumors) and any(type(each.fact) is FailFact for each in message.rumors)
     return isinstance(message, KINDS.get(number, ()))

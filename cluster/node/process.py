@@ -1,4 +1,4 @@
-"""The process: redis-server's command line, banner, signals and exit codes around one Node."""
+"""The node's entry point: redis-server's command line, banner, signal handling and exit codes."""
 
 from __future__ import annotations
 
@@ -53,8 +53,8 @@ _BANNER = r"""
 
 
 def main(argv: list[str]) -> int:
-    """Runs one node; `argv` is what follows the program's name. Returns the exit code."""
-    if argv and (code := _other_business(argv)) is not None:
+    """Runs one node and returns its exit code. `argv` excludes the program name."""
+    if argv and (code := _handle_info_flags(argv)) is not None:
         return code
     line = config_file.read_command_line(argv)
     options = Options()
@@ -80,8 +80,8 @@ def main(argv: list[str]) -> int:
     return _run(world, options, config_path, argv, folder)
 
 
-def _other_business(argv: list[str]) -> int | None:
-    """--version, --help and --test-memory; None for a node to run."""
+def _handle_info_flags(argv: list[str]) -> int | None:
+    """Handles --version, --help and --test-memory. Returns the exit code, or None if a node should run."""
     if argv[0] in ("-v", "--version"):
         print(f"Redis server v={REDIS_VERSION} sha=00000000:0 malloc=libc bits=64 build=starling")
         return 0
@@ -103,7 +103,7 @@ def _load_options(options: Options, line: config_file.CommandLine, config_path: 
         parts.append(sys.stdin.read())
     if line.lines:
         parts.append(line.lines)
-    # Redis puts a line end before the command line's directives, which shows in its messages' line numbers.
+    # Redis puts a newline before the command line's directives, which shifts the line numbers in its errors.
     config_file.load(
         options, "\n".join(parts if config_path or line.reads_stdin else ["", *parts]), _read_files, os.chdir
     )
@@ -111,8 +111,9 @@ def _load_options(options: Options, line: config_file.CommandLine, config_path: 
 
 
 def _read_files(pattern: str) -> str:
-    """One file, or all that a pattern names, of which there may be none (`include /etc/redis/conf.d/*.conf`).
-    Raises UnreadableConfigError."""
+    """Reads one file, or all files that match a glob pattern such as `/etc/redis/conf.d/*.conf`. A pattern
+    may match nothing. Raises UnreadableConfigError.
+    """
     paths = sorted(glob(pattern)) if has_magic(pattern) else [pattern]  # noqa: PTH207 - may be absolute
     return "\n".join(map(_read_file, paths))
 
@@ -131,7 +132,7 @@ def _early_log(level: str, text: str) -> None:
 
 
 def _become_daemon() -> None:
-    """The parent leaves; the child has a session of its own and nothing of the terminal's."""
+    """Forks and exits the parent. The child continues in a new session, detached from the terminal."""
     if os.fork():
         os._exit(0)
     os.setsid()
@@ -155,7 +156,7 @@ def _run(world: OsWorld, options: Options, config_path: str, argv: list[str], fo
     else:
         log("warning", "Warning: no config file specified, using the default config.")
     if is_outdated():
-        log("warning", "The hot path is interpreted: its sources have changed since `make compiled`.")
+        log("warning", "Using the pure-Python build: the sources have changed since `make compiled`.")
     _allow_clients(world, options, log)
     try:
         load_libraries([path for (path,) in options.load_library], log)
@@ -166,9 +167,9 @@ def _run(world: OsWorld, options: Options, config_path: str, argv: list[str], fo
             config_path=config_path,
             os_name=f"{system.sysname} {system.release} {system.machine}",
         )
-        node.on_restart = partial(_start_again, folder)
-        _spare_collector()
-        node.start(lambda: _announce(world, options, node.log), _exempt_from_collector)
+        node.on_restart = partial(_restart, folder)
+        _limit_gc()
+        node.start(lambda: _announce(world, options, node.log), _freeze_gc)
     except StartError as error:
         log.role = "M"
         log("warning", str(error))
@@ -182,12 +183,12 @@ def _run(world: OsWorld, options: Options, config_path: str, argv: list[str], fo
     finally:
         stop_busy_timer()
     if node.restart_delay_ms is not None:
-        _start_again(folder, node.restart_delay_ms)
+        _restart(folder, node.restart_delay_ms)
     return exit_code
 
 
-def _start_again(folder: str, delay_ms: int) -> None:
-    """The same program with the same words takes this one's place; open files and sockets end with it."""
+def _restart(folder: str, delay_ms: int) -> None:
+    """Restarts the process with the same command line. exec() closes all open files and sockets."""
     stop_busy_timer()
     time.sleep(delay_ms / 1000)
     os.chdir(folder)
@@ -208,7 +209,7 @@ def _allow_clients(world: OsWorld, options: Options, log: Log) -> None:
 
 
 def _announce(world: OsWorld, options: Options, log: Log) -> None:
-    """Whoever waits for the pid file or for the banner takes it that clients can connect."""
+    """Writes the pid file and the banner. Scripts that wait for either assume that the ports are open."""
     _write_pidfile(options, log)
     mode = "cluster" if options.cluster_enabled else "standalone"
     if options.always_show_logo or (not options.logfile and sys.stdout.isatty()):
@@ -229,19 +230,19 @@ def _write_pidfile(options: Options, log: Log) -> None:
 
 
 def _handle_signals(world: OsWorld, node: Node) -> None:
-    """SIGTERM and SIGINT end the node as SHUTDOWN does; a second SIGINT ends it at once."""
+    """Makes SIGTERM and SIGINT act like SHUTDOWN. A second SIGINT exits immediately."""
     received: list[signal.Signals] = []
 
-    def end(number: signal.Signals, words: str) -> None:
+    def end(number: signal.Signals, flags: str) -> None:
         if not node.is_shutting_down:
-            received.clear()  # an earlier one was called off
+            received.clear()  # Any earlier shutdown was aborted.
         if number in received and number is signal.SIGINT:
             node.log("warning", "You insist... exiting now.")
             os._exit(1)
         received.append(number)
         node.log("warning", f"Received {number.name} scheduling shutdown...")
-        save = True if "save" in words.split() else False if "nosave" in words.split() else None
-        now, force, failover = (word in words.split() for word in ("now", "force", "failover"))
+        save = True if "save" in flags.split() else False if "nosave" in flags.split() else None
+        now, force, failover = (flag in flags.split() for flag in ("now", "force", "failover"))
         node.engine.when_idle(lambda: node.shutdown(save=save, now=now, force=force, failover=failover))
 
     world.on_signal(signal.SIGTERM, lambda: end(signal.SIGTERM, node.options.shutdown_on_sigterm))
@@ -249,16 +250,16 @@ def _handle_signals(world: OsWorld, node: Node) -> None:
     signal.signal(signal.SIGHUP, signal.SIG_IGN)
 
 
-def _spare_collector() -> None:
-    """Keeps the cyclic collector away from the data.
+def _limit_gc() -> None:
+    """Disables full garbage collections.
 
-    Keys and values hold no cycles, so that reference counts free them; walking through millions of them would
-    stop the node for seconds and find nothing. So only new objects are looked at, twice, and few at a time:
-    15,000 take 5 ms at the most.
+    Keys and values contain no cycles, so reference counting frees them. Scanning millions of them would pause
+    the node for seconds and find nothing. Only the two young generations are collected, at most 15,000
+    objects at a time, which takes up to 5 ms.
     """
     gc.set_threshold(5_000, 2, 1 << 30)
 
 
-def _exempt_from_collector() -> None:
-    """What was loaded at the start is exempt for good."""
+def _freeze_gc() -> None:
+    """Excludes the objects loaded at startup from all future garbage collections."""
     gc.freeze()

@@ -1,6 +1,7 @@
-"""A node: the engine, the core and replication, put together and given a World.
+"""Builds a node from its components, and starts and stops it.
 
-The same class runs in the real process (cluster.node.process) and in the simulated one (tools.sim).
+The same class runs in the real process (process.py) and in the simulator (tools/sim). The engine calls into
+the node through engine_host.py and the cluster core through core_host.py. Periodic work is in cron.py.
 """
 
 from __future__ import annotations
@@ -20,8 +21,8 @@ from starling.cluster.node.acl_file import load_users, read_text
 from starling.cluster.node.background import Background
 from starling.cluster.node.bus.bus import Bus
 from starling.cluster.node.clients.connections import Clients
-from starling.cluster.node.clients.ports import ClientPorts, StartError, Way
-from starling.cluster.node.config_changes import Changes
+from starling.cluster.node.clients.ports import ClientPorts, PortProtocol, StartError
+from starling.cluster.node.config_changes import ConfigChanges
 from starling.cluster.node.cron import Cron
 from starling.cluster.node.driver import CoreDriver, update_settings
 from starling.cluster.node.errors import ErrorLog
@@ -29,14 +30,14 @@ from starling.cluster.node.log import Log
 from starling.cluster.node.nodes_conf import load_core
 from starling.cluster.node.open_slots import OpenSlots
 from starling.cluster.node.packet_filter import is_dropped
-from starling.cluster.node.persistence.aof import AppendOnly
+from starling.cluster.node.persistence.aof import AofWriter
 from starling.cluster.node.persistence.aof_folder import AofFolder
-from starling.cluster.node.persistence.aof_rewrite import Rewriter
+from starling.cluster.node.persistence.aof_rewrite import AofRewriter
 from starling.cluster.node.persistence.data_set import DataSet
 from starling.cluster.node.persistence.loading import LoadError, Loading
 from starling.cluster.node.persistence.rdb import RdbPersistence
 from starling.cluster.node.replication.admission import describe_data
-from starling.cluster.node.replication.failover import Failover
+from starling.cluster.node.replication.failover import FailoverCommand
 from starling.cluster.node.replication.replicas import ReplicaLinks
 from starling.cluster.node.replication.transfers import Transfers
 from starling.cluster.node.shutdown import Shutdown
@@ -55,14 +56,14 @@ from starling.protocol.position import AUX_FIELD
 from starling.protocol.resp.types import Reply
 
 if TYPE_CHECKING:
-    from starling.cluster.node.monitoring.http import Monitor
+    from starling.cluster.node.monitoring.http import MetricsServer
 
 
 class Node:
-    """Implements the Host of cluster.server.host, and what clients, driver and replica links need."""
+    """Owns a node's components, and provides the hooks that they share, such as after_requests()."""
 
     restart_delay_ms: int | None = None
-    """After its end the process is to start anew, so much later."""
+    """If set, the process restarts this many milliseconds after the node has stopped (DEBUG RESTART)."""
     _loaded_changes = (0, 0)
 
     def __init__(
@@ -74,7 +75,7 @@ class Node:
         config_path: str = "",
         os_name: str = "",
     ) -> None:
-        """Reads nodes.conf in cluster mode. Raises StartError."""
+        """Creates the components, and loads nodes.conf in cluster mode. Raises StartError."""
         self.world = world
         self.options = options
         self.executable = executable
@@ -92,7 +93,7 @@ class Node:
         self.replication = Replication(options, world.random)
         self.settings = Settings()
         self.bus_port = options.bus_port()
-        """Where the cluster bus listens; stays when CONFIG SET moves the port for clients."""
+        """The cluster bus port. It stays the same when CONFIG SET changes the client port."""
         update_settings(self.settings, options, self.bus_port)
         self.core = self._load_core() if options.cluster_enabled else None
         self.server = self._build_server()
@@ -104,19 +105,19 @@ class Node:
         folder = AofFolder(world.files, self.log, options)
         self.loading = Loading(world, self.log, self.server)
         self.on_restart: Callable[[int], None] = lambda _delay_ms: None
-        """Called to start the process anew after so many milliseconds."""
-        self.aof = AppendOnly(world, self.log, self.server, folder)
-        self.aof_rewriter = Rewriter(world, self.log, self.server, self.aof, self.rdb)
+        """Restarts the process without a shutdown, after a delay in milliseconds."""
+        self.aof = AofWriter(world, self.log, self.server, folder)
+        self.aof_rewriter = AofRewriter(world, self.log, self.server, self.aof, self.rdb)
         self._data_set = DataSet(self, folder)
         self.clients = Clients(self)
         self.bus: Bus | None = None
         self.driver: CoreDriver | None = None
         self.replicas = ReplicaLinks(self)
-        self.failover = Failover(self)
+        self.failover = FailoverCommand(self)
         self.transfers = Transfers(self)
         self._shutdown = Shutdown(self)
         self.ports = ClientPorts(world, options, self.log, self._acceptor)
-        self._changes = Changes(self)
+        self.config_changes = ConfigChanges(self)
         self.cron = Cron(self)
         self._is_starting = self.is_loaded = self._stopped = False
 
@@ -132,17 +133,21 @@ class Node:
             started_ms=self.clock.now_ms,
         )
 
-    # start
+    # Startup
 
-    def _acceptor(self, way: Way) -> Callable[[], Endpoint]:
-        return self._monitor.accept if way == "HTTP" else partial(self.clients.accept, way == "TLS")
+    def _acceptor(self, protocol: PortProtocol) -> Callable[[], Endpoint]:
+        return (
+            self._metrics_server.accept
+            if protocol == "HTTP"
+            else partial(self.clients.accept, protocol == "TLS")
+        )
 
     @cached_property
-    def _monitor(self) -> Monitor:
-        # Only a node with a metrics-port pays for prometheus_client's import, which takes 50 ms.
-        from starling.cluster.node.monitoring.http import Monitor
+    def _metrics_server(self) -> MetricsServer:
+        # Importing prometheus_client takes 50 ms, which a node without a metrics-port avoids.
+        from starling.cluster.node.monitoring.http import MetricsServer
 
-        return Monitor(self)
+        return MetricsServer(self)
 
     @cached_property
     def _stray_keys(self) -> StrayKeys:
@@ -157,20 +162,20 @@ class Node:
     def start(
         self, on_listening: Callable[[], None] = lambda: None, on_loaded: Callable[[], None] = lambda: None
     ) -> None:
-        """Listens, loads the data and begins to work. Calls back when all ports are open, and when the data
-        is here.
+        """Opens the ports, loads the data and starts the cron. `on_listening` is called when all ports are
+        open, and `on_loaded` when the data is loaded.
 
-        Raises StartError, with nothing left open. Data that takes long to load goes on loading when this
-        returns; should it turn out to be unloadable then, the node stops with exit code 1.
+        Raises StartError after closing all ports. A large dataset keeps loading after this method returns; if
+        loading fails then, the node stops with exit code 1.
         """
         self._is_starting = True
         try:
-            self._changes.begin_tls()
+            self.config_changes.begin_tls()
             self.ports.open()
             self._open_bus()
             on_listening()
             self.log("warning", "Server initialized")
-            self._changes.adjust_oom_score()
+            self.config_changes.adjust_oom_score()
             self._data_set.load(partial(self._started, on_loaded))
         except StartError:
             self._close_ports()
@@ -189,7 +194,7 @@ class Node:
             )
         bus = Bus(self.world, self.log, self._from_bus)
         bus.sendbuf_limit = self.options.cluster_link_sendbuf_limit
-        bus.trust(self.options.cluster_secret, by_tls=self.options.tls_cluster)
+        bus.set_secrets(self.options.cluster_secret, by_tls=self.options.tls_cluster)
         try:
             bus.open(self.options.bind, self.bus_port)
         except OSError as error:
@@ -199,7 +204,7 @@ class Node:
         self.driver = CoreDriver(self.world, self.core, bus, self, self.options.cluster_config_file)
 
     def _started(self, on_loaded: Callable[[], None], error: LoadError | None) -> None:
-        """All data is here, or there is no way that it will be."""
+        """Completes startup after the data has been loaded, or has failed to load."""
         if error is not None and self._is_starting:
             raise StartError(str(error)) from error
         if error is not None:
@@ -228,12 +233,13 @@ class Node:
         if self.bus is not None:
             self.bus.close()
 
-    # time
+    # Hooks for client and replication connections
 
     def before_requests(self) -> None:
-        """A process that was stopped (SIGSTOP) must not serve on what it knew: its slots may be lost.
+        """Runs the core's timers if this node's lease has expired.
 
-        Its clients' requests may be read before its timers fire, so the time is looked at here as well.
+        A process that was suspended (SIGSTOP) may have lost its slots, and may read client requests before
+        its timers fire. It must not serve them based on its old view of the cluster.
         """
         core, driver = self.core, self.driver
         if self.is_loaded and core is not None and driver is not None:
@@ -242,8 +248,9 @@ class Node:
                 driver.tick()
 
     def after_requests(self) -> None:
-        """What requests have written, or asked of the core, is written and carried out before their replies
-        leave."""
+        """Writes the AOF and executes the core's effects, before the replies to a batch of requests are
+        sent.
+        """
         if self.transfers.begun:
             self.transfers.await_begun()
         self.before_reply()
@@ -253,47 +260,48 @@ class Node:
             self.driver.settle()
 
     def before_reply(self) -> None:
-        """What was written is in the append only file before anyone hears of it."""
+        """Flushes the AOF buffer, which must happen before a write is acknowledged."""
         if self.server.aof_buffer.pending:
             self.aof.flush()
 
     def primary_link_changed(self) -> None:
-        """The core is told at once: a primary may die a moment after its first copy, and only a replica that
-        was once in step with it may take its place."""
+        """Updates the core immediately. A primary may die right after the first full sync, and only a replica
+        that has been in sync may replace it.
+        """
         if self.driver is not None:
             self.driver.tick()
 
     def data_replaced(self) -> None:
-        """A full copy of a primary's data has taken the place of ours."""
-        self.aof_rewriter.change_replication_id()
+        """Restarts the AOF after a full sync has replaced the dataset."""
+        self.aof_rewriter.restart_after_sync()
 
     def is_unchanged_since_start(self) -> bool:
         """Whether the data is still what was loaded from disk. A save resets `dirty`, so it counts too."""
         return self._loaded_changes == (self.server.dirty, self.rdb.last_save_ms)
 
     def is_protected(self) -> bool:
-        """Whether only this machine may connect: nobody has said otherwise, and there is no password."""
+        """Whether protected mode restricts clients to this machine: it is enabled and there is no
+        password.
+        """
         return self.options.protected_mode and not self.server.users.default.needs_password
-
-    # what the core asks for
 
     def _from_bus(self, source: Address, message: Message) -> None:
         dropped = self.server.faults.dropped_packets
         if dropped >= 0 and is_dropped(message, dropped):
             return
-        # Before the data is here nobody is to count on us.
+        # Ignore the bus until the data is loaded, so that other nodes do not rely on this one yet.
         if self.driver is not None and self.is_loaded:
             self.clock.refresh()
             self.driver.receive(source, message)
 
     def replication_status(self) -> ReplicationStatus:
-        """What the core must know for an election."""
+        """Returns the replication state that the core uses to rank and qualify election candidates."""
         replication = self.replication
         divergence = replication.divergence
         return ReplicationStatus(
             offset=divergence.good_offset if divergence.error else replication.offset,
             diverged=bool(divergence.error),
-            # Who lacks what it has acknowledged must not take over.
+            # A replica that lacks data it once acknowledged must not be promoted.
             link_up=replication.link_up and not replication.is_behind,
             fresh_ms=self.world.now_ms() - (self.world.unix_ms() - replication.link.fresh_ms),
             ping_period_ms=self.options.repl_ping_replica_period * 1000,
@@ -303,22 +311,24 @@ class Node:
         )
 
     def role_changed(self, primary: tuple[str, int] | None) -> None:
-        """The core's word on whom we follow."""
+        """Starts replicating from `primary`, or promotes this node if it is None."""
         self.engine.when_idle(lambda: self.replicate_from(primary))
         if primary is None:
             self.engine.when_idle(self._stray_keys.promoted)
 
     def slots_dropped(self, slots: tuple[int, ...]) -> None:
-        """The keys of these slots are not ours any more."""
+        """Deletes the keys of slots that this node has lost."""
         self.engine.when_idle(lambda: self._stray_keys.drop(slots))
 
     def data_discarded(self) -> None:
-        """After CLUSTER RESET a restart must not load the keys of the node's former shard."""
+        """Empties the files after CLUSTER RESET, so that a restart does not load the former shard's keys."""
         self.engine.when_idle(self.replication.forget_history)
         self.engine.when_idle(self._data_set.discard_files)
 
     def serving_changed(self) -> None:
-        """Parked requests may go on now, or be sent elsewhere; so may those who listen to shard channels."""
+        """Re-routes postponed requests and shard channel subscribers after slot ownership or cluster state
+        changed.
+        """
         if self.is_loaded and self.core is not None and not (self.core.hollow or self.core.me.is_replica):
             self.replication.pinned = None
         self.server.refresh()
@@ -327,40 +337,43 @@ class Node:
         self.engine.serving_changed()
 
     def pause_writes(self, until_ms: int) -> None:
-        """Holds writes until this unix time; 0 lets them go."""
+        """Pauses writes for a failover until the Unix time `until_ms`. 0 resumes them."""
         if until_ms:
-            # Where acknowledged writes are promised, reads wait as well: they would be old in a moment.
+            # With cluster-write-acks, reads are paused too, because they could be stale once the replica
+            # takes over.
             self.server.pause("failover", until_ms, everything=self.write_acks.is_on)
         else:
             self.server.unpause("failover")
             self.engine.retry_postponed()
 
     def in_sync_changed(self) -> None:
-        """Held replies may go, writes may be let through, or a replica may be named to the voters."""
+        """Re-checks everything that depends on the in-sync replica set: held replies, SETSLOT and postponed
+        writes.
+        """
         self.write_acks.tick(self.world.now_ms())
         self.replication_advanced()
         self.engine.retry_postponed()
 
     def replication_advanced(self) -> None:
-        """More of the replication stream may be on the replicas now."""
+        """Completes the CLUSTER SETSLOT commands that the replicas have now acknowledged."""
         if self.open_slots is not None:
             self.open_slots.check()
 
     def published(self, channel: bytes, message: bytes, *, sharded: bool) -> None:
-        """A client of another node has published a message."""
+        """Delivers a message that was published on another node to local subscribers."""
         pubsub = self.server.pubsub
         (pubsub.publish_to_shard if sharded else pubsub.publish)(channel, message)
 
     def cluster_event(self, epoch: int, event: Event) -> None:
-        """Keeps it for CLUSTER EVENTS."""
+        """Records an event for CLUSTER EVENTS."""
         self.server.cluster_events.add(self.world.unix_ms(), epoch, event)
 
     def fatal(self, text: str) -> None:
-        """The node cannot go on safely."""
+        """Logs the message and stops with exit code 1, because the node cannot continue safely."""
         self.log("warning", text)
         self.stop(1)
 
-    # the engine's Host
+    # Role changes and shutdown
 
     def usage(self) -> Usage:
         return self.world.usage()
@@ -386,7 +399,6 @@ class Node:
         return self._shutdown.begin(save=save, now=now, force=force, failover=failover)
 
     def abort_shutdown(self) -> bool:
-        """SHUTDOWN ABORT; whether there was one to abort."""
         return self._shutdown.abort()
 
     @property
@@ -394,11 +406,10 @@ class Node:
         return self._shutdown.is_waiting
 
     def on_shutdown_aborted(self, call: Callable[[], None]) -> None:
-        self._shutdown.when_called_off(call)
+        self._shutdown.on_abort(call)
 
     @property
     def is_stopped(self) -> bool:
-        """Whether the end has come."""
         return self._stopped
 
     def save(self) -> str | None:
@@ -434,7 +445,7 @@ class Node:
 
     def replicate_from(self, primary: tuple[str, int] | None) -> None:
         self.log.role = "M" if primary is None else "S"
-        # CONFIG GET and REWRITE tell whom we follow now: after a restart it is to be the same.
+        # Keep `replicaof` current for CONFIG GET and CONFIG REWRITE, so that the role can survive a restart.
         self.options.replicaof = primary
         if primary is None:
             self.replicas.stop()
@@ -444,7 +455,7 @@ class Node:
                 self.replication.primary_id = self.core.me.primary_id or ""
             self.replicas.replicate_from(*primary)
             self.transfers.demotions += 1
-        self._changes.adjust_oom_score()
+        self.config_changes.adjust_oom_score()
         self.engine.role_changed()
         self.server.slot_state.write_offset = 0
         self.write_acks.role_changed(self.world.now_ms())
@@ -461,7 +472,7 @@ class Node:
         return self.replicas.attach(session, kind, argv)
 
     def option_changed(self, name: str) -> None:
-        self._changes.apply(name)
+        self.config_changes.apply(name)
 
     def read_users(self) -> str:
         return read_text(self.world.files, self.options.aclfile)
@@ -473,7 +484,7 @@ class Node:
         return self.world.secret(size_bytes)
 
     def rewrite_config(self, *, has_defaults: bool = False) -> str | None:
-        # An ACL file has a command of its own: ACL SAVE.
+        # Users from an ACL file are saved by ACL SAVE instead.
         lines = () if self.options.aclfile else self.server.users.lines()
         self.options.user = tuple(tuple(line.split(" ")) for line in lines)
         return config_file.rewrite(
@@ -487,7 +498,7 @@ class Node:
         if not gracefully:
             self.on_restart(delay_ms)
             return False
-        self.rewrite_config()  # where there is a file
+        self.rewrite_config()  # This does nothing if there is no config file.
         self.restart_delay_ms = delay_ms
         if self.shutdown(save=None, now=True, force=False) is not None:
             self.restart_delay_ms = None
@@ -525,23 +536,23 @@ class Node:
         }
 
     def _rdb_aux(self) -> dict[bytes, bytes]:
-        """Whoever loads the copy goes on with the stream, which does not name its database again."""
+        """Returns the replication fields for an RDB file. They include the selected database, because the
+        stream that follows a snapshot does not repeat its last SELECT.
+        """
         replication = self.replication
-        follows = replication.primary is not None
-        database = self.engine.applied_database if follows else replication.database
+        is_replica = replication.primary is not None
+        database = self.engine.applied_database if is_replica else replication.database
         position = {AUX_FIELD: replication.position().encode()} if self.core is not None else {}
         if replication.divergence.error:
-            return position  # without repl-id, a restart from this file leads to a full sync
+            return position  # Without repl-id, a restart from this file leads to a full sync.
         return position | {
             b"repl-stream-db": b"%d" % database,
             b"repl-id": replication.id.encode(),
             b"repl-offset": b"%d" % replication.offset,
         }
 
-    # the end
-
     def stop(self, exit_code: int) -> None:
-        """Lets go of everything, and of the process."""
+        """Saves nodes.conf, closes all connections and stops the process."""
         if self._stopped:
             return
         self._stopped = True
@@ -560,10 +571,10 @@ class Node:
         self.world.stop(exit_code)
 
     def _remove_files(self) -> None:
-        for name, what in ((self.options.pidfile, "pid"), (self.options.unixsocket, "unix socket")):
+        for name, kind in ((self.options.pidfile, "pid"), (self.options.unixsocket, "unix socket")):
             if name:
-                self.log("notice", f"Removing the {what} file.")
+                self.log("notice", f"Removing the {kind} file.")
                 try:
                     self.world.files.remove(name)
                 except OSError as error:
-                    self.log("warning", f"Error removing the {what} file: {error.strerror}")
+                    self.log("warning", f"Error removing the {kind} file: {error.strerror}")

@@ -1,5 +1,6 @@
-"""The end of a node: a replica takes over if that is wished, replicas catch up, the data is saved, files are
-left in order."""
+"""Graceful shutdown: optionally fails over to a replica, waits for replicas to catch up, saves the data and
+stops the node.
+"""
 
 from __future__ import annotations
 
@@ -10,30 +11,32 @@ from starling.cluster.core.manual_failover import TIMEOUT_MS
 from starling.cluster.engine.engine import Engine
 from starling.cluster.engine.write_acks import WriteAcks
 from starling.cluster.node.errors import error_text
-from starling.cluster.node.persistence.aof import AppendOnly
-from starling.cluster.node.persistence.aof_rewrite import Rewriter
+from starling.cluster.node.persistence.aof import AofWriter
+from starling.cluster.node.persistence.aof_rewrite import AofRewriter
 from starling.cluster.node.persistence.rdb import RdbPersistence
 from starling.cluster.node.replication.handover import Handover, HandoverHost
 from starling.cluster.node.world import Timer
 from starling.cluster.server.server import Server
 from starling.cluster.spec.options import Options
 
-_LOOK_AGAIN_MS = 10
+_POLL_MS = 10
 _OVERDUE_MS = 2000
-"""A handover always ends sooner after its deadline than this, unless one of its timers has failed."""
-_FOR_EVER_MS = 1 << 62
+"""A handover that is this far past its deadline is abandoned. That happens only if one of its timers
+failed.
+"""
+_FOREVER_MS = 1 << 62
 
 
 class ShutdownHost(HandoverHost, Protocol):
-    """What the end of a node needs of it."""
+    """The part of the node that shutdown uses."""
 
     options: Options
     server: Server
     engine: Engine
     write_acks: WriteAcks
     rdb: RdbPersistence
-    aof: AppendOnly
-    aof_rewriter: Rewriter
+    aof: AofWriter
+    aof_rewriter: AofRewriter
 
     @property
     def is_stopped(self) -> bool: ...
@@ -42,7 +45,7 @@ class ShutdownHost(HandoverHost, Protocol):
 
 
 class Shutdown:
-    """SHUTDOWN and the signals that mean the same. What comes while one waits has it as its own."""
+    """Implements SHUTDOWN, SIGTERM and SIGINT. A request that arrives during a pending shutdown joins it."""
 
     def __init__(self, node: ShutdownHost) -> None:
         self._node = node
@@ -52,23 +55,24 @@ class Shutdown:
         self._deadline_ms = 0
         self._save: bool | None = None
         self._force = False
-        self._called_off: list[Callable[[], None]] = []
+        self._abort_callbacks: list[Callable[[], None]] = []
 
     @property
     def is_waiting(self) -> bool:
-        """Whether replicas are being given time."""
+        """Whether a shutdown is waiting for replicas."""
         return self._is_waiting
 
     @property
     def left_ms(self) -> int:
-        """How much time they have left."""
+        """The time left for replicas to catch up."""
         return max(0, self._deadline_ms - self._node.world.now_ms())
 
     def begin(self, *, save: bool | None, now: bool, force: bool, failover: bool = False) -> str | None:
-        """Ends the process, at once or when the replicas have caught up; the reason when it can't.
+        """Stops the node, at once or after the replicas have caught up. Returns an error message on failure.
 
-        `save` None saves when there are save points. `now` does not wait for replicas. `force` ends even when
-        the data cannot be saved. With `failover` a primary of a cluster has a replica take over first.
+        If `save` is None, the data is saved only if save points are configured. `now` skips waiting for
+        replicas. `force` exits even if the data cannot be saved. With `failover`, a cluster primary first
+        hands its role to a replica.
         """
         node = self._node
         if self.is_waiting or node.is_stopped:
@@ -78,49 +82,49 @@ class Shutdown:
         timeout_ms = 0 if now else node.options.shutdown_timeout * 1000
         self._deadline_ms = node.world.now_ms() + timeout_ms
         if failover and node.core is not None and node.core.can_be_failed_over():
-            # The replica needs a moment, whatever little time the others are given.
+            # The handover gets the full manual failover timeout, even if shutdown-timeout is shorter.
             deadline_ms = max(self._deadline_ms, node.world.now_ms() + TIMEOUT_MS)
             self._is_waiting = True
             self._timer = node.world.call_at(deadline_ms + _OVERDUE_MS, self._give_up_handover)
-            self._handover.begin(deadline_ms, self._let_catch_up)
+            self._handover.begin(deadline_ms, self._wait_for_replicas)
             return None
-        return self._let_catch_up()
+        return self._wait_for_replicas()
 
     def _give_up_handover(self) -> None:
         if not self._node.is_stopped:
-            self._let_catch_up()
+            self._wait_for_replicas()
 
-    def _let_catch_up(self) -> str | None:
+    def _wait_for_replicas(self) -> str | None:
         node = self._node
         if self._timer is not None:
             self._timer.cancel()
         if node.world.now_ms() >= self._deadline_ms or not self._lagging():
             return self._finish()
         self._is_waiting = True
-        node.server.pause("shutdown", _FOR_EVER_MS, everything=node.write_acks.is_on)
+        node.server.pause("shutdown", _FOREVER_MS, everything=node.write_acks.is_on)
         node.log("notice", "Waiting for replicas before shutting down.")
         node.replication.ask_for_acks()
-        self._look()
+        self._poll_replicas()
         return None
 
-    def when_called_off(self, call: Callable[[], None]) -> None:
-        """Calls back if the end that is being waited for does not come."""
-        self._called_off.append(call)
+    def on_abort(self, call: Callable[[], None]) -> None:
+        """Registers a callback that runs if the pending shutdown is aborted or fails."""
+        self._abort_callbacks.append(call)
 
     def abort(self) -> bool:
-        """SHUTDOWN ABORT; whether there was one to abort."""
+        """Implements SHUTDOWN ABORT. Returns whether a shutdown was pending."""
         if not self._is_waiting:
             return False
-        self._handover.call_off()
+        self._handover.cancel()
         if self._timer is not None:
             self._timer.cancel()
-        self._call_off()
+        self._cancel()
         self._node.log("notice", "Shutdown manually aborted.")
         return True
 
-    def _call_off(self) -> None:
+    def _cancel(self) -> None:
         self._is_waiting = False
-        calls, self._called_off = self._called_off, []
+        calls, self._abort_callbacks = self._abort_callbacks, []
         for call in calls:
             call()
         self._node.server.unpause("shutdown")
@@ -137,16 +141,16 @@ class Shutdown:
             if replica.ack_offset < replication.offset
         ]
 
-    def _look(self) -> None:
+    def _poll_replicas(self) -> None:
         if self._lagging() and self._node.world.now_ms() < self._deadline_ms:
-            self._timer = self._node.world.call_at(self._node.world.now_ms() + _LOOK_AGAIN_MS, self._look)
+            self._timer = self._node.world.call_at(self._node.world.now_ms() + _POLL_MS, self._poll_replicas)
         else:
             self._finish()
 
     def _finish(self) -> str | None:
         node = self._node
         try:
-            self._tell_lag()
+            self._log_lag()
             node.rdb.stop()
             failure = node.aof_rewriter.stop(force=self._force) or self._save_data()
         except Exception as error:
@@ -155,14 +159,14 @@ class Shutdown:
             failure = None if self._force else error_text(error)
         if failure is not None:
             node.log("warning", "Errors trying to shut down the server. Check the logs for more information.")
-            self._call_off()
+            self._cancel()
             return failure
         node.aof.stop()
         node.stop(0)
         node.log("warning", "Redis is now ready to exit, bye bye...")
         return None
 
-    def _tell_lag(self) -> None:
+    def _log_lag(self) -> None:
         lagging = self._lagging()
         for line in lagging:
             self._node.log("notice", line)
@@ -175,7 +179,7 @@ class Shutdown:
 
     def _save_data(self) -> str | None:
         node = self._node
-        # What is half loaded must not take the place of the whole.
+        # A partly loaded dataset must not overwrite the complete file.
         wants_save = self._save or (self._save is None and node.options.save)
         if not wants_save or node.server.loading:
             return None

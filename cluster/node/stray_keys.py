@@ -1,4 +1,4 @@
-"""Keys that a node has of slots which are not its own."""
+"""Handles keys that a node holds in slots that it does not own."""
 
 from __future__ import annotations
 
@@ -12,14 +12,16 @@ from starling.cluster.node.world import World
 from starling.cluster.server.server import Server
 
 GRACE_MS = 1000
-"""`redis-cli --cluster fix` gives a slot to the node with most of its keys, and only then opens it at the
-others to fetch theirs. It counts on news that travels as slowly as Redis's."""
+"""The delay before the keys of a lost slot are deleted. `redis-cli --cluster fix` assigns a slot to the node
+with most of its keys and only then fetches the keys from other nodes. It relies on ownership changes
+spreading as slowly as they do in Redis.
+"""
 
 _DROP_BATCH = 128
 
 
 class StrayKeys:
-    """Deletes them, or has them found."""
+    """Deletes stray keys, or reports them to the core, which opens their slot so that tools can find them."""
 
     def __init__(self, world: World, log: Log, server: Server, engine: Engine) -> None:
         self._world = world
@@ -28,16 +30,21 @@ class StrayKeys:
         self._engine = engine
 
     def promoted(self) -> None:
-        """A replica has become a primary. A predecessor of an older release did not replicate its open slots,
-        so no tool would look for the keys that it was importing."""
+        """Reports this node's non-empty slots to the core after a promotion. A former primary on an older
+        release did not replicate its open slots, so no tool would otherwise find the keys that it was
+        importing.
+        """
         core = self._server.core
         if core is not None:
             owned = filter(core.owners.id_of, self._server.databases[0].filled_slots())
             core.order(self._world.now_ms(), KeysLoaded(tuple(owned)))
 
     def drop(self, slots: tuple[int, ...]) -> None:
-        """Deletes the keys of slots that this node has lost: after GRACE_MS where another node owns them now.
-        Our replicas delete them as well. Keys that may be the only copy stay, and their slot is opened."""
+        """Deletes the keys of slots that this node has lost, and propagates the deletion.
+
+        If another node now owns a slot, deletion waits for GRACE_MS. Keys that may be the only copy are kept,
+        and their slot is opened.
+        """
         core = self._server.core
         filled = list(filter(self._server.databases[0].slot_count, slots))
         if core is not None:
@@ -61,7 +68,7 @@ class StrayKeys:
         database = server.databases[0]
         for slot in filter(database.slot_count, slots):
             count = database.slot_count(slot)
-            self._log("verbose", f"Deleting {count} keys of hash slot {slot}, which is another node's now")
+            self._log("verbose", f"Deleting {count} keys of hash slot {slot}, which this node no longer owns")
             if server.replication.feeds_anyone() or server.aof_buffer.is_open:
                 keys = database.slot_keys(slot, count)
                 for start in range(0, count, _DROP_BATCH):

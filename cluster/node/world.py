@@ -1,7 +1,8 @@
-"""The World: all that a node has of the outside. The real one is uvloop and the OS; tools.sim simulates one.
+"""`World`, the interface through which a node does all I/O. node/os implements it with uvloop and the
+operating system, and tools/sim simulates it.
 
-Everything is a callback. `unix_ms()` is the wall clock. `now_ms()` is unix time as well as the process saw it
-when it started, but it never goes back and does not jump with the wall clock: timers and the core go by it.
+All events arrive as callbacks. `unix_ms()` is the wall clock. `now_ms()` is a monotonic clock that starts at
+the Unix time of startup; timers and the cluster core use it.
 """
 
 from __future__ import annotations
@@ -16,24 +17,26 @@ from starling.cluster.spec.options import Options
 
 BY_SIGNAL: Final = "terminated by signal "
 STOPPED: Final = f"{BY_SIGNAL}10"
-"""The reason of a child's end that was asked for, and no failure; 10 is SIGUSR1, with which Redis does it."""
+"""The exit reason of a child that was killed on purpose, which is not a failure. Like Redis, Starling uses
+SIGUSR1 (10) for that.
+"""
 
 
 TlsPeerKind = Literal["clients", "members"]
-"""Who comes by TLS. `tls-auth-clients` says whether clients show a certificate; members of the cluster always
-do."""
+"""The kind of peer that a TLS listener accepts. Cluster members must always present a certificate; for
+clients, `tls-auth-clients` decides.
+"""
 
 PortKind = Literal["clients", "bus", "metrics"]
-"""What a listening port is for. When descriptors run short, clients are rejected first."""
+"""The purpose of a listening port. When descriptors run short, clients are rejected first."""
 
 
 TLS_FAILED: Final = "SSL: "
-"""Begins the reason why a connection was not made where the two ends did not agree on TLS: on versions, or on
-each other's certificates."""
+"""The prefix of a close reason that comes from TLS, such as a version mismatch or a rejected certificate."""
 
 
 class TlsError(Exception):
-    """The tls-* directives can't be followed; str() says which one, and why."""
+    """The tls-* directives cannot be applied. The message names the problem."""
 
 
 class Timer(Protocol):
@@ -41,7 +44,7 @@ class Timer(Protocol):
 
 
 class Link(Protocol):
-    """A stream connection."""
+    """A TCP, TLS or Unix socket connection."""
 
     @property
     def peer_address(self) -> tuple[str, int]: ...
@@ -50,13 +53,13 @@ class Link(Protocol):
     def local_address(self) -> tuple[str, int]: ...
 
     def write(self, data: bytes | bytearray, /) -> None:
-        """Takes `data` over: a bytearray must not change afterwards."""
+        """Queues `data` for sending. The caller must not modify a bytearray afterwards."""
 
     def close(self) -> None:
-        """After what has been written is sent."""
+        """Closes the connection after sending the queued data."""
 
     def abort(self) -> None:
-        """At once."""
+        """Closes the connection immediately and discards the queued data."""
 
     def pause_reading(self) -> None: ...
 
@@ -66,8 +69,9 @@ class Link(Protocol):
 
 
 class Endpoint(Protocol):
-    """What a stream connection reports to. `closed` comes once, also for a connection that was never made:
-    a connect that failed, a TLS handshake that came to nothing."""
+    """Receives the events of a connection. `closed` is called exactly once, even if the connect or the TLS
+    handshake failed and `connected` was never called.
+    """
 
     def connected(self, link: Link, /) -> None: ...
 
@@ -78,8 +82,9 @@ class Endpoint(Protocol):
 
 @runtime_checkable
 class HalfCloseEndpoint(Endpoint, Protocol):
-    """An endpoint that may have something left to send when its peer has closed its half: it closes the link
-    itself. The link of any other is closed then."""
+    """An endpoint that may still have data to send after the peer half-closes, and so closes the link itself.
+    For any other endpoint, a half-close closes the link.
+    """
 
     def peer_closed(self) -> None: ...
 
@@ -96,116 +101,123 @@ class DatagramPort(Protocol):
     def port(self) -> int: ...
 
     def send(self, data: bytes, host: str, port: int) -> None:
-        """May lose it; never raises."""
+        """Sends a datagram without any delivery guarantee. Never raises."""
 
     def close(self) -> None: ...
 
 
 class Child(Protocol):
-    """A copy of this process at work; its `done` callback comes once, whatever ends it."""
+    """A forked child process. Its `done` callback is called exactly once, however it ends."""
 
     @property
     def pid(self) -> int: ...
 
     def pause_reading(self) -> None:
-        """Holds its chunks back: the reader's own outlet is full."""
+        """Stops reading the child's output, to apply backpressure."""
 
     def resume_reading(self) -> None: ...
 
     def kill(self) -> None:
-        """It is not wanted any more: when this returns it writes nothing, and what it had half written is
-        gone. `done` then hears STOPPED, unless it had come to its end before."""
+        """Kills the child. When this returns, the child writes nothing more and its partial file is removed.
+        `done` then receives STOPPED, unless the child had already finished.
+        """
 
 
 class AppendFile(Protocol):
-    """A file that only grows, opened for that."""
+    """A file opened for appending."""
 
     @property
     def size_bytes(self) -> int: ...
 
     def write(self, data: bytes) -> None:
-        """Appends; a kill -9 loses none of it, a power cut may. Raises OSError: nothing of `data` then stays
-        in the file.
+        """Appends data, which then survives kill -9 but not necessarily a power cut. On OSError, none of
+        `data` remains in the file.
         """
 
     def sync(self) -> None:
-        """Makes all that was written outlast a power cut. Raises OSError."""
+        """Fsyncs the file, so that its contents survive a power cut. Raises OSError."""
 
     def sync_soon(self, done: Callable[[str], None]) -> None:
-        """The same while the node goes on; done("") in the end, or done(why it failed). Needs no
-        descriptor."""
+        """Fsyncs in the background, then calls `done` with "" or an error message. Needs no extra
+        descriptor.
+        """
 
     def close(self) -> None:
-        """Without a sync; one that is under way goes on."""
+        """Closes the file without an fsync. A background fsync that is in progress continues."""
 
 
 SYNCED: Final = ".synced"
 
 
 class Files(Protocol):
-    """Files in and below the node's folder, by name; absolute paths are taken as they are."""
+    """File operations. Relative names are resolved against the node's working directory."""
 
     def read(self, name: str) -> bytes | None:
-        """The whole file; None when there is none. Raises OSError."""
+        """Returns a file's contents, or None if it does not exist. Raises OSError."""
 
     def write_atomically(self, name: str, chunks: bytes | Iterable[bytes]) -> None:
-        """Temporary file, fsync, rename, fsync of the folder. Raises OSError: the old file stays, unless
-        only the last step failed."""
+        """Writes a temporary file, fsyncs it, renames it to `name` and fsyncs the directory. On OSError the
+        old file remains, unless only the last step failed.
+        """
 
     def replace(self, name: str, data: bytes, *, durable: bool) -> None:
-        """As write_atomically(), and quick where it need not be `durable`: then a killed process leaves a
-        whole file, but a power cut may leave one that can't be read. What the disk had last is there in any
-        case, at `name` + SYNCED. Raises OSError: the old file stays."""
+        """Replaces a file like write_atomically(), but faster unless `durable` is set.
+
+        A non-durable write survives a killed process, but a power cut may leave the file unreadable. The last
+        fsynced version is always kept as `name` + SYNCED. On OSError the old file remains.
+        """
 
     def sync_soon(self, name: str) -> None:
-        """Makes a file, as it is now, outlast a power cut while the node goes on. A failure goes to
-        World.report_error()."""
+        """Fsyncs a file in the background. A failure is passed to World.report_error()."""
 
     def append(self, name: str, data: bytes) -> None:
         """Appends and fsyncs. Raises OSError."""
 
     def read_parts(self, name: str, part_bytes: int) -> Iterator[bytes]:
-        """The file, so much at a time. Raises OSError, FileNotFoundError where there is none."""
+        """Reads a file in chunks of `part_bytes`. Raises OSError, including FileNotFoundError."""
 
     def size_bytes(self, name: str) -> int | None:
-        """None when there is no such file. Raises OSError."""
+        """Returns a file's size, or None if it does not exist. Raises OSError."""
 
     def truncate(self, name: str, size_bytes: int) -> None:
-        """Cuts the end of a file away, and fsyncs. Raises OSError."""
+        """Truncates a file and fsyncs it. Raises OSError."""
 
     def rename(self, old: str, new: str) -> None:
-        """What has the new name is replaced; lasts through a power cut. Raises OSError."""
+        """Renames a file durably, replacing any file named `new`. Raises OSError."""
 
     def make_folder(self, name: str) -> None:
-        """Also where it is there already. Raises OSError."""
+        """Creates a directory unless it exists. Raises OSError."""
 
     def remove(self, name: str) -> None:
-        """Also where there is none. Raises OSError."""
+        """Removes a file if it exists. Raises OSError."""
 
     def enter(self, folder: str) -> str:
-        """Names are looked up in this folder from now on; its absolute path. Raises OSError."""
+        """Changes the working directory and returns its absolute path. Raises OSError."""
 
     def lock(self, name: str) -> bool:
-        """Takes an exclusive lock for the life of the node; False when another process has it. Raises
+        """Takes an exclusive lock until the node exits. Returns False if another process holds it. Raises
         OSError.
         """
 
 
 class ProgressCounter(Protocol):
-    """What a forked child counts in its copy of memory, and tells its parent of."""
+    """Progress that a forked child counts in its own copy of memory and reports to its parent."""
 
     keys_done: int
 
     def record_report(self, keys_done: int, cow_bytes: int) -> None:
-        """`cow_bytes` is memory that the child does not share with its parent any more."""
+        """Stores a child's report in the parent. `cow_bytes` is the child's copy-on-write memory."""
 
 
 class World(Protocol):
-    """`keepalive_s`: new connections are probed when they have been silent for so long; 0 for never.
-    `source_host`: our own connections leave from this address where they can; "" from any.
+    """A node's access to the network, files, clocks and child processes.
 
-    An exception that leaves a callback goes to report_error(), and the World carries on. If the callback was
-    an Endpoint's, its connection is aborted; if it took a child's chunk, the child fails.
+    `keepalive_s` is the TCP keepalive time for new connections; 0 disables it. `source_host` is the preferred
+    source address for outgoing connections; "" means any.
+
+    An exception that escapes a callback is passed to report_error(), and the World keeps running. If the
+    callback belonged to an Endpoint, the connection is aborted. If it was handling a child's output, the
+    child fails.
     """
 
     random: random.Random
@@ -213,7 +225,9 @@ class World(Protocol):
     source_host: str
     on_error: Callable[[str, Exception], None]
     on_rejected: Callable[[PortKind], bytes]
-    """Called for a connection that is closed at once for lack of descriptors; returns what to send it."""
+    """Called when a connection is rejected for lack of descriptors. Returns the bytes to send before
+    closing.
+    """
 
     def report_error(self, where: str, error: Exception) -> None:
         """Passes a caught exception to `on_error`. The simulator re-raises any that it did not inject, so
@@ -226,8 +240,7 @@ class World(Protocol):
     def pid(self) -> int: ...
 
     def allow_descriptors(self, count: int) -> int:
-        """Has the system allow so many open files and connections, or as many as it will: how many that
-        is."""
+        """Tries to raise the open file limit to `count`, and returns how many of them are allowed."""
 
     def now_ms(self) -> int: ...
 
@@ -236,18 +249,20 @@ class World(Protocol):
     def unix_us(self) -> int: ...
 
     def stopwatch_ns(self) -> int:
-        """Nanoseconds since some moment or other; never goes back. For how long a command takes."""
+        """A monotonic nanosecond counter with an arbitrary origin, for measuring durations."""
 
     def secret(self, size_bytes: int) -> bytes:
-        """Random bytes that nobody can guess."""
+        """Returns cryptographically secure random bytes."""
 
     def call_at(self, when_ms: int, callback: Callable[[], None]) -> Timer:
-        """Calls back at now_ms() >= when_ms. Never raises: a process that has no memory left for a timer
-        exits, because whatever relied on that timer would hang."""
+        """Calls `callback` once now_ms() >= when_ms. Never raises: if there is no memory for a timer, the
+        process exits, because the code waiting for that timer would hang.
+        """
 
     def use_tls(self, options: Options) -> None:
-        """Has new connections by TLS go by the tls-* directives as they are now; those that stand stay.
-        Raises TlsError: then all is as before."""
+        """Applies the current tls-* directives to new connections; established connections stay open. On
+        TlsError the previous settings remain.
+        """
 
     def listen(
         self,
@@ -259,15 +274,17 @@ class World(Protocol):
         tls: TlsPeerKind | None = None,
         kind: PortKind = "bus",
     ) -> Listener:
-        """`host` "*" is every IPv4 address, "::*" every IPv6 one. Raises OSError (port in use)."""
+        """Opens a TCP listener. `host` "*" means all IPv4 addresses and "::*" all IPv6 addresses. Raises
+        OSError.
+        """
 
     def around_reads(self, before: Callable[[], None], after: Callable[[], None]) -> None:
-        """Has a world that reads from several connections in one go call these around that: `after`
-        when nothing of what was written meanwhile has left yet. Others read from one at a time, and call
-        neither."""
+        """Registers callbacks that run before and after each batch of socket reads. `after` runs before any
+        data written during the batch is sent. A World that does not batch reads calls neither.
+        """
 
     def listen_unix(self, path: str, mode: int, accept: Callable[[], Endpoint]) -> Listener:
-        """`mode` 0 leaves the permissions as the umask gives them. Raises OSError."""
+        """Opens a Unix socket listener. If `mode` is 0, the umask sets the permissions. Raises OSError."""
 
     def connect(
         self,
@@ -279,21 +296,23 @@ class World(Protocol):
         stall_ms: int = 0,
         by_tls: bool = False,
     ) -> None:
-        """`stall_ms`: the connection ends when nothing of what was written arrives for so long (0: when the
-        system gives it up)."""
+        """Opens a connection and reports the outcome to `endpoint`. The connection is closed if sent data
+        stays unacknowledged for `stall_ms`; 0 uses the system default.
+        """
 
     def read_soon(self, link: Link, /) -> bytes:
-        """What comes by a connection within a millisecond, while all else waits; b"" when nothing does,
-        or it cannot be waited for. Its endpoint is not told of it."""
+        """Blocks for up to a millisecond to read from a link, bypassing its endpoint. Returns b"" if nothing
+        arrives or the link does not support this.
+        """
 
     def address_towards(self, host: str, /) -> str:
-        """Which of this machine's addresses it sends from to that one; "" where there is no way."""
+        """Returns the local address used for sending to `host`, or "" if there is no route."""
 
     def resolve(self, name: str, done: Callable[[tuple[str, ...]], None]) -> None:
-        """Looks a host's name up; done(its addresses) later, or done(()) where it has none."""
+        """Resolves a host name in the background and passes its addresses, possibly none, to `done`."""
 
     def datagram(self, host: str, port: int, received: Callable[[bytes, str, int], None]) -> DatagramPort:
-        """`host` as with listen. Raises OSError (port in use)."""
+        """Opens a UDP socket. `host` is interpreted as in listen(). Raises OSError."""
 
     def fork_stream(
         self,
@@ -302,10 +321,10 @@ class World(Protocol):
         done: Callable[[str], None],
         account: ProgressCounter | None = None,
     ) -> Child:
-        """Runs `produce` on a copy of this moment's memory (a forked child); hands over its chunks.
+        """Runs `produce` in a forked child and passes its output to `chunk` in the parent.
 
-        `done("")` at the end, or done(why it failed). `account` is told about once a second, and at the end,
-        how far the child is. Raises OSError where no child can be had.
+        `done` receives "" on success or an error message. `account` is updated about once a second and at
+        the end. Raises OSError if the fork fails.
         """
 
     def fork_save(
@@ -315,43 +334,44 @@ class World(Protocol):
         done: Callable[[str], None],
         account: ProgressCounter | None = None,
     ) -> Child:
-        """The same into a file, written as `Files.write_atomically` does."""
+        """Like fork_stream(), but the child writes its output to a file with Files.write_atomically()."""
 
     def open_append(self, name: str) -> AppendFile:
-        """Opens a file at its end; made where there is none, which lasts through a power cut. Raises
-        OSError.
-        """
+        """Opens a file for appending, and creates it durably if it does not exist. Raises OSError."""
 
     def log(self, line: str) -> None: ...
 
     def usage(self) -> Usage: ...
 
     def set_oom_score(self, own: int, children: int, *, is_relative: bool) -> None:
-        """How soon the system ends this process, and children yet to come, when memory runs out;
-        `is_relative` to how it was before. Raises OSError."""
+        """Sets oom_score_adj for this process and its future children. With `is_relative`, the values are
+        added to the original score. Raises OSError.
+        """
 
     def restore_oom_score(self) -> None:
-        """As it was before. Raises OSError."""
+        """Restores the original oom_score_adj. Raises OSError."""
 
     def reset_fork_stats(self) -> None:
-        """Has usage() count them from 0 again."""
+        """Resets the fork counters that usage() reports."""
 
     def allocated(self, *, force: bool = False) -> Allocated:
-        """What the process holds in memory, for used_memory; not always counted `force`, unless that is
-        asked for."""
+        """Returns the allocator's statistics, for used_memory. The result may be cached unless a fresh count
+        is requested.
+        """
 
     def release_memory(self) -> None:
-        """Gives freed memory back to the system."""
+        """Returns freed memory to the operating system."""
 
     def arm_watchdog(self, period_ms: int) -> None:
-        """Has it logged where the process is, should this not be called again within so long. 0: not any
-        more."""
+        """Logs a stack trace unless this method is called again within `period_ms`. 0 disables the
+        watchdog.
+        """
 
     def stall(self, duration_us: int) -> None:
-        """Lets the whole process stand still for so long, as DEBUG SLEEP asks for."""
+        """Blocks the whole process, as DEBUG SLEEP does."""
 
     def stop(self, exit_code: int) -> None:
-        """Ends the process (the real one: after its loop has written what is queued)."""
+        """Stops the process after the event loop has sent its queued output."""
 
     def abort(self, exit_code: int) -> NoReturn:
-        """Ends the process at once: nothing that is queued leaves it."""
+        """Exits immediately, without sending queued output."""

@@ -1,1 +1,1 @@
-"""The cluster bus: datagrams and links between nodes, plain or sealed with a shared secret."""
+"""The cluster bus: UDP datagrams and TCP links between nodes, optionally encrypted with a shared secret."""

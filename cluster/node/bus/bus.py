@@ -1,17 +1,17 @@
-"""The bus: what carries the core's messages to other nodes and back.
+"""The cluster bus transport, which carries the core's messages between nodes.
 
-A frame of up to 1400 bytes is one datagram. A larger or a reliable one goes over a TCP link, opened when
-there is something to send and closed when it has been idle for a while. Links carry one direction only: an
-answer goes over a link of its own.
+A frame of up to 1400 bytes is sent as one UDP datagram. A larger frame, or one marked reliable, goes over a
+TCP link. Links are opened on demand and closed when idle. Each link carries frames in one direction, so a
+response uses a separate link.
 
-With a `cluster-secret` only who knows it is heard, and all frames are sealed. The key for datagrams to a peer
-comes with a link to it, or from it. Where there is none, the frame of a datagram goes by the link that is to
-bring one; the receiver takes it as a datagram and answers by one. With `tls-cluster` links are TLS links
-between holders of certificates, who need no secret besides; datagrams are sealed in the same way.
+With `cluster-secret`, all frames are encrypted and authenticated, and only nodes that know the secret are
+accepted. Two nodes agree on their datagram keys during the handshake of a link in either direction. If there
+is no key yet, the frame is sent over the link that negotiates one; the receiver treats it as a datagram and
+responds with a datagram. With `tls-cluster`, links use mutual TLS and no secret is needed; datagram keys are
+negotiated in the same way.
 
-Nothing on the bus is trusted to arrive: a frame that a full queue or a broken link drops is one that gossip
-repeats. Anyone can send anything to an open port, so that what does not parse is counted, logged at most once
-a second, and dropped.
+Delivery is never guaranteed: gossip repeats any frame that a full queue or a broken link drops. Anyone can
+send data to an open port, so input that does not parse is counted, logged at most once a second, and dropped.
 """
 
 from __future__ import annotations
@@ -46,58 +46,62 @@ if TYPE_CHECKING:
 
 LINK_IDLE_MS = 15_000
 LINK_STALL_MS = 2000
-"""TCP waits ever longer before it sends again what a cut has swallowed; a new link knows of no cut."""
+"""A link is closed if sent data stays unacknowledged for this long. TCP backs off exponentially during a
+partition, so a new link recovers faster than the old one.
+"""
 
-GREETING_MS = 5000
-"""A link on which the two have not said what must be said first by then is ended."""
+HANDSHAKE_TIMEOUT_MS = 5000
+"""A link is closed if its handshake has not completed within this time."""
 
 LINKS_MAX = 1024
-STRANGERS_MAX = 256
-"""Links whose openers have not shown yet who they are. One more ends the oldest: a member needs a moment."""
+HANDSHAKING_LINKS_MAX = 256
+"""The limit on incoming links that have not completed the handshake. Beyond it the oldest is closed, because
+a real member completes the handshake quickly.
+"""
 
 NOTICES_MAX = 10
-"""How many senders are told in a second that their key is not known here. Who is not will try a link."""
+"""The limit on "unknown key" notices sent per second. A sender that gets no notice falls back to a link."""
 
-ESTRANGED_MAX = 64
-ESTRANGED_MS = 300_000
-"""Of so many nodes the log says within this time, once each, that they have other secrets."""
+MISMATCHES_MAX = 64
+MISMATCH_LOG_PERIOD_MS = 300_000
+"""A secret mismatch is logged once per node, for at most MISMATCHES_MAX nodes within this period."""
 
 Receive = Callable[[Address, Message], None]
 
 
 class Bus:
-    """Opened once the core is there; `receive` gets every message that parses."""
+    """Sends and receives cluster messages. `receive` is called for every message that parses."""
 
     def __init__(self, world: World, log: Log, receive: Receive) -> None:
         self.stats = BusStats()
         self.port = 0
         self.sendbuf_limit = 0
-        """cluster-link-sendbuf-limit; 0 is none."""
+        """The value of cluster-link-sendbuf-limit; 0 means no limit."""
         self.keyring: KeyRing | None = None
-        """None without a secret."""
+        """None if the bus is not encrypted."""
         self.now_ms = world.now_ms
         self._world = world
         self._receive = receive
         self._log = log
-        self._complain = Throttle(log, world.now_ms)
+        self._log_throttled = Throttle(log, world.now_ms)
         self._by_tls = False
         self._listeners: dict[str, Listener] = {}
         self._datagrams: dict[str, DatagramPort] = {}
         self._outgoing: dict[Address, OutgoingLink] = {}
-        # A dict for its order: what is closed in another one each time has another history each time.
+        # These dicts are ordered sets: closing links in varying order would make simulations irreproducible.
         self._incoming: dict[IncomingLink, None] = {}
-        self._strangers: dict[IncomingLink, None] = {}
-        self._estranged: set[tuple[str, int]] = set()
-        self._estranged_ms = world.now_ms()
+        self._handshaking: dict[IncomingLink, None] = {}
+        self._mismatched: set[tuple[str, int]] = set()
+        self._mismatched_since_ms = world.now_ms()
         self._notices = 0
 
     @property
     def links(self) -> int:
-        """TCP links open now, both ways."""
+        """The number of open TCP links in both directions."""
         return len(self._links())
 
     def describe(self) -> list[BusLink]:
-        """The TCP links open now, of which it is known whose they are."""
+        """Lists the open TCP links whose peer is known, for CLUSTER LINKS."""
         found = [BusLink(True, to.host, to.port, *link.state()) for to, link in self._outgoing.items()]
         return found + [
             BusLink(False, link.source.host, link.source.port, *link.state(), link.sender)
@@ -105,12 +109,13 @@ class Bus:
             if link.source is not None
         ]
 
-    def trust(self, words: tuple[str, ...], *, by_tls: bool) -> None:
-        """Seals what is sent by the first of these, and hears who knows any of them; with none all are heard
-        who have none. `by_tls`: they must come by TLS, and show a certificate. Raises OSError.
+    def set_secrets(self, secret_texts: tuple[str, ...], *, by_tls: bool) -> None:
+        """Sets the cluster secrets. The first is used for sending, and peers may use any of them. With no
+        secrets, only peers without a secret are accepted. With `by_tls`, peers must connect over TLS and
+        present a certificate. Raises OSError.
 
-        Links by another one than the first end when all is sent, so that nothing goes by one that the others
-        are about to give up.
+        Outgoing links that use another secret than the first are flushed and closed, so that nothing is sent
+        under a secret that the other nodes are about to drop.
         """
         if by_tls != self._by_tls:
             self._by_tls = by_tls
@@ -119,7 +124,7 @@ class Bus:
                 self._listeners[host] = self._listen(host)
             for each in self._links():
                 each.abort()
-        secrets = tuple(word.encode(errors="surrogateescape") for word in words)
+        secrets = tuple(text.encode(errors="surrogateescape") for text in secret_texts)
         if by_tls and not secrets:
             secrets = (b"",)
         if not secrets:
@@ -129,24 +134,25 @@ class Bus:
 
             self.keyring = KeyRing(self._world.secret)
         if self.keyring is not None:
-            self.keyring.trust(secrets)
-        believed = secrets or (None,)
-        for link in [link for link in self._outgoing.values() if link.secret != believed[0]]:
+            self.keyring.set_secrets(secrets)
+        accepted = secrets or (None,)
+        for link in [link for link in self._outgoing.values() if link.secret != accepted[0]]:
             link.close()
-        for heard in [link for link in self._incoming if link.secret not in believed]:
-            heard.abort()
-        self._estranged.clear()
+        for incoming in [link for link in self._incoming if link.secret not in accepted]:
+            incoming.abort()
+        self._mismatched.clear()
 
-    def authenticate_anew(self) -> None:
-        """Has every peer show its certificate again. Keys for datagrams last for ever otherwise, and so would
-        the voice of a node whose authority is trusted no more."""
+    def reauthenticate(self) -> None:
+        """Drops all links and datagram keys, so that every peer must present its certificate again. Datagram
+        keys never expire, so a node whose CA is no longer trusted would otherwise stay accepted.
+        """
         for link in self._links():
             link.abort()
         if self.keyring is not None:
             self.keyring.forget_keys()
 
     def close_links(self, host: str, port: int, *, to: bool, from_: bool) -> None:
-        """Ends the TCP links to a node, and from it."""
+        """Closes the TCP links to a node, from it, or both."""
         ended: list[OutgoingLink | IncomingLink] = []
         if to:
             ended += [link for peer, link in self._outgoing.items() if peer[:2] == (host, port)]
@@ -156,12 +162,11 @@ class Bus:
             link.abort()
 
     def _links(self) -> list[OutgoingLink | IncomingLink]:
-        return [*self._outgoing.values(), *self._incoming, *self._strangers]
+        return [*self._outgoing.values(), *self._incoming, *self._handshaking]
 
     def open(self, addresses: tuple[str, ...], port: int) -> None:
-        """Listens on every address of `bind`, for datagrams too; one that begins with a minus may be missing.
-
-        Raises OSError, with nothing left open.
+        """Opens the TCP and UDP ports on every `bind` address. An address that starts with "-" is optional.
+        Raises OSError after closing everything that it opened.
         """
         self.port = port
         for address in addresses:
@@ -191,7 +196,7 @@ class Bus:
         self._datagrams.clear()
 
     def send(self, to: Address, message: Message, *, reliable: bool = False) -> None:
-        """Sends, or drops where there is no way; never raises."""
+        """Sends a message, or drops it if it cannot be sent. Never raises."""
         frame = encode(message)
         self.stats.kind_bytes_sent[message.kind] += len(frame)
         datagrams = None
@@ -200,7 +205,7 @@ class Bus:
         if datagrams is None:
             self._link_to(to).send(frame)
             return
-        data = frame if self.keyring is None else self.keyring.seal(to[:2], frame)
+        data = frame if self.keyring is None else self.keyring.encrypt(to[:2], frame)
         if data is None:
             self._send_for_key(to, frame)
         else:
@@ -212,33 +217,35 @@ class Bus:
         datagrams.send(data, to.host, to.port)
 
     def _send_for_key(self, to: Address, frame: bytes) -> None:
-        """By a link that brings a key for datagrams; one that is there already has brought all that it
-        will."""
+        """Sends a frame over a new link, whose handshake yields a datagram key. An established link is
+        replaced because its handshake is already over.
+        """
         link = self._outgoing.get(to)
         if link is not None and link.is_ready:
             link.close()
         self._link_to(to).send(frame, DATAGRAM_FALLBACK)
 
     def _port_towards(self, host: str) -> DatagramPort | None:
-        """Where datagrams to a host leave: a socket that is bound to one network's address may not send to
-        another, or not be answered."""
-        ports = {ours: port for ours, port in self._datagrams.items() if (":" in ours) == (":" in host)}
+        """Chooses the UDP socket for sending to a host. A socket bound to an address in one network may be
+        unable to reach another network, or to receive responses from it.
+        """
+        ports = {local: port for local, port in self._datagrams.items() if (":" in local) == (":" in host)}
         if len(ports) > 1:
             return ports.get(self._world.address_towards(host))
         return next(iter(ports.values()), None)
 
     def tick(self) -> None:
-        """Once a second or so: ends links that are idle, or stand still at their beginning."""
+        """Closes idle links and stalled handshakes. Called about once a second."""
         now_ms = self.now_ms()
         for link in self._links():
             if now_ms - link.used_ms > LINK_IDLE_MS:
                 link.close()
-            elif not link.is_ready and now_ms - link.opened_ms > GREETING_MS:
+            elif not link.is_ready and now_ms - link.opened_ms > HANDSHAKE_TIMEOUT_MS:
                 link.abort()
         self._notices = 0
-        if now_ms - self._estranged_ms > ESTRANGED_MS:
-            self._estranged_ms = now_ms
-            self._estranged.clear()
+        if now_ms - self._mismatched_since_ms > MISMATCH_LOG_PERIOD_MS:
+            self._mismatched_since_ms = now_ms
+            self._mismatched.clear()
 
     def _link_to(self, to: Address) -> OutgoingLink:
         link = self._outgoing.get(to)
@@ -256,15 +263,15 @@ class Bus:
 
     def _accept(self) -> IncomingLink:
         link = IncomingLink(self)
-        self._strangers[link] = None
-        if len(self._strangers) > STRANGERS_MAX:
-            oldest = next(iter(self._strangers))
-            del self._strangers[oldest]
+        self._handshaking[link] = None
+        if len(self._handshaking) > HANDSHAKING_LINKS_MAX:
+            oldest = next(iter(self._handshaking))
+            del self._handshaking[oldest]
             oldest.abort()
         return link
 
-    def greeted(self, link: IncomingLink) -> None:
-        del self._strangers[link]
+    def handshake_done(self, link: IncomingLink) -> None:
+        del self._handshaking[link]
         if len(self._incoming) < LINKS_MAX:
             self._incoming[link] = None
         else:
@@ -275,12 +282,12 @@ class Bus:
             self._outgoing.pop(link.to, None)
         else:
             self._incoming.pop(link, None)
-            self._strangers.pop(link, None)
+            self._handshaking.pop(link, None)
 
     def _datagram(self, data: bytes, host: str, port: int) -> None:
         self.stats.datagrams_received += 1
         self.stats.bytes_received += len(data)
-        frame = data if self.keyring is None else self._opened(self.keyring, data, host, port)
+        frame = data if self.keyring is None else self._decrypt(self.keyring, data, host, port)
         if frame is None:
             return
         source = Address(host, port)
@@ -288,36 +295,39 @@ class Bus:
             message = decode(frame)
         except MalformedFrame as error:
             if frame[: len(ENCRYPTED_DATAGRAM)] == ENCRYPTED_DATAGRAM:
-                self.estranged(source)
+                self.secret_mismatch(source)
             else:
-                self.broken(source, error)
+                self.malformed(source, error)
         else:
             self.received(source, message)
 
-    def _opened(self, keyring: KeyRing, data: bytes, host: str, port: int) -> bytes | None:
-        """The frame in a sealed datagram; None where it has none that we believe."""
+    def _decrypt(self, keyring: KeyRing, data: bytes, host: str, port: int) -> bytes | None:
+        """Decrypts a datagram and returns its frame, or None if it holds no authentic frame."""
         start = data[: len(ENCRYPTED_DATAGRAM)]
         if start == ENCRYPTED_DATAGRAM:
             keys = keyring.find(data)
-            frame = keys.open(data) if keys is not None else None
+            frame = keys.decrypt(data) if keys is not None else None
             if frame is not None:
                 return frame
             if keys is None and len(data) > KEY_ID_END:
-                self._notify(Address(host, port), data)
+                self._send_unknown_key_notice(Address(host, port), data)
         elif start == UNKNOWN_KEY:
-            lost = keyring.forgotten(data)
+            lost = keyring.handle_unknown_key(data)
             if lost is not None:
                 self._send_for_key(Address(*lost[0]), lost[1])
                 return None
         elif start == MAGIC:
-            self.estranged(Address(host, port))
+            self.secret_mismatch(Address(host, port))
             return None
-        self.stats.forged += 1
+        self.stats.unauthenticated += 1
         return None
 
-    def _notify(self, source: Address, data: bytes) -> None:
-        """Tells the sender that we do not know its key (any more). Only who has seen its datagram can say so,
-        and nobody is sent more than has come from there."""
+    def _send_unknown_key_notice(self, source: Address, data: bytes) -> None:
+        """Notifies the sender that its datagram key is unknown here.
+
+        The notice quotes the key id, so only a party that saw the datagram can produce it. It is shorter than
+        the datagram, so it cannot be used for traffic amplification.
+        """
         if self._notices >= NOTICES_MAX:
             return
         self._notices += 1
@@ -332,31 +342,33 @@ class Bus:
         else:
             self._receive(source, message)
 
-    def broken(self, source: Address, error: MalformedFrame) -> None:
+    def malformed(self, source: Address, error: MalformedFrame) -> None:
         if isinstance(error, AuthenticationFailed):
-            self.stats.forged += 1
+            self.stats.unauthenticated += 1
         else:
             self.stats.corrupt += 1
-        self._complain("warning", f"Bad frame on the cluster bus from {source.host}:{source.port}: {error}")
+        self._log_throttled(
+            "warning", f"Bad frame on the cluster bus from {source.host}:{source.port}: {error}"
+        )
 
-    def untrusted(self, reason: str, to: Address | None = None) -> None:
-        """A TLS link came to nothing, since one end did not like the other's certificate, say."""
-        self.stats.forged += 1
+    def tls_failed(self, reason: str, to: Address | None = None) -> None:
+        """Counts and logs a failed TLS handshake, such as a rejected certificate."""
+        self.stats.unauthenticated += 1
         what = "Error accepting cluster node connection"
         if to is not None:
             what = f"Connection with the node at cluster bus {to.host}:{to.port} failed"
-        self._complain("warning", f"{what}: {reason}")
+        self._log_throttled("warning", f"{what}: {reason}")
 
-    def estranged(self, source: Address) -> None:
-        self.stats.forged += 1
-        if source[:2] in self._estranged or len(self._estranged) >= ESTRANGED_MAX:
+    def secret_mismatch(self, source: Address) -> None:
+        self.stats.unauthenticated += 1
+        if source[:2] in self._mismatched or len(self._mismatched) >= MISMATCHES_MAX:
             return
-        self._estranged.add(source[:2])
+        self._mismatched.add(source[:2])
         what = "a cluster-secret or tls-cluster, and this node has neither"
         if self.keyring is not None:
-            what = "another cluster-secret or tls-cluster than this node, or none"
+            what = "a different or missing cluster-secret or tls-cluster setting"
         self._log(
             "warning",
-            f"The node at cluster bus {source.host}:{source.port} has {what}: neither hears the other. Give "
-            "all nodes of the cluster the same cluster-secret and tls-cluster.",
+            f"The node at cluster bus {source.host}:{source.port} has {what}, so the two cannot communicate. "
+            "Give all nodes of the cluster the same cluster-secret and tls-cluster.",
         )

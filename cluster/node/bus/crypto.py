@@ -1,14 +1,14 @@
-"""Proofs, keys and seals that nodes make of a shared secret; layouts are in protocol/gossip/envelope.py.
+"""Authentication and encryption of the cluster bus with a shared secret. See protocol/gossip/envelope.py for
+the wire format.
 
-Keys come from HKDF (RFC 5869), seals from ChaCha20-Poly1305 (RFC 8439). What opens a link and what accepts it
-each give random bytes, and HKDF makes of the secret and these all that the two need: the acceptor's proof, a
-key for the link, and keys for datagrams. So a recorded link is of no use to anyone: the acceptor's random
-bytes are others the next time. Each key seals one direction only, and each number once.
+Keys are derived with HKDF (RFC 5869), and frames are encrypted with ChaCha20-Poly1305 (RFC 8439). Both ends
+of a link contribute a random nonce. From the secret and the two nonces, HKDF derives the acceptor's proof,
+the link key and the datagram keys. A recorded link cannot be replayed, because the acceptor picks a new nonce
+each time. Each key is used in one direction only, and never twice with the same sequence number.
 
-Over a link that is encrypted already, an empty secret will do: its random bytes are then known to the two
-alone, and so are the keys.
+An empty secret is sufficient on a TLS link: only the two ends know the nonces, and therefore the keys.
 
-Whoever has the secret can read what was recorded before: there is no forward secrecy.
+There is no forward secrecy: anyone who learns the secret can decrypt recorded traffic.
 """
 
 from __future__ import annotations
@@ -36,37 +36,37 @@ from starling.protocol.gossip.envelope import (
     AuthenticationFailed,
 )
 
-WINDOW: Final = 256
-"""So far may datagrams overtake each other."""
+REPLAY_WINDOW: Final = 256
+"""The size of the replay window. A datagram that is reordered by this many positions or more is dropped."""
 
 _KEY_BYTES: Final = 32
 _LENGTH: Final = struct.Struct(">I")
 _RECORD_BYTES_MAX: Final = 1 + FRAME_BYTES_MAX + TAG_BYTES
 
 
-def greeting(secret: bytes, bus_port: int, nonce: bytes) -> bytes:
-    """The first words of a link's opener; `nonce` are random bytes of this link."""
-    words = ENCRYPTED_LINK + bus_port.to_bytes(2, "big") + nonce
-    return words + _proof(secret, words)
+def make_hello(secret: bytes, bus_port: int, nonce: bytes) -> bytes:
+    """Builds the hello that starts an encrypted link. `nonce` must be fresh random bytes."""
+    body = ENCRYPTED_LINK + bus_port.to_bytes(2, "big") + nonce
+    return body + _proof(secret, body)
 
 
-def is_by(secret: bytes, hello: bytes) -> bool:
-    """Whether who has said this knows the secret, or has heard it from one that does."""
+def verify_hello(secret: bytes, hello: bytes) -> bool:
+    """Whether a hello was created with this secret. It may still be a replay."""
     return hmac.compare_digest(_proof(secret, hello[:-TAG_BYTES]), hello[-TAG_BYTES:])
 
 
-def _proof(secret: bytes, words: bytes) -> bytes:
-    # Strangers may ask for many of these: an HMAC takes a tenth of what HKDF does.
-    return hmac.digest(_greeting_key(secret), words, "sha256")[:TAG_BYTES]
+def _proof(secret: bytes, body: bytes) -> bytes:
+    # Unauthenticated peers can trigger this at will, so it uses HMAC, which costs a tenth of HKDF.
+    return hmac.digest(_hello_key(secret), body, "sha256")[:TAG_BYTES]
 
 
 @lru_cache(maxsize=16)
-def _greeting_key(secret: bytes) -> bytes:
+def _hello_key(secret: bytes) -> bytes:
     return _derive(secret, b"", b"greeting", _KEY_BYTES)
 
 
-class Agreement(NamedTuple):
-    """What both ends of a link make of the secret and of what each has said."""
+class DerivedKeys(NamedTuple):
+    """The values that both ends of a link derive from the secret and the two nonces."""
 
     proof: bytes
     link_key: bytes
@@ -75,35 +75,35 @@ class Agreement(NamedTuple):
     to_opener: bytes
 
 
-def agree(secret: bytes, hello: bytes, nonce: bytes) -> Agreement:
-    """`nonce` are the acceptor's random bytes."""
+def derive_keys(secret: bytes, hello: bytes, nonce: bytes) -> DerivedKeys:
+    """Derives a link's keys from the connecting side's `hello` and the accepting side's `nonce`."""
     sizes = (TAG_BYTES, _KEY_BYTES, KEY_ID_BYTES, _KEY_BYTES, _KEY_BYTES)
     opener_nonce = hello[PREFACE_BYTES : PREFACE_BYTES + NONCE_BYTES]
-    made = _derive(secret, opener_nonce + nonce, b"link" + hello[:PREFACE_BYTES], sum(sizes))
-    ends = [sum(sizes[: place + 1]) for place in range(len(sizes))]
-    return Agreement(*(made[end - size : end] for size, end in zip(sizes, ends, strict=True)))
+    material = _derive(secret, opener_nonce + nonce, b"link" + hello[:PREFACE_BYTES], sum(sizes))
+    ends = [sum(sizes[: index + 1]) for index in range(len(sizes))]
+    return DerivedKeys(*(material[end - size : end] for size, end in zip(sizes, ends, strict=True)))
 
 
 def _derive(secret: bytes, salt: bytes, purpose: bytes, size_bytes: int) -> bytes:
     return HKDF(SHA256(), size_bytes, salt, b"starling bus " + purpose).derive(secret)
 
 
-class RecordSealer:
-    """What leaves by a link."""
+class RecordEncryptor:
+    """Encrypts the frames of an outgoing link."""
 
     def __init__(self, key: bytes) -> None:
         self._cipher = ChaCha20Poly1305(key)
         self._count = 0
 
-    def seal(self, kind: int, frame: bytes) -> bytes:
-        """The next record."""
+    def encrypt(self, kind: int, frame: bytes) -> bytes:
+        """Encrypts a frame as the link's next record."""
         self._count += 1
         length = _LENGTH.pack(1 + len(frame) + TAG_BYTES)
         return length + self._cipher.encrypt(_nonce(self._count), bytes((kind,)) + frame, length)
 
 
-class RecordOpener:
-    """What arrives by a link."""
+class RecordDecryptor:
+    """Decrypts the records of an incoming link."""
 
     def __init__(self, key: bytes) -> None:
         self._cipher = ChaCha20Poly1305(key)
@@ -111,34 +111,38 @@ class RecordOpener:
         self._buffer = bytearray()
 
     def feed(self, data: bytes) -> list[tuple[int, bytes]]:
-        """Kind and frame of the records that these bytes complete. Raises Forged where one was
-        altered, left out, or is there twice: the link is then of no more use."""
+        """Returns the kind and frame of each record that `data` completes. Raises Forged if a record was
+        altered, omitted or repeated, after which the link is unusable.
+        """
         self._buffer += data
         found: list[tuple[int, bytes]] = []
         while len(self._buffer) >= _LENGTH.size:
             (length,) = _LENGTH.unpack_from(self._buffer)
             if not TAG_BYTES < length <= _RECORD_BYTES_MAX:
-                raise AuthenticationFailed("not a sealed record")
+                raise AuthenticationFailed("invalid length of an encrypted record")
             end = _LENGTH.size + length
             if len(self._buffer) < end:
                 break
-            found.append(self._open(bytes(self._buffer[:end])))
+            found.append(self._decrypt(bytes(self._buffer[:end])))
             del self._buffer[:end]
         return found
 
-    def _open(self, record: bytes) -> tuple[int, bytes]:
+    def _decrypt(self, record: bytes) -> tuple[int, bytes]:
         self._count += 1
-        length, sealed = record[: _LENGTH.size], record[_LENGTH.size :]
+        length, ciphertext = record[: _LENGTH.size], record[_LENGTH.size :]
         try:
-            opened = self._cipher.decrypt(_nonce(self._count), sealed, length)
+            plaintext = self._cipher.decrypt(_nonce(self._count), ciphertext, length)
         except InvalidTag:
-            raise AuthenticationFailed("a record that was altered, or is not the next one") from None
-        return opened[0], opened[1:]
+            raise AuthenticationFailed("record was altered or is out of sequence") from None
+        return plaintext[0], plaintext[1:]
 
 
 class DatagramKeys:
-    """Those for datagrams to one peer, and from it. Ciphers are made when they are needed: each takes a
-    kilobyte, and a large cluster has many peers that are seldom written to."""
+    """The keys for datagrams to and from one peer.
+
+    Cipher objects are created per datagram: each takes a kilobyte, and a large cluster has many peers that
+    are rarely contacted.
+    """
 
     __slots__ = (
         "_from_peer",
@@ -156,36 +160,36 @@ class DatagramKeys:
         self.secret = secret
         self.key_id = key_id
         self.peer: tuple[str, int] | None = None
-        """Host and bus port, once it is known that they are in use there."""
+        """The peer's host and bus port, set once the peer is known to use these keys."""
         self.last_frame = b""
-        """What was sealed last: the peer may turn out to have no such key."""
+        """The last frame sent, kept for retransmission in case the peer no longer has the key."""
         self._to_peer = to_peer
         self._from_peer = from_peer
         self._sent = 0
         self._highest = 0
-        self._seen = 1  # a bit for each number from the highest down; 0 is none
+        self._seen = 1  # Bit n is set if number `_highest - n` has arrived. Number 0 is never valid.
 
-    def seal(self, frame: bytes) -> bytes:
-        """The next datagram."""
+    def encrypt(self, frame: bytes) -> bytes:
+        """Encrypts a frame as the next datagram."""
         self._sent += 1
         self.last_frame = frame
         header = ENCRYPTED_DATAGRAM + self.key_id + self._sent.to_bytes(8, "big")
         return header + ChaCha20Poly1305(self._to_peer).encrypt(_nonce(self._sent), frame, header)
 
-    def open(self, data: bytes) -> bytes | None:
-        """The frame in a datagram; None where it was altered, was here before or is very late."""
+    def decrypt(self, data: bytes) -> bytes | None:
+        """Decrypts a datagram. Returns None if it was altered, is a replay, or is older than the window."""
         number = int.from_bytes(data[KEY_ID_END:DATAGRAM_HEADER_BYTES], "big")
         ahead = number - self._highest
-        if ahead <= -WINDOW or (ahead <= 0 and self._seen >> -ahead & 1):
+        if ahead <= -REPLAY_WINDOW or (ahead <= 0 and self._seen >> -ahead & 1):
             return None
-        header, sealed = data[:DATAGRAM_HEADER_BYTES], data[DATAGRAM_HEADER_BYTES:]
+        header, ciphertext = data[:DATAGRAM_HEADER_BYTES], data[DATAGRAM_HEADER_BYTES:]
         try:
-            frame = ChaCha20Poly1305(self._from_peer).decrypt(_nonce(number), sealed, header)
+            frame = ChaCha20Poly1305(self._from_peer).decrypt(_nonce(number), ciphertext, header)
         except InvalidTag:
             return None
         if ahead > 0:
             self._highest = number
-            self._seen = (self._seen << min(ahead, WINDOW) | 1) & ((1 << WINDOW) - 1)
+            self._seen = (self._seen << min(ahead, REPLAY_WINDOW) | 1) & ((1 << REPLAY_WINDOW) - 1)
         else:
             self._seen |= 1 << -ahead
         return frame

@@ -1,7 +1,8 @@
-"""TCP links of the bus, each of which carries frames one way; layouts are in protocol/gossip/envelope.py.
+"""The TCP links of the cluster bus. Each carries frames one way; see protocol/gossip/envelope.py for the wire
+format.
 
-Anyone can open a link. Until its first words are there, and with a secret until the first sealed record is,
-the opener is a stranger.
+Anyone can open a link. The peer counts as unauthenticated until its hello has arrived and, if a secret is
+set, its first record has been decrypted.
 """
 
 from __future__ import annotations
@@ -24,18 +25,21 @@ from starling.protocol.gossip.envelope import (
 )
 from starling.protocol.gossip.messages import Message
 
-if TYPE_CHECKING:  # a node without a secret does without cryptography's import, which takes 20 ms
-    from starling.cluster.node.bus.crypto import RecordSealer
-    from starling.cluster.node.bus.keyring import Acceptance, KeyRing
+if TYPE_CHECKING:  # Importing `cryptography` takes 20 ms, which a node without a secret avoids.
+    from starling.cluster.node.bus.crypto import RecordEncryptor
+    from starling.cluster.node.bus.keyring import IncomingHandshake, KeyRing
 
 _TLS_HANDSHAKE = b"\x16\x03"
-"""How whoever speaks TLS begins: RFC 8446, 5.1."""
+"""The first bytes of a TLS ClientHello record (RFC 8446, section 5.1)."""
 
 
 @dataclass(slots=True)
 class BusStats:
-    """Counters since the start. Bytes are those of frames and all that goes with them, without the headers of
-    UDP and TCP; what was dropped is not sent. By kind of message they are those of the bare frames."""
+    """Bus traffic counters since startup.
+
+    Byte totals include handshakes and encryption overhead, but not UDP or TCP headers or dropped frames. The
+    byte counts per message kind cover only the frames themselves.
+    """
 
     datagrams_sent: int = 0
     datagrams_received: int = 0
@@ -46,12 +50,12 @@ class BusStats:
     frames_dropped: int = 0
     frames_skipped: int = 0
     corrupt: int = 0
-    forged: int = 0
+    unauthenticated: int = 0
     kind_bytes_sent: Counter[str] = field(default_factory=Counter)
     kind_bytes_received: Counter[str] = field(default_factory=Counter)
 
     def info_fields(self) -> dict[str, str | int]:
-        """What CLUSTER INFO tells of it."""
+        """Returns the counters as CLUSTER INFO fields."""
         by_kind: dict[str, str | int] = {}
         for way, counts in (("sent", self.kind_bytes_sent), ("received", self.kind_bytes_received)):
             by_kind |= {f"cluster_stats_bytes_{kind}_{way}": size for kind, size in counts.items()}
@@ -65,12 +69,12 @@ class BusStats:
             "cluster_stats_frames_dropped": self.frames_dropped,
             "cluster_stats_frames_skipped": self.frames_skipped,
             "cluster_stats_frames_malformed": self.corrupt,
-            "cluster_stats_frames_unauthenticated": self.forged,
+            "cluster_stats_frames_unauthenticated": self.unauthenticated,
         }
 
 
 class LinkHost(Protocol):
-    """What links need of the bus."""
+    """The part of the bus that links use."""
 
     stats: BusStats
     port: int
@@ -81,39 +85,39 @@ class LinkHost(Protocol):
 
     def received(self, source: Address, message: Message) -> None: ...
 
-    def broken(self, source: Address, error: MalformedFrame) -> None: ...
+    def malformed(self, source: Address, error: MalformedFrame) -> None: ...
 
-    def untrusted(self, reason: str, to: Address | None = None) -> None:
-        """There is no link, from another node or `to` one, as the two did not agree on TLS."""
+    def tls_failed(self, reason: str, to: Address | None = None) -> None:
+        """Reports a failed TLS handshake on an incoming link, or on the outgoing link `to` a node."""
 
-    def estranged(self, source: Address) -> None:
-        """Another node has other secrets than we, or only one of the two has any."""
+    def secret_mismatch(self, source: Address) -> None:
+        """Reports that a peer uses a different secret, or that only one of the two nodes has a secret."""
 
-    def greeted(self, link: IncomingLink) -> None:
-        """Its opener is no stranger any more."""
+    def handshake_done(self, link: IncomingLink) -> None:
+        """Reports that an incoming link has completed its handshake."""
 
     def ended(self, link: IncomingLink | OutgoingLink) -> None: ...
 
 
 class OutgoingLink:
-    """A link that we opened; frames wait in it until it is connected and, with a secret, answered."""
+    """A link that this node opened. Frames are queued until it is connected and its handshake is complete."""
 
     def __init__(self, host: LinkHost, to: Address) -> None:
         self.to = to
         self.used_ms = self.opened_ms = host.now_ms()
         self.is_ready = False
         self._host = host
-        self._call = host.keyring.call(host.port) if host.keyring is not None else None
-        self.secret = self._call.secret if self._call is not None else None
-        self._answer = b""
-        self._sealer: RecordSealer | None = None
+        self._handshake = host.keyring.start_handshake(host.port) if host.keyring is not None else None
+        self.secret = self._handshake.secret if self._handshake is not None else None
+        self._response = b""
+        self._encryptor: RecordEncryptor | None = None
         self._link: Link | None = None
         self._queue: list[tuple[bytes, int]] = []
         self._queued_bytes = 0
         self._ended = False
 
     def state(self) -> tuple[int, int]:
-        """Since when it has been there, and how many bytes wait in it."""
+        """Returns the link's creation time and its number of unsent bytes."""
         return self.opened_ms, self._queued_bytes + (self._link.unsent_bytes() if self._link else 0)
 
     def send(self, frame: bytes, kind: int = 0) -> None:
@@ -131,14 +135,14 @@ class OutgoingLink:
             self._queued_bytes += len(frame)
 
     def close(self) -> None:
-        """After what was written is sent."""
-        self._leave()
+        """Closes the link after sending the data already written."""
+        self._unregister()
         if self._link is not None:
             self._link.close()
 
     def abort(self) -> None:
-        """At once."""
-        self._leave()
+        """Closes the link immediately."""
+        self._unregister()
         if self._link is not None:
             self._link.abort()
 
@@ -146,32 +150,32 @@ class OutgoingLink:
         self._link = link
         if self._ended:
             link.abort()
-        elif self._call is None:
+        elif self._handshake is None:
             self._begin(PLAIN_LINK + self._host.port.to_bytes(2, "big"))
         else:
-            self._write(self._call.hello)
+            self._write(self._handshake.hello)
 
     def received(self, data: bytes) -> None:
-        """The answer to our first words. Nobody says anything else on this link."""
-        self._answer += data
-        if self._answer[: len(REFUSAL)] == REFUSAL:
-            self._host.estranged(self.to)
-        elif self._call is not None and not self.is_ready:
-            if len(self._answer) < ANSWER_BYTES:
+        """Handles the handshake response, which is the only data that a peer may send on this link."""
+        self._response += data
+        if self._response[: len(REFUSAL)] == REFUSAL:
+            self._host.secret_mismatch(self.to)
+        elif self._handshake is not None and not self.is_ready:
+            if len(self._response) < ANSWER_BYTES:
                 return
-            agreed = self._call.agree(self._answer)
+            agreed = self._handshake.finish(self._response)
             if agreed is not None and self._host.keyring is not None:
-                self._sealer, keys = agreed
-                self._host.keyring.take(self.to[:2], keys)
+                self._encryptor, keys = agreed
+                self._host.keyring.install(self.to[:2], keys)
                 self._begin(b"")
                 return
         self.abort()
 
     def closed(self, reason: str) -> None:
-        # Who does not like our certificate says so when, as we see it, the link stands.
+        # A peer that rejects our certificate may do so after the link already looks connected here.
         if not self.is_ready and reason.startswith(TLS_FAILED):
-            self._host.untrusted(reason, self.to)
-        self._leave()
+            self._host.tls_failed(reason, self.to)
+        self._unregister()
 
     def _begin(self, first: bytes) -> None:
         self.is_ready = True
@@ -180,22 +184,22 @@ class OutgoingLink:
         self._queued_bytes = 0
 
     def _wrapped(self, frame: bytes, kind: int) -> bytes:
-        return frame if self._sealer is None else self._sealer.seal(kind, frame)
+        return frame if self._encryptor is None else self._encryptor.encrypt(kind, frame)
 
     def _write(self, data: bytes) -> None:
         if self._link is not None:
             self._host.stats.bytes_sent += len(data)
             self._link.write(data)
 
-    def _leave(self) -> None:
-        # A link that has been given up may end after its successor has begun: it must not remove that one.
+    def _unregister(self) -> None:
+        # Report only once: a late close event must not unregister the link that replaced this one.
         if not self._ended:
             self._ended = True
             self._host.ended(self)
 
 
 class IncomingLink:
-    """A link that another node, or anyone, opened to us."""
+    """A link that a peer opened to this node. The peer may be unauthenticated."""
 
     def __init__(self, host: LinkHost) -> None:
         self.used_ms = self.opened_ms = host.now_ms()
@@ -204,19 +208,19 @@ class IncomingLink:
         self.sender = ""
         self._host = host
         self._link: Link | None = None
-        self._opener = Address("", 0)
-        self._first_words = b""
+        self._peer = Address("", 0)
+        self._hello = b""
         self._frames: StreamDecoder | None = None
-        self._accepted: Acceptance | None = None
+        self._accepted: IncomingHandshake | None = None
 
     @property
     def is_ready(self) -> bool:
-        """Whether its opener is no stranger any more."""
+        """Whether the handshake is complete."""
         return self.source is not None
 
     @property
     def secret(self) -> bytes | None:
-        """By which it was accepted."""
+        """The secret that the peer authenticated with, if any."""
         return self._accepted.keys.secret if self._accepted is not None else None
 
     def connected(self, link: Link) -> None:
@@ -231,11 +235,11 @@ class IncomingLink:
         self._host.stats.bytes_received += len(data)
         try:
             if self._frames is None and self._accepted is None:
-                self._first_words += data
-                data = self._take_first_words(self._link)
+                self._hello += data
+                data = self._parse_hello(self._link)
             messages = self._messages(data) if data else []
         except MalformedFrame as error:
-            self._host.broken(self.source or Address(*self._link.peer_address), error)
+            self._host.malformed(self.source or Address(*self._link.peer_address), error)
             self.abort()
             return
         for source, message in messages:
@@ -245,12 +249,12 @@ class IncomingLink:
                 self._host.received(source, message)
 
     def state(self) -> tuple[int, int]:
-        """Since when it has been there, and how many bytes wait in it."""
+        """Returns the link's creation time and its number of unsent bytes."""
         return self.opened_ms, self._link.unsent_bytes() if self._link is not None else 0
 
     def closed(self, reason: str) -> None:
         if self._link is None and reason:
-            self._host.untrusted(reason)
+            self._host.tls_failed(reason)
         self.refused = True
         if self._accepted is not None and self.source is None and self._host.keyring is not None:
             self._host.keyring.drop(self._accepted.keys)
@@ -260,58 +264,59 @@ class IncomingLink:
         self.abort()
 
     def abort(self) -> None:
-        """Ends it; nothing more is taken from it."""
+        """Closes the link immediately and ignores any further input."""
         self.refused = True
         if self._link is not None:
             self._link.abort()
 
-    def _take_first_words(self, link: Link) -> bytes:
-        """What has come behind them, once they are whole. Raises MalformedFrame."""
-        words = self._first_words
-        magic = words[: len(PLAIN_LINK)]
+    def _parse_hello(self, link: Link) -> bytes:
+        """Parses the peer's hello once it is complete, and returns the bytes that follow it. Raises
+        MalformedFrame.
+        """
+        hello = self._hello
+        magic = hello[: len(PLAIN_LINK)]
         if not PLAIN_LINK.startswith(magic) and not ENCRYPTED_LINK.startswith(magic):
-            speaks_tls = words.startswith(_TLS_HANDSHAKE)
-            raise MalformedFrame("it has tls-cluster, or is no node" if speaks_tls else "not a Starling node")
-        if len(words) < PREFACE_BYTES:
+            speaks_tls = hello.startswith(_TLS_HANDSHAKE)
+            raise MalformedFrame("unexpected TLS; check tls-cluster" if speaks_tls else "not a Starling node")
+        if len(hello) < PREFACE_BYTES:
             return b""
-        port = int.from_bytes(words[len(PLAIN_LINK) : PREFACE_BYTES], "big")
-        self._opener = Address(link.peer_address[0], port, by_link=True)
+        port = int.from_bytes(hello[len(PLAIN_LINK) : PREFACE_BYTES], "big")
+        self._peer = Address(link.peer_address[0], port, by_link=True)
         keyring = self._host.keyring
         if (magic == PLAIN_LINK) != (keyring is None):
             self._refuse(link)
         elif keyring is None:
             self._frames = StreamDecoder()
-            self._greeted()
-            return words[PREFACE_BYTES:]
-        elif len(words) >= HELLO_BYTES:
-            self._accepted = keyring.accept(words[:HELLO_BYTES])
+            self._finish_handshake()
+            return hello[PREFACE_BYTES:]
+        elif len(hello) >= HELLO_BYTES:
+            self._accepted = keyring.accept(hello[:HELLO_BYTES])
             if self._accepted is None:
                 self._refuse(link)
             else:
                 self._host.stats.bytes_sent += len(self._accepted.answer)
                 link.write(self._accepted.answer)
-                return words[HELLO_BYTES:]
+                return hello[HELLO_BYTES:]
         return b""
 
     def _refuse(self, link: Link) -> None:
-        self._host.estranged(self._opener)
+        self._host.secret_mismatch(self._peer)
         self.refused = True
         self._host.stats.bytes_sent += len(REFUSAL)
         link.write(REFUSAL)
         link.close()
 
-    def _greeted(self) -> None:
-        self.source = self._opener
-        self._host.greeted(self)
+    def _finish_handshake(self) -> None:
+        self.source = self._peer
+        self._host.handshake_done(self)
 
     def _messages(self, data: bytes) -> list[tuple[Address, Message]]:
         if self._accepted is None:
-            return [(self._opener, message) for message in self._frames.feed(data)] if self._frames else []
+            return [(self._peer, message) for message in self._frames.feed(data)] if self._frames else []
         records = self._accepted.records.feed(data)
         if records and self.source is None and self._host.keyring is not None:
-            self._host.keyring.take(self._opener[:2], self._accepted.keys)
-            self._greeted()
+            self._host.keyring.install(self._peer[:2], self._accepted.keys)
+            self._finish_handshake()
         return [
-            (self._opener._replace(by_link=kind != DATAGRAM_FALLBACK), decode(frame))
-            for kind, frame in records
+            (self._peer._replace(by_link=kind != DATAGRAM_FALLBACK), decode(frame)) for kind, frame in records
         ]

@@ -1,1 +1,1 @@
-"""Client connections, the ports they come by, and what they may take up."""
+"""Client connections, their listening ports and their memory limits."""

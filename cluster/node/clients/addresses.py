@@ -1,8 +1,8 @@
-"""Where a client comes from, and what protected mode tells one from elsewhere."""
+"""Helpers for client addresses, and the error that protected mode sends to remote clients."""
 
 from __future__ import annotations
 
-PROTECTED = (
+PROTECTED_MODE_ERROR = (
     b"-DENIED Redis is running in protected mode because protected mode is enabled and no password is "
     b"set for the default user. In this mode connections are only accepted from the loopback interface. "
     b"If you want to connect from external computers to Redis you may adopt one of the following "
@@ -18,13 +18,13 @@ PROTECTED = (
 )
 
 
-def shown_address(address: tuple[str, int]) -> str:
-    """As CLIENT LIST has it."""
+def format_address(address: tuple[str, int]) -> str:
+    """Formats an address as in CLIENT LIST."""
     host, port = address
     return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
 
 
 def is_local(address: tuple[str, int]) -> bool:
-    """From this machine; a unix socket has no port."""
+    """Whether an address is a loopback address or a Unix socket, which has port 0."""
     host, port = address
     return not port or host.startswith("127.") or host == "::1"

@@ -11,7 +11,7 @@ from starling.cluster.store.clock cimport Clock
 from starling.protocol.resp.reader cimport RequestReader
 from starling.protocol.resp.writer cimport encode
 
-cdef long long PREPARED_NS, TURN_NS
+cdef long long PREPARED_NS, SLICE_NS
 
 
 cdef class Clients:
@@ -27,7 +27,7 @@ cdef class Clients:
 @cython.final
 cdef class ClientConnection:
     cdef public Session session
-    cdef public long long heard_ms
+    cdef public long long last_read_ms
     cdef public object on_closed, owed_bytes
     cdef Clock _clock
     cdef Engine _engine
@@ -37,9 +37,9 @@ cdef class ClientConnection:
     cdef Traffic _traffic
     cdef WriteAcks _acks
     cdef HeldReplies _held
-    cdef bytearray _out, _behind
+    cdef bytearray _out, _awaiting_stream
     cdef bint _by_tls, _was_connected, _waiting, _resumed
-    cdef long long _bytes_unread, _soft_since_ms, _began_offset, _turn_ends_ns, _unsent_before_bytes
+    cdef long long _bytes_unread, _soft_since_ms, _began_offset, _slice_ends_ns, _unsent_before_bytes
     cdef object __weakref__
 
     cpdef received(self, bytes data)

@@ -1,8 +1,8 @@
-"""Client connections: bytes in, requests to the engine, replies out.
+"""One client connection: parses its requests, passes them to the engine and writes the replies.
 
-All that one read brings is served in one go and answered with one write. A request whose reply comes later
-(LATER) holds up the rest of its own connection only. What a client has sent but we have not served is
-bounded, and so is what it has not read.
+All requests from one read are executed together and answered with one write. A request that blocks (the
+engine returns LATER) delays only the later requests of its own connection. Both the unprocessed input and the
+unsent output of a client are bounded.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from typing import Protocol
 from starling.cluster.engine.engine import Engine
 from starling.cluster.engine.held_replies import HeldReplies
 from starling.cluster.engine.write_acks import WriteAcks
-from starling.cluster.node.clients.addresses import PROTECTED, is_local, shown_address
+from starling.cluster.node.clients.addresses import PROTECTED_MODE_ERROR, format_address, is_local
 from starling.cluster.node.clients.memory import ClientMemory
 from starling.cluster.node.clients.setslot_batch import SetslotBatch
 from starling.cluster.node.clients.traffic import Traffic
@@ -31,23 +31,25 @@ from starling.protocol.resp.writer import encode
 
 NO_LIMIT = 1 << 62
 UNCOUNTED_BYTES = 16 << 10
-"""So much may wait for any client and counts towards no limit: Redis has it in a buffer of a fixed size."""
+"""This much pending output counts toward no limit, because Redis keeps it in a fixed-size buffer."""
 COUNTED_BYTES_MIN = 20504
-"""The first block beside that buffer, which Redis counts as a whole."""
+"""The size of the first reply block beyond that buffer, which Redis counts in full."""
 HELD_BYTES_PAUSE = 8 << 20
-"""While so many bytes of replies wait for replicas, the client's next requests wait as well."""
+"""A client's requests are paused while this many bytes of its replies wait for replica acks."""
 UNSERVED_BYTES_PAUSE = 1 << 20
-"""A client that waits for a reply may send so much more before we stop reading from it."""
-TURN_NS = 2_000_000
-"""A client is served for so long, and the request that it is in; then it is the others' turn."""
+"""Reading from a blocked client stops once it has sent this many further bytes."""
+SLICE_NS = 2_000_000
+"""A client's time slice. When it is over, the client finishes its current request and yields to the
+others.
+"""
 PREPARED_NS = 1_000_000
-"""For so long the node need not look again whether it may serve requests."""
+"""The minimum interval between two calls of before_requests()."""
 _REPLICA = Kind.REPLICA
-"""To look up a member of an enum takes as long as to look up a key."""
+"""Cached because looking up an enum member costs as much as looking up a key."""
 
 
 class ClientHost(Protocol):
-    """What connections need of the node."""
+    """The part of the node that client connections use."""
 
     world: World
     log: Log
@@ -58,36 +60,41 @@ class ClientHost(Protocol):
     server: Server
 
     def before_requests(self) -> None:
-        """Called when a read has brought something, before any of it is served; once in a millisecond is
-        enough."""
+        """Checks that the node may still serve. Called before executing the requests of a read, at most once
+        per millisecond.
+        """
 
     def after_requests(self) -> None:
-        """Called when what one read brought has been served, before its replies are written."""
+        """Flushes the effects of the executed requests. Called before their replies are written."""
 
     def before_reply(self) -> None:
-        """Called before a reply leaves out of turn."""
+        """Flushes the AOF buffer. Called before a delayed reply is sent."""
 
     def is_protected(self) -> bool: ...
 
 
 class Clients:
-    """All client connections."""
+    """The registry of client connections, with the limits and counters that they share."""
 
     def __init__(self, host: ClientHost) -> None:
         self.host = host
-        self.complain = Throttle(host.log, host.world.now_ms)
+        self.log_throttled = Throttle(host.log, host.world.now_ms)
         self.limits = Limits()
         self.connections: dict[int, ClientConnection] = {}
         self.memory = ClientMemory(host)
         self.update_limits()
         self.is_stream_due = False
-        """Whether replicas are still to be sent a write that has been carried out. Until then nobody is told
-        anything: a client that has its answer may ask a replica, and the answer may outlive this process."""
-        self._behind_stream: list[ClientConnection] = []
+        """True while an executed write has not yet been sent to the replicas. Replies are held back until
+        then, because a client might read from a replica next, or this process might die after acknowledging
+        the write.
+        """
+        self._stream_waiters: list[ClientConnection] = []
         self.prepared_ns = 0
-        """When the node was last asked whether it may serve requests, by the clock's stopwatch."""
+        """The stopwatch time of the last before_requests() call."""
         self.is_reading_several = False
-        """Whether what they all have written is seen to when all have been served, and not after each."""
+        """True while the poller reads a batch of connections. after_requests() then runs once for the whole
+        batch.
+        """
         host.world.around_reads(self._begin_reads, self._end_reads)
         host.world.on_rejected = self._rejected
         self.accepted = 0
@@ -95,19 +102,21 @@ class Clients:
         self.reset_statistics()
 
     def reset_statistics(self) -> None:
-        """CONFIG RESETSTAT."""
+        """Resets the counters for CONFIG RESETSTAT."""
         self.refused = self.closed_for_output = 0
         self.traffic.reset()
 
     def too_many_error(self) -> bytes:
-        """The reply to a client for which there is no room."""
+        """Returns the error for a client that exceeds maxclients or the descriptor limit."""
         if self.host.options.cluster_enabled:
             return b"-ERR max number of clients + cluster connections reached\r\n"
         return b"-ERR max number of clients reached\r\n"
 
     def _rejected(self, kind: PortKind) -> bytes:
         self.refused += 1
-        self.complain("warning", f"Rejected a connection ({kind}): too many open files. Raise 'ulimit -n'.")
+        self.log_throttled(
+            "warning", f"Rejected a connection ({kind}): too many open files. Raise 'ulimit -n'."
+        )
         return self.too_many_error() if kind == "clients" else b""
 
     def _begin_reads(self) -> None:
@@ -118,39 +127,42 @@ class Clients:
         self.host.after_requests()
 
     def update_limits(self) -> None:
-        """Follows CONFIG SET."""
+        """Reloads the buffer limits from the options after CONFIG SET."""
         self.limits.bulk_bytes = self.host.options.proto_max_bulk_len
         self.limits.query_buffer_bytes = self.host.options.client_query_buffer_limit
         hard_limits = [limits[0] for limits in self.host.options.client_output_buffer_limit.values()]
         limit = min(filter(None, hard_limits), default=NO_LIMIT)
         self.reply_bytes_max = limit if limit > COUNTED_BYTES_MIN else UNCOUNTED_BYTES
-        """Where the replies to one read are more than that, somebody's output limit may be exceeded."""
+        """Replies smaller than this cannot exceed any hard output limit, so the limit check is skipped for
+        them.
+        """
         self.memory.update_limit(self)
 
     def accept(self, by_tls: bool) -> ClientConnection:
-        """Somebody connects."""
         return ClientConnection(self, by_tls=by_tls)
 
     def of(self, session: Session) -> ClientConnection | None:
-        """The connection that carries a session."""
+        """Returns the connection of a session, if it has one."""
         return self.connections.get(session.id)
 
     def __iter__(self) -> Iterator[ClientConnection]:
         return iter(list(self.connections.values()))
 
     def wait_for_stream(self, connection: ClientConnection) -> None:
-        """Has it called back by the next follow_stream()."""
-        self._behind_stream.append(connection)
+        """Registers a connection whose replies wait for the next stream_flushed() call."""
+        self._stream_waiters.append(connection)
 
-    def follow_stream(self) -> None:
-        """Replicas have been sent all: now clients are told what has waited for that."""
+    def stream_flushed(self) -> None:
+        """Sends the replies that were held back until the replicas had been sent the replication stream."""
         self.is_stream_due = False
-        connections, self._behind_stream = self._behind_stream, []
+        connections, self._stream_waiters = self._stream_waiters, []
         for connection in connections:
-            connection.catch_up()
+            connection.send_after_stream()
 
     def tick(self) -> None:
-        """Once a second: idle clients, soft output limits and rates."""
+        """Closes idle clients, enforces soft output limits and samples traffic rates. Called once a
+        second.
+        """
         self.traffic.sample(self.host.world.now_ms())
         self.traffic.note_buffers([connection.buffers() for connection in self])
         timeout_ms = self.host.options.timeout * 1000
@@ -165,18 +177,18 @@ class Clients:
                 session.close()
 
     def close_all(self) -> None:
-        """The node is ending."""
+        """Closes all connections at shutdown."""
         for connection in self:
             connection.close()
 
 
 class ClientConnection:
-    """One client: an Endpoint of the World."""
+    """One client's connection. Implements the Endpoint protocol of node/world.py."""
 
     __slots__ = (
         "_acks",
+        "_awaiting_stream",
         "_began_offset",
-        "_behind",
         "_by_tls",
         "_bytes_unread",
         "_clients",
@@ -187,13 +199,13 @@ class ClientConnection:
         "_out",
         "_reader",
         "_resumed",
+        "_slice_ends_ns",
         "_soft_since_ms",
         "_traffic",
-        "_turn_ends_ns",
         "_unsent_before_bytes",
         "_waiting",
         "_was_connected",
-        "heard_ms",
+        "last_read_ms",
         "on_closed",
         "owed_bytes",
         "session",
@@ -214,19 +226,19 @@ class ClientConnection:
         self._resumed = False
         self._bytes_unread = 0
         self._soft_since_ms = 0
-        self._turn_ends_ns = 0
+        self._slice_ends_ns = 0
         self._unsent_before_bytes = 0
         self._held = HeldReplies()
-        self._behind = bytearray()
-        """What is written once the replicas have been sent the stream."""
+        self._awaiting_stream = bytearray()
+        """Replies held back until the replicas have been sent the replication stream."""
         self._began_offset = 0
-        self.heard_ms = 0
-        """When something came last, in unix milliseconds."""
+        self.last_read_ms = 0
+        """The Unix time at which requests were last processed."""
         self.on_closed: Callable[[], None] | None = None
         self.owed_bytes: Callable[[], int] | None = None
-        """Of a replica's connection, what of the stream it has not taken."""
+        """For a replica's connection, returns how many bytes of the replication stream are still unsent."""
 
-    # the World's side
+    # Endpoint callbacks
 
     def connected(self, link: Link) -> None:
         self._was_connected = True
@@ -241,7 +253,7 @@ class ClientConnection:
         self._clients.accepted += 1
         self._clock.refresh()
         self.session = host.engine.open(
-            shown_address(link.peer_address), shown_address(link.local_address), self.deliver, self._kill
+            format_address(link.peer_address), format_address(link.local_address), self.deliver, self._kill
         )
         self.session.on_finish = self._finished
         self.session.by_tls = self._by_tls
@@ -257,7 +269,7 @@ class ClientConnection:
         if len(self._clients.connections) >= host.options.maxclients:
             return self._clients.too_many_error()
         if host.is_protected() and not is_local(link.peer_address):
-            return PROTECTED
+            return PROTECTED_MODE_ERROR
         return b""
 
     def received(self, data: bytes) -> None:
@@ -271,7 +283,7 @@ class ClientConnection:
             self._refuse_protocol(error, bytearray())
             self._link.close()
             return
-        if (self._held.size_bytes or self._behind) and self.session.close_after_reply:
+        if (self._held.size_bytes or self._awaiting_stream) and self.session.close_after_reply:
             return
         if self._waiting:
             self._bytes_unread += len(data)
@@ -283,8 +295,9 @@ class ClientConnection:
             self._clients.memory.note(self)
 
     def peer_closed(self) -> None:
-        """Replies that wait for replicas are still sent, unless a request waits as well: that one might take
-        an element that nobody would get."""
+        """Handles a half-close by the client. Replies that wait for replica acks are still sent, unless a
+        request is blocked as well: that request could pop an element that no client would receive.
+        """
         if self._waiting and self._link is not None:
             self._link.close()
         else:
@@ -293,7 +306,7 @@ class ClientConnection:
     def closed(self, reason: str) -> None:
         if self._link is None:
             if not self._was_connected:
-                self._clients.complain("warning", f"Error accepting a client connection: {reason}")
+                self._clients.log_throttled("warning", f"Error accepting a client connection: {reason}")
             return
         self._link = None
         self._clients.connections.pop(self.session.id, None)
@@ -303,14 +316,15 @@ class ClientConnection:
         if self.on_closed is not None:
             self.on_closed()
         self._clients.host.after_requests()
-        # These lead back here: what the client has sent last would stay until the cyclic collector came.
+        # Break reference cycles, which would keep the client's last input alive until the next garbage
+        # collection.
         self.on_closed = self.owed_bytes = self._reader.on_pipeline = None
         self._clients.host.engine.when_idle(self.session.detach)
 
-    # the engine's side
+    # Called by the engine
 
     def deliver(self, value: Reply) -> None:
-        """Writes a value out of turn: behind the replies that are already made."""
+        """Sends a push message or a delayed reply, after the replies that are already queued."""
         if self._held.size_bytes:
             data = bytearray()
             encode(value, self.session.protocol, data)
@@ -323,37 +337,39 @@ class ClientConnection:
             self.write(out)
 
     def close(self) -> None:
-        """Closes after what has been written is sent."""
-        if self._held.size_bytes or self._behind:
+        """Closes the connection after sending all pending replies."""
+        if self._held.size_bytes or self._awaiting_stream:
             self.session.close_after_reply = True
         elif self._link is not None:
             self._link.close()
 
     def _kill(self) -> None:
-        """A client that does not read would stay for ever if it were only closed."""
+        """Disconnects the client. Unsent output is discarded, because a graceful close would wait forever for
+        a client that does not read.
+        """
         if self._link is not None and self._link.unsent_bytes():
             self._link.abort()
         else:
             self.close()
 
     def abort(self) -> None:
-        """Closes at once."""
+        """Closes the connection immediately."""
         if self._link is not None:
             self._link.abort()
 
-    # for whoever takes the connection over (replicas)
+    # Raw output, also used by replication
 
     def write(self, data: bytes | bytearray) -> None:
-        """Writes bytes as they are."""
+        """Writes bytes that are already encoded."""
         if self._out is not None:
             self._out += data
         elif self._link is not None and data:
             if len(data) >= self._clients.reply_bytes_max and not self.check_output(len(data)):
                 return
             if self._clients.is_stream_due and self.session.kind is not _REPLICA:
-                if not self._behind:
+                if not self._awaiting_stream:
                     self._clients.wait_for_stream(self)
-                self._behind += data
+                self._awaiting_stream += data
                 return
             self._traffic.writes += 1
             self._traffic.bytes_written += len(data)
@@ -363,34 +379,37 @@ class ClientConnection:
             if self._link.unsent_bytes():
                 self.check_output()
 
-    def catch_up(self) -> None:
-        """Writes what has waited for the stream, and closes if that was the last."""
-        data, self._behind = self._behind, bytearray()
+    def send_after_stream(self) -> None:
+        """Writes the replies that waited for the replication stream, and completes a pending close."""
+        data, self._awaiting_stream = self._awaiting_stream, bytearray()
         self.write(data)
         if self.session.close_after_reply and not self._held.size_bytes:
             self.close()
 
     def unsent_bytes(self) -> int:
-        """What the peer has not taken yet."""
-        return self._link.unsent_bytes() + len(self._behind) if self._link is not None else 0
+        """Returns how many written bytes have not been sent yet."""
+        return self._link.unsent_bytes() + len(self._awaiting_stream) if self._link is not None else 0
 
     def note_progress(self) -> None:
-        """A client that has taken some of a long reply since the last call is not idle, as in Redis."""
+        """Resets the idle timer if the client has read part of a long reply since the last call, as Redis
+        does.
+        """
         before_bytes, self._unsent_before_bytes = self._unsent_before_bytes, self.unsent_bytes()
         if self._unsent_before_bytes != before_bytes:
             self.session.last_interaction_ms = self._clock.now_ms
 
     def output_bytes(self) -> int:
-        """What waits to be taken by the peer."""
+        """Returns the size of the output buffer, as client-output-buffer-limit counts it."""
         return self.unsent_bytes() if self.owed_bytes is None else self.owed_bytes()
 
     def buffers(self) -> tuple[int, int]:
-        """What has come and is not served, and what the peer has not taken yet."""
+        """Returns the sizes of the unprocessed input and the unsent output."""
         return max(self._reader.pending_bytes, self._bytes_unread), self.output_bytes()
 
     def check_output(self, unwritten_bytes: int = 0) -> bool:
-        """Closes a client that is to be sent more than it may be (client-output-buffer-limit), or reads too
-        slowly; whether it stays. `unwritten_bytes` have been made for it and not been written yet."""
+        """Enforces client-output-buffer-limit and maxmemory-clients, and returns whether the client is still
+        connected. `unwritten_bytes` is the size of replies that are encoded but not yet written.
+        """
         if self._link is None:
             return False
         unsent = self.output_bytes()
@@ -401,7 +420,8 @@ class ClientConnection:
         options = self._clients.host.options
         hard, soft, soft_s = options.client_output_buffer_limit[_limit_class(self.session)]
         if hard and self.session.kind is Kind.REPLICA:
-            # One that comes back may be sent the whole backlog: below that, it would never get in step.
+            # A reconnecting replica may be sent the whole backlog, so a lower limit would keep it from ever
+            # syncing.
             hard = max(hard, options.repl_backlog_size)
         if not soft or unsent < soft:
             self._soft_since_ms = 0
@@ -410,10 +430,10 @@ class ClientConnection:
         too_long_ms = self._clock.now_ms - self._soft_since_ms if self._soft_since_ms else 0
         if (hard and unsent >= hard) or too_long_ms > soft_s * 1000:
             self._clients.closed_for_output += 1
-            told = describe(self.session.context, self.session).decode(errors="replace").rstrip()
+            description = describe(self.session.context, self.session).decode(errors="replace").rstrip()
             self._clients.host.log(
                 "warning",
-                f"Client {told} scheduled to be closed ASAP for overcoming of output buffer limits.",
+                f"Client {description} scheduled to be closed ASAP for overcoming of output buffer limits.",
             )
             self._link.abort()
             return False
@@ -421,15 +441,15 @@ class ClientConnection:
             return self._clients.memory.note(self)
         return True
 
-    # serving
+    # Request processing
 
     def _process(self) -> None:
-        """Serves all whole requests that are here, and writes their replies at once."""
+        """Executes all complete requests in the input buffer and writes their replies together."""
         if self._link is None or self._waiting:
             return
-        self.heard_ms = self._clock.refresh()
+        self.last_read_ms = self._clock.refresh()
         began_ns = self._clock.stopwatch_ns()
-        self._turn_ends_ns = began_ns + TURN_NS
+        self._slice_ends_ns = began_ns + SLICE_NS
         if not 0 < began_ns - self._clients.prepared_ns < PREPARED_NS:
             self._clients.prepared_ns = began_ns
             self._clients.host.before_requests()
@@ -449,21 +469,23 @@ class ClientConnection:
             self._resumed = False
         self._out = None
         if not self._waiting:
-            # Of an idle client nothing is kept: the value that it has written may be evicted meanwhile.
+            # Drop the arguments: they would keep a written value in memory even after its key is evicted.
             context: Context = self.session.context
             context.argv = []
         self.write(out)
         if self.session.close_after_reply:
             self.close()
 
-    def _give_way(self) -> None:
-        """The others are served before the rest of what this client has sent, and it is read no further."""
+    def _yield(self) -> None:
+        """Pauses reading and postpones this client's remaining requests until other clients have been
+        served.
+        """
         host = self._clients.host
         if self._link is not None:
             self._link.pause_reading()
-            host.world.call_at(host.world.now_ms(), self._go_on)
+            host.world.call_at(host.world.now_ms(), self._resume)
 
-    def _go_on(self) -> None:
+    def _resume(self) -> None:
         if self._link is not None:
             self._link.resume_reading()
             self._process_from_timer()
@@ -478,13 +500,14 @@ class ClientConnection:
             self._clients.host.world.report_error("a connection", error)
 
     def _serve_all(self, out: bytearray) -> None:
-        """Until there is no whole request any more, one has to wait, the replies are too many, or it is the
-        others' turn. Raises ProtocolError."""
+        """Executes requests until the input is exhausted, a request blocks, the output limit is exceeded or
+        the time slice ends. Raises ProtocolError.
+        """
         session = self.session
         engine = self._engine
         reader = self._reader
         reply_bytes_max = self._clients.reply_bytes_max
-        is_stranger = not reader.authenticated
+        is_unauthenticated = not reader.authenticated
         while (argv := reader.next()) is not None:
             reply = engine.serve(session, argv)
             if reply is LATER:
@@ -497,18 +520,18 @@ class ClientConnection:
                 if len(out) >= reply_bytes_max and not self.check_output(len(out)):
                     out.clear()
                     return
-            if is_stranger:
+            if is_unauthenticated:
                 reader.authenticated = session.authenticated
             if session.close_after_reply:
                 return
-            if engine.ended_ns > self._turn_ends_ns:
-                self._give_way()
+            if engine.ended_ns > self._slice_ends_ns:
+                self._yield()
                 return
 
     def _serve_holding(self, out: bytearray) -> None:
-        """The same where replies may have to wait for replicas (cluster-write-acks)."""
+        """Like _serve_all(), but replies may have to wait for replica acks (cluster-write-acks)."""
         session, reader = self.session, self._reader
-        is_stranger = not reader.authenticated
+        is_unauthenticated = not reader.authenticated
         while self._held.size_bytes < HELD_BYTES_PAUSE and (argv := reader.next()) is not None:
             self._began_offset = session.write_offset
             reply = self._engine.serve(session, argv)
@@ -519,16 +542,18 @@ class ClientConnection:
                 self._resumed = False
             elif reply is not NO_REPLY:
                 self._reply(reply, argv, out)
-            if is_stranger:
+            if is_unauthenticated:
                 reader.authenticated = session.authenticated
             if session.close_after_reply:
                 return
-            if self._engine.ended_ns > self._turn_ends_ns:
-                self._give_way()
+            if self._engine.ended_ns > self._slice_ends_ns:
+                self._yield()
                 return
 
     def _wait(self) -> None:
-        """The request's reply comes later, and the next request waits for it."""
+        """Marks the connection as blocked. If CLUSTER SETSLOT blocked it, the pipelined SETSLOT commands that
+        follow are executed too, so that they share one wait.
+        """
         self._waiting = True
         batch = self.session.waiting
         if not isinstance(batch, SetslotBatch):
@@ -542,7 +567,7 @@ class ClientConnection:
             batch.is_filling = False
 
     def _reply(self, reply: Reply, argv: list[bytes], out: bytearray) -> None:
-        """Into `out`, or among what waits."""
+        """Encodes a reply into `out`, or holds it if it or an earlier reply has to wait for replica acks."""
         acks, now_ms = self._acks, self._clients.host.world.now_ms()
         need = acks.requirement_for(self.session, argv, reply, self._began_offset, now_ms)
         if need is None and not self._held.size_bytes:
@@ -554,7 +579,7 @@ class ClientConnection:
         acks.wait(self)
 
     def release(self, *, abort: bool = False) -> None:
-        """Sends the replies that have waited for long enough."""
+        """Sends the held replies that have been acknowledged or have timed out."""
         acks = self._acks
         now_ms = self._clients.host.world.now_ms()
         was_full = self._held.size_bytes >= HELD_BYTES_PAUSE
@@ -572,7 +597,9 @@ class ClientConnection:
             self._clients.host.world.call_at(now_ms, self._process_from_timer)
 
     def _refuse_protocol(self, error: ProtocolError, out: bytearray) -> None:
-        """What follows cannot be told apart any more: say so, and close."""
+        """Reports a protocol error and closes the connection, because the rest of the input cannot be
+        parsed.
+        """
         log, address = self._clients.host.log, self.session.address
         self.session.close_after_reply = True
         if isinstance(error, QueryBufferExceeded):
@@ -594,7 +621,9 @@ class ClientConnection:
         self.write(out)
 
     def _finished(self, reply: Reply) -> None:
-        """The reply that LATER promised; it may come while we serve, ours or another client's requests."""
+        """Sends the reply of a blocked request and unblocks the connection. May be called while requests of
+        this or another client are being executed.
+        """
         if self._link is None:
             return
         if reply is not NO_REPLY:
@@ -609,7 +638,7 @@ class ClientConnection:
             context: Context = self.session.context
             context.argv = []
         else:
-            # Not from here: whoever finishes requests is in the middle of a list of them.
+            # Resume from a timer, because the caller may be iterating over a list of blocked requests.
             self._clients.host.world.call_at(self._clients.host.world.now_ms(), self._process_from_timer)
 
 

@@ -1,10 +1,10 @@
-"""What all clients together take up, and which of them go when that is too much (maxmemory-clients).
+"""Client eviction: limits the memory used by all clients together (maxmemory-clients).
 
-The largest go first, as in Redis, until the rest is within the limit: one that reads too slowly or sends
-endless requests costs itself and not those beside it. Replicas, our primary and whoever asked for it by
-CLIENT NO-EVICT stay.
+As in Redis, the largest clients are disconnected until the total is within the limit, so a client that reads
+too slowly or sends huge requests does not hurt the others. Replicas, the link to the primary and clients with
+CLIENT NO-EVICT are never evicted.
 
-Each client is counted anew when it has sent something, when it leaves something unread, and each second.
+A client's usage is updated when it sends data, when it leaves output unread, and once a second.
 
 Source: https://redis.io/docs/latest/develop/reference/clients/ ("Client Eviction")
 """
@@ -20,9 +20,9 @@ from starling.cluster.server.server import Server
 from starling.cluster.session.session import Kind, Session
 from starling.cluster.spec.options import Options
 
-MAY_GO = frozenset((Kind.NORMAL, Kind.PUBSUB))
+EVICTABLE_KINDS = frozenset((Kind.NORMAL, Kind.PUBSUB))
 LIMIT_BYTES_MIN = 128 << 10
-"""With less nobody could connect any more, not even to set it right."""
+"""The smallest effective limit. With less, no client could connect, not even to raise the limit."""
 
 
 class Connection(Protocol):
@@ -38,7 +38,7 @@ class MemoryHost(Protocol):
 
 
 class ClientMemory:
-    """`limit_bytes` is 0 where there is no limit; then nothing is counted."""
+    """Tracks memory per client. If `limit_bytes` is 0, there is no limit and nothing is tracked."""
 
     def __init__(self, host: MemoryHost) -> None:
         self._host = host
@@ -47,10 +47,10 @@ class ClientMemory:
         self.limit_bytes = 0
 
     def update_limit(self, connections: Iterable[Connection]) -> None:
-        """Follows CONFIG SET."""
+        """Recomputes the limit and all clients' usage after CONFIG SET."""
         options = self._host.options
         limit = options.maxmemory_clients
-        # A percentage is kept as a negative number; without maxmemory it is of nothing.
+        # A percentage is stored as a negative number. It has no effect unless maxmemory is set.
         is_limited = limit > 0 or (limit < 0 and options.maxmemory > 0)
         wanted_bytes = limit if limit >= 0 else options.maxmemory * -limit // 100
         self.limit_bytes = max(wanted_bytes, LIMIT_BYTES_MIN) if is_limited else 0
@@ -61,38 +61,39 @@ class ClientMemory:
                 self.join(connection)
 
     def join(self, connection: Connection) -> None:
-        """A client has come."""
+        """Starts tracking a new client."""
         self._counted[connection] = 0
         self.note(connection)
 
     def note(self, connection: Connection) -> bool:
-        """Counts a client anew; closes it, or others, when all together are too large. Whether it stays: one
-        that has been closed counts no longer, even if it is heard once more."""
+        """Updates a client's usage, evicts clients if the total exceeds the limit, and returns whether this
+        client is still connected. An evicted client is not counted again, even if more of its input arrives.
+        """
         if connection not in self._counted:
             return False
-        size = connection.session.memory_bytes() if connection.session.kind in MAY_GO else 0
+        size = connection.session.memory_bytes() if connection.session.kind in EVICTABLE_KINDS else 0
         self._total_bytes += size - self._counted[connection]
         self._counted[connection] = size
         if self._total_bytes > self.limit_bytes:
-            self._make_room()
+            self._evict()
         return connection in self._counted
 
     def forget(self, connection: Connection) -> None:
-        """A client has gone."""
+        """Stops tracking a disconnected client."""
         self._total_bytes -= self._counted.pop(connection, 0)
 
-    def _make_room(self) -> None:
+    def _evict(self) -> None:
         evictable = [
             connection
             for connection in self._counted
-            if connection.session.kind in MAY_GO and not connection.session.no_evict
+            if connection.session.kind in EVICTABLE_KINDS and not connection.session.no_evict
         ]
         for connection in sorted(evictable, key=self._counted.__getitem__, reverse=True):
             if self._total_bytes <= self.limit_bytes:
                 break
             session = connection.session
-            told = describe(session.context, session).decode(errors="replace").rstrip()
-            self._host.log("notice", f"Evicting client: {told}")
+            description = describe(session.context, session).decode(errors="replace").rstrip()
+            self._host.log("notice", f"Evicting client: {description}")
             self._host.server.statistics.evicted_clients += 1
             self.forget(connection)
             connection.abort()

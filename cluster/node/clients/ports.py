@@ -1,5 +1,5 @@
-"""Where clients connect: every address of `bind` at `port` and, by TLS, at `tls-port`; and a unix socket.
-Those who watch the node come by HTTP, to `metrics-port`.
+"""The listening sockets for clients: `port`, `tls-port` and `metrics-port` on every `bind` address, and the
+Unix socket.
 """
 
 from __future__ import annotations
@@ -22,45 +22,49 @@ _REFUSALS = {
     "metrics-port": "Unable to listen on this port. Check server logs.",
 }
 
-Way = Literal["TCP", "TLS", "HTTP"]
-"""How one speaks to a port."""
+PortProtocol = Literal["TCP", "TLS", "HTTP"]
+"""The protocol spoken on a port."""
 
 
-class Place(NamedTuple):
-    """`address` is a word of `bind`."""
+class ListenAddress(NamedTuple):
+    """One listening socket. `address` is an entry of `bind`, including any leading "-"."""
 
     address: str
     port: int
-    way: Way
+    protocol: PortProtocol
 
 
 class StartError(Exception):
-    """The node cannot start; str() is the log line that says why."""
+    """The node cannot start. The message is the log line that gives the reason."""
 
 
 class ClientPorts:
-    """The listeners for clients."""
+    """Opens, moves and closes the client listeners."""
 
     def __init__(
-        self, world: World, options: Options, log: Log, acceptor: Callable[[Way], Callable[[], Endpoint]]
+        self,
+        world: World,
+        options: Options,
+        log: Log,
+        acceptor: Callable[[PortProtocol], Callable[[], Endpoint]],
     ) -> None:
-        """`acceptor` gives what is called for each connection to a port that is about to be opened."""
+        """`acceptor(protocol)` returns the factory that creates an endpoint for each connection to a port."""
         self._world = world
         self._options = options
         self._log = log
         self._acceptor = acceptor
-        self._listeners: dict[Place, Listener] = {}
+        self._listeners: dict[ListenAddress, Listener] = {}
         self._unix: Listener | None = None
 
     def open(self) -> None:
-        """Listens. Raises StartError; close() is then still to be called."""
+        """Opens all listeners. Raises StartError, after which the caller must still call close()."""
         options = self._options
         if not (options.port or options.tls_port or options.unixsocket):
             raise StartError("Configured to not listen anywhere, exiting.")
         for ports in self._wanted():
-            opened: dict[Place, Listener] = {}
-            for place in ports:
-                opened |= self._listen(place)
+            opened: dict[ListenAddress, Listener] = {}
+            for target in ports:
+                opened |= self._listen(target)
             self._listeners |= opened
             if not opened:
                 raise _failed(ports[0])
@@ -72,41 +76,48 @@ class ClientPorts:
             except OSError as error:
                 raise StartError(f"Failed opening Unix socket: bind: {error.strerror}") from error
 
-    def _wanted(self) -> list[list[Place]]:
-        """For each port all the places where it is wanted."""
+    def _wanted(self) -> list[list[ListenAddress]]:
+        """Returns the configured listening addresses, grouped by port."""
         options = self._options
-        ports: dict[Way, int] = {"TCP": options.port, "TLS": options.tls_port, "HTTP": options.metrics_port}
+        ports: dict[PortProtocol, int] = {
+            "TCP": options.port,
+            "TLS": options.tls_port,
+            "HTTP": options.metrics_port,
+        }
         return [
-            [Place(address, port, way) for address in options.bind] for way, port in ports.items() if port
+            [ListenAddress(address, port, protocol) for address in options.bind]
+            for protocol, port in ports.items()
+            if port
         ]
 
     def move(self, directive: str) -> None:
-        """Listens where the ports' directives and `bind` say now, and no longer where they said before.
+        """Moves the listeners after CONFIG SET has changed `bind` or a port.
 
-        What is not wanted any more is let go of first: a wildcard has the port of each single address. Raises
-        OSError, as the `directive` that was changed has it; then all is as before.
+        Obsolete listeners are closed first, because a wildcard address conflicts with every specific address
+        on the same port. On failure, restores the old listeners and raises OSError with the message for
+        `directive`.
         """
-        wanted = {place for places in self._wanted() for place in places}
+        wanted = {target for targets in self._wanted() for target in targets}
         before = self._listeners.keys() - wanted
-        for place in before:
-            self._listeners.pop(place).close()
-        opened: dict[Place, Listener] = {}
+        for target in before:
+            self._listeners.pop(target).close()
+        opened: dict[ListenAddress, Listener] = {}
         try:
-            for place in sorted(wanted - self._listeners.keys()):
-                opened |= self._listen(place)
+            for target in sorted(wanted - self._listeners.keys()):
+                opened |= self._listen(target)
             if wanted and not opened and not self._listeners:
-                raise StartError("none of these addresses is here")
+                raise StartError("none of the bind addresses exists on this host")
         except StartError as error:
             for listener in opened.values():
                 listener.close()
-            for place in sorted(before):
-                with contextlib.suppress(StartError):  # it is in the log
-                    self._listeners |= self._listen(place)
+            for target in sorted(before):
+                with contextlib.suppress(StartError):  # _listen() has logged the error.
+                    self._listeners |= self._listen(target)
             raise OSError(_REFUSALS[directive]) from error
         self._listeners |= opened
 
     def close(self) -> None:
-        """Nobody can connect any more."""
+        """Closes all listeners. Established connections stay open."""
         for listener in self._listeners.values():
             listener.close()
         self._listeners.clear()
@@ -114,18 +125,20 @@ class ClientPorts:
             self._unix.close()
             self._unix = None
 
-    def _listen(self, place: Place) -> dict[Place, Listener]:
-        """One address of `bind`; one that begins with a minus may be missing. Raises StartError."""
-        address, port, way = place
+    def _listen(self, target: ListenAddress) -> dict[ListenAddress, Listener]:
+        """Listens on one address. An address that starts with "-" is skipped if the host does not have it.
+        Raises StartError.
+        """
+        address, port, protocol = target
         host = address.removeprefix("-")
         try:
             listener = self._world.listen(
                 host,
                 port,
-                self._acceptor(way),
+                self._acceptor(protocol),
                 backlog=self._options.tcp_backlog,
-                tls="clients" if way == "TLS" else None,
-                kind="metrics" if way == "HTTP" else "clients",
+                tls="clients" if protocol == "TLS" else None,
+                kind="metrics" if protocol == "HTTP" else "clients",
             )
         except OSError as error:
             if host != address and error.errno in _NO_SUCH_ADDRESS:
@@ -135,9 +148,9 @@ class ClientPorts:
                 f"Warning: Could not create server TCP listening socket {host}:{port}: bind: "
                 f"{error.strerror}",
             )
-            raise _failed(place) from error
-        return {place: listener}
+            raise _failed(target) from error
+        return {target: listener}
 
 
-def _failed(place: Place) -> StartError:
-    return StartError(f"Failed listening on port {place.port} ({place.way}), aborting.")
+def _failed(target: ListenAddress) -> StartError:
+    return StartError(f"Failed listening on port {target.port} ({target.protocol}), aborting.")

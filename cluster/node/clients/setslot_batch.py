@@ -10,7 +10,7 @@ from starling.protocol.resp.types import Reply
 
 @dataclass(eq=False, slots=True)
 class Setslot:
-    """One command that has been carried out. `reply` is None while it has to wait."""
+    """One executed CLUSTER SETSLOT command. `reply` is None while the command waits for replicas."""
 
     slot: int
     offset: int
@@ -20,7 +20,9 @@ class Setslot:
 
 
 class SetslotBatch:
-    """What a client waits for (`Session.waiting`). The connection adds commands while it `is_filling`."""
+    """The SETSLOT commands that a client is blocked on (its `Session.waiting`). The connection adds pipelined
+    commands while `is_filling` is set.
+    """
 
     def __init__(self, session: Session) -> None:
         self.session = session
@@ -29,8 +31,9 @@ class SetslotBatch:
         self._first: list[bytes] = session.context.argv
 
     def accepts(self, argv: list[bytes] | None) -> bool:
-        """Whether this next request is the same command for another slot. Any other may depend on what the
-        batch has yet to complete."""
+        """Whether the next request is the same command for another slot. Any other request must wait, because
+        it may depend on the outcome of the batch.
+        """
         if argv is None or self.session.skips_late or len(argv) != len(self._first):
             return False
         return argv[:2] == self._first[:2] and argv[3:] == self._first[3:]

@@ -1,18 +1,17 @@
-"""What clients, replicas and our primary have sent us and been sent, for INFO."""
+"""Network traffic counters for INFO, covering clients, replicas and the link to the primary."""
 
 from __future__ import annotations
 
 from collections import deque
 
 SAMPLES = 3
-"""One comes each second: rates are those of the last two."""
+"""One sample is taken per second, so rates are averaged over two seconds."""
 RECENT_S = 8
-"""For so long INFO tells of the largest buffers of clients, as in Redis."""
+"""INFO reports the largest client buffers of this many recent seconds, as Redis does."""
 
 
 class Traffic:
-    """The counters begin at 0 with the node, and again with CONFIG RESETSTAT. What is replication's is part
-    of the others."""
+    """Counts traffic since startup or CONFIG RESETSTAT. The totals include replication traffic."""
 
     def __init__(self) -> None:
         self._samples: deque[tuple[int, tuple[int, ...]]] = deque(maxlen=SAMPLES)
@@ -26,8 +25,8 @@ class Traffic:
         self.bytes_read_from_primary = self.bytes_written_to_replicas = 0
         self._samples.clear()
 
-    def heard_primary(self, size_bytes: int) -> None:
-        """So much has come from our primary."""
+    def count_primary_read(self, size_bytes: int) -> None:
+        """Counts one read from the link to the primary."""
         self.reads += 1
         self.bytes_read += size_bytes
         self.bytes_read_from_primary += size_bytes
@@ -41,23 +40,25 @@ class Traffic:
         )
 
     def sample(self, now_ms: int) -> None:
-        """Once a second: for the rates."""
+        """Records the counters for computing rates. Called once a second."""
         self._samples.append((now_ms, self._counts()))
 
     def note_buffers(self, buffers: list[tuple[int, int]]) -> None:
-        """Once a second: of each client, the bytes that wait to be served, and to be taken."""
+        """Records the largest input and output buffer, given both sizes for each client. Called once a
+        second.
+        """
         self._inputs.append(max([unserved for unserved, _ in buffers], default=0))
         self._outputs.append(max([unsent for _, unsent in buffers], default=0))
 
     def buffer_fields(self) -> dict[str, str | int]:
-        """For INFO clients."""
+        """Returns the buffer fields of INFO clients."""
         return {
             "client_recent_max_input_buffer": max(self._inputs),
             "client_recent_max_output_buffer": max(self._outputs),
         }
 
     def _rates(self) -> list[str]:
-        """Kilobytes a second."""
+        """Returns the recent transfer rates in kilobytes per second."""
         if len(self._samples) < 2:
             return ["0.00"] * 4
         (start_ms, before), (end_ms, after) = self._samples[0], self._samples[-1]
@@ -65,7 +66,7 @@ class Traffic:
         return [f"{(new - old) / 1024 / passed_s:.2f}" for old, new in zip(before, after, strict=True)]
 
     def info_fields(self) -> dict[str, str | int]:
-        """Under the names of Redis."""
+        """Returns the traffic fields of INFO stats."""
         totals = ("net_input", "net_output", "net_repl_input", "net_repl_output")
         rates = ("input", "output", "input_repl", "output_repl")
         return {

@@ -1,12 +1,11 @@
-"""What listens at `metrics-port`: HTTP for Prometheus, and for probes of whether the node lives and is ready.
+"""The HTTP server on `metrics-port`, for Prometheus and for liveness and readiness probes.
 
     GET /metrics    the metrics
-    GET /live       200: the event loop turns, or there would be no answer
-    GET /ready      200, or 503 with the reason why clients should not be sent here
+    GET /live       200 whenever the event loop is running
+    GET /ready      200, or 503 with the reason why the node should not get traffic
 
-There is one request a connection, and no header changes the answer, so it takes no more than a look at the
-first line. Anyone who reaches the port may ask: what one asker can take is bounded in bytes, in time and in
-connections.
+Each connection carries one request and headers are ignored, so only the request line is parsed. There is no
+authentication, so request size, connection time and the number of connections are limited.
 """
 
 from __future__ import annotations
@@ -24,10 +23,10 @@ from starling.cluster.server.server import Server
 
 REQUEST_BYTES_MAX = 8192
 CONNECTION_MS = 10_000
-"""From the first packet to the last; Prometheus waits no longer either."""
+"""The maximum lifetime of a connection. It equals Prometheus's default scrape timeout."""
 
 CONNECTIONS_MAX = 16
-"""One more ends the oldest: an honest one needs a moment, and must not be locked out by those that stall."""
+"""Beyond this limit the oldest connection is closed, so that stalled clients cannot lock out real ones."""
 
 PATHS: Final = ("/metrics", "/live", "/ready")
 _REQUEST = re.compile(rb"([!-~]+) ([!-~]+) HTTP/1\.[0-9]")
@@ -35,8 +34,8 @@ _PLAIN = "text/plain; charset=utf-8"
 _METRICS = "text/plain; version=0.0.4; charset=utf-8"
 
 
-class MonitoredHost(Protocol):
-    """What is told of, and how it is reached."""
+class MetricsHost(Protocol):
+    """The part of the node that the HTTP server uses."""
 
     world: World
     server: Server
@@ -44,36 +43,35 @@ class MonitoredHost(Protocol):
     def is_protected(self) -> bool: ...
 
 
-class Monitor:
-    """All connections to the port."""
+class MetricsServer:
+    """Tracks the connections to the metrics port."""
 
-    def __init__(self, host: MonitoredHost) -> None:
+    def __init__(self, host: MetricsHost) -> None:
         self.host = host
         self.scrapes = Scrapes(host.world, host.server)
         self._connections: dict[HttpConnection, None] = {}
 
     def accept(self) -> HttpConnection:
-        """Somebody connects."""
         return HttpConnection(self)
 
-    def joined(self, connection: HttpConnection) -> None:
-        """A connection stands."""
+    def add(self, connection: HttpConnection) -> None:
+        """Registers a connection, and closes the oldest one if there are too many."""
         self._connections[connection] = None
         if len(self._connections) > CONNECTIONS_MAX:
             oldest = next(iter(self._connections))
-            self.left(oldest)
+            self.remove(oldest)
             oldest.abort()
 
-    def left(self, connection: HttpConnection) -> None:
-        """A connection has ended."""
+    def remove(self, connection: HttpConnection) -> None:
+        """Unregisters a closed connection."""
         self._connections.pop(connection, None)
 
 
 class HttpConnection:
-    """One request and its answer: an Endpoint of the World."""
+    """Serves one HTTP request. Implements the Endpoint protocol of node/world.py."""
 
-    def __init__(self, monitor: Monitor) -> None:
-        self._monitor = monitor
+    def __init__(self, metrics_server: MetricsServer) -> None:
+        self._metrics_server = metrics_server
         self._link: Link | None = None
         self._timer: Timer | None = None
         self._request = b""
@@ -81,9 +79,9 @@ class HttpConnection:
 
     def connected(self, link: Link) -> None:
         self._link = link
-        world = self._monitor.host.world
+        world = self._metrics_server.host.world
         self._timer = world.call_at(world.now_ms() + CONNECTION_MS, self.abort)
-        self._monitor.joined(self)
+        self._metrics_server.add(self)
 
     def received(self, data: bytes) -> None:
         if self._is_served:
@@ -102,46 +100,46 @@ class HttpConnection:
         self._link = None
         if self._timer is not None:
             self._timer.cancel()
-        self._monitor.left(self)
+        self._metrics_server.remove(self)
 
     def abort(self) -> None:
-        """Ends it at once."""
+        """Closes the connection immediately."""
         if self._link is not None:
             self._link.abort()
 
     def _serve(self, method: str, path: str) -> None:
-        host = self._monitor.host
+        host = self._metrics_server.host
         self._is_head = method == "HEAD"
         if path not in PATHS:
-            self._refuse(HTTPStatus.NOT_FOUND, f"There are {', '.join(PATHS)}")
+            self._refuse(HTTPStatus.NOT_FOUND, f"Available paths: {', '.join(PATHS)}")
         elif method not in ("GET", "HEAD"):
             self._refuse(HTTPStatus.METHOD_NOT_ALLOWED, headers={"Allow": "GET, HEAD"})
         elif path == "/live":
-            self._answer(HTTPStatus.OK, b"This node is alive\n")
+            self._respond(HTTPStatus.OK, b"This node is alive\n")
         elif path == "/ready":
             reason = why_not_ready(host.server)
             if reason:
                 self._refuse(HTTPStatus.SERVICE_UNAVAILABLE, f"This node is not ready: {reason}")
             else:
-                self._answer(HTTPStatus.OK, b"This node is ready\n")
+                self._respond(HTTPStatus.OK, b"This node is ready\n")
         elif self._link is not None and host.is_protected() and not is_local(self._link.peer_address):
             self._refuse(HTTPStatus.FORBIDDEN, "protected-mode is on, and there is no password")
         else:
             self._is_served = True
-            self._monitor.scrapes.ask(
-                lambda text: self._answer(HTTPStatus.OK, text, {"Content-Type": _METRICS})
+            self._metrics_server.scrapes.request(
+                lambda text: self._respond(HTTPStatus.OK, text, {"Content-Type": _METRICS})
             )
 
     def _refuse(self, status: HTTPStatus, reason: str = "", headers: Mapping[str, str] | None = None) -> None:
-        self._answer(status, f"{reason or status.phrase}\n".encode(), headers)
+        self._respond(status, f"{reason or status.phrase}\n".encode(), headers)
 
-    def _answer(self, status: HTTPStatus, body: bytes, headers: Mapping[str, str] | None = None) -> None:
+    def _respond(self, status: HTTPStatus, body: bytes, headers: Mapping[str, str] | None = None) -> None:
         self._is_served = True
         if self._link is None:
             return
-        told = {"Content-Type": _PLAIN, "Content-Length": f"{len(body)}", "Connection": "close"}
-        told |= headers or {}
-        lines = [f"HTTP/1.1 {status.value} {status.phrase}", *(f"{name}: {told[name]}" for name in told)]
+        fields = {"Content-Type": _PLAIN, "Content-Length": f"{len(body)}", "Connection": "close"}
+        fields |= headers or {}
+        lines = [f"HTTP/1.1 {status.value} {status.phrase}", *(f"{name}: {fields[name]}" for name in fields)]
         head = "".join(f"{line}\r\n" for line in lines) + "\r\n"
         self._link.write(head.encode() + (b"" if self._is_head else body))
         self._link.close()

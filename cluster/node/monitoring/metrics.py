@@ -1,6 +1,7 @@
-"""What Prometheus is told of a node: fields of INFO and CLUSTER INFO, under the names that redis_exporter has
-for them, so that its users keep their dashboards and alerts. Names of what Redis does not have begin with
-starling_.
+"""Renders INFO and CLUSTER INFO fields as Prometheus metrics.
+
+The metrics use redis_exporter's names, so that existing dashboards and alerts keep working. Metrics that
+Redis does not have start with `starling_`.
 
 Source of the names: https://github.com/oliver006/redis_exporter
 """
@@ -24,8 +25,8 @@ from starling.cluster.server.server import Server
 from starling.cluster.session.session import Session
 from starling.cluster.spec.command import CommandStats
 
-SAMPLES_AT_ONCE = 50
-"""So many take less than a millisecond to write."""
+SAMPLES_PER_CHUNK = 50
+"""The number of samples per chunk. Rendering this many takes less than a millisecond."""
 
 BUCKETS_USEC = (1, 2, 5, 10, 20, 50, 100, 200, 500, 1000, 2000, 5000, 10_000, 100_000, 1_000_000)
 
@@ -172,22 +173,24 @@ _FIELDS: Final = {
         "cluster_loop_lag_max_ms": ("starling_loop_lag_max_seconds", "Largest delay of a cron tick so far"),
     },
 }
-"""By section and field: the metric's name and what it tells."""
+"""Maps an INFO section and field to the metric's name and help text."""
 
 _OF_PRIMARY: Final = re.compile("master_(link|last|sync)|slave_repl")
-"""Fields whose metrics have the primary's address as labels."""
+"""Matches the fields whose metrics are labelled with the primary's address."""
 
 _BY_KIND: Final = re.compile("cluster_stats_(messages|bytes)_(.+)_(sent|received)")
-_WORDS: Final = {"ok": 1.0, "up": 1.0, "err": 0.0, "fail": 0.0, "down": 0.0}
+_STATUS_VALUES: Final = {"ok": 1.0, "up": 1.0, "err": 0.0, "fail": 0.0, "down": 0.0}
 _SCALES: Final = {"ms": 1e-3, "usec": 1e-6}
-"""By the unit at the end of a field's name. Prometheus wants seconds."""
+"""Factors that convert a field to seconds, as Prometheus expects, keyed by the field's unit suffix."""
 
 Fields = Mapping[str, object]
 Labels = Mapping[str, object]
 
 
-class Family(NamedTuple):
-    """All samples of one name, which says by its end whether it is a counter."""
+class MetricFamily(NamedTuple):
+    """A metric and its samples. Unless `kind` is set, a name ending in `_total` is a counter and any other is
+    a gauge.
+    """
 
     name: str
     text: str
@@ -204,21 +207,21 @@ class _Only(Collector):
 
 
 def exposition(server: Server) -> Iterator[bytes]:
-    """The whole answer to a scrape, in small pieces: others may be served between two of them."""
+    """Yields the response to a scrape in small chunks, so that clients can be served in between."""
     for family in _families(server):
         samples = iter(family.samples)
         kind = family.kind or ("counter" if family.name.endswith("_total") else "gauge")
-        lines_told = 0
-        while batch := list(islice(samples, SAMPLES_AT_ONCE)):
+        skipped_lines = 0
+        while batch := list(islice(samples, SAMPLES_PER_CHUNK)):
             metric = Metric(family.name.removesuffix("_total"), family.text, kind)
             metric.samples = batch
-            yield generate_latest(_Only(metric)).split(b"\n", lines_told)[-1]
-            lines_told = 2  # what the name means, and its type
+            yield generate_latest(_Only(metric)).split(b"\n", skipped_lines)[-1]
+            skipped_lines = 2  # Later chunks omit the HELP and TYPE lines.
 
 
-def _families(server: Server) -> Iterator[Family]:
+def _families(server: Server) -> Iterator[MetricFamily]:
     context = Context(server, Session(0, "", "", lambda _: None, lambda: None, 0))
-    yield _of("redis_up", "Always 1: the node answers", [({}, 1)])
+    yield _family("redis_up", "Always 1: the node answers", [({}, 1)])
     yield _instance(context)
     for section, rows in _FIELDS.items():
         fields = SECTIONS[section][1](context)
@@ -229,20 +232,20 @@ def _families(server: Server) -> Iterator[Family]:
         for field, (name, text) in rows.items():
             if field in fields:
                 labels: Labels = primary if _OF_PRIMARY.match(field) else {}
-                yield _of(name, text, [(labels, _number(field, fields[field]))])
+                yield _family(name, text, [(labels, _number(field, fields[field]))])
     yield from _databases(server)
     yield from _replicas(server)
     yield from _commands(server)
     errors = [({"err": code}, count) for code, count in server.statistics.errors.items()]
-    yield _of("redis_errors_total", "Error replies", errors)
+    yield _family("redis_errors_total", "Error replies", errors)
 
 
-def _of(name: str, text: str, values: Iterable[tuple[Labels, float]]) -> Family:
-    return Family(name, text, (Sample(name, _labels(labels), value) for labels, value in values))
+def _family(name: str, text: str, values: Iterable[tuple[Labels, float]]) -> MetricFamily:
+    return MetricFamily(name, text, (Sample(name, _labels(labels), value) for labels, value in values))
 
 
 def _labels(labels: Labels) -> dict[str, str]:
-    """Clients may have chosen the words, so they may be no UTF-8."""
+    """Converts label values to valid UTF-8. Clients control some of them, such as error codes."""
     return {
         name: str(value).encode(errors="surrogateescape").decode(errors="backslashreplace")
         for name, value in labels.items()
@@ -250,50 +253,61 @@ def _labels(labels: Labels) -> dict[str, str]:
 
 
 def _number(field: str, value: object) -> float:
-    word = str(value)
-    return _WORDS[word] if word in _WORDS else float(word) * _SCALES.get(field.rpartition("_")[2], 1)
+    text = str(value)
+    return (
+        _STATUS_VALUES[text]
+        if text in _STATUS_VALUES
+        else float(text) * _SCALES.get(field.rpartition("_")[2], 1)
+    )
 
 
-def _instance(context: Context) -> Family:
+def _instance(context: Context) -> MetricFamily:
     server = context.server
     fields = SECTIONS["server"][1](context) | SECTIONS["replication"][1](context)
     names = "role redis_version redis_mode os tcp_port run_id process_id master_replid starling_version"
     labels = {name: fields[name] for name in names.split()}
     labels["maxmemory_policy"] = server.options.maxmemory_policy
-    return _of("redis_instance_info", "Always 1; the labels describe this node", [(labels, 1)])
+    return _family("redis_instance_info", "Always 1; the labels describe this node", [(labels, 1)])
 
 
-def _gossip(fields: Fields) -> Iterator[Family]:
+def _gossip(fields: Fields) -> Iterator[MetricFamily]:
     states = {state: int(str(fields[f"cluster_nodes_{state}"])) for state in ("pfail", "fail")}
     states["ok"] = int(str(fields["cluster_known_nodes"])) - sum(states.values())
     members = [({"state": state}, count) for state, count in states.items()]
-    yield _of("starling_members", "Members by state: ok, pfail (this node suspects them) or fail", members)
+    yield _family(
+        "starling_members", "Members by state: ok, pfail (this node suspects them) or fail", members
+    )
     found = [(match, fields[match[0]]) for match in map(_BY_KIND.fullmatch, fields) if match is not None]
-    for what in ("messages", "bytes"):
-        for way in ("sent", "received"):
+    for unit in ("messages", "bytes"):
+        for direction in ("sent", "received"):
             values = [
                 ({"type": match[2]}, float(str(value)))
                 for match, value in found
-                if (match[1], match[3]) == (what, way)
+                if (match[1], match[3]) == (unit, direction)
             ]
-            yield _of(
-                f"starling_gossip_{way}_{what}_total", f"{what.title()} {way}, by type of message", values
+            yield _family(
+                f"starling_gossip_{direction}_{unit}_total",
+                f"{unit.title()} {direction}, by type of message",
+                values,
             )
 
 
-def _databases(server: Server) -> Iterator[Family]:
+def _databases(server: Server) -> Iterator[MetricFamily]:
     counts = [
         ({"db": f"db{each.index}"}, len(each), len(each.expiry))
         for each in server.databases
         if len(each) or not each.index
     ]
-    yield _of("redis_db_keys", "Keys", [(labels, keys) for labels, keys, _ in counts])
-    yield _of("redis_db_keys_expiring", "Keys with an expiry", [(labels, some) for labels, _, some in counts])
+    yield _family("redis_db_keys", "Keys", [(labels, keys) for labels, keys, _ in counts])
+    yield _family(
+        "redis_db_keys_expiring", "Keys with an expiry", [(labels, some) for labels, _, some in counts]
+    )
 
 
-def _replicas(server: Server) -> Iterator[Family]:
+def _replicas(server: Server) -> Iterator[MetricFamily]:
     now_ms = server.clock.now_ms
-    # Two that have not told their ports yet would be the same to Prometheus, which refuses that.
+    # Deduplicate: two replicas that have not announced their ports yet would get identical labels, which
+    # Prometheus rejects.
     found = {(*each.name, each.state): each for each in server.replication.replicas}
     labelled = [
         ({"slave_ip": host, "slave_port": port, "slave_state": state}, each)
@@ -301,12 +315,12 @@ def _replicas(server: Server) -> Iterator[Family]:
     ]
     offsets = [(labels, each.ack_offset) for labels, each in labelled]
     lags = [(labels, each.lag_s(now_ms)) for labels, each in labelled if each.is_online]
-    yield _of("redis_connected_slave_offset_bytes", "Offset that a replica has acknowledged", offsets)
-    yield _of("redis_connected_slave_lag_seconds", "Seconds since a replica's last ack", lags)
+    yield _family("redis_connected_slave_offset_bytes", "Offset that a replica has acknowledged", offsets)
+    yield _family("redis_connected_slave_lag_seconds", "Seconds since a replica's last ack", lags)
 
 
-def _commands(server: Server) -> Iterator[Family]:
-    """The list is made at once: commands are added to the table while it is told."""
+def _commands(server: Server) -> Iterator[MetricFamily]:
+    """Yields the per-command metrics. The table is copied first, because it can grow between two chunks."""
     found = [
         ({"cmd": name}, stats)
         for name, stats in server.statistics.commands.items()
@@ -316,15 +330,15 @@ def _commands(server: Server) -> Iterator[Family]:
     seconds = ((labels, stats.usec / 1e6) for labels, stats in found)
     rejected = ((labels, stats.rejected_calls) for labels, stats in found)
     failed = ((labels, stats.failed_calls) for labels, stats in found)
-    yield _of("redis_commands_total", "Calls of a command", calls)
-    yield _of("redis_commands_duration_seconds_total", "Time spent in a command", seconds)
-    yield _of("redis_commands_rejected_calls_total", "Calls rejected before execution", rejected)
-    yield _of("redis_commands_failed_calls_total", "Calls that ended with an error", failed)
+    yield _family("redis_commands_total", "Calls of a command", calls)
+    yield _family("redis_commands_duration_seconds_total", "Time spent in a command", seconds)
+    yield _family("redis_commands_rejected_calls_total", "Calls rejected before execution", rejected)
+    yield _family("redis_commands_failed_calls_total", "Calls that ended with an error", failed)
     name = "redis_commands_latencies_usec"
     samples = (
         sample for labels, stats in found if stats.durations for sample in _histogram(name, labels, stats)
     )
-    yield Family(name, "Command latency in microseconds", samples, "histogram")
+    yield MetricFamily(name, "Command latency in microseconds", samples, "histogram")
 
 
 def _histogram(name: str, labels: dict[str, str], stats: CommandStats) -> Iterator[Sample]:

@@ -1,9 +1,9 @@
-"""Whether clients should be sent to this node: for load balancers, and for Kubernetes, which goes on to
-restart the next node once this one is ready.
+"""Decides whether this node should get traffic. Load balancers use this, and Kubernetes waits for it before
+it restarts the next node.
 
-That must not depend on how other nodes are. If a cluster that is down made all its nodes unready, nobody
-could reach them to help, and Kubernetes would wait for ever. So a replica whose primary is gone is ready with
-the data that it has.
+Readiness must not depend on the health of other nodes. If a cluster outage made every node unready, operators
+could not reach them and Kubernetes would wait forever. A replica whose primary is down is therefore ready
+with the data that it has.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from starling.cluster.server.server import Server
 
 
 def why_not_ready(server: Server) -> str:
-    """ "" when it is ready."""
+    """Returns the reason why the node is not ready, or "" if it is ready."""
     core, replication = server.core, server.replication
     if server.loading:
         return "it is loading its data"
@@ -28,14 +28,14 @@ def why_not_ready(server: Server) -> str:
 
 
 def _primary_is_gone(server: Server) -> bool:
-    """As far as this node can tell."""
+    """Whether this replica's primary appears to be down."""
     core, replication = server.core, server.replication
-    was_in_step = replication.link.was_up and not replication.is_behind
+    was_in_sync = replication.link.was_up and not replication.is_behind
     if core is None:
-        return was_in_step
-    # A member that is gone is suspected after half as long again as node-timeout.
+        return was_in_sync
+    # A dead member is suspected only after 1.5 node timeouts, so assume that it is down until then.
     down_ms = server.clock.now_ms - replication.link.down_since_ms
-    if was_in_step and down_ms <= 2 * server.options.cluster_node_timeout:
+    if was_in_sync and down_ms <= 2 * server.options.cluster_node_timeout:
         return True
     primary = core.primary()
     return primary is not None and primary.troubled

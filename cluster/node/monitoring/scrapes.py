@@ -1,4 +1,4 @@
-"""The metrics' text: made in slices while the loop goes on, and once for all who ask within a second."""
+"""Renders the metrics in time slices without blocking the event loop, and caches them for a second."""
 
 from __future__ import annotations
 
@@ -9,12 +9,12 @@ from starling.cluster.node.world import World
 from starling.cluster.server.server import Server
 
 SLICE_NS = 2_000_000
-FRESH_MS = 1000
-"""However many ask, no more than one text is made in this time."""
+CACHE_MS = 1000
+"""The metrics are rendered at most once in this period, however many scrapes arrive."""
 
 
 class Scrapes:
-    """Those of one node."""
+    """Serves a node's metrics scrapes from a shared rendering."""
 
     def __init__(self, world: World, server: Server) -> None:
         self._world = world
@@ -24,13 +24,13 @@ class Scrapes:
         self._text = bytearray()
         self._began_ms: int | None = None
 
-    def ask(self, done: Callable[[bytes], None]) -> None:
-        """Hands over the text, perhaps before this returns."""
+    def request(self, done: Callable[[bytes], None]) -> None:
+        """Passes the metrics text to `done`, possibly before this method returns."""
         now_ms = self._world.now_ms()
         self._waiting.append(done)
         if len(self._waiting) > 1:
             return
-        if self._began_ms is None or now_ms - self._began_ms >= FRESH_MS:
+        if self._began_ms is None or now_ms - self._began_ms >= CACHE_MS:
             self._began_ms = now_ms
             self._pieces, self._text = exposition(self._server), bytearray()
         self._slice()
@@ -45,7 +45,7 @@ class Scrapes:
                     self._world.call_at(self._world.now_ms(), self._slice)
                     return
         except BaseException:
-            # Whoever waits is given up in time, and the next to ask has a new text made.
+            # The waiting connections will time out, and the next scrape starts a new rendering.
             self._waiting.clear()
             self._began_ms = None
             raise

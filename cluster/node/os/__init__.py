@@ -1,1 +1,1 @@
-"""The real World: uvloop and the operating system."""
+"""The production implementation of World, built on uvloop and the operating system."""

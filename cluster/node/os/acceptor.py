@@ -1,4 +1,4 @@
-"""A listening socket that is accepted from in the loop, by ourselves and not by asyncio's server."""
+"""Accepts connections from a listening socket directly, without asyncio's server machinery."""
 
 from __future__ import annotations
 
@@ -12,15 +12,15 @@ from starling.cluster.node.os.descriptors import RESERVE
 from starling.cluster.node.world import PortKind
 
 _PAUSE_S = 0.1
-"""Where the process has no descriptor left, the next connection waits for so long."""
+"""How long accepting pauses when the process has run out of descriptors."""
 _DISCARDED_BYTES = 1 << 16
 
 
 class Acceptor:
-    """Hands over each connection, with its peer's address. `at_once` is how many one turn of the loop may
-    bring: whoever is connected has his requests served in between.
+    """Passes each new connection and its peer address to `accepted`. At most `at_once` connections are
+    accepted per loop iteration, so that existing clients are served in between.
 
-    A connection that would use up reserved descriptors is sent what `rejected` returns, and closed.
+    A connection that would use up reserved descriptors is sent the result of `rejected()` and closed.
     """
 
     def __init__(
@@ -43,7 +43,7 @@ class Acceptor:
         loop.add_reader(sock.fileno(), self._readable)
 
     def close(self) -> None:
-        """Connections that stand stay."""
+        """Stops listening. Established connections stay open."""
         if self._sock.fileno() >= 0:
             self._loop.remove_reader(self._sock.fileno())
             self._sock.close()
@@ -58,7 +58,7 @@ class Acceptor:
                 return
             except OSError:
                 self._loop.remove_reader(self._sock.fileno())
-                self._loop.call_later(_PAUSE_S, self._go_on)
+                self._loop.call_later(_PAUSE_S, self._resume)
                 return
             try:
                 accepted.setblocking(False)
@@ -78,6 +78,6 @@ class Acceptor:
             sock.recv(_DISCARDED_BYTES)
         RESERVE.refill()
 
-    def _go_on(self) -> None:
+    def _resume(self) -> None:
         if self._sock.fileno() >= 0:
             self._loop.add_reader(self._sock.fileno(), self._readable)

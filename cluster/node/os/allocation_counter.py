@@ -1,13 +1,15 @@
-"""A running total of what Python has from the C library: only tally.pyx can keep one."""
+"""The pure-Python stub of the allocation counter. Only the Cython version can count Python's malloc()
+calls.
+"""
 
 from __future__ import annotations
 
 
-def begin_tally() -> bool:
-    """Has it kept from now on, if it is not yet; whether that can be done."""
+def start_counting() -> bool:
+    """Starts counting if it has not started yet, and returns whether counting is possible."""
     return False
 
 
-def tallied_bytes() -> int:
-    """What has been allocated since, less what has been freed. Lua and OpenSSL are not in it."""
+def counted_bytes() -> int:
+    """Returns the bytes allocated minus the bytes freed since counting started, excluding Lua and OpenSSL."""
     return 0

@@ -1,4 +1,5 @@
-"""The twin of tally.py: stands between Python and the C library's allocator, as Redis's zmalloc does.
+"""The Cython version of the allocation counter. Like Redis's zmalloc, it wraps malloc() to keep a running
+total.
 
 Source: https://docs.python.org/3/c-api/memory.html#customize-memory-allocators
 """
@@ -19,7 +20,7 @@ cdef extern from "Python.h" nogil:
     enum: PYMEM_DOMAIN_RAW
     void PyMem_GetAllocator(int domain, PyMemAllocatorEx* allocator)
     void PyMem_SetAllocator(int domain, PyMemAllocatorEx* allocator)
-    void add "__sync_fetch_and_add" (Py_ssize_t* total, Py_ssize_t more)  # threads allocate without the GIL
+    void add "__sync_fetch_and_add" (Py_ssize_t* total, Py_ssize_t more)  # Threads allocate without the GIL.
 
 cdef enum:
     HEADER_BYTES = 8
@@ -58,16 +59,16 @@ cdef void release(void* context, void* memory) noexcept nogil:
     inner.free(context, memory)
 
 
-def begin_tally():
+def start_counting():
     global is_begun
     cdef PyMemAllocatorEx outer = PyMemAllocatorEx(NULL, allocate, allocate_zeros, resize, release)
     if not is_begun:
         PyMem_GetAllocator(PYMEM_DOMAIN_RAW, &inner)
-        if inner.ctx != NULL:  # a debugging aid, whose pointers need not be the C library's
+        if inner.ctx != NULL:  # A debug allocator is installed, whose pointers may not come from malloc().
             return False
         PyMem_SetAllocator(PYMEM_DOMAIN_RAW, &outer)
         is_begun = True
-    # With PYTHONMALLOC, objects may take another way.
+    # Check that allocations are counted: PYTHONMALLOC can route them around this hook.
     before = total
     cdef void* probe = PyMem_Malloc(PROBE_BYTES)
     is_seen = total - before > PROBE_BYTES // 2
@@ -75,5 +76,5 @@ def begin_tally():
     return is_seen
 
 
-def tallied_bytes():
+def counted_bytes():
     return total

@@ -1,4 +1,4 @@
-"""A file of the real World that only grows."""
+"""Append-only files on the operating system, used for the AOF and for received RDB files."""
 
 from __future__ import annotations
 
@@ -15,17 +15,17 @@ from starling.cluster.node.os.files import run_in_thread, sync_folder
 
 
 class OsAppendFile:
-    """cluster.node.world.AppendFile on the operating system."""
+    """Implements the AppendFile protocol of node/world.py."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop, name: str) -> None:
-        """Raises OSError."""
+        """Opens the file, creating it if needed. Raises OSError."""
         path = Path(name)
         is_new = not path.exists()
         self._loop = loop
         self._descriptor = open_file(path, os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o644)
         self._is_torn = False
         self._users = 1
-        """The owner and each fsync thread. The last of them closes the descriptor."""
+        """A reference count of the owner and the fsync threads. The last of them closes the descriptor."""
         self._users_lock = threading.Lock()
         try:
             self.size_bytes = os.fstat(self._descriptor).st_size
@@ -36,10 +36,9 @@ class OsAppendFile:
             raise
 
     def write(self, data: bytes) -> None:
-        """A write that the disk takes only half of is cut away again: what comes later must not follow half
-        a record."""
+        """Appends data. A partial write is truncated away, so that later data never follows half a record."""
         if self._is_torn:
-            self._cut()
+            self._truncate()
         view = memoryview(data)
         written = 0
         try:
@@ -48,11 +47,11 @@ class OsAppendFile:
         except (OSError, MemoryError):
             if written:
                 self._is_torn = True
-                self._cut()
+                self._truncate()
             raise
         self.size_bytes += written
 
-    def _cut(self) -> None:
+    def _truncate(self) -> None:
         os.ftruncate(self._descriptor, self.size_bytes)
         self._is_torn = False
 
@@ -60,7 +59,7 @@ class OsAppendFile:
         os.fdatasync(self._descriptor)
 
     def sync_soon(self, done: Callable[[str], None]) -> None:
-        """The thread shares the descriptor, as there may be none left to dup() it into."""
+        """Fsyncs on a thread. The thread shares the descriptor, because dup() could fail with EMFILE."""
         with self._users_lock:
             self._users += 1
 
@@ -71,7 +70,7 @@ class OsAppendFile:
             except (OSError, MemoryError) as error:
                 reason = os.strerror(error.errno or 0) if isinstance(error, OSError) else error_text(error)
             self.close()
-            # The loop may have been closed meanwhile: then nobody waits for the word.
+            # If the loop has been closed in the meantime, nothing is waiting for the result.
             with contextlib.suppress(RuntimeError):
                 self._loop.call_soon_threadsafe(done, reason)
 
@@ -82,6 +81,7 @@ class OsAppendFile:
             self._users -= 1
             if self._users:
                 return
-        # The descriptor is released even if close() fails, and only an fsync promises anything.
+        # Ignore errors: the descriptor is released even if close() fails, and only fsync guarantees
+        # durability.
         with contextlib.suppress(OSError):
             os.close(self._descriptor)

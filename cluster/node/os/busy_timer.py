@@ -43,7 +43,7 @@ class BusyTimer:
             else:
                 self._on_busy((time.monotonic_ns() - self._since_ns) // 1_000_000, frame)
         except (MemoryError, RecursionError):
-            pass  # the next signal tries again
+            pass  # The next signal tries again.
         finally:
             self._is_handling = False
 
@@ -52,5 +52,7 @@ class BusyTimer:
 
 
 def stop_busy_timer() -> None:
-    """Must precede exec and exit, which keep the timer but drop the handler: the signal would be fatal."""
+    """Stops the timer. Call this before exec or exit: both keep the timer running but drop its handler, so
+    the next signal would kill the process.
+    """
     signal.setitimer(signal.ITIMER_VIRTUAL, 0)

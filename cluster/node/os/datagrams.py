@@ -1,4 +1,4 @@
-"""Datagrams as they wait in a socket."""
+"""Reads waiting datagrams from a UDP socket. The compiled build uses datagrams.pyx instead."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ _BYTES_MAX = 65535
 
 
 def receive(sock: socket.socket, count: int) -> list[tuple[bytes, str, int]]:
-    """Up to so many that are there, each with its sender's address and port."""
+    """Returns up to `count` waiting datagrams, each with its sender's host and port."""
     found: list[tuple[bytes, str, int]] = []
     for _ in range(count):
         try:
@@ -16,6 +16,6 @@ def receive(sock: socket.socket, count: int) -> list[tuple[bytes, str, int]]:
         except BlockingIOError:
             break
         except OSError:
-            continue  # the word that an earlier one of ours has not arrived
+            continue  # This is an ICMP error about a datagram that we sent earlier.
         found.append((data, address[0], address[1]))
     return found

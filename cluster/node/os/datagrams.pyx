@@ -1,8 +1,8 @@
 # cython: boundscheck=False, wraparound=False
-"""The twin of datagrams.py: all that are there by one call of the system. Anyone can send rubbish, and to take it
-is most of what it costs.
+"""The Cython version of datagrams.py, which reads many datagrams per system call. Anyone can flood the port
+with junk, and receiving it is most of its cost.
 
-What is longer than any frame is cut off, and so is no frame either.
+A datagram longer than any valid frame is truncated, and then fails to parse.
 """
 
 from cpython.bytes cimport PyBytes_FromStringAndSize
@@ -40,37 +40,37 @@ cdef extern from "<sys/socket.h>" nogil:
     int recvmmsg(int descriptor, mmsghdr* messages, unsigned int count, int flags, void* timeout)
 
 cdef enum:
-    AT_ONCE = 64
-    ROOM_BYTES = 2048
+    BATCH = 64
+    BUFFER_BYTES = 2048
 
-cdef char[AT_ONCE][ROOM_BYTES] rooms
-cdef sockaddr_in[AT_ONCE] senders
-cdef iovec[AT_ONCE] places
-cdef mmsghdr[AT_ONCE] messages
+cdef char[BATCH][BUFFER_BYTES] buffers
+cdef sockaddr_in[BATCH] senders
+cdef iovec[BATCH] vectors
+cdef mmsghdr[BATCH] messages
 
 
 cpdef list receive(object sock, int count):
     cdef list found = []
-    cdef int came = AT_ONCE, place
+    cdef int received = BATCH, index
     cdef char[INET_ADDRSTRLEN] text
     cdef unsigned int address = 0
     cdef str host = "0.0.0.0"
     if sock.family != socket.AF_INET:
         return receive_one_by_one(sock, count)
-    while len(found) < count and came == AT_ONCE:
-        for place in range(AT_ONCE):
-            places[place].iov_base, places[place].iov_len = rooms[place], ROOM_BYTES
-            messages[place].msg_hdr.msg_name = &senders[place]
-            messages[place].msg_hdr.msg_namelen = sizeof(sockaddr_in)
-            messages[place].msg_hdr.msg_iov, messages[place].msg_hdr.msg_iovlen = &places[place], 1
-        came = recvmmsg(sock.fileno(), messages, AT_ONCE, MSG_DONTWAIT, NULL)
-        for place in range(came):
-            if senders[place].sin_addr.s_addr != address:
-                address = senders[place].sin_addr.s_addr
-                inet_ntop(AF_INET, &senders[place].sin_addr, text, INET_ADDRSTRLEN)
+    while len(found) < count and received == BATCH:
+        for index in range(BATCH):
+            vectors[index].iov_base, vectors[index].iov_len = buffers[index], BUFFER_BYTES
+            messages[index].msg_hdr.msg_name = &senders[index]
+            messages[index].msg_hdr.msg_namelen = sizeof(sockaddr_in)
+            messages[index].msg_hdr.msg_iov, messages[index].msg_hdr.msg_iovlen = &vectors[index], 1
+        received = recvmmsg(sock.fileno(), messages, BATCH, MSG_DONTWAIT, NULL)
+        for index in range(received):
+            if senders[index].sin_addr.s_addr != address:
+                address = senders[index].sin_addr.s_addr
+                inet_ntop(AF_INET, &senders[index].sin_addr, text, INET_ADDRSTRLEN)
                 host = text.decode("ascii")
-            data = PyBytes_FromStringAndSize(rooms[place], messages[place].msg_len)
-            found.append((data, host, ntohs(senders[place].sin_port)))
+            data = PyBytes_FromStringAndSize(buffers[index], messages[index].msg_len)
+            found.append((data, host, ntohs(senders[index].sin_port)))
     return found
 
 
@@ -78,7 +78,7 @@ cdef list receive_one_by_one(sock, int count):
     cdef list found = []
     for _ in range(count):
         try:
-            data, address = sock.recvfrom(ROOM_BYTES)
+            data, address = sock.recvfrom(BUFFER_BYTES)
         except BlockingIOError:
             break
         except OSError:

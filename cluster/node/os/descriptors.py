@@ -23,20 +23,22 @@ BUS_SPARES_MAX: Final = 64
 _UNUSED = 2
 """Descriptors left free for code that opens files by itself: imports, the resolver, OpenSSL, tracebacks."""
 _FLOOR = 4
-"""Spares that only files may use: enough to replace nodes.conf while the AOF switches to a new file."""
+"""The number of spares that only files may use: enough to replace nodes.conf while the AOF switches files."""
 _LEFT_BY: Final = {"bus": SPARES, "outgoing": 8, "metrics": 6}
-"""Spares that a new connection must leave. A client must leave all. A fork needs 6 for its pipes."""
+"""How many spares must remain after each kind of connection is opened. A client connection must leave all of
+them. A fork needs 6 for its pipes.
+"""
 
 
 class DescriptorReserve:
-    """Holds nothing until resize() is called."""
+    """A pool of spare descriptors. It is empty until resize() is called."""
 
     def __init__(self) -> None:
         self._size = 0
         self._spares: list[int] = []
 
     def resize(self, limit: int, *, has_bus: bool) -> None:
-        """Sets the reserve aside, for a process that may have `limit` descriptors."""
+        """Sizes and fills the pool for a process that may have `limit` descriptors."""
         size = SPARES + (min(BUS_SPARES_MAX, limit // 8) if has_bus else 0)
         self._size = min(size, limit // 4)
         while len(self._spares) > self._size:
@@ -44,13 +46,15 @@ class DescriptorReserve:
         self.refill()
 
     def forget(self) -> None:
-        """For a forked child, which closes all inherited descriptors itself."""
+        """Empties the pool without closing it, for a forked child that closes all inherited descriptors
+        itself.
+        """
         self._size, self._spares = 0, []
 
     def open(self, create: Callable[[], _T]) -> _T:
-        """Calls `create`, and again with one more spare released as long as it lacks descriptors.
+        """Calls `create`, releasing one spare and retrying each time that it runs out of descriptors.
 
-        May be called from any thread. Raises what `create` raises.
+        May be called from any thread. Other exceptions from `create` propagate.
         """
         while True:
             try:
@@ -60,17 +64,17 @@ class DescriptorReserve:
                     raise
 
     def admits(self, kind: PortKind | Literal["outgoing"]) -> bool:
-        """Whether a socket that was just opened may stay open."""
+        """Whether enough spares are left to keep a newly opened socket of this kind."""
         self.refill()
         return len(self._spares) >= min(self._size, _LEFT_BY.get(kind, self._size))
 
     def refill(self) -> None:
-        """Takes back released spares as far as possible, and leaves _UNUSED descriptors free."""
+        """Reopens as many spares as possible, while leaving _UNUSED descriptors free."""
         if not self._size:
             return
         with contextlib.suppress(OSError):
             while len(self._spares) < self._size + _UNUSED:
-                # Not dup(): a file of its own also holds an entry of the system-wide table (ENFILE).
+                # Unlike dup(), open() also reserves an entry in the system-wide file table (ENFILE).
                 self._spares.append(os.open(os.devnull, os.O_RDONLY | os.O_CLOEXEC))
         for _ in range(_UNUSED):
             if len(self._spares) > min(_FLOOR, self._size):
@@ -89,11 +93,13 @@ RESERVE: Final = DescriptorReserve()
 
 
 def open_file(path: str | os.PathLike[str], flags: int, mode: int = 0o666) -> int:
-    """os.open() that falls back on the reserve; also an `opener` for open(). Raises OSError."""
+    """Like os.open(), but falls back on the reserve. Also usable as the `opener` of open(). Raises
+    OSError.
+    """
     return RESERVE.open(lambda: os.open(path, flags | os.O_CLOEXEC, mode))
 
 
 def read_file(path: str | os.PathLike[str]) -> bytes:
-    """A whole file, opened with open_file(). Raises OSError."""
+    """Reads a whole file, using a reserved descriptor if necessary. Raises OSError."""
     with open(path, "rb", opener=open_file) as file:
         return file.read()

@@ -1,5 +1,5 @@
-"""Files of the real World: by name in the node's folder, written so that a crash leaves the old one or the
-new one.
+"""File operations on the operating system. Files are replaced atomically, so that a crash leaves either the
+old or the new version.
 """
 
 from __future__ import annotations
@@ -17,14 +17,14 @@ from pathlib import Path
 from starling.cluster.node.os.descriptors import open_file, read_file
 from starling.cluster.node.world import SYNCED
 
-_WRITE_ANYWAY = os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC
+_WRITE_OR_CREATE = os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC
 _AT_FDCWD = -100
 _RENAME_EXCHANGE = 2
 _RENAME = getattr(ctypes.CDLL(None), "renameat2", None)
 
 
 class OsFiles:
-    """cluster.node.world.Files on the operating system, in the process's working folder."""
+    """Implements the Files protocol of node/world.py in the process's working directory."""
 
     def __init__(self) -> None:
         self._locks: list[int] = []
@@ -38,27 +38,28 @@ class OsFiles:
             return None
 
     def replace(self, name: str, data: bytes, *, durable: bool) -> None:
-        """Two files take turns: the text goes into the one before the last, whose blocks are there.
+        """Replaces a file. A non-durable write overwrites a spare file in place and swaps the two names.
 
-        For a new file that replaces another ext4 finds blocks, and begins to write them out, within the
-        rename: milliseconds on a busy disk, where this takes 20 us.
+        When a new file is renamed over an old one, ext4 allocates its blocks and starts writing them during
+        the rename. That takes milliseconds on a busy disk, whereas reusing the spare takes 20 us.
         """
         spare = f"{name}.spare"
         if durable:
             self.write_atomically(name, data)
-            # What was before must not come back with the power.
+            # Remove the older version, so that a power cut cannot bring it back.
             Path(spare).unlink(missing_ok=True)
             with contextlib.suppress(OSError):
-                _link_anew(name, f"{name}.kept")
+                _relink(name, f"{name}.kept")
                 Path(f"{name}.kept").rename(name + SYNCED)
             return
-        descriptor = open_file(spare, _WRITE_ANYWAY, 0o644)
+        descriptor = open_file(spare, _WRITE_OR_CREATE, 0o644)
         status = os.fstat(descriptor)
         if status.st_nlink > 1:
-            # It is a backup as well: ours of what the disk has, or someone's.
+            # The spare is hard-linked to our last fsynced version or to a backup, so it must not be
+            # overwritten.
             os.close(descriptor)
             Path(spare).unlink()
-            descriptor = open_file(spare, _WRITE_ANYWAY, 0o644)
+            descriptor = open_file(spare, _WRITE_OR_CREATE, 0o644)
         try:
             left = data
             while left:
@@ -75,7 +76,7 @@ class OsFiles:
         try:
             with open(temporary, "wb", opener=open_file) as file:
                 with contextlib.suppress(FileNotFoundError):
-                    # Who was kept from reading the old one is to be kept from the new one as well.
+                    # Keep the old file's permissions, because it may contain passwords.
                     os.fchmod(file.fileno(), stat.S_IMODE(path.stat().st_mode))
                 if isinstance(chunks, bytes):
                     file.write(chunks)
@@ -154,29 +155,33 @@ class OsFiles:
 
 
 def _file(name: str) -> Path:
-    """An empty name (`dbfilename ""`) is that of no file; Path() would take it for the folder. Raises
-    FileNotFoundError."""
+    """Converts a file name to a Path. Raises FileNotFoundError for an empty name (`dbfilename ""`), which
+    Path() would treat as the current directory.
+    """
     if not name:
         raise FileNotFoundError(errno.ENOENT, os.strerror(errno.ENOENT))
     return Path(name)
 
 
 def temporary_path(path: Path, pid: int) -> Path:
-    """Where a process writes what is to take the place of `path`; a snapshot's has Redis's name. Two
-    processes that write the same file must not share one.
+    """Returns the temporary file for replacing `path`, named as in Redis. It includes the pid, because two
+    processes may write the same file at once.
     """
     return path.with_name(f"temp-{pid}{path.suffix}")
 
 
 def _exchange(new: str, old: str) -> None:
-    """Each file gets the other's name. Where there is no old one, or the system has no such call, the new one
-    takes its place. Raises OSError."""
+    """Swaps the names of two files atomically. Falls back to a plain rename if `old` does not exist or
+    renameat2() is unavailable. Raises OSError.
+    """
     if _RENAME is None or _RENAME(_AT_FDCWD, os.fsencode(new), _AT_FDCWD, os.fsencode(old), _RENAME_EXCHANGE):
         Path(new).rename(old)
 
 
 def run_in_thread(fsync: Callable[[], None]) -> None:
-    """Runs an fsync on a thread, or right here if no thread can be started: a pause beats a skipped fsync."""
+    """Runs an fsync on a thread, or inline if no thread can be started: a pause is better than a skipped
+    fsync.
+    """
     try:
         threading.Thread(target=fsync, name="fsync", daemon=True).start()
     except (RuntimeError, MemoryError):
@@ -187,12 +192,14 @@ _SYNCING = threading.Lock()
 
 
 def _sync(name: str) -> None:
-    """Meanwhile the file has a second name, so that replace() does not write into it."""
+    """Fsyncs a file and keeps it as `name` + SYNCED. A temporary hard link stops replace() from overwriting
+    the file in the meantime.
+    """
     linked = f"{name}.syncing"
     with _SYNCING:
         try:
-            _link_anew(name, linked)
-        except OSError:  # files cannot have two names here
+            _relink(name, linked)
+        except OSError:  # This file system has no hard links.
             linked = name
         with open(linked, "rb", opener=open_file) as file:
             os.fsync(file.fileno())
@@ -201,13 +208,13 @@ def _sync(name: str) -> None:
             Path(linked).rename(name + SYNCED)
 
 
-def _link_anew(name: str, linked: str) -> None:
+def _relink(name: str, linked: str) -> None:
     Path(linked).unlink(missing_ok=True)
     os.link(name, linked)
 
 
 def sync_folder(folder: Path) -> None:
-    """Makes a rename in `folder` last through a power cut. Raises OSError."""
+    """Fsyncs a directory, so that a rename in it survives a power cut. Raises OSError."""
     handle = open_file(folder, os.O_RDONLY | os.O_DIRECTORY)
     try:
         os.fsync(handle)

@@ -1,11 +1,11 @@
-"""A forked child of the real World: it has the memory of one moment, and writes it to a pipe or to a file.
+"""Forks a child that writes a point-in-time snapshot of memory to a pipe or a file.
 
-The child must not touch the event loop: loop, epoll and timers are the parent's, and shared descriptors would
-let the child act on the parent's connections. It closes all that it inherited but its pipes, and leaves by
-os._exit.
+The child must not touch the event loop: the loop, its epoll instance and its timers belong to the parent, and
+shared descriptors would let the child act on the parent's connections. It closes all inherited descriptors
+except its pipes, and exits with os._exit().
 
-It ends with its parent, however that ends. Else it would go on writing an old file, and put it in the place
-of a newer one, which a server started meanwhile has written.
+The child exits when its parent dies. Otherwise it could finish an old snapshot and rename it over a newer
+file written by a restarted server.
 """
 
 from __future__ import annotations
@@ -43,8 +43,9 @@ Write = Callable[[Iterable[bytes], int], None]
 
 
 class ForkedChild:
-    """The parent's end. Chunks come from one pipe, the reason of a failure from another, how far it is from a
-    third."""
+    """The parent's handle on a forked child. Three pipes carry the child's output, its error message and its
+    progress reports.
+    """
 
     def __init__(
         self,
@@ -56,8 +57,9 @@ class ForkedChild:
         account: ProgressCounter | None,
         clean: Callable[[int], None] = lambda _: None,
     ) -> None:
-        """`write(produce(), descriptor)` runs in the child. `clean(pid)` removes what it leaves behind when a
-        signal ends it. Raises OSError."""
+        """Forks and runs `write(produce(), descriptor)` in the child. `clean(pid)` removes the child's
+        partial output if a signal kills it. Raises OSError.
+        """
         self._loop = loop
         self._chunk = chunk
         self._done = done
@@ -65,7 +67,7 @@ class ForkedChild:
         self._clean = clean
         self._status: int | None = None
         self._lost_chunk = ""
-        """Why a chunk was not delivered. Whatever follows it is useless."""
+        """The error that prevented a chunk from being delivered. All later chunks are discarded."""
         parent = os.getpid()
         pipes: list[int] = []
         try:
@@ -81,7 +83,7 @@ class ForkedChild:
                 os.close(descriptor)
             raise
         if self.pid == 0:
-            _live_as_child(parent, produce, write, account, data_end, failure_end, reports_end)
+            _run_child(parent, produce, write, account, data_end, failure_end, reports_end)
         self.fork_us = (time.perf_counter_ns() - begin_ns) // 1000
         for descriptor in (data_end, failure_end, reports_end):
             os.close(descriptor)
@@ -103,19 +105,20 @@ class ForkedChild:
 
     def kill(self) -> None:
         if self._data >= 0 and self._status is None:
-            # Also one that has been stopped (SIGSTOP) is to take notice.
+            # SIGCONT makes sure that a stopped child receives the signal too.
             for number in (signal.SIGUSR1, signal.SIGCONT):
                 os.kill(self.pid, number)
             self._wait()
             self.resume_reading()
 
     def _wait(self) -> int:
-        """The exit code; what it had half written when a signal ended it is removed."""
+        """Reaps the child and returns its exit code. If a signal killed it, its partial file is removed."""
         if self._status is None:
             _, status = os.waitpid(self.pid, 0)
             self._status = os.waitstatus_to_exitcode(status)
             if self._status < 0:
-                with contextlib.suppress(OSError):  # a leftover file must not keep `done` from being called
+                # A failed cleanup must not keep `done` from being called.
+                with contextlib.suppress(OSError):
                     self._clean(self.pid)
         return self._status
 
@@ -135,7 +138,9 @@ class ForkedChild:
                 raise
 
     def _take_reports(self) -> None:
-        """The newest is all that counts; each is written, and so read, as a whole."""
+        """Reads the child's progress reports and keeps the newest. Reports are written atomically, so a read
+        never ends in the middle of one.
+        """
         try:
             data = os.read(self._reports, _REPORT.size * 1024)
         except BlockingIOError:
@@ -146,7 +151,9 @@ class ForkedChild:
             self._account.record_report(*_REPORT.unpack(data[-_REPORT.size :]))
 
     def _ended(self) -> None:
-        """The pipe ends when the child does, so nothing here waits for long."""
+        """Collects the child's result. The data pipe closes only when the child exits, so this blocks only
+        briefly.
+        """
         self._take_reports()
         for descriptor in (self._data, self._reports):
             self._loop.remove_reader(descriptor)
@@ -162,7 +169,7 @@ class ForkedChild:
         self._done(self._lost_chunk or reason)
 
 
-def _live_as_child(
+def _run_child(
     parent: int,
     produce: Callable[[], Iterable[bytes]],
     write: Write,
@@ -173,12 +180,12 @@ def _live_as_child(
 ) -> NoReturn:
     code = 1
     try:
-        # A signal meant for the child must not reach the parent through the wakeup pipe that they share.
+        # A signal sent to the child must not reach the parent through their shared wakeup pipe.
         signal.set_wakeup_fd(-1)
         for number in (signal.SIGTERM, signal.SIGINT):
             signal.signal(number, signal.SIG_DFL)
-        _end_with(parent)
-        gc.disable()  # a collection would write to every object's header, and copy every page
+        _exit_with_parent(parent)
+        gc.disable()  # A collection would write to every object's header, and so copy every page.
         RESERVE.forget()
         _close_all_but(data_end, failure_end, reports_end)
         write(produce() if account is None else _reported(produce(), account, reports_end), data_end)
@@ -191,8 +198,11 @@ def _live_as_child(
 
 
 def _close_all_but(*kept: int) -> None:
-    """The standard streams stay too. A Python that was built without close_range(2), as conda's are, closes a
-    range one by one, open or not: up to a limit of a million that takes most of a second."""
+    """Closes all descriptors except `kept` and the standard streams.
+
+    The range ends at the highest open descriptor. A Python built without close_range(2), such as conda's,
+    closes each number in turn, which takes most of a second for a limit of a million.
+    """
     try:
         end = max(int(path.name) for path in Path("/proc/self/fd").iterdir()) + 1
     except OSError:
@@ -202,25 +212,26 @@ def _close_all_but(*kept: int) -> None:
 
 
 class _ParentGone(BaseException):
-    """Nobody wants the child's work any more."""
+    """Raised in the child when its parent has died."""
 
 
-def _end_with(parent: int) -> None:
-    """Has _ParentGone raised here when the process that has forked us ends: what is half written is removed
-    on its way up."""
+def _exit_with_parent(parent: int) -> None:
+    """Arranges for _ParentGone to be raised when the parent dies. Unwinding the stack then removes the
+    partial file.
+    """
 
     def stop(_number: int, _frame: object) -> None:
         raise _ParentGone
 
     signal.signal(signal.SIGUSR2, stop)
-    if sys.platform == "linux":  # elsewhere nobody can be told
+    if sys.platform == "linux":  # Only Linux has a parent-death signal.
         _LIBC.prctl(_PR_SET_PDEATHSIG, signal.SIGUSR2, 0, 0, 0)
-    if os.getppid() != parent:  # it has ended before we asked to be told
+    if os.getppid() != parent:  # The parent died before the signal was set up.
         raise _ParentGone
 
 
 def _reported(chunks: Iterable[bytes], account: ProgressCounter, descriptor: int) -> Iterator[bytes]:
-    """The chunks; what the account says is told now and then, and behind the last one."""
+    """Yields the chunks, and reports progress to the parent periodically and after the last chunk."""
     due_s = time.monotonic() + _REPORT_EVERY_S
     for chunk in chunks:
         yield chunk
@@ -231,13 +242,13 @@ def _reported(chunks: Iterable[bytes], account: ProgressCounter, descriptor: int
 
 
 def _report(account: ProgressCounter, descriptor: int) -> None:
-    # Nobody may be left to read it; that is seen by who reads the chunks.
+    # Ignore a closed pipe here; the write to the data pipe will detect it.
     with contextlib.suppress(OSError):
         os.write(descriptor, _REPORT.pack(account.keys_done, _unshared_bytes()))
 
 
 def _unshared_bytes() -> int:
-    """Memory of this process that it has changed since it was forked; 0 where that is not told."""
+    """Returns this process's copy-on-write memory, or 0 if the system does not report it."""
     try:
         lines = Path("/proc/self/smaps_rollup").read_text().splitlines()
     except OSError:
@@ -252,10 +263,10 @@ def into_pipe(chunks: Iterable[bytes], descriptor: int) -> None:
 
 
 def into_file(files: OsFiles, name: str) -> Write:
-    """Writes the chunks to a file."""
+    """Returns a writer that saves the chunks atomically as the file `name`."""
     return lambda chunks, _descriptor: files.write_atomically(name, chunks)
 
 
 def without_file(name: str) -> Callable[[int], None]:
-    """Removes what a child has left of the file that it was writing."""
+    """Returns a cleanup function that removes a killed child's temporary file."""
     return lambda pid: temporary_path(Path(name), pid).unlink(missing_ok=True) if name else None

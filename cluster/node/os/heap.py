@@ -1,10 +1,9 @@
-"""The C library's heap, where all lies that is larger than 512 bytes: when its free memory goes back to the
-system.
+"""Controls when glibc returns free heap memory to the system. The heap holds all objects over 512 bytes.
 
-By itself glibc gives back the free end of its heap in one go, and nothing before that end. After a flush that
-holds up all clients for 130 ms a gigabyte. And it keeps only a few hundred kilobytes, so that the replies of
-each turn are made in new pages: a GET of 10,000 bytes among sixteen takes 14 us and not 5. So it is told to
-keep everything, and we give back a little at a time.
+By default, glibc releases only the free end of the heap, all at once. After a flush, that blocks all clients
+for 130 ms per gigabyte. It also retains only a few hundred kilobytes, so each loop iteration builds its
+replies in fresh pages: a GET of 10,000 bytes at pipeline depth 16 takes 14 us instead of 5. This module
+therefore disables glibc's trimming and releases memory in small steps.
 
 Source: mallopt(3), madvise(2)
 """
@@ -18,13 +17,13 @@ from itertools import islice
 from mmap import MADV_DONTNEED, PAGESIZE
 
 STEP_BYTES = 16 << 20
-"""So much is kept for later, and so much given back at a time, which takes 2 ms."""
-_SEPARATE_BYTES = 1 << 20
-"""The heap does not grow for what is larger: that gets memory of its own."""
+"""The amount of free memory that is retained, and the amount released per step, which takes 2 ms."""
+_MMAP_THRESHOLD_BYTES = 1 << 20
+"""The mmap threshold: a larger allocation gets its own mapping instead of growing the heap."""
 _BLOCKS_MAX = 2000
-"""To find a free block takes a microsecond or two."""
+"""The limit on free blocks examined per step. Finding one takes a microsecond or two."""
 _M_TRIM_THRESHOLD, _M_MMAP_THRESHOLD, _NEVER = -1, -3, -1
-"""From malloc.h."""
+"""Constants from malloc.h."""
 
 _LIBC = ctypes.CDLL(None)
 _LIBC.sbrk.restype = _LIBC.malloc.restype = ctypes.c_size_t
@@ -33,18 +32,20 @@ _LIBC.madvise.argtypes = (ctypes.c_size_t, ctypes.c_size_t, ctypes.c_int)
 
 
 class Heap:
-    """Of this process. Under another allocator it does not grow, and there is nothing to do."""
+    """The glibc heap of this process. With another allocator, that heap never grows and this class does
+    nothing.
+    """
 
     def __init__(self) -> None:
         with suppress(AttributeError):
             _LIBC.mallopt(_M_TRIM_THRESHOLD, _NEVER)
-            _LIBC.mallopt(_M_MMAP_THRESHOLD, _SEPARATE_BYTES)
+            _LIBC.mallopt(_M_MMAP_THRESHOLD, _MMAP_THRESHOLD_BYTES)
         self._start = _LIBC.sbrk(0)
         self._passed_bytes = STEP_BYTES
-        """Of all that is free, what is kept or has been given back in this round."""
+        """The amount of free memory that is retained or has already been released in the current pass."""
 
     def release_some(self) -> None:
-        """Gives back the next pages of all that is free, round and round."""
+        """Releases the next STEP_BYTES of free memory. Repeated calls cycle through all free blocks."""
         blocks, seen_bytes, until_bytes = [], 0, self._passed_bytes + STEP_BYTES
         for address, size in islice(self._take_free(), _BLOCKS_MAX):
             blocks.append(address)
@@ -58,17 +59,18 @@ class Heap:
             _LIBC.free(address)
 
     def _take_free(self) -> Iterator[tuple[int, int]]:
-        """Addresses and sizes of free blocks, the larger ones first. They are found by allocating them, so
-        nobody else can be using what we discard; the caller frees them."""
+        """Yields the address and size of free blocks, largest first. The blocks are found by allocating them,
+        which guarantees that their pages are unused. The caller must free them.
+        """
         end = _LIBC.sbrk(0)
         if end - self._start < 2 * STEP_BYTES:
             return
-        for size in (STEP_BYTES, STEP_BYTES // 4, _SEPARATE_BYTES):
+        for size in (STEP_BYTES, STEP_BYTES // 4, _MMAP_THRESHOLD_BYTES):
             while (address := _LIBC.malloc(size)) and self._start - STEP_BYTES < address <= end - size:
                 yield address, size
             _LIBC.free(address)
 
     def release_all(self) -> None:
-        """Gives back all that is free, however long that takes."""
+        """Releases all free memory, however long that takes."""
         with suppress(AttributeError):
             _LIBC.malloc_trim(0)

@@ -1,9 +1,8 @@
-"""What this process's two allocators have handed out: Python's count of small objects, and the C library's
-bytes.
+"""Measures allocated memory: the number of Python's small objects, and the bytes allocated with malloc().
 
-Python goes through all its pools for that: 2 ms at a million keys. The compiled form keeps a running total of
-the bytes; the interpreted one asks the C library, which goes through all its free chunks: 25 ms for 100,000.
-A count is kept until it is so old that the next one costs no more than 5% of the time.
+Counting small objects walks all of Python's pools, which takes 2 ms at a million keys. The compiled build
+keeps a running total of malloc() bytes. The pure-Python build asks glibc, which walks all free chunks and
+takes 25 ms per 100,000. Results are cached so that measuring uses at most 5% of the time.
 """
 
 from __future__ import annotations
@@ -16,17 +15,19 @@ import time
 from collections.abc import Callable
 from dataclasses import replace
 
-from starling.cluster.node.os.allocation_counter import begin_tally, tallied_bytes
+from starling.cluster.node.os.allocation_counter import counted_bytes, start_counting
 from starling.cluster.node.os.descriptors import read_file
 from starling.cluster.node.os.heap import Heap
 from starling.cluster.server.memory_accounting import Allocated
 
-REST_PER_COST = 20
-"""A count is kept for so many times what it took."""
+CACHE_TIME_FACTOR = 20
+"""A measurement is cached for this multiple of the time that it took."""
 HANDSHAKE_BYTES_MAX = 400 << 10
-"""A TLS handshake takes 60 kB, and so much with the longest greeting that OpenSSL reads."""
+"""The most memory that a pending TLS handshake can use. It typically needs 60 kB, and this much with the
+largest ClientHello that OpenSSL accepts.
+"""
 HANDSHAKE_OWN_BYTES_MAX = 8 << 10
-"""Of that, what is Python's."""
+"""The part of a handshake's memory that Python allocates, rather than OpenSSL."""
 
 
 class _MallInfo(ctypes.Structure):
@@ -50,60 +51,62 @@ class _MallInfo(ctypes.Structure):
 
 
 class OsMemory:
-    """Counts, when it may. `handshakes` tells how many TLS handshakes are under way."""
+    """Measures and caches memory usage. `handshakes` returns the number of pending TLS handshakes."""
 
     def __init__(self, handshakes: Callable[[], int] = lambda: 0) -> None:
         self._handshakes = handshakes
         self.heap = Heap()
         self._count = _counter()
-        self._kept: Allocated | None = None
+        self._cached: Allocated | None = None
 
-    def allocated(self, *, anew: bool = False) -> Allocated:
-        """A count that is new, or not older than it may be."""
+    def allocated(self, *, force: bool = False) -> Allocated:
+        """Returns the cached measurement, or a new one if the cache has expired or a fresh one is
+        requested.
+        """
         start_ns = time.perf_counter_ns()
-        if anew or self._kept is None or start_ns >= self._kept.kept_until_ns:
+        if force or self._cached is None or start_ns >= self._cached.kept_until_ns:
             counted = self._count()
             end_ns = time.perf_counter_ns()
             each_bytes = HANDSHAKE_BYTES_MAX if counted.has_libraries else HANDSHAKE_OWN_BYTES_MAX
-            self._kept = replace(
+            self._cached = replace(
                 counted,
                 handshake_bytes_max=self._handshakes() * each_bytes,
-                kept_until_ns=end_ns + REST_PER_COST * (end_ns - start_ns),
+                kept_until_ns=end_ns + CACHE_TIME_FACTOR * (end_ns - start_ns),
             )
-        return self._kept
+        return self._cached
 
     def release(self) -> None:
-        """Has the C library give back what it keeps for later. Python's pools are given back by themselves
-        when all that is in one has gone."""
+        """Makes glibc release all free memory. Python releases its own pools as soon as they are empty."""
         self.heap.release_all()
-        self._kept = None
+        self._cached = None
 
 
 def _counter() -> Callable[[], Allocated]:
-    """How to count here."""
-    if begin_tally():
-        return lambda: Allocated(sys.getallocatedblocks(), tallied_bytes(), has_libraries=False)
+    """Returns the best measuring function that this build and C library support."""
+    if start_counting():
+        return lambda: Allocated(sys.getallocatedblocks(), counted_bytes(), has_libraries=False)
     try:
-        ask = ctypes.CDLL(None).mallinfo2
+        mallinfo = ctypes.CDLL(None).mallinfo2
     except (AttributeError, OSError):
         return resident
-    ask.restype = _MallInfo
+    mallinfo.restype = _MallInfo
 
     def count() -> Allocated:
-        told = ask()
-        return Allocated(sys.getallocatedblocks(), int(told.uordblks) + int(told.hblkhd))
+        info = mallinfo()
+        return Allocated(sys.getallocatedblocks(), int(info.uordblks) + int(info.hblkhd))
 
     return count
 
 
 def resident() -> Allocated:
-    """For a C library that keeps its figures to itself: all that is resident. It grows as what is allocated
-    does but does not shrink with it, so eviction may take more than it must."""
+    """The fallback for a C library without mallinfo2(): counts all resident memory. That figure does not
+    shrink when memory is freed, so eviction may remove more keys than necessary.
+    """
     return Allocated(0, resident_bytes())
 
 
 def resident_bytes() -> int:
-    """The resident set size; its peak if /proc cannot be read, because INFO must answer regardless."""
+    """Returns the resident set size, or its peak if /proc cannot be read, because INFO must not fail."""
     try:
         return int(read_file("/proc/self/statm").split()[1]) * os.sysconf("SC_PAGE_SIZE")
     except OSError:

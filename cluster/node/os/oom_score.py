@@ -1,4 +1,4 @@
-"""How soon the system ends this process, or a child of it, when memory runs out (oom-score-adj).
+"""Implements oom-score-adj, which sets how likely the OOM killer is to choose this process or its children.
 
 Source: proc_pid_oom_score_adj(5)
 """
@@ -11,32 +11,33 @@ SCORE_MAX = 1000
 
 
 class OomScore:
-    """What the process had before is kept, and comes back with restore()."""
+    """Sets the process's oom_score_adj, and remembers the original value for restore()."""
 
     def __init__(self, path: Path = Path("/proc/self/oom_score_adj")) -> None:
         self._path = path
-        self._before: int | None = None
-        self._childs = 0
+        self._original: int | None = None
+        self._child_score = 0
 
     def set(self, own: int, children: int, *, is_relative: bool) -> None:
-        """Sets ours, and that of the children to come; `is_relative` to what we had before. Raises
-        OSError."""
-        if self._before is None:
-            self._before = int(self._path.read_text())
-        start = self._before if is_relative else 0
-        self._childs = start + children
+        """Sets the score of this process and of future children. With `is_relative`, both values are added to
+        the original score. Raises OSError.
+        """
+        if self._original is None:
+            self._original = int(self._path.read_text())
+        start = self._original if is_relative else 0
+        self._child_score = start + children
         self._write(start + own)
 
     def restore(self) -> None:
-        """Raises OSError."""
-        if self._before is not None:
-            self._write(self._before)
-            self._before = None
+        """Restores the original score. Raises OSError."""
+        if self._original is not None:
+            self._write(self._original)
+            self._original = None
 
     def enter_child(self) -> None:
-        """This process is a child now. Raises OSError."""
-        if self._before is not None:
-            self._write(self._childs)
+        """Applies the children's score. Called in a newly forked child. Raises OSError."""
+        if self._original is not None:
+            self._write(self._child_score)
 
     def _write(self, score: int) -> None:
         self._path.write_text(f"{max(-SCORE_MAX, min(score, SCORE_MAX))}\n")

@@ -2,29 +2,29 @@ cimport cython
 
 from starling.cluster.node.os.transmit cimport ready_in, receive, send
 
-cdef int _READING, _WRITING, _TURNS
-cdef Py_ssize_t _KEPT_BYTES, _SENT_BYTES_MAX
+cdef int _READING, _WRITING, _BATCHES_MAX
+cdef Py_ssize_t _MERGE_BYTES_MAX, _SENT_BYTES_MAX
 
 
 @cython.final
-cdef class Turns:
+cdef class Poller:
     cdef public object loop, epoll, before, after
     cdef public dict links
-    cdef public bint is_turning
+    cdef public bint is_in_batch
     cdef list _writing
 
     cpdef will_write(self, SocketLink link)
     @cython.locals(link=SocketLink)
     cpdef poll(self, tuple endpoint_types)
     @cython.locals(link=SocketLink, ready=list)
-    cpdef _turn(self)
+    cpdef _run_batches(self)
     @cython.locals(link=SocketLink)
     cpdef _flush(self)
 
 
 cdef class SocketLink:
     cdef readonly object peer_address, local_address
-    cdef Turns _turns
+    cdef Poller _poller
     cdef object _sock, _endpoint
     cdef int _descriptor, _reads_max, _watched
     cdef list _queue

@@ -1,8 +1,8 @@
-"""Stream connections, served in turns by an epoll of our own within the loop's.
+"""Serves stream connections in batches, using a private epoll instance nested in the event loop.
 
-All that are ready are read from in one go, and what they are sent leaves when all have been served. So one
-fsync serves them all, and a peer with many connections is woken once and not for each: that costs more than a
-request.
+Each batch reads all ready connections and sends their output only after all have been served. One AOF fsync
+thus covers the whole batch. A peer with many connections is also woken once instead of once per connection,
+which matters because a wake-up costs more than a request.
 """
 
 from __future__ import annotations
@@ -18,40 +18,42 @@ from starling.cluster.node.os.transmit import READ_BYTES, ready_in, receive, sen
 from starling.cluster.node.world import Endpoint, HalfCloseEndpoint
 
 _READING, _WRITING = select.EPOLLIN, select.EPOLLOUT
-_TURNS = 4
-"""So many follow each other before the loop sees to its timers and other sockets."""
-_KEPT_BYTES = 1 << 16
-"""So much is joined for one write, and outside of a turn waits for more."""
+_BATCHES_MAX = 4
+"""The number of consecutive batches before the event loop gets to run its timers and other sockets."""
+_MERGE_BYTES_MAX = 1 << 16
+"""Small writes are merged up to this size. Outside a batch, more queued output than this is sent at once."""
 _SENT_BYTES_MAX = 4 << 20
-"""After so much, a peer that takes all it is sent has to let others in between."""
+"""The most that one flush sends, so that a fast reader cannot starve other connections."""
 _SOON_MS = 1
 _GRACE_S = 1.0
 _RETRY_S = 0.5
-"""So often a full socket is written to all the same. epoll tells of room only when a third of the system's
-buffer is free, a megabyte or more: until then a slow reader would look like one that reads nothing."""
+"""The interval for retrying a write to a full socket. epoll reports it writable only when a third of its
+buffer is free, which can be over a megabyte, so a slow reader would look as if it read nothing.
+"""
 
 
 def _nothing() -> None:
-    """Nobody has asked to be called."""
+    """The default for the `before` and `after` callbacks."""
 
 
-class Turns:
-    """All stream connections of one world. `before` and `after` are called around each turn, the latter
-    before anything leaves that was written in it."""
+class Poller:
+    """Polls all stream connections of a node. `before` and `after` are called around each batch of reads;
+    `after` runs before any output of the batch is sent.
+    """
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self.loop = loop
         self.epoll = select.epoll()
         self.links: dict[int, SocketLink] = {}
-        """By descriptor."""
-        self.is_turning = False
+        """The open links, keyed by descriptor."""
+        self.is_in_batch = False
         self.before: Callable[[], None] = _nothing
         self.after: Callable[[], None] = _nothing
         self._writing: list[SocketLink] = []
-        loop.add_reader(self.epoll.fileno(), self._turn)
+        loop.add_reader(self.epoll.fileno(), self._run_batches)
 
     def close(self) -> None:
-        """Ends them all."""
+        """Aborts all connections and closes the epoll instance."""
         for link in list(self.links.values()):
             link.abort()
         if not self.epoll.closed:
@@ -59,24 +61,26 @@ class Turns:
             self.epoll.close()
 
     def will_write(self, link: SocketLink) -> None:
-        """Has a link flushed at the end of this turn, or of the loop's."""
-        if not self.is_turning and not self._writing:
+        """Schedules a link to be flushed at the end of the current batch or loop iteration."""
+        if not self.is_in_batch and not self._writing:
             self.loop.call_soon(self._flush)
         self._writing.append(link)
 
     def poll(self, endpoint_types: tuple[type, ...]) -> None:
-        """Reads and flushes the links of such endpoints, even in the middle of serving another link."""
+        """Reads and flushes the links with these endpoint types, even in the middle of serving another
+        link.
+        """
         for link in list(self.links.values()):
             if isinstance(link._endpoint, endpoint_types):
                 link.serve(_READING)
                 link.flush()
 
-    def _turn(self) -> None:
-        for _ in range(_TURNS):
+    def _run_batches(self) -> None:
+        for _ in range(_BATCHES_MAX):
             ready = ready_in(self.epoll)
             if not ready:
                 return
-            self.is_turning = True
+            self.is_in_batch = True
             try:
                 self.before()
                 for descriptor, events in ready:
@@ -85,11 +89,12 @@ class Turns:
                         link.serve(events)
                 self.after()
             except Exception:
-                # `after` writes the AOF and nodes.conf. Without it, these replies would promise too much.
+                # `after` writes the AOF and nodes.conf. If it did not run, the queued replies would
+                # acknowledge unsaved changes.
                 self._abort_served(ready)
                 raise
             finally:
-                self.is_turning = False
+                self.is_in_batch = False
                 self._flush()
 
     def _abort_served(self, ready: list[tuple[int, int]]) -> None:
@@ -107,16 +112,16 @@ class Turns:
 
 
 class SocketLink:
-    """cluster.node.world.Link for a connected socket that does not block, which it owns from now on.
+    """Implements the Link protocol of node/world.py. It takes ownership of a connected, non-blocking socket.
 
-    `reads_max` is how often it is read in one turn while there is more.
+    `reads_max` limits how many times the socket is read per batch.
     """
 
     def __init__(
-        self, turns: Turns, sock: socket.socket, peer_name: object, endpoint: Endpoint, reads_max: int = 1
+        self, poller: Poller, sock: socket.socket, peer_name: object, endpoint: Endpoint, reads_max: int = 1
     ) -> None:
         self.peer_address, self.local_address = addresses(sock, peer_name)
-        self._turns = turns
+        self._poller = poller
         self._sock = sock
         self._endpoint: Endpoint | None = endpoint
         """None once the link has ended."""
@@ -126,13 +131,13 @@ class SocketLink:
         self._queue: list[bytes | bytearray] = []
         self._queued_bytes = 0
         self._taken_bytes = 0
-        """Of the first in the queue."""
+        """The number of bytes already sent from the first item in the queue."""
         self._is_full = self._is_ending = self._will_retry = False
         self._watch(_READING)
-        turns.links[self._descriptor] = self
+        poller.links[self._descriptor] = self
 
     def begin(self) -> None:
-        """Tells the endpoint that it is connected."""
+        """Notifies the endpoint that it is connected."""
         try:
             if self._endpoint is not None:
                 self._endpoint.connected(self)
@@ -142,11 +147,11 @@ class SocketLink:
     def fail(self, error: Exception) -> None:
         """Reports an exception that concerns only this connection, and aborts the connection."""
         self.abort()
-        self._turns.loop.call_exception_handler(
+        self._poller.loop.call_exception_handler(
             {"message": "a connection failed", "where": "a connection", "exception": error}
         )
 
-    # the endpoint's side
+    # Called by the endpoint
 
     def write(self, data: bytes | bytearray) -> None:
         if data and not self._is_ending:
@@ -171,11 +176,13 @@ class SocketLink:
             self._watch(self._watched | _READING)
 
     def unsent_bytes(self) -> int:
-        """What only waits for the end of the turn is not the peer's fault, and does not count."""
+        """Returns the output that the socket has refused. Output that only waits for the end of the batch is
+        not counted, because the peer is not responsible for that delay.
+        """
         return self._queued_bytes if self._is_full else 0
 
     def read_soon(self) -> bytes:
-        """World.read_soon(). An end is left for the next turn to find."""
+        """Implements World.read_soon(). End of stream and errors are left for the next batch to handle."""
         self.flush()
         if self._is_ending or self._queue:
             return b""
@@ -186,12 +193,12 @@ class SocketLink:
         except OSError:
             return b""
 
-    # the turn's side
+    # Called by the poller
 
     def serve(self, events: int) -> None:
-        """Does what epoll's events allow. An error or a hang-up is found by whatever is tried next."""
+        """Handles the socket's epoll events. An error or hang-up is detected by the next read or write."""
         if self._is_full and events & ~_READING:
-            self._turns.will_write(self)
+            self._poller.will_write(self)
         reads = 0 if events == _WRITING else self._reads_max
         while reads and self._watched & _READING:
             try:
@@ -211,7 +218,7 @@ class SocketLink:
             reads = reads - 1 if reads > 1 and len(data) == READ_BYTES else 0
 
     def flush(self) -> None:
-        """Sends what the system takes of the queue."""
+        """Sends as much queued output as the socket accepts."""
         queue, left = self._queue, _SENT_BYTES_MAX
         if not queue:
             return
@@ -236,11 +243,11 @@ class SocketLink:
             self._watch(self._watched | _WRITING if queue else self._watched & ~_WRITING)
             if queue and not self._will_retry:
                 self._will_retry = True
-                self._turns.loop.call_later(_RETRY_S, self._retry)
+                self._poller.loop.call_later(_RETRY_S, self._retry)
         if self._is_ending and not queue:
             self._finish()
 
-    # what a TlsLink does otherwise
+    # Overridden by TlsLink
 
     def _received(self, data: bytes) -> None:
         if not data:
@@ -252,7 +259,7 @@ class SocketLink:
         return send(self._descriptor, data, start)
 
     def _finish(self) -> None:
-        """It has been closed, and all is sent."""
+        """Ends the connection once close() has been called and all output is sent."""
         self._end("")
 
     def _end(self, reason: str) -> None:
@@ -260,22 +267,23 @@ class SocketLink:
         if endpoint is None:
             return
         self._is_ending = True
-        # A child of this process may have the socket still: only closed, it would go on to be watched.
+        # Unregister explicitly: a forked child may still hold the socket, and close() alone would then leave
+        # it in epoll.
         self._watch(0)
         self._sock.close()
         self._queue.clear()
         self._queued_bytes = 0
-        del self._turns.links[self._descriptor]
-        self._turns.loop.call_soon(endpoint.closed, reason)
+        del self._poller.links[self._descriptor]
+        self._poller.loop.call_soon(endpoint.closed, reason)
 
-    # the rest
+    # Helpers
 
     def _retry(self) -> None:
         self._will_retry = False
-        self._turns.will_write(self)
+        self._poller.will_write(self)
 
     def _peer_closed(self) -> None:
-        """A peer that has closed its half is gone, as Redis sees it."""
+        """Handles a half-close, which Redis treats as a disconnect."""
         self.pause_reading()
         if isinstance(self._endpoint, HalfCloseEndpoint):
             self._endpoint.peer_closed()
@@ -283,7 +291,9 @@ class SocketLink:
             self.close()
 
     def _cannot_send(self, reason: str) -> None:
-        """An endpoint that has paused is still busy with what came before, and gets some time to finish."""
+        """Handles a failed write. An endpoint that has paused reading is still processing earlier input, so
+        it gets a grace period before the link ends.
+        """
         if self._is_ending or self._watched & _READING:
             self._end(reason)
             return
@@ -291,36 +301,38 @@ class SocketLink:
         self._queued_bytes = self._taken_bytes = 0
         self._is_full = False
         self._watch(0)
-        self._turns.loop.call_later(_GRACE_S, self._end, reason)
+        self._poller.loop.call_later(_GRACE_S, self._end, reason)
 
     def _enqueue(self, data: bytes | bytearray) -> None:
         if not self._queue:
-            self._turns.will_write(self)
+            self._poller.will_write(self)
         self._queue.append(data)
         self._queued_bytes += len(data)
-        if self._queued_bytes > _KEPT_BYTES and not (self._is_full or self._turns.is_turning):
+        if self._queued_bytes > _MERGE_BYTES_MAX and not (self._is_full or self._poller.is_in_batch):
             self.flush()
 
     def _join_first(self) -> None:
-        """Makes one piece of the small ones at the head of the queue."""
+        """Merges the small items at the front of the queue, so that one system call sends them."""
         count = size = 0
         for piece in self._queue:
             size += len(piece)
-            if size > _KEPT_BYTES:
+            if size > _MERGE_BYTES_MAX:
                 break
             count += 1
         if count > 1:
             self._queue[:count] = [b"".join(self._queue[:count])]
 
     def _watch(self, events: int) -> None:
-        """A descriptor that is watched for nothing would still tell of its peer's end, again and again."""
+        """Sets the socket's epoll events. With no events it is unregistered, because epoll would otherwise
+        keep reporting a hang-up.
+        """
         before = self._watched
         if events == before:
             return
         if not events:
-            self._turns.epoll.unregister(self._descriptor)
+            self._poller.epoll.unregister(self._descriptor)
         elif before:
-            self._turns.epoll.modify(self._descriptor, events)
+            self._poller.epoll.modify(self._descriptor, events)
         else:
-            self._turns.epoll.register(self._descriptor, events)
+            self._poller.epoll.register(self._descriptor, events)
         self._watched = events

@@ -1,4 +1,4 @@
-"""Sockets of the real World: how they are made, and those for datagrams."""
+"""Creates and configures sockets, and implements the UDP port of the cluster bus."""
 
 from __future__ import annotations
 
@@ -15,18 +15,19 @@ from typing import Any
 from starling.cluster.node.os.datagrams import receive
 from starling.cluster.node.os.descriptors import RESERVE
 
-_DATAGRAMS_A_TURN = 256
-_CALM_DATAGRAMS = 300
-"""So many a second are taken as they come, more than a node gets while all is well. What comes beyond that is
-taken together, since it is the waking that costs, and anyone may send rubbish."""
+_DATAGRAMS_PER_POLL = 256
+_BATCHING_RATE = 300
+"""Up to this many datagrams per second are read as they arrive, which is more than a healthy node receives.
+Above that rate they are read in batches, because wake-ups dominate the cost and anyone can flood the port.
+"""
 
-_GATHERING_S = 0.1
+_BATCH_INTERVAL_S = 0.1
 _SOCKET_BUFFER_BYTES = 1 << 21
 
 
 class OsDatagramPort:
-    """Datagrams without asyncio's own transport: it would queue what the kernel refuses; gossip is sent again
-    anyway.
+    """A UDP socket. It avoids asyncio's transport, which would queue datagrams that the kernel refuses;
+    gossip retransmits them anyway.
     """
 
     def __init__(
@@ -41,7 +42,7 @@ class OsDatagramPort:
         self.port = int(sock.getsockname()[1])
         self._second = 0
         self._taken = self._taken_before = 0
-        self._gathers = False
+        self._is_batching = False
         loop.add_reader(sock.fileno(), self._readable)
 
     def send(self, data: bytes, host: str, port: int) -> None:
@@ -61,7 +62,7 @@ class OsDatagramPort:
     def poll(self) -> None:
         """Delivers the datagrams that are waiting."""
         if self._sock.fileno() >= 0:
-            found = receive(self._sock, _DATAGRAMS_A_TURN)
+            found = receive(self._sock, _DATAGRAMS_PER_POLL)
             self._taken += len(found)
             for data, host, port in found:
                 try:
@@ -72,23 +73,27 @@ class OsDatagramPort:
                     )
 
     def _choose_pace(self) -> None:
-        """The next look is when something has come, or after a while."""
+        """Switches between reading on arrival and polling on a timer, depending on the recent datagram
+        rate.
+        """
         second = int(self._loop.time())
         if second != self._second:
             self._taken_before = self._taken if second == self._second + 1 else 0
             self._second, self._taken = second, 0
-        gathered, self._gathers = self._gathers, max(self._taken, self._taken_before) > _CALM_DATAGRAMS
-        if self._gathers:
-            self._loop.call_later(_GATHERING_S, self._readable)
-            if not gathered:
+        was_batching, self._is_batching = (
+            self._is_batching,
+            max(self._taken, self._taken_before) > _BATCHING_RATE,
+        )
+        if self._is_batching:
+            self._loop.call_later(_BATCH_INTERVAL_S, self._readable)
+            if not was_batching:
                 self._loop.remove_reader(self._sock.fileno())
-        elif gathered:
+        elif was_batching:
             self._loop.add_reader(self._sock.fileno(), self._readable)
 
 
 def addresses(sock: socket.socket, peer_name: Any) -> tuple[tuple[str, int], tuple[str, int]]:
-    """The peer's end of a connection and ours, as a Link has them: a unix socket has a path, for both, and no
-    port."""
+    """Returns a connection's peer and local addresses. For a Unix socket, both are its path with port 0."""
     own = sock.getsockname()
     if sock.family == socket.AF_UNIX:
         return (str(own), 0), (str(own), 0)
@@ -96,10 +101,10 @@ def addresses(sock: socket.socket, peer_name: Any) -> tuple[tuple[str, int], tup
 
 
 async def connected_socket(source: str, host: str, port: int) -> tuple[socket.socket, Any]:
-    """A connection to the first of a host's addresses that takes it, and that address. As in Redis, it comes
-    from the address `source` if that is possible.
+    """Connects to the first address of `host` that accepts, and returns the socket and that address. As in
+    Redis, the socket is bound to `source` if possible.
 
-    Raises OSError, OverflowError for what is no port, UnicodeError for what is no name.
+    Raises OSError, OverflowError for an invalid port, or UnicodeError for an invalid host name.
     """
     found = await asyncio.get_running_loop().getaddrinfo(host, 0, type=socket.SOCK_STREAM)
     failure = (errno.EHOSTUNREACH, host)
@@ -129,8 +134,7 @@ async def _connected(family: int, source: str, address: tuple[Any, ...]) -> sock
 
 
 def set_stream_options(sock: socket.socket, keepalive_s: int, stall_ms: int = 0) -> None:
-    """No delay, keepalive probes after `keepalive_s` (0: none), and how long what was sent may wait to be
-    acknowledged (0: as the system has it)."""
+    """Sets TCP_NODELAY, the keepalive time (0 disables it) and TCP_USER_TIMEOUT (0 is the system default)."""
     with contextlib.suppress(OSError):
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, stall_ms)
@@ -142,10 +146,10 @@ def set_stream_options(sock: socket.socket, keepalive_s: int, stall_ms: int = 0)
 
 
 def address_towards(host: str) -> str:
-    """The address from which the system sends to that one; "" where it has no way there."""
+    """Returns the local address used for sending to `host`, or "" if there is no route."""
     try:
         with _new_socket(socket.AF_INET6 if ":" in host else socket.AF_INET, socket.SOCK_DGRAM) as sock:
-            # Of a datagram socket this sends nothing. Any port will do but 0.
+            # Connecting a UDP socket sends nothing. Any port except 0 works.
             sock.connect((host, 1))
             return str(sock.getsockname()[0])
     except OSError:
@@ -180,7 +184,7 @@ def _bound(host: str, port: int, kind: socket.SocketKind) -> socket.socket:
 
 
 def stream_socket(host: str, port: int, backlog: int) -> socket.socket:
-    """A listening socket. Raises OSError."""
+    """Creates a listening TCP socket. Raises OSError."""
     sock = _bound(host, port, socket.SOCK_STREAM)
     try:
         sock.listen(backlog)
@@ -191,7 +195,7 @@ def stream_socket(host: str, port: int, backlog: int) -> socket.socket:
 
 
 def datagram_socket(host: str, port: int) -> socket.socket:
-    """A bound datagram socket with room for a burst from many members. Raises OSError."""
+    """Creates a bound UDP socket with buffers large enough for a burst from many members. Raises OSError."""
     sock = _bound(host, port, socket.SOCK_DGRAM)
     for option in (socket.SO_RCVBUF, socket.SO_SNDBUF):
         with contextlib.suppress(OSError):
@@ -200,7 +204,7 @@ def datagram_socket(host: str, port: int) -> socket.socket:
 
 
 def unix_socket(path: str, mode: int, backlog: int) -> socket.socket:
-    """A listening unix socket; a socket file left behind by a dead process is replaced. Raises OSError."""
+    """Creates a listening Unix socket, replacing a socket file left by a dead process. Raises OSError."""
     with contextlib.suppress(FileNotFoundError):
         if not stat.S_ISSOCK(Path(path).lstat().st_mode):
             raise OSError(errno.EADDRINUSE, "Address already in use")

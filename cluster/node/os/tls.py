@@ -1,9 +1,9 @@
-"""TLS for the real World: OpenSSL, by way of Python's ssl, set up by the tls-* directives.
+"""Builds OpenSSL contexts from the tls-* directives.
 
-Three kinds of connections have a context each, since they differ in whom they ask for a certificate: clients
-that come to us (`tls-auth-clients`), members of the cluster that come to us (always), and our own
-connections to other nodes, which show our certificate and want to see theirs. As in Redis the certificate is
-checked, not the name in it: nodes are known by their addresses, which change.
+There are three contexts, because certificate checks differ. Incoming clients are verified according to
+`tls-auth-clients`. Incoming cluster members are always verified. Outgoing connections present this node's
+certificate and verify the peer's. As in Redis, the certificate chain is checked but the host name is not,
+because nodes are reached by IP addresses that change.
 
 Source: https://redis.io/docs/latest/operate/oss_and_stack/management/security/encryption/
 """
@@ -29,26 +29,26 @@ _VERIFIED_WHEN = {"no": ssl.CERT_NONE, "optional": ssl.CERT_OPTIONAL, "yes": ssl
 
 @dataclass(frozen=True, slots=True)
 class TlsContexts:
-    """What new connections are encrypted with."""
+    """The TLS contexts for new connections."""
 
     clients: ssl.SSLContext
     members: ssl.SSLContext
     outgoing: ssl.SSLContext
 
-    def of(self, guests: TlsPeerKind) -> ssl.SSLContext:
-        """What connections from others are encrypted with."""
-        return self.clients if guests == "clients" else self.members
+    def of(self, peer_kind: TlsPeerKind) -> ssl.SSLContext:
+        """Returns the context for incoming connections from this kind of peer."""
+        return self.clients if peer_kind == "clients" else self.members
 
 
 def load_contexts(options: Options) -> TlsContexts:
-    """Reads certificates and keys. Raises TlsError."""
+    """Loads the certificates and keys, and builds the contexts. Raises TlsError."""
     if not options.tls_cert_file:
         raise TlsError("No tls-cert-file configured!")
     if not options.tls_key_file:
         raise TlsError("No tls-key-file configured!")
-    has_authorities = bool(options.tls_ca_cert_file or options.tls_ca_cert_dir)
-    needs_authorities = options.tls_cluster or options.tls_replication or options.tls_auth_clients != "no"
-    if needs_authorities and not has_authorities:
+    has_ca = bool(options.tls_ca_cert_file or options.tls_ca_cert_dir)
+    needs_ca = options.tls_cluster or options.tls_replication or options.tls_auth_clients != "no"
+    if needs_ca and not has_ca:
         raise TlsError(
             "Either tls-ca-cert-file or tls-ca-cert-dir must be specified when tls-cluster, tls-replication "
             "or tls-auth-clients are enabled!"
@@ -81,24 +81,24 @@ def _context(
         context.options |= ssl.OP_NO_TICKET
         context.num_tickets = 0
     _load_identity(context, *identity)
-    _load_authorities(context, options)
+    _load_ca_certificates(context, options)
     _choose_ciphers(context, options)
     return context
 
 
 def _choose_versions(context: ssl.SSLContext, protocols: str) -> None:
-    """Without a choice of the operator's, TLS 1.2 and 1.3."""
+    """Applies tls-protocols. The default is TLS 1.2 and 1.3."""
     wanted = protocols.lower().split(" ") if protocols else ["tlsv1.2", "tlsv1.3"]
     if not _VERSIONS.keys() >= set(wanted):
         raise TlsError(
             "Invalid tls-protocols specified. Use a combination of 'TLSv1', 'TLSv1.1', 'TLSv1.2' and "
             "'TLSv1.3'."
         )
-    places = [place for place, name in enumerate(_VERSIONS) if name in wanted]
-    if len(places) != places[-1] - places[0] + 1:
-        raise TlsError("Invalid tls-protocols specified. None may be left out between two others.")
+    indexes = [index for index, name in enumerate(_VERSIONS) if name in wanted]
+    if len(indexes) != indexes[-1] - indexes[0] + 1:
+        raise TlsError("Invalid tls-protocols specified. The versions must be consecutive.")
     context.minimum_version, context.maximum_version = (
-        list(_VERSIONS.values())[place] for place in (places[0], places[-1])
+        list(_VERSIONS.values())[index] for index in (indexes[0], indexes[-1])
     )
 
 
@@ -109,16 +109,16 @@ def _load_identity(context: ssl.SSLContext, certificate: str, key: str, password
         except OSError as error:
             raise TlsError(f"Failed to load {what}: {path}: {error.strerror}") from error
     try:
-        # A function, as OpenSSL would ask for the missing password of a key at the terminal.
+        # Pass a callback, or OpenSSL would prompt on the terminal for a missing key password.
         context.load_cert_chain(certificate, key, lambda: password)
     except (ssl.SSLError, ValueError) as error:
-        # OpenSSL has no reason for a file that it can't read, nor for one that it can't open.
+        # OpenSSL gives no reason if it cannot parse or decrypt the file.
         is_opaque = isinstance(error, ssl.SSLError) and not error.reason
-        reason = "it is no PEM file, or has another password" if is_opaque else reason_of(error)
+        reason = "not a PEM file, or wrong password" if is_opaque else reason_of(error)
         raise TlsError(f"Failed to load private key: {key} for {certificate}: {reason}") from error
 
 
-def _load_authorities(context: ssl.SSLContext, options: Options) -> None:
+def _load_ca_certificates(context: ssl.SSLContext, options: Options) -> None:
     file, folder = options.tls_ca_cert_file, options.tls_ca_cert_dir
     if not (file or folder):
         return
@@ -137,7 +137,7 @@ def _choose_ciphers(context: ssl.SSLContext, options: Options) -> None:
     if options.tls_ciphersuites:
         choose = getattr(context, "set_ciphersuites", None)
         if choose is None:
-            raise TlsError("Failed to configure ciphersuites: this Python can't choose those of TLS 1.3")
+            raise TlsError("Failed to configure ciphersuites: this Python cannot set TLS 1.3 ciphersuites")
         try:
             choose(options.tls_ciphersuites)
         except ssl.SSLError as error:
@@ -150,7 +150,7 @@ def _choose_ciphers(context: ssl.SSLContext, options: Options) -> None:
 
 
 def reason_of(error: Exception) -> str:
-    """Why it did not work, in OpenSSL's words or the system's."""
+    """Returns a short description of a TLS or socket error."""
     if isinstance(error, ssl.SSLCertVerificationError):
         return f"{TLS_FAILED}certificate verify failed: {error.verify_message}"
     if isinstance(error, ssl.SSLError) and error.reason:

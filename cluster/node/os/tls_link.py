@@ -1,7 +1,7 @@
-"""A TLS connection: OpenSSL, through two buffers in memory, between a link's socket and its endpoint.
+"""A TLS connection. OpenSSL sits between the socket and the endpoint, using two memory buffers.
 
-What is sent is encrypted as the peer takes it. Else a reply of 100 MB would hold up all other clients, and be
-in memory twice.
+Output is encrypted piece by piece as the peer reads it. Otherwise a 100 MB reply would block all other
+clients and be held in memory twice.
 """
 
 from __future__ import annotations
@@ -12,28 +12,28 @@ import ssl
 from collections.abc import Callable
 from select import EPOLLIN
 
-from starling.cluster.node.os.poller import SocketLink, Turns
+from starling.cluster.node.os.poller import Poller, SocketLink
 from starling.cluster.node.os.tls import reason_of
 from starling.cluster.node.os.transmit import send
 from starling.cluster.node.world import Endpoint
 
 SHUTDOWN_S = 1.0
-"""How long a peer may take to say that it has seen our end of a connection."""
+"""How long to wait for the peer to close its side after this side has closed."""
 
 _RECORD_BYTES = 1 << 14
 _PIECE_BYTES = 1 << 16
 
 
 class TlsLink(SocketLink):
-    """Its endpoint is connected when the handshake has succeeded, and is told why where it has not, or not
-    within `handshake_s`. Whether we are the server follows from the context.
+    """A SocketLink that speaks TLS. The context determines whether it is the server or the client.
 
-    `on_settled(link)` is called once: when the endpoint is connected, or else when the link has ended.
+    The endpoint is connected once the handshake succeeds. If the handshake fails or takes longer than
+    `handshake_s`, the endpoint is closed with the reason. `on_settled(link)` is called once, in either case.
     """
 
     def __init__(
         self,
-        turns: Turns,
+        poller: Poller,
         sock: socket.socket,
         peer_name: object,
         endpoint: Endpoint,
@@ -46,18 +46,18 @@ class TlsLink(SocketLink):
         self._tls = context.wrap_bio(
             self._incoming, self._outgoing, context.protocol == ssl.PROTOCOL_TLS_SERVER
         )
-        # After what may fail: from here on the poller knows this link.
-        SocketLink.__init__(self, turns, sock, peer_name, endpoint, reads_max)
+        # This registers the link with the poller, so it comes after the calls that can fail.
+        SocketLink.__init__(self, poller, sock, peer_name, endpoint, reads_max)
         self._is_connected = self._has_peer_closed = False
         self._failure = ""
         self._encrypted = b""
         self._encrypted_of_bytes = 0
-        """So much of the queue is sent when that is."""
+        """The number of queued plaintext bytes that `_encrypted` contains."""
         late = f"SSL handshake is taking longer than {handshake_s:.3g} seconds"
-        self._timer = turns.loop.call_later(handshake_s, self._end, late)
+        self._timer = poller.loop.call_later(handshake_s, self._end, late)
 
     def begin(self) -> None:
-        """Begins the handshake: a client speaks first."""
+        """Starts the handshake of an outgoing connection by sending the ClientHello."""
         try:
             self._decrypt()
         except Exception as error:
@@ -66,7 +66,7 @@ class TlsLink(SocketLink):
     def resume_reading(self) -> None:
         SocketLink.resume_reading(self)
         if self._has_peer_closed:
-            self._turns.loop.call_soon(self._close_unless_paused)
+            self._poller.loop.call_soon(self._close_unless_paused)
 
     def _received(self, data: bytes) -> None:
         if self._is_ending:
@@ -81,7 +81,7 @@ class TlsLink(SocketLink):
             self._decrypt()
 
     def _decrypt(self) -> None:
-        """All whole records that have come."""
+        """Advances the handshake, then decrypts and delivers all complete records."""
         texts = []
         try:
             if not self._is_connected:
@@ -98,27 +98,33 @@ class TlsLink(SocketLink):
             self._fail(reason_of(error))
             return
         if self._outgoing.pending:
-            self._answer_for_openssl()
+            self._send_control_records()
         text = b"".join(texts)
         if text:
             SocketLink._received(self, text)
         if self._has_peer_closed:
-            self._turns.loop.call_soon(self._close_unless_paused)
+            self._poller.loop.call_soon(self._close_unless_paused)
 
-    def _answer_for_openssl(self) -> None:
-        """Its own records leave with whatever is sent next. A peer can ask for them without end."""
+    def _send_control_records(self) -> None:
+        """Schedules sending the records that OpenSSL itself generated. They are limited, because a peer could
+        trigger them endlessly without reading them.
+        """
         if not self._queue and not self._is_ending:
             self._enqueue(b"")
         elif self._outgoing.pending > _PIECE_BYTES:
-            self._end("the peer does not take what it asks for")
+            self._end("the peer is not reading TLS control records")
 
     def _close_unless_paused(self) -> None:
-        """An endpoint that has paused is still busy with what came before the peer's end."""
+        """Handles the peer's close, unless the endpoint has paused reading and so is still processing earlier
+        data.
+        """
         if self._watched & EPOLLIN and not self._is_ending:
             self._peer_closed()
 
     def _fail(self, reason: str) -> None:
-        """Nothing can be sent any more but OpenSSL's alert, which tells the peer why."""
+        """Closes after a TLS error. Queued data is dropped; only OpenSSL's alert is sent, to give the peer
+        the reason.
+        """
         self._failure = reason
         self._queue.clear()
         self.close()
@@ -127,7 +133,7 @@ class TlsLink(SocketLink):
         if not self._encrypted:
             piece = data[start : start + _PIECE_BYTES] if start or len(data) > _PIECE_BYTES else data
             self._encrypted_of_bytes = 0
-            while self._encrypted_of_bytes < len(piece):  # OpenSSL may stop after a record
+            while self._encrypted_of_bytes < len(piece):  # OpenSSL may write only one record per call.
                 done = self._encrypted_of_bytes
                 self._encrypted_of_bytes += self._tls.write(memoryview(piece)[done:] if done else piece)
             self._encrypted = self._outgoing.read()
@@ -137,17 +143,19 @@ class TlsLink(SocketLink):
         return self._encrypted_of_bytes
 
     def _finish(self) -> None:
-        """Says so, and waits for the peer's end: to close while it still sends would reset the connection,
-        and it would lose our last words."""
+        """Sends close_notify and waits for the peer to close. Closing while the peer is still sending would
+        reset the connection, and the peer could lose our last data.
+        """
         if self._is_connected and not self._failure:
-            with contextlib.suppress(ssl.SSLError):  # it misses the peer's answer
+            # unwrap() raises because the peer's close_notify has not arrived.
+            with contextlib.suppress(ssl.SSLError):
                 self._tls.unwrap()
         with contextlib.suppress(OSError):
             self._send(b"", 0)
             self._sock.shutdown(socket.SHUT_WR)
         self._watch(EPOLLIN)
         self._timer.cancel()
-        self._timer = self._turns.loop.call_later(SHUTDOWN_S, self.abort)
+        self._timer = self._poller.loop.call_later(SHUTDOWN_S, self.abort)
 
     def _end(self, reason: str) -> None:
         reason = self._failure or reason

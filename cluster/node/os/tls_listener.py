@@ -1,8 +1,8 @@
 """A listening socket whose connections begin with a TLS handshake.
 
-A handshake costs milliseconds of CPU and tens of kilobytes, and whoever can reach the port can ask for one.
-So it has to end soon, and only so many are under way: when one more comes, the oldest gives way. That is a
-stranger's who stalls, since an honest one takes a few round trips.
+A handshake costs milliseconds of CPU and tens of kilobytes, and anyone who can reach the port can start one.
+Handshakes therefore have a timeout, and their number is limited. At the limit the oldest is aborted. It most
+likely belongs to a stalled peer, since a normal handshake takes only a few round trips.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ import ssl
 from collections.abc import Callable
 
 from starling.cluster.node.os.acceptor import Acceptor
-from starling.cluster.node.os.poller import Turns
+from starling.cluster.node.os.poller import Poller
 from starling.cluster.node.os.tls_link import TlsLink
 from starling.cluster.node.world import Endpoint, PortKind
 
@@ -21,32 +21,34 @@ HANDSHAKES_MAX = 512
 
 
 class TlsListener:
-    """Each connection takes the certificates of its moment."""
+    """Accepts TLS connections. Each one uses the certificates that are configured when it is accepted."""
 
     def __init__(
         self,
-        turns: Turns,
+        poller: Poller,
         sock: socket.socket,
         accept: Callable[[socket.socket], Endpoint],
         context: Callable[[], ssl.SSLContext],
         kind: PortKind,
         rejected: Callable[[], object],
     ) -> None:
-        self._turns = turns
+        self._poller = poller
         self._accept = accept
         self._context = context
         self.handshakes: dict[TlsLink, None] = {}
-        """Those under way, the oldest first."""
+        """The pending handshakes, oldest first."""
         self._rejected = rejected
-        self._acceptor = Acceptor(turns.loop, sock, self._accepted, kind=kind, rejected=self._reject)
+        self._acceptor = Acceptor(poller.loop, sock, self._accepted, kind=kind, rejected=self._reject)
         self.port = self._acceptor.port
 
     def close(self) -> None:
-        """Connections that stand stay."""
+        """Stops listening. Established connections stay open."""
         self._acceptor.close()
 
     def _reject(self) -> bytes:
-        """No reply is possible before a handshake. The oldest one makes room for the peer's next attempt."""
+        """Handles a descriptor shortage. No error can be sent before the handshake, so this only aborts the
+        oldest pending handshake to free a descriptor for the peer's next attempt.
+        """
         self._rejected()
         if self.handshakes:
             next(iter(self.handshakes)).abort()
@@ -55,6 +57,6 @@ class TlsListener:
     def _accepted(self, sock: socket.socket, peer_name: object) -> None:
         if len(self.handshakes) >= HANDSHAKES_MAX:
             next(iter(self.handshakes)).abort()
-        link = TlsLink(self._turns, sock, peer_name, self._accept(sock), self._context(), HANDSHAKE_S)
+        link = TlsLink(self._poller, sock, peer_name, self._accept(sock), self._context(), HANDSHAKE_S)
         self.handshakes[link] = None
         link.on_settled = self.handshakes.pop

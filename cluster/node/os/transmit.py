@@ -1,4 +1,6 @@
-"""The system calls that each request needs, for stream sockets that do not block."""
+"""The system calls on the request path, for non-blocking stream sockets. The compiled build uses
+transmit.pyx.
+"""
 
 from __future__ import annotations
 
@@ -11,15 +13,17 @@ _EVENTS = 256
 
 
 def ready_in(epoll: select.epoll) -> list[tuple[int, int]]:
-    """Descriptors that are ready now, with their events."""
+    """Returns the ready descriptors and their events, without blocking."""
     return epoll.poll(0, _EVENTS)
 
 
 def receive(descriptor: int) -> bytes:
-    """Up to READ_BYTES; none at the stream's end. Raises OSError: BlockingIOError where nothing has come."""
+    """Reads up to READ_BYTES, or b"" at end of stream. Raises OSError, including BlockingIOError."""
     return os.read(descriptor, READ_BYTES)
 
 
 def send(descriptor: int, data: bytes | bytearray, start: int) -> int:
-    """How many bytes from `start` on the system has taken. Raises OSError: BlockingIOError for none."""
+    """Sends data[start:] and returns how many bytes were accepted. Raises OSError, including
+    BlockingIOError.
+    """
     return os.write(descriptor, memoryview(data)[start:] if start else data)

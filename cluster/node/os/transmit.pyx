@@ -1,4 +1,4 @@
-"""The twin of transmit.py, which says what these functions do."""
+"""The Cython version of transmit.py, which documents these functions."""
 
 from cpython.bytearray cimport PyByteArray_AS_STRING
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
@@ -23,7 +23,8 @@ cdef enum:
 
 READ_BYTES = 1 << 16
 
-cdef bytes buffer = PyBytes_FromStringAndSize(NULL, READ_BYTES)  # handed on as it is when a read fills it
+# Returned without a copy when a read fills it.
+cdef bytes buffer = PyBytes_FromStringAndSize(NULL, READ_BYTES)
 
 
 cpdef list ready_in(object epoll):

@@ -1,4 +1,4 @@
-"""The real World: uvloop and the operating system."""
+"""`OsWorld`, the production implementation of World, built on uvloop and the operating system."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ from starling.cluster.node.os.files import OsFiles
 from starling.cluster.node.os.fork import ForkedChild, into_file, into_pipe, without_file
 from starling.cluster.node.os.memory import OsMemory, resident_bytes
 from starling.cluster.node.os.oom_score import OomScore
-from starling.cluster.node.os.poller import SocketLink, Turns
+from starling.cluster.node.os.poller import Poller, SocketLink
 from starling.cluster.node.os.sockets import (
     OsDatagramPort,
     address_towards,
@@ -53,13 +53,14 @@ _ACCEPTED_AT_ONCE = 100
 _MAINTAIN_EVERY_MS = 100
 _EXTRA_DESCRIPTORS = 4096
 """Requested beyond maxclients + 32 where the hard limit allows, for bus links and TLS handshakes."""
-_READS_OF_OWN = 4
-"""A connection that we have made is read so often in a turn: a primary's stream has the writes of all its
-clients."""
+_OUTGOING_READS_MAX = 4
+"""The number of reads per batch on an outgoing connection. The replication stream needs several, because it
+carries the writes of all the primary's clients.
+"""
 
 
 def _ignore(_chunk: bytes) -> None:
-    """A child that writes to a file sends nothing."""
+    """The output callback for a child that writes to a file, and so sends no chunks."""
 
 
 class OsTimer:
@@ -85,7 +86,8 @@ class OsTimer:
             self._world.abort(1)
 
     def _fire(self) -> None:
-        self._handle = None  # it leads back here: all this would stay until the cyclic collector came
+        # Break the reference cycle, which would keep the callback alive until a garbage collection.
+        self._handle = None
         if self._world.now_ms() < self._when_ms:
             self._arm()
         else:
@@ -93,14 +95,14 @@ class OsTimer:
 
 
 class OsWorld:
-    """cluster.node.world.World on uvloop. `run()` is the process's main loop."""
+    """Implements the World protocol of node/world.py on uvloop. run() is the process's main loop."""
 
     def __init__(self, *, keepalive_s: int = 300) -> None:
         self.loop: asyncio.AbstractEventLoop = uvloop.new_event_loop()
         self.keepalive_s = keepalive_s
         self.source_host = ""
         self.pid = os.getpid()
-        # Seeded by the system's entropy: run ids and node ids must differ between nodes that start together.
+        # Seed from system entropy, so that nodes started together get different run ids and node ids.
         self.random = random.Random(secrets.randbits(256))
         self.files = OsFiles()
         self.exit_code = 0
@@ -114,7 +116,7 @@ class OsWorld:
         self._datagram_ports: WeakSet[OsDatagramPort] = WeakSet()
         self._tasks: set[asyncio.Task[None]] = set()
         self._tls: TlsContexts | None = None
-        self._turns = Turns(self.loop)
+        self._poller = Poller(self.loop)
         self.on_error: Callable[[str, Exception], None] = self._log_error
         self.on_rejected: Callable[[PortKind], bytes] = lambda _kind: b""
         self.loop.set_exception_handler(self._loop_failed)
@@ -126,7 +128,7 @@ class OsWorld:
             self.on_error(where, error)
 
     def _sync_failed(self, error: Exception) -> None:
-        with contextlib.suppress(RuntimeError):  # the loop has been closed
+        with contextlib.suppress(RuntimeError):  # The loop may have been closed.
             self.loop.call_soon_threadsafe(self.report_error, "a background fsync", error)
 
     def _log_error(self, where: str, error: Exception) -> None:
@@ -140,7 +142,7 @@ class OsWorld:
             loop.default_exception_handler(context)
 
     def run(self) -> int:
-        """Runs until stop(); the exit code."""
+        """Runs the event loop until stop() is called, and returns the exit code."""
         self._maintain()
         try:
             self.loop.run_forever()
@@ -154,17 +156,17 @@ class OsWorld:
         self._memory.heap.release_some()
 
     def close(self) -> None:
-        """Lets go of the loop; nothing works any more."""
+        """Closes all sockets and the event loop. The World cannot be used afterwards."""
         for task in asyncio.all_tasks(self.loop):
             task.cancel()
         for listener in self._listeners:
             listener.close()
-        self._turns.close()
+        self._poller.close()
         self.loop.run_until_complete(asyncio.sleep(0))
         self.loop.close()
 
     def log_to(self, path: str) -> None:
-        """Appends log lines to a file from now on; "" is stdout. Raises OSError."""
+        """Appends future log lines to a file, or to stdout if `path` is "". Raises OSError."""
         self._log = Path(path).open("a", buffering=1) if path else sys.stdout  # noqa: SIM115
 
     def allow_descriptors(self, count: int) -> int:
@@ -184,8 +186,9 @@ class OsWorld:
         RESERVE.resize(sys.maxsize if limit == resource.RLIM_INFINITY else limit, has_bus=has_bus)
 
     def on_signal(self, number: signal.Signals, callback: Callable[[], None]) -> None:
-        """Calls back in the loop when the signal arrives, also when that is before the loop runs: uvloop
-        alone would never tell of it."""
+        """Runs `callback` on the event loop when the signal arrives. This includes a signal that arrives
+        before the loop starts, which uvloop alone would lose.
+        """
         came_early: list[int] = []
         signal.signal(number, lambda number, _: came_early.append(number))
 
@@ -238,12 +241,12 @@ class OsWorld:
         if tls is None:
             return self._serve(sock, prepare, kind)
         rejected = partial(self._rejected, kind)
-        listener = TlsListener(self._turns, sock, prepare, lambda: self._contexts().of(tls), kind, rejected)
+        listener = TlsListener(self._poller, sock, prepare, lambda: self._contexts().of(tls), kind, rejected)
         self._listeners.append(listener)
         return listener
 
     def around_reads(self, before: Callable[[], None], after: Callable[[], None]) -> None:
-        self._turns.before, self._turns.after = before, after
+        self._poller.before, self._poller.after = before, after
 
     def listen_unix(self, path: str, mode: int, accept: Callable[[], Endpoint]) -> Acceptor:
         return self._serve(unix_socket(path, mode, _UNIX_BACKLOG), lambda _accepted: accept(), "clients")
@@ -255,7 +258,7 @@ class OsWorld:
         self, sock: socket.socket, accept: Callable[[socket.socket], Endpoint], kind: PortKind
     ) -> Acceptor:
         def adopt(accepted: socket.socket, peer_name: object) -> None:
-            SocketLink(self._turns, accepted, peer_name, accept(accepted)).begin()
+            SocketLink(self._poller, accepted, peer_name, accept(accepted)).begin()
 
         rejected = partial(self._rejected, kind)
         listener = Acceptor(self.loop, sock, adopt, at_once=_ACCEPTED_AT_ONCE, kind=kind, rejected=rejected)
@@ -285,7 +288,7 @@ class OsWorld:
         return address_towards(host)
 
     def _run(self, work: Coroutine[Any, Any, None]) -> None:
-        """The loop itself keeps no task alive."""
+        """Starts a task and keeps a reference to it, because the event loop holds tasks only weakly."""
         task = self.loop.create_task(work)
         self._tasks.add(task)
         task.add_done_callback(self._task_ended)
@@ -293,7 +296,7 @@ class OsWorld:
     def _task_ended(self, task: asyncio.Task[None]) -> None:
         self._tasks.discard(task)
         if not task.cancelled():
-            task.result()  # raises into the loop's exception handler
+            task.result()  # Any exception propagates to the loop's exception handler.
 
     async def _connect(
         self, host: str, port: int, endpoint: Endpoint, timeout_ms: int, stall_ms: int, *, by_tls: bool
@@ -308,9 +311,9 @@ class OsWorld:
                 set_stream_options(sock, self.keepalive_s, stall_ms)
                 if by_tls:
                     context, left_s = self._contexts().outgoing, ends_s - self.loop.time()
-                    link = TlsLink(self._turns, sock, peer, endpoint, context, left_s, _READS_OF_OWN)
+                    link = TlsLink(self._poller, sock, peer, endpoint, context, left_s, _OUTGOING_READS_MAX)
                 else:
-                    link = SocketLink(self._turns, sock, peer, endpoint, _READS_OF_OWN)
+                    link = SocketLink(self._poller, sock, peer, endpoint, _OUTGOING_READS_MAX)
                 on_failure.pop_all()
         except (OSError, OverflowError, UnicodeError) as error:
             endpoint.closed("Connection timed out" if isinstance(error, TimeoutError) else reason_of(error))
@@ -342,8 +345,8 @@ class OsWorld:
             port.poll()
 
     def poll_links(self, endpoint_types: tuple[type, ...]) -> None:
-        """Reads and flushes the connections of such endpoints without the event loop."""
-        self._turns.poll(endpoint_types)
+        """Reads and flushes the connections with these endpoint types, without the event loop."""
+        self._poller.poll(endpoint_types)
 
     def fork_stream(
         self,
@@ -384,7 +387,8 @@ class OsWorld:
         return OsAppendFile(self.loop, name)
 
     def log(self, line: str) -> None:
-        # On a full disk, or with nobody to read it, a node goes on, and can be ended, without its log.
+        # A node must keep running, and be able to shut down, even if the log's disk is full or its pipe is
+        # closed.
         with contextlib.suppress(OSError, MemoryError):
             try:
                 self._log.write(line + "\n")
@@ -434,7 +438,7 @@ class OsWorld:
 
     def stop(self, exit_code: int) -> None:
         self.exit_code = exit_code
-        # A turn of the loop later, so that what was written in this one still goes out.
+        # Stop in a later loop iteration, so that output queued in this one is still sent.
         self.loop.call_later(0.001, self.loop.stop)
 
     def abort(self, exit_code: int) -> NoReturn:

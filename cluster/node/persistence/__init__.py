@@ -1,1 +1,1 @@
-"""The RDB file and the append only file: loaded, kept, rewritten."""
+"""RDB and AOF persistence: loading, saving, appending and rewriting."""

@@ -1,9 +1,12 @@
-"""The append only file while the node serves: what was written reaches the file before its reply leaves.
+"""Appends executed writes to the AOF before their replies are sent.
 
-What lasts through what depends on appendfsync. `always`: fsynced before the reply leaves, one fsync for all
-that one read brought; where that fails the process ends, because a reply must not promise what the disk does
-not hold. `everysec`: written before the reply leaves (unless the disk is busy with an fsync: then up to 2
-seconds later), fsynced once a second on a thread. `no`: written, and the system syncs when it likes.
+Durability depends on `appendfsync`:
+
+- `always`: the file is fsynced before the replies are sent, once per batch of requests. If that fails, the
+  process exits, because it must not acknowledge a write that is not on disk.
+- `everysec`: the file is written before the replies are sent, and fsynced once a second on a thread. While an
+  fsync is in progress, the write may be postponed for up to 2 seconds.
+- `no`: the file is written, and the operating system decides when to sync it.
 
 Source: https://redis.io/docs/latest/operate/oss_and_stack/management/persistence/
 """
@@ -29,9 +32,12 @@ RETRY_MS: Final = 1000
 ERROR_LOG_INTERVAL_MS: Final = 30_000
 
 
-class AppendOnly:
-    """`state` is OFF, WAITING (switched on, but the first base is not written: what is appended goes to a
-    temporary file that no manifest names) or ON."""
+class AofWriter:
+    """Writes and fsyncs the current incremental AOF file.
+
+    `state` is OFF, WAITING or ON. WAITING means that the AOF is enabled but its first base file is not
+    written yet; appends then go to a temporary file that is not in the manifest.
+    """
 
     def __init__(self, world: World, log: Log, server: Server, folder: AofFolder) -> None:
         self._world = world
@@ -40,14 +46,14 @@ class AppendOnly:
         self._options = server.options
         self._aof_buffer = server.aof_buffer
         self._positions = PositionAnnotations(server)
-        self._complain = Throttle(log, world.now_ms, ERROR_LOG_INTERVAL_MS)
+        self._log_throttled = Throttle(log, world.now_ms, ERROR_LOG_INTERVAL_MS)
         self._file: AppendFile | None = None
         self._syncing = False
         self._unsynced_bytes = 0
         self._synced_ms = world.now_ms()
         self._postponed_since_ms: int | None = None
         self._written = (0, 0)
-        self._held_at_bytes: int | None = None
+        self._suspended_at_bytes: int | None = None
         self._write_error = ""
         self._sync_error = ""
         self._retry_ms = 0
@@ -57,10 +63,10 @@ class AppendOnly:
         self.delayed_syncs = 0
         self.is_rewriting = False
 
-    # which file is written
+    # Switching files
 
     def open_last(self) -> None:
-        """At the start: goes on with the last increment, or begins the first. Raises OSError."""
+        """Opens the last incremental file at startup, or creates the first one. Raises OSError."""
         manifest = self.folder.manifest.copy()
         if manifest.increments:
             name = manifest.increments[-1].name
@@ -75,13 +81,12 @@ class AppendOnly:
         self.count()
 
     def begin_increment(self) -> None:
-        """Has what comes from now on in a file of its own: a new base is to hold all before it. Raises
-        OSError: the old file stays in use.
+        """Switches to a new incremental file at the start of a rewrite. On OSError the old file stays in use.
 
-        Where the old file cannot take what is on its way (the disk is full) nothing more is written until
-        there is a base or there will be none: written to a new file, what comes would stand behind a gap, and
-        should the base fail, the gap would stay. With the base in place what the old file lacks is in it, and
-        replace_increment() goes on behind that; without it, let_go() goes on with the old file.
+        If the AOF buffer cannot be flushed to the old file, for example on a full disk, writing is suspended
+        until the rewrite ends. Writing to a new file would leave a gap, which would become permanent if the
+        rewrite failed. If the rewrite succeeds, the new base contains the missing writes and
+        replace_increment() continues after them. If it fails, resume_old_file() continues with the old file.
         """
         if self.state == WAITING:
             old = self._file
@@ -90,43 +95,45 @@ class AppendOnly:
             self._positions.files_match_memory()
             if old is not None:
                 old.close()
-            self._forget(self._aof_buffer.fed_bytes)
+            self._discard_buffered(self._aof_buffer.fed_bytes)
             self._log("notice", f"Creating AOF incr file {TEMPORARY_INCREMENT} on background rewrite")
             return
         self.flush(force=True)
         if self._aof_buffer.pending:
-            self._held_at_bytes = self._aof_buffer.fed_bytes
+            self._suspended_at_bytes = self._aof_buffer.fed_bytes
             self._positions.file_begins()
             self._aof_buffer.begin()
             return
-        self._settle()
+        self._sync_before_switch()
         manifest = self.folder.manifest.copy()
         manifest.add_increment(self.folder.prefix)
         self._switch(manifest)
 
     @property
-    def is_held(self) -> bool:
-        """Whether nothing is written until the new base is there."""
-        return self._held_at_bytes is not None
+    def is_suspended(self) -> bool:
+        """Whether writing is suspended until the running rewrite ends; see begin_increment()."""
+        return self._suspended_at_bytes is not None
 
     def replace_increment(self, manifest: Manifest) -> None:
-        """The new base is there: goes on behind it, in the last increment of this manifest. Raises OSError:
-        all is as before."""
-        assert self._held_at_bytes is not None
+        """Resumes writing after a successful rewrite, in the last incremental file of `manifest`. On OSError
+        nothing changes.
+        """
+        assert self._suspended_at_bytes is not None
         self._switch(manifest)
-        self._forget(self._held_at_bytes)
-        self._held_at_bytes = None
+        self._discard_buffered(self._suspended_at_bytes)
+        self._suspended_at_bytes = None
         self.flush(force=True)
 
-    def let_go(self) -> None:
-        """There will be no new base."""
-        self._held_at_bytes = None
+    def resume_old_file(self) -> None:
+        """Resumes writing to the old incremental file after a rewrite has failed or been cancelled."""
+        self._suspended_at_bytes = None
 
     def _switch(self, manifest: Manifest) -> None:
-        """Makes this the manifest, and goes on with its last increment. Raises OSError: the old file stays in
-        use."""
+        """Persists `manifest` and switches to its last incremental file. On OSError the old file stays in
+        use.
+        """
         name = manifest.increments[-1].name
-        # Whatever a crash has left under this name was never named by a manifest.
+        # A file with this name can only be left over from a crash; no manifest ever listed it.
         self._world.files.remove(self.folder.path(name))
         old = self._file
         self._open(name)
@@ -140,16 +147,18 @@ class AppendOnly:
             old.close()
         self._log("notice", f"Creating AOF incr file {name} on background rewrite")
 
-    def _forget(self, fed_bytes: int) -> None:
-        """What was fed until then needs no file any more: a base has it, or is to have it."""
+    def _discard_buffered(self, fed_bytes: int) -> None:
+        """Discards the AOF buffer up to position `fed_bytes`, because a base file covers those writes."""
         aof_buffer = self._aof_buffer
         del aof_buffer.pending[: fed_bytes - aof_buffer.taken_bytes]
         aof_buffer.taken_bytes = fed_bytes
         if not aof_buffer.pending:
-            self._wrote()
+            self._clear_write_error()
 
     def adopt_increment(self, name: str) -> None:
-        """The first base is there: the temporary file becomes an increment. Raises OSError."""
+        """Renames the temporary file to a regular incremental file once the first base exists. Raises
+        OSError.
+        """
         self.flush(force=True)
         self._close()
         path = self.folder.path(name)
@@ -165,16 +174,16 @@ class AppendOnly:
         self._positions.file_begins()
         self._aof_buffer.begin()
 
-    def _settle(self) -> None:
-        """What has been written to the present file is on disk. Raises OSError.
+    def _sync_before_switch(self) -> None:
+        """Fsyncs the current file before switching to the next one. Raises OSError.
 
-        A power cut may then leave only the last increment without its end, whatever appendfsync is; with the
-        end of an earlier one missing, those behind it would make no sense.
+        With any appendfsync policy, a power cut can then truncate only the last incremental file. If an
+        earlier file lost its end, the later files could not be replayed.
         """
         if self._file is not None:
             self._file.sync()
             self._unsynced_bytes = 0
-            self._is_on_disk(self._written)
+            self._mark_synced(self._written)
 
     def _close(self) -> None:
         if self._file is not None:
@@ -182,11 +191,11 @@ class AppendOnly:
         self._file = None
 
     def wait_for_base(self) -> None:
-        """CONFIG SET appendonly yes: a base comes first."""
+        """Enters the WAITING state after CONFIG SET appendonly yes."""
         self.state = WAITING
 
-    def put_on_disk(self) -> None:
-        """What is on its way is written and fsynced."""
+    def flush_and_sync(self) -> None:
+        """Writes the AOF buffer and fsyncs the file. A failure is only logged."""
         if self._file is None:
             return
         self._positions.append()
@@ -197,8 +206,8 @@ class AppendOnly:
             self._log("warning", f"Fail to fsync the AOF file: {error_text(error)}")
 
     def stop(self) -> None:
-        """CONFIG SET appendonly no, or the end of the node: what is on its way is written and fsynced."""
-        self.put_on_disk()
+        """Writes, fsyncs and closes the file, on CONFIG SET appendonly no or at shutdown."""
+        self.flush_and_sync()
         self._close()
         self.state = OFF
         self._aof_buffer.is_open = False
@@ -206,14 +215,16 @@ class AppendOnly:
         self._server.replication.synced_offset = -1
         self._unsynced_bytes = 0
         self._write_error = self._sync_error = ""
-        self._told()
+        self._publish_error()
 
-    # writing
+    # Writing
 
     def flush(self, *, force: bool = False) -> None:
-        """Writes what is on its way; `force` does not wait for a busy disk."""
+        """Writes the AOF buffer to the file. With `force`, it does so even while a background fsync is
+        running.
+        """
         file, aof_buffer = self._file, self._aof_buffer
-        if file is None or not aof_buffer.pending or self.is_held:
+        if file is None or not aof_buffer.pending or self.is_suspended:
             return
         if not force and self._is_busy():
             return
@@ -231,19 +242,21 @@ class AppendOnly:
         self._written = (aof_buffer.taken_bytes, self._server.replication.offset)
         self._unsynced_bytes += len(data)
         self.size_bytes += len(data)
-        self._wrote()
-        if self._options.appendfsync == "always" and not self._spares_disk():
+        self._clear_write_error()
+        if self._options.appendfsync == "always" and not self._skips_fsync():
             self._sync_now(file)
 
-    def _wrote(self) -> None:
-        """Everything has been written."""
+    def _clear_write_error(self) -> None:
+        """Clears the write error once the whole buffer has been written."""
         if self._write_error:
             self._log("warning", "AOF write error looks solved, Redis can write again.")
             self._write_error = ""
-            self._told()
+            self._publish_error()
 
     def _is_busy(self) -> bool:
-        """everysec: a write would wait for the fsync that is under way, and all clients with it."""
+        """Whether to postpone the write under `everysec`. It would block behind the running fsync, and stall
+        all clients.
+        """
         if self._options.appendfsync != "everysec" or not self._syncing:
             self._postponed_since_ms = None
             return False
@@ -261,7 +274,7 @@ class AppendOnly:
         )
         return False
 
-    def _spares_disk(self) -> bool:
+    def _skips_fsync(self) -> bool:
         return self._options.no_appendfsync_on_rewrite and self.is_rewriting
 
     def _write_failed(self, error: Exception) -> None:
@@ -273,10 +286,10 @@ class AppendOnly:
                 "fsync policy is 'always'. Exiting...",
             )
             self._world.abort(1)
-        self._complain("warning", f"Error writing to the AOF file: {reason}")
+        self._log_throttled("warning", f"Error writing to the AOF file: {reason}")
         self._write_error = reason
         self._retry_ms = self._world.now_ms() + RETRY_MS
-        self._told()
+        self._publish_error()
 
     def _sync_now(self, file: AppendFile) -> None:
         try:
@@ -290,23 +303,25 @@ class AppendOnly:
             self._world.abort(1)
         self._unsynced_bytes = 0
         self._synced_ms = self._world.now_ms()
-        self._is_on_disk(self._written)
+        self._mark_synced(self._written)
 
-    def _is_on_disk(self, written: tuple[int, int]) -> None:
-        """So many bytes of the journal, and so much of the replication stream, are in the file, fsynced."""
+    def _mark_synced(self, written: tuple[int, int]) -> None:
+        """Records that the file is fsynced up to this AOF buffer position and replication offset, for
+        WAITAOF.
+        """
         if self.state == ON:
             self._aof_buffer.synced_bytes, self._server.replication.synced_offset = written
             self._server.replication.attachments.wake_waiters()
 
-    def _told(self) -> None:
-        """Whether writes are to be refused."""
+    def _publish_error(self) -> None:
+        """Publishes the current write or fsync error. The server rejects writes while there is one."""
         self._aof_buffer.error = self._write_error or self._sync_error
         self._server.refresh()
 
-    # time
+    # Cron
 
     def tick(self) -> None:
-        """Ten times a second: the fsync of everysec, and what could not be written before."""
+        """Retries failed or postponed writes, and starts the `everysec` fsync. Called ten times a second."""
         now_ms = self._world.now_ms()
         if self._file is not None:
             self._positions.append_if_renamed()
@@ -317,7 +332,7 @@ class AppendOnly:
             and self._unsynced_bytes
             and self._options.appendfsync == "everysec"
             and not self._syncing
-            and not self._spares_disk()
+            and not self._skips_fsync()
             and now_ms - self._synced_ms >= SYNC_INTERVAL_MS
         ):
             self._syncing = True
@@ -328,38 +343,39 @@ class AppendOnly:
                 self._file.sync_soon(lambda failure: self._synced(failure, written))
             except RESOURCE_ERRORS as error:
                 self._synced(error_text(error), written)
-        elif self._file is not None and not self._unsynced_bytes and not self._syncing and self.is_well:
-            # Whatever the stream has brought since (a PING) changed nothing that would have to be written.
+        elif self._file is not None and not self._unsynced_bytes and not self._syncing and self.is_healthy:
+            # The replication offset can advance without any write, through PINGs. That part counts as
+            # fsynced.
             self._written = (self._aof_buffer.fed_bytes, self._server.replication.offset)
             if not self._aof_buffer.pending:
-                self._is_on_disk(self._written)
+                self._mark_synced(self._written)
 
     def _synced(self, failure: str, written: tuple[int, int]) -> None:
         self._syncing = False
         if not failure:
-            self._is_on_disk(written)
+            self._mark_synced(written)
             self._server.replication.on_synced()
         if failure:
-            self._complain("warning", f"Fail to fsync the AOF file: {failure}")
+            self._log_throttled("warning", f"Fail to fsync the AOF file: {failure}")
             self._unsynced_bytes += 1
         if failure != self._sync_error:
             self._sync_error = failure
-            self._told()
+            self._publish_error()
         if self._postponed_since_ms is not None:
             self.flush()
 
     def count(self) -> None:
-        """Counts the size of all files anew. Raises OSError."""
+        """Recomputes the total size of the AOF files. Raises OSError."""
         self.size_bytes = sum(self.folder.size_bytes(each) for each in self.folder.manifest.files)
 
     # INFO
 
     @property
-    def is_well(self) -> bool:
+    def is_healthy(self) -> bool:
         """Whether the last write and the last fsync succeeded."""
         return not self._write_error and not self._sync_error
 
     @property
     def syncs_pending(self) -> int:
-        """How many fsyncs are under way."""
+        """The number of background fsyncs in progress."""
         return int(self._syncing)

@@ -1,8 +1,8 @@
-"""The folder of the append only file: a base, increments, and the manifest that names them.
+"""The AOF directory: a base file, incremental files, and the manifest that lists them.
 
-A change of the set of files is one replacement of the manifest. New files are there before a manifest names
-them, and old ones are deleted after none names them any more, so that a crash at any moment leaves a manifest
-whose files are all there.
+The set of files changes only by replacing the manifest atomically. New files are created before the manifest
+lists them, and old files are deleted after it stops needing them. A crash at any point therefore leaves a
+manifest whose files all exist.
 """
 
 from __future__ import annotations
@@ -19,11 +19,11 @@ TEMPORARY_INCREMENT = "temp-appendonly.aof.incr"
 
 
 class AofFolderError(Exception):
-    """The folder cannot be used; str() says why. Nothing in it has been changed."""
+    """The AOF directory cannot be used. Nothing in it has been modified."""
 
 
 class AofFolder:
-    """`manifest` is what the disk has; it is changed by persist() only."""
+    """Manages the AOF directory. `manifest` mirrors the file on disk; change it only through persist()."""
 
     def __init__(self, files: Files, log: Log, options: Options) -> None:
         self.files = files
@@ -31,27 +31,26 @@ class AofFolder:
         self._log = log
         self._options = options
         self._rejected: Manifest | None = None
-        """What a failed persist() may have left on disk."""
+        """The manifest that a failed persist() may have left on disk."""
 
     @property
     def prefix(self) -> str:
-        """What the names of its files begin with."""
+        """The common prefix of the AOF file names (`appendfilename`)."""
         return self._options.appendfilename
 
     def path(self, name: str) -> str:
-        """Where a file of the folder is."""
+        """Returns the path of a file in the AOF directory."""
         return f"{self._options.appenddirname}/{name}"
 
     def read_manifest(self) -> None:
-        """Reads the manifest, if there is one. Raises AofFolderError, OSError."""
+        """Reads the manifest, if there is one. Raises AofFolderError or OSError."""
         data = self.files.read(self.path(f"{self.prefix}.manifest"))
         if data is not None:
             self.manifest = self._parsed(data)
 
     def read(self) -> None:
-        """Reads the manifest, if there is one; adopts the single file that Redis kept before 7.0.
-
-        Raises AofFolderError, OSError.
+        """Reads the manifest, and migrates a single-file AOF from before Redis 7.0 into the directory. Raises
+        AofFolderError or OSError.
         """
         self.read_manifest()
         if self._is_old_style():
@@ -68,8 +67,9 @@ class AofFolder:
             raise AofFolderError(error.reason) from error
 
     def _is_old_style(self) -> bool:
-        """A single file beside the folder counts when the folder has no manifest, or one that a crash in the
-        middle of adopting it has left."""
+        """Whether a single-file AOF needs migrating: it exists, and the manifest is missing or was left by a
+        crash during the migration.
+        """
         manifest = self.manifest
         if self.files.size_bytes(self.prefix) is None:
             return False
@@ -89,11 +89,11 @@ class AofFolder:
         )
 
     def make(self) -> None:
-        """Makes the folder where there is none. Raises OSError."""
+        """Creates the directory unless it exists. Raises OSError."""
         self.files.make_folder(self._options.appenddirname)
 
     def persist(self, manifest: Manifest) -> None:
-        """Makes this the manifest. Raises OSError: the old one then holds."""
+        """Writes a new manifest atomically. On OSError the old one remains in effect."""
         try:
             self._write(manifest)
         except RESOURCE_ERRORS:
@@ -110,7 +110,8 @@ class AofFolder:
         """
         if self._rejected is None:
             return
-        with contextlib.suppress(*RESOURCE_ERRORS):  # the failure of persist() has been logged
+        # The caller of persist() has already logged the failure.
+        with contextlib.suppress(*RESOURCE_ERRORS):
             path = self.path(f"{self.prefix}.manifest")
             if self.manifest.files:
                 self._write(self.manifest)
@@ -123,14 +124,14 @@ class AofFolder:
         self._rejected = None
 
     def size_bytes(self, file: AofFile) -> int:
-        """Raises OSError, FileNotFoundError where the file is missing."""
+        """Returns the size of an AOF file. Raises OSError, including FileNotFoundError."""
         size = self.files.size_bytes(self.path(file.name))
         if size is None:
             raise FileNotFoundError(2, "No such file or directory", file.name)
         return size
 
     def delete_history(self) -> None:
-        """Deletes the files that no one needs any more. What cannot be deleted is tried again next time."""
+        """Deletes the files that a rewrite has made obsolete. Failures are retried on the next call."""
         if not self.manifest.history or self._options.aof_disable_auto_gc:
             return
         kept = self.manifest.copy()

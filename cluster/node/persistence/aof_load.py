@@ -1,8 +1,8 @@
-"""Loading an append only file: base and increments, command by command.
+"""Loads the AOF by replaying its base file and incremental files.
 
-A crash leaves the last file with half a record, or half a transaction, at its end: that part was never
-acknowledged as durable, and is cut away (aof-load-truncated). Anything else that does not hold together is
-not ours to guess at: the start is refused, and the files stay as they are.
+A crash can leave a partial command or transaction at the end of the last file. That part was never
+acknowledged as durable, so it is truncated (aof-load-truncated). On any other corruption the node refuses to
+start and leaves the files untouched.
 """
 
 from __future__ import annotations
@@ -24,12 +24,12 @@ from starling.protocol.position import Position, parse_position
 from starling.protocol.rdb.records import CorruptFile
 
 PART_BYTES = 256 * 1024
-COMMANDS_A_STEP = 32
+COMMANDS_PER_STEP = 32
 RDB_MAGIC = b"REDIS"
 
 
 class Truncated(Exception):
-    """A file ends in the middle of something; `offset` is where that begins."""
+    """A file ends inside a command or transaction. `offset` is where the incomplete part starts."""
 
     def __init__(self, offset: int, reason: str) -> None:
         super().__init__(reason)
@@ -37,7 +37,7 @@ class Truncated(Exception):
 
 
 class AofLoader:
-    """Loads the files of a folder into an engine."""
+    """Replays the files of the AOF directory into the engine."""
 
     def __init__(self, world: World, log: Log, server: Server, engine: Engine, folder: AofFolder) -> None:
         self._world = world
@@ -46,20 +46,21 @@ class AofLoader:
         self._server = server
         self._engine = engine
         self._folder = folder
-        self._behind_bytes = 0
+        self._finished_files_bytes = 0
         self.has_loaded = False
         self.position = Position()
-        """The last replication position that the files recorded. They may hold more."""
+        """The last replication position recorded in the files. They may contain writes beyond it."""
         self.total_bytes = 0
         self.loaded_bytes = 0
 
     def load(self) -> Work:
-        """Loads all, in steps; `has_loaded` says in the end whether there was anything. Raises LoadError: the
-        databases are empty then."""
+        """Loads all files in steps. Afterwards `has_loaded` says whether there were any. On LoadError the
+        databases are left empty.
+        """
         started_ms = self._world.now_ms()
         self.has_loaded = False
         self.position = Position()
-        self._behind_bytes = 0
+        self._finished_files_bytes = 0
         try:
             self._folder.read()
             files = self._folder.manifest.files
@@ -100,20 +101,22 @@ class AofLoader:
                 f"Bad file format reading the append only file {file.name}: {error}: make a backup of your "
                 f"AOF file, then use starling check-aof --fix {self._folder.prefix}.manifest"
             ) from error
-        self._behind_bytes += size
+        self._finished_files_bytes += size
         if size:
             kind = "base" if file is self._folder.manifest.base else "incr"
             seconds = (self._world.now_ms() - started_ms) / 1000
             self._log("notice", f"DB loaded from {kind} file {file.name}: {seconds:.3f} seconds")
 
     def _load_rdb(self, file: AofFile, parts: Iterator[bytes]) -> Generator[bool, None, tuple[int, bytes]]:
-        """Loads what a file has of an RDB file; the offset behind it, and what has been read from there."""
+        """Loads the file's RDB preamble, if it has one. Returns the offset where it ends and the bytes
+        already read past that offset.
+        """
         part = next(parts, b"")
         if not part.startswith(RDB_MAGIC):
             return 0, part
         is_base = file is self._folder.manifest.base
         self._log("notice", f"Reading RDB {'base file' if is_base else 'preamble'} on AOF loading...")
-        # Expired keys as well: commands that follow were written when they were still there.
+        # Load expired keys too, because the commands that follow ran while those keys still existed.
         options = self._server.options
         loader = dump.Loader(
             self._server.databases, [], limits=options, checksum=self._server.verifies_checksums
@@ -141,14 +144,14 @@ class AofLoader:
 
     def _steps(self, loader: dump.Loader) -> Work:
         for _ in slowed(loader, self._world, self._server.options):
-            self.loaded_bytes = self._behind_bytes + loader.offset
+            self.loaded_bytes = self._finished_files_bytes + loader.offset
             yield True
 
     def _load_commands(self, file: AofFile, position: int, parts: Iterable[bytes], size: int) -> Work:
-        """Raises Truncated, CorruptAof, LoadError."""
+        """Replays the commands that start at `position`. Raises Truncated, CorruptAof or LoadError."""
         delay_us = self._server.options.key_load_delay
         reader = AofReader(position)
-        begun: int | None = None
+        multi_offset: int | None = None
         count = 0
         for part in parts:
             reader.feed(part)
@@ -158,23 +161,23 @@ class AofLoader:
                 if record is None:
                     break
                 if isinstance(record, Annotation):
-                    if record.position and begun is None:
+                    if record.position and multi_offset is None:
                         self._note_position(record.position)
                     continue
-                begun = self._transaction(record, start, begun)
+                multi_offset = self._transaction(record, start, multi_offset)
                 self._check(file, record, start)
                 self._engine.replay(record)
                 if delay_us:
                     pause(self._world, 1, delay_us)
                 count += 1
-                if not count % COMMANDS_A_STEP:
-                    self.loaded_bytes = self._behind_bytes + start
+                if not count % COMMANDS_PER_STEP:
+                    self.loaded_bytes = self._finished_files_bytes + start
                     yield True
-        if begun is not None:
+        if multi_offset is not None:
             self._log("warning", f"Revert incomplete MULTI/EXEC transaction from AOF file {file.name}")
-            raise Truncated(begun, "a transaction without its EXEC")
+            raise Truncated(multi_offset, "MULTI without EXEC")
         if reader.position < size:
-            raise Truncated(reader.position, "half a command")
+            raise Truncated(reader.position, "incomplete command")
 
     def _note_position(self, text: bytes) -> None:
         if text.isdigit():
@@ -182,12 +185,12 @@ class AofLoader:
         else:
             self.position = parse_position(text)
 
-    def _transaction(self, argv: list[bytes], start: int, begun: int | None) -> int | None:
-        """Where the transaction begins that is open behind this command."""
+    def _transaction(self, argv: list[bytes], start: int, multi_offset: int | None) -> int | None:
+        """Returns the start offset of the transaction that is open after this command, or None."""
         name = argv[0].upper()
         if name == b"MULTI":
             return start
-        return None if name == b"EXEC" else begun
+        return None if name == b"EXEC" else multi_offset
 
     def _check(self, file: AofFile, argv: list[bytes], start: int) -> None:
         spec = self._engine.lookup(argv)
@@ -203,7 +206,9 @@ class AofLoader:
             )
 
     def _end_truncated(self, file: AofFile, error: Truncated, *, is_last: bool) -> None:
-        """Cuts the end away, if that is wanted. Raises LoadError."""
+        """Truncates the last file's incomplete end if aof-load-truncated allows it. Otherwise raises
+        LoadError.
+        """
         where = f"{file.name}: {error} at offset {error.offset}"
         if not is_last:
             raise LoadError(f"Fatal error: the truncated file is not the last file: {where}")

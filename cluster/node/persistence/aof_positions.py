@@ -1,7 +1,7 @@
 """Annotations that record in the AOF which replication position it has reached.
 
-A restarted primary compares that position with its replicas' (cluster.core.restart). Each annotation follows
-the writes that it covers, so a file that is cut off anywhere never claims more than it holds.
+A restarted primary compares that position with its replicas' positions before it serves. Each annotation
+follows the writes that it covers, so a truncated file never claims more than it holds.
 """
 
 from __future__ import annotations
@@ -22,17 +22,21 @@ class PositionAnnotations:
         self._last = Position()
 
     def files_match_memory(self) -> None:
-        """A new base is about to be written: the files describe the data that is in memory now."""
+        """Notes that a new base file is about to be written, so the AOF again describes the data in
+        memory.
+        """
         self._data_generation = self._replication.data_generation
 
     def file_begins(self) -> None:
-        """An increment must name its history itself, because a rewrite deletes the earlier ones."""
+        """Makes the next annotation include the replication id, because a rewrite deletes the earlier
+        files.
+        """
         self._last = Position()
 
     def append(self) -> None:
-        """Records the present position, unless it is the last one recorded."""
+        """Records the current position, unless it is the last one recorded."""
         replication = self._replication
-        # During and after a full sync the position describes other data than the old files hold.
+        # During and after a full sync, the position describes different data than the old files hold.
         is_ours = self._data_generation == replication.data_generation
         if not (self._is_clustered and is_ours) or replication.backlog is None:
             return

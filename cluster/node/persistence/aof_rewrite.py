@@ -1,7 +1,8 @@
-"""Rewriting the append only file: a forked child writes a new base, and what it holds becomes history.
+"""AOF rewriting: a forked child writes a new base file, which makes the older files obsolete.
 
-From the fork on writes go to an increment of their own. When the base is whole, one new manifest names it and
-that increment; until then the old manifest names the old base and all increments, and both say the same.
+Writes after the fork go to a new incremental file. When the base is complete, a new manifest lists the base
+and that file. Until then, the manifest lists the old base and all incremental files, which describe the same
+data.
 """
 
 from __future__ import annotations
@@ -11,7 +12,7 @@ from itertools import chain
 
 from starling.cluster.node.errors import RESOURCE_ERRORS, error_text
 from starling.cluster.node.log import Log
-from starling.cluster.node.persistence.aof import OFF, ON, WAITING, AppendOnly
+from starling.cluster.node.persistence.aof import OFF, ON, WAITING, AofWriter
 from starling.cluster.node.persistence.child_progress import AOF
 from starling.cluster.node.persistence.rdb import RdbPersistence
 from starling.cluster.node.world import BY_SIGNAL, STOPPED, Child, World
@@ -24,10 +25,10 @@ LIMIT_MS_MAX = 60 * 60_000
 MINUTE_MS = 60_000
 
 
-class Rewriter:
-    """Starts rewrites, on demand and by growth, and sees to their ends."""
+class AofRewriter:
+    """Starts AOF rewrites, on request or when the AOF has grown, and installs their results."""
 
-    def __init__(self, world: World, log: Log, server: Server, aof: AppendOnly, rdb: RdbPersistence) -> None:
+    def __init__(self, world: World, log: Log, server: Server, aof: AofWriter, rdb: RdbPersistence) -> None:
         self._world = world
         self._log = log
         self._server = server
@@ -45,18 +46,18 @@ class Rewriter:
         self.last_duration_s = -1
         self.count = 0
         self.failures = 0
-        """Of children, one after the other."""
-        self._tries_in_vain = 0
+        """The number of consecutive rewrites that failed after their child was forked."""
+        self._failed_attempts = 0
 
     @property
     def is_running(self) -> bool:
-        """Whether a child is writing a base."""
+        """Whether a child is writing a base file."""
         return self._child is not None
 
-    # the first files
+    # Startup
 
     def write_first_base(self) -> None:
-        """At the start with nothing there: a base, written before anyone is served. Raises OSError."""
+        """Writes the first base file synchronously, when the node starts without an AOF. Raises OSError."""
         self._folder.make()
         manifest = self._folder.manifest.copy()
         base = manifest.set_base(self._folder.prefix, is_rdb=self._options.aof_use_rdb_preamble)
@@ -65,7 +66,7 @@ class Rewriter:
         self._folder.persist(manifest)
 
     def loaded(self) -> None:
-        """The files have been loaded, or begun: growth is counted from here. Raises OSError."""
+        """Records the base size for automatic rewrites, once the AOF is loaded or created. Raises OSError."""
         self._folder.delete_history()
         base = self._folder.manifest.base
         self.base_bytes = self._folder.size_bytes(base) if base is not None else 0
@@ -82,7 +83,7 @@ class Rewriter:
     # CONFIG SET appendonly
 
     def switch_on(self) -> None:
-        """Raises OSError."""
+        """Enables the AOF and starts or schedules the rewrite that creates its base file. Raises OSError."""
         self._aof.wait_for_base()
         if self._child is not None:
             self._log(
@@ -104,13 +105,13 @@ class Rewriter:
             raise OSError("Unable to turn on AOF. Check server logs.")
 
     def switch_off(self) -> None:
-        """What is on its way is written first."""
+        """Disables the AOF after flushing its buffer."""
         self._kill()
         self.is_scheduled = False
         self._aof.stop()
 
-    def change_replication_id(self) -> None:
-        """Other data has taken the place of all that the files say (a full copy of a primary's)."""
+    def restart_after_sync(self) -> None:
+        """Restarts the AOF from a new base file, after a full sync has replaced the dataset."""
         if self._aof.state != OFF:
             self.switch_off()
             try:
@@ -125,18 +126,19 @@ class Rewriter:
             child, self._child = self._child, None
             child.kill()
             self._aof.is_rewriting = False
-            self._aof.let_go()
+            self._aof.resume_old_file()
 
     # BGREWRITEAOF
 
     def request_rewrite(self, *, is_nested: bool = False) -> str:
-        """BGREWRITEAOF: what the client is told; an error begins with ERR. `is_nested` in a transaction,
-        which nothing is forked in the middle of."""
+        """Implements BGREWRITEAOF and returns the reply text; an error starts with "ERR". Inside a
+        transaction (`is_nested`), the rewrite is only scheduled, so that it cannot capture a partial result.
+        """
         if self._child is not None:
             return "ERR Background append only file rewriting already in progress"
         if self._rdb.is_saving or is_nested:
             self.is_scheduled = True
-            self.failures = self._tries_in_vain = 0
+            self.failures = self._failed_attempts = 0
             return "Background append only file rewriting scheduled"
         if self.start() is None:
             return "Background append only file rewriting started"
@@ -146,7 +148,7 @@ class Rewriter:
         )
 
     def start(self) -> str | None:
-        """Forks the child; the reason when it can't."""
+        """Forks the rewrite child. Returns an error message on failure."""
         self.is_scheduled = False
         manifest = self._folder.manifest.copy()
         base = manifest.set_base(self._folder.prefix, is_rdb=self._options.aof_use_rdb_preamble)
@@ -166,7 +168,7 @@ class Rewriter:
             )
         except RESOURCE_ERRORS as error:
             self._rdb.accounts.close(account, AOF)
-            self._aof.let_go()
+            self._aof.resume_old_file()
             self._log("warning", f"Can't rewrite append only file in background: {error_text(error)}")
             self._failed()
             # Without its first base the AOF holds nothing, so that rewrite has to be retried.
@@ -191,9 +193,9 @@ class Rewriter:
             except RESOURCE_ERRORS as error:
                 failure = error_text(error)
         if failure:
-            self._aof.let_go()
-            words = failure if failure.startswith(BY_SIGNAL) else f"terminated with error: {failure}"
-            self._log("warning", f"Background AOF rewrite {words}")
+            self._aof.resume_old_file()
+            outcome = failure if failure.startswith(BY_SIGNAL) else f"terminated with error: {failure}"
+            self._log("warning", f"Background AOF rewrite {outcome}")
             if failure != STOPPED:
                 self.failures += 1
                 self._failed()
@@ -202,16 +204,16 @@ class Rewriter:
         self._log("notice", "Background AOF rewrite finished successfully")
 
     def _install(self) -> None:
-        """One manifest makes the new base count, and history of all that it holds."""
+        """Switches the manifest to the new base file, and retires the files that it replaces."""
         aof = self._aof
         manifest = self._folder.manifest.copy()
         base = manifest.set_base(self._folder.prefix, is_rdb=self._options.aof_use_rdb_preamble)
         if aof.state == WAITING:
             aof.adopt_increment(manifest.add_increment(self._folder.prefix).name)
-        elif aof.is_held:
+        elif aof.is_suspended:
             manifest.add_increment(self._folder.prefix)
         manifest.retire_increments(keep_last=aof.state != OFF)
-        if aof.is_held:
+        if aof.is_suspended:
             aof.replace_increment(manifest)
         else:
             self._folder.persist(manifest)
@@ -220,17 +222,18 @@ class Rewriter:
         self.base_bytes = self._folder.size_bytes(base)
         aof.count()
         self.last_ok = True
-        self.failures = self._tries_in_vain = 0
+        self.failures = self._failed_attempts = 0
         self._limited_until_ms = 0
         self._folder.delete_history()
 
     def _failed(self) -> None:
-        """Each failure past the third doubles the time until the next try: each leaves one more increment,
-        also where no child could be had."""
+        """Records a failure. From the third on, each failure doubles the retry delay, because every attempt
+        leaves another incremental file, even if the fork fails.
+        """
         self.last_ok = False
-        self._tries_in_vain += 1
-        if self._tries_in_vain >= FAILURES_BEFORE_LIMIT:
-            wait_ms = min(LIMIT_MS_MAX, MINUTE_MS << (self._tries_in_vain - FAILURES_BEFORE_LIMIT))
+        self._failed_attempts += 1
+        if self._failed_attempts >= FAILURES_BEFORE_LIMIT:
+            wait_ms = min(LIMIT_MS_MAX, MINUTE_MS << (self._failed_attempts - FAILURES_BEFORE_LIMIT))
             self._limited_until_ms = self._world.now_ms() + wait_ms
             self._log(
                 "warning",
@@ -238,10 +241,10 @@ class Rewriter:
                 f"{wait_ms // MINUTE_MS} minutes",
             )
 
-    # time
+    # Cron
 
     def tick(self) -> None:
-        """Ten times a second: what was scheduled, and growth."""
+        """Starts a scheduled or automatic rewrite when it is due. Called ten times a second."""
         self._folder.repair()
         if self._child is not None or self._rdb.is_saving:
             return
@@ -260,8 +263,11 @@ class Rewriter:
             self.start()
 
     def stop(self, *, force: bool) -> str | None:
-        """The node is about to end: what was appended is put on disk. Appending goes on, as the end may still
-        come to nothing. The reason why it must not come, unless by `force`: the data is in no file yet."""
+        """Kills any rewrite and fsyncs the AOF before shutdown. The file stays open, because the shutdown may
+        still fail.
+
+        Returns an error message if the first base file is still being written, unless `force` is set.
+        """
         if self._aof.state == WAITING and self._child is not None:
             if not force:
                 self._log("warning", "Writing initial AOF, can't exit.")
@@ -272,13 +278,13 @@ class Rewriter:
             self._kill()
         if self._aof.state != OFF:
             self._log("notice", "Calling fsync() on the AOF file.")
-            self._aof.put_on_disk()
+            self._aof.flush_and_sync()
         return None
 
     # INFO
 
     def info_fields(self) -> dict[str, str | int]:
-        """What INFO persistence tells of the append only file."""
+        """Returns the AOF fields of INFO persistence."""
         aof = self._aof
         current_s = (self._world.now_ms() - self._began_ms) // 1000 if self._child is not None else -1
         fields: dict[str, str | int] = {
@@ -290,7 +296,7 @@ class Rewriter:
             "aof_last_bgrewrite_status": "ok" if self.last_ok else "err",
             "aof_rewrites": self.count,
             "aof_rewrites_consecutive_failures": self.failures,
-            "aof_last_write_status": "ok" if aof.is_well else "err",
+            "aof_last_write_status": "ok" if aof.is_healthy else "err",
         }
         if aof.state != OFF:
             fields |= {

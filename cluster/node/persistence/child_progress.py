@@ -1,6 +1,4 @@
-"""What forked children tell of themselves while they write: how many keys they have done, and how much memory
-they do not share with us any more.
-"""
+"""Tracks the progress of forked children for INFO: keys written and copy-on-write memory."""
 
 from __future__ import annotations
 
@@ -10,9 +8,10 @@ from starling.cluster.node.world import World
 RDB, AOF = "rdb", "aof"
 
 
-class Account:
-    """One child's. count() is called in the child, where it changes the child's copy of this; told() here,
-    with what the child has then said of it."""
+class ChildProgress:
+    """The progress of one forked child. The child calls count() on its own copy of this object, and the
+    parent calls record_report() with the values that the child sends.
+    """
 
     def __init__(self, world: World, keys_total: int, delay_us: int) -> None:
         self._world = world
@@ -20,22 +19,22 @@ class Account:
         self.keys_total = keys_total
         self.keys_done = 0
         self.cow_bytes = self.cow_peak_bytes = 0
-        self._told_ms: int | None = None
+        self._reported_ms: int | None = None
 
     def count(self, keys: int) -> None:
-        """So many more have been written."""
+        """Counts written keys and applies rdb-key-save-delay. Runs in the child."""
         self.keys_done += keys
         pause(self._world, keys, self._delay_us)
 
     def record_report(self, keys_done: int, cow_bytes: int) -> None:
-        """`cow_bytes` is memory that the child had to copy."""
+        """Stores a report from the child. `cow_bytes` is its copy-on-write memory."""
         self.keys_done, self.cow_bytes = keys_done, cow_bytes
         self.cow_peak_bytes = max(self.cow_peak_bytes, cow_bytes)
-        self._told_ms = self._world.now_ms()
+        self._reported_ms = self._world.now_ms()
 
     def info_fields(self) -> dict[str, str | int]:
-        """What INFO persistence tells of the child that is at work."""
-        age_ms = self._world.now_ms() - self._told_ms if self._told_ms is not None else 0
+        """Returns the `current_*` fields of INFO persistence."""
+        age_ms = self._world.now_ms() - self._reported_ms if self._reported_ms is not None else 0
         share = self.keys_done / self.keys_total if self.keys_total else 0.0
         return {
             "current_cow_peak": self.cow_peak_bytes,
@@ -47,27 +46,29 @@ class Account:
         }
 
 
-class Accounts:
-    """Those of the children at work, and what the last of each kind came to."""
+class ChildTracker:
+    """Tracks the running children, and the copy-on-write size of the last RDB child and the last AOF
+    child.
+    """
 
     def __init__(self, world: World) -> None:
         self._world = world
-        self._open: list[Account] = []
+        self._open: list[ChildProgress] = []
         self._last_bytes = {RDB: 0, AOF: 0}
 
-    def open(self, keys_total: int, delay_us: int = 0) -> Account:
-        """A child is about to begin, which is to wait so long for each key."""
-        account = Account(self._world, keys_total, delay_us)
+    def open(self, keys_total: int, delay_us: int = 0) -> ChildProgress:
+        """Starts tracking a child that is about to be forked. `delay_us` is its delay per key."""
+        account = ChildProgress(self._world, keys_total, delay_us)
         self._open.append(account)
         return account
 
-    def close(self, account: Account, kind: str) -> None:
-        """It has ended, or never begun."""
+    def close(self, account: ChildProgress, kind: str) -> None:
+        """Stops tracking a child that has exited or could not be forked."""
         if account in self._open:
             self._open.remove(account)
             self._last_bytes[kind] = account.cow_bytes
 
     def info_fields(self) -> dict[str, str | int]:
-        """What INFO persistence tells of them."""
+        """Returns the INFO persistence fields about children. If several are running, the newest is shown."""
         fields: dict[str, str | int] = self._open[-1].info_fields() if self._open else {}
         return fields | {f"{kind}_last_cow_size": size for kind, size in self._last_bytes.items()}

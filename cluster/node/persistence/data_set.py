@@ -1,4 +1,4 @@
-"""The data set on its way into memory: at the start, and when DEBUG RELOAD or LOADAOF asks for it anew."""
+"""Loads the dataset from disk, at startup and for DEBUG RELOAD and DEBUG LOADAOF."""
 
 from __future__ import annotations
 
@@ -7,10 +7,10 @@ from typing import Protocol
 
 from starling.cluster.engine.engine import Engine
 from starling.cluster.node.log import Log
-from starling.cluster.node.persistence.aof import AppendOnly
+from starling.cluster.node.persistence.aof import AofWriter
 from starling.cluster.node.persistence.aof_folder import AofFolder, AofFolderError
 from starling.cluster.node.persistence.aof_load import AofLoader
-from starling.cluster.node.persistence.aof_rewrite import Rewriter
+from starling.cluster.node.persistence.aof_rewrite import AofRewriter
 from starling.cluster.node.persistence.loading import LoadError, Loading, Work
 from starling.cluster.node.persistence.rdb import RdbPersistence
 from starling.cluster.node.world import World
@@ -22,7 +22,7 @@ ID_CHARACTERS = 40
 
 
 class DataHost(Protocol):
-    """What bringing in the data needs of the node."""
+    """The part of the node that loading uses."""
 
     world: World
     log: Log
@@ -30,13 +30,13 @@ class DataHost(Protocol):
     engine: Engine
     replication: Replication
     rdb: RdbPersistence
-    aof: AppendOnly
-    aof_rewriter: Rewriter
+    aof: AofWriter
+    aof_rewriter: AofRewriter
     loading: Loading
 
 
 class DataSet:
-    """Brings the data into memory from the RDB file or the append only file."""
+    """Loads the dataset from the RDB file or the AOF."""
 
     def __init__(self, host: DataHost, folder: AofFolder) -> None:
         self._host = host
@@ -44,8 +44,9 @@ class DataSet:
         self._aof_loader = AofLoader(host.world, host.log, host.server, host.engine, folder)
 
     def load(self, done: Callable[[LoadError | None], None]) -> None:
-        """The start's data, from the append only file if there is to be one, even where only the RDB file is
-        there. `done` hears of the end, which may come before this returns or much later."""
+        """Loads the data at startup. With `appendonly yes` only the AOF is used, even if just an RDB file
+        exists. `done` is called at the end, which may be before or after this method returns.
+        """
         host = self._host
         if host.server.options.appendonly:
             host.loading.begin(self._append_only_work(), self._aof_loader, done)
@@ -60,8 +61,9 @@ class DataSet:
         return server.options.replicaof is not None
 
     def _without_append_only_work(self, alive_at_ms: int) -> Work:
-        """An append only file that is switched on later takes the place of one that lies there: it goes on
-        from its manifest, so that no two files ever have the same name."""
+        """Loads the RDB file. The manifest of any existing AOF is read too, so that enabling the AOF later
+        continues its sequence numbers and never reuses a file name.
+        """
         try:
             self._folder.read_manifest()
         except (AofFolderError, OSError) as error:
@@ -103,8 +105,9 @@ class DataSet:
         )
 
     def _allow_partial_resync(self) -> None:
-        """An RDB file is exactly at its offset: from there a replica of ours, or we as one, may go on without
-        a full sync."""
+        """Restores the replication id and offset from the RDB file. The file matches that offset exactly, so
+        this node or its replicas can continue with a partial resync.
+        """
         host = self._host
         aux, replication = host.rdb.aux, host.replication
         history, offset = aux.get(b"repl-id", b"").decode("latin-1"), aux.get(b"repl-offset", b"")
@@ -121,7 +124,9 @@ class DataSet:
             host.engine.propagate(index, [b"DEL", key])
 
     def discard_files(self) -> None:
-        """Makes the files as empty as the databases, unless a client has written since they were emptied."""
+        """Empties the AOF and the RDB file after CLUSTER RESET, unless a client has written in the
+        meantime.
+        """
         host = self._host
         if host.server.loading or any(map(len, host.server.databases)):
             return
@@ -133,20 +138,20 @@ class DataSet:
             host.rdb.write()
 
     def load_append_only_file(self) -> str | None:
-        """DEBUG LOADAOF; the reason when it can't be loaded."""
+        """Implements DEBUG LOADAOF. Returns an error message on failure."""
         self._host.aof.flush(force=True)
-        return self._load_anew(self._aof_loader.load())
+        return self._load_blocking(self._aof_loader.load())
 
     def reload(self, *, saves: bool, flushes: bool) -> str | None:
-        """DEBUG RELOAD; the reason when the file can't be written or loaded."""
+        """Implements DEBUG RELOAD. Returns an error message if the file cannot be saved or loaded."""
         host = self._host
         failure = host.rdb.write() if saves else None
         alive_at_ms = 0 if host.replication.primary is not None else host.world.unix_ms()
         work = host.rdb.load(alive_at_ms=alive_at_ms, may_be_missing=False)
-        return failure or self._load_anew(work, flushes=flushes)
+        return failure or self._load_blocking(work, flushes=flushes)
 
-    def _load_anew(self, work: Work, *, flushes: bool = True) -> str | None:
-        """Loads in one go: nobody is served meanwhile."""
+    def _load_blocking(self, work: Work, *, flushes: bool = True) -> str | None:
+        """Loads synchronously, blocking all clients. Returns an error message on failure."""
         server = self._host.server
         if flushes:
             for database in server.databases:

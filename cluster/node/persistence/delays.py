@@ -1,5 +1,4 @@
-"""key-load-delay and rdb-key-save-delay: with them tests make loading and saving last, to see what others do
-meanwhile."""
+"""Implements key-load-delay and rdb-key-save-delay, which tests use to slow down loading and saving."""
 
 from __future__ import annotations
 
@@ -11,14 +10,14 @@ from starling.cluster.store.dump import Loader
 
 
 def pause(world: World, keys: int, delay_us: int) -> None:
-    """Waits so long for each key. A negative delay is a microsecond for each so many keys."""
+    """Sleeps `delay_us` per key. A negative value -n means one microsecond per n keys."""
     duration_us = keys * delay_us if delay_us >= 0 else keys // -delay_us
     if duration_us:
         world.stall(duration_us)
 
 
 def slowed(loader: Loader, world: World, options: Options) -> Iterator[None]:
-    """The loader's steps."""
+    """Runs the loader's steps with key-load-delay applied."""
     keys = loader.keys_loaded
     for _ in loader.steps():
         pause(world, loader.keys_loaded - keys, options.key_load_delay)

@@ -1,8 +1,8 @@
-"""Loading a data set while the loop goes on: in slices of a few milliseconds.
+"""Runs the loading of a dataset on the event loop, in time slices of a few milliseconds.
 
-Meanwhile whoever asks for data hears -LOADING, as from Redis, and the bus, PING and INFO of other nodes and
-of people do not have to wait for the end. In the simulated World code takes no time, so there is one slice
-only."""
+As in Redis, data commands get a -LOADING error in the meantime, while commands such as INFO are answered. In
+the simulator, code takes no time, so loading needs only one slice.
+"""
 
 from __future__ import annotations
 
@@ -18,22 +18,24 @@ SLICE_NS = 5_000_000
 LOG_INTERVAL_MS = 5000
 
 Work: TypeAlias = Iterator[bool]
-"""Does some of the work at each step; False when there is nothing to go on with until wake()."""
+"""A job that does part of the loading per step. It yields False when it needs more input, and is then
+suspended until wake() is called.
+"""
 
 
 class LoadError(Exception):
-    """The data is there but cannot be loaded; str() says where and why. Nothing has been changed on disk."""
+    """The data exists but cannot be loaded. The message says where and why. No file has been modified."""
 
 
 class Progress(Protocol):
-    """What is being loaded: its size (0 where it is not known), and how much of that is done."""
+    """The progress of a load. `total_bytes` is 0 if the size is unknown."""
 
     total_bytes: int
     loaded_bytes: int
 
 
 class Loading:
-    """The one data set that is being loaded, if any."""
+    """Runs at most one loading job at a time."""
 
     def __init__(self, world: World, log: Log, server: Server) -> None:
         self._world = world
@@ -49,7 +51,7 @@ class Loading:
 
     @property
     def is_active(self) -> bool:
-        """Whether something is being loaded."""
+        """Whether a load is in progress."""
         return self._work is not None
 
     def begin(
@@ -60,8 +62,9 @@ class Loading:
         *,
         serves_meanwhile: bool = False,
     ) -> None:
-        """Starts with a slice now. `done` is called once, behind the last one or with what `work` has raised;
-        that may be before this returns. `serves_meanwhile`: what we have is still good enough to be read."""
+        """Starts a job and runs its first slice. `done` is called once, with None or the error, possibly
+        before this method returns. With `serves_meanwhile`, clients can keep reading the old data.
+        """
         self.stop()
         self._work, self._progress, self._done = work, progress, done
         self._is_starved = False
@@ -72,13 +75,13 @@ class Loading:
         self._slice()
 
     def wake(self) -> None:
-        """There is something to go on with."""
+        """Resumes a job that was waiting for input."""
         if self._work is not None and self._is_starved:
             self._is_starved = False
-            self._soon()
+            self._schedule_slice()
 
     def stop(self) -> None:
-        """Lets go of what is being loaded, without a word to whoever began it."""
+        """Cancels the current job without calling its `done` callback."""
         if self._work is None:
             return
         work, self._work = self._work, None
@@ -89,7 +92,7 @@ class Loading:
             work.close()
         self._server.loading = self._server.async_loading = False
 
-    def _soon(self) -> None:
+    def _schedule_slice(self) -> None:
         self._timer = self._world.call_at(self._world.now_ms(), self._slice)
 
     def _slice(self) -> None:
@@ -105,14 +108,14 @@ class Loading:
                     self._is_starved = True
                     return
                 if clock_ns() > end_ns:
-                    self._tell()
-                    self._soon()
+                    self._log_progress()
+                    self._schedule_slice()
                     return
         except LoadError as error:
             self._end(error)
             return
         except Exception as error:
-            # Otherwise the node would answer -LOADING for ever.
+            # Without this, the node would reply -LOADING forever.
             self._world.report_error("loading", error)
             self._end(LoadError(f"Error loading the DB: {error_text(error)}"))
             return
@@ -123,7 +126,7 @@ class Loading:
         self._server.loading = self._server.async_loading = False
         self._done(error)
 
-    def _tell(self) -> None:
+    def _log_progress(self) -> None:
         now_ms = self._world.now_ms()
         if now_ms - self._logged_ms >= LOG_INTERVAL_MS:
             self._logged_ms = now_ms
@@ -139,7 +142,7 @@ class Loading:
         return 100 * self._progress.loaded_bytes / total if total else 0.0
 
     def info_fields(self) -> dict[str, str | int]:
-        """What INFO persistence tells of it."""
+        """Returns the loading fields of INFO persistence."""
         if self._work is None:
             return {}
         progress, aside = self._progress, self._server.async_loading

@@ -1,4 +1,4 @@
-"""The RDB file: loaded at the start, saved on demand, in the background and at the save points."""
+"""The RDB file: loading, SAVE, BGSAVE and save points."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable
 
 from starling.cluster.node.errors import RESOURCE_ERRORS, error_text
 from starling.cluster.node.log import Log
-from starling.cluster.node.persistence.child_progress import RDB, Account, Accounts
+from starling.cluster.node.persistence.child_progress import RDB, ChildProgress, ChildTracker
 from starling.cluster.node.persistence.delays import slowed
 from starling.cluster.node.persistence.loading import LoadError, Work
 from starling.cluster.node.world import BY_SIGNAL, STOPPED, Child, World
@@ -25,15 +25,17 @@ _REWRITING = (
 )
 PART_BYTES = 256 * 1024
 _RETRY_MS = 5000
-"""After a failed background save the save points wait so long, as Redis does."""
+"""The delay before a save point retries a failed background save, as in Redis."""
 
 
-def _nobody(_failure: str) -> None:
-    """Nobody waits for the end."""
+def _ignore(_failure: str) -> None:
+    """The default completion callback of a background save."""
 
 
 class RdbPersistence:
-    """`aux` gives what the file says of the node (replication id and offset) beside Redis's usual fields."""
+    """Loads and saves the RDB file. `aux` returns the node's replication id and offset as RDB auxiliary
+    fields.
+    """
 
     def __init__(
         self,
@@ -47,7 +49,7 @@ class RdbPersistence:
         self._server = server
         self._options = server.options
         self._own_aux = aux
-        self.accounts = Accounts(world)
+        self.accounts = ChildTracker(world)
         self._child: Child | None = None
         self.is_rewriting: Callable[[], bool] = lambda: False
         """Whether a child is rewriting the append only file."""
@@ -69,25 +71,25 @@ class RdbPersistence:
 
     @property
     def is_saving(self) -> bool:
-        """Whether a background save is under way."""
+        """Whether a background save is in progress."""
         return self._child is not None
 
     @property
     def is_busy(self) -> bool:
-        """Whether a child is at work on a file: there is one at a time."""
+        """Whether a background save or an AOF rewrite is running. Only one may run at a time."""
         return self._child is not None or self.is_rewriting()
 
     def when_idle(self, call: Callable[[], None]) -> None:
-        """Calls back soon after no child is at work any more."""
+        """Calls `call` from the cron once no background save or AOF rewrite is running."""
         self._idle_calls.append(call)
 
-    # loading
+    # Loading
 
     def load(self, *, alive_at_ms: int, may_be_missing: bool = True) -> Work:
-        """Loads the RDB file, if there is one, in steps; `aux` has its auxiliary fields at the end.
+        """Loads the RDB file in steps, if it exists, and stores its auxiliary fields in `aux`.
 
-        Keys that have expired by `alive_at_ms` (unix time) are left out and noted in `expired_keys`. Raises
-        LoadError: the databases are empty then.
+        Keys that expired before the Unix time `alive_at_ms` are skipped and listed in `expired_keys`. On
+        LoadError the databases are left empty.
         """
         name = self._options.dbfilename
         started_ms = self._world.now_ms()
@@ -105,7 +107,7 @@ class RdbPersistence:
             for part in self._world.files.read_parts(name, PART_BYTES):
                 loader.feed(part)
                 yield from self._steps(loader)
-                if loader.is_done:  # whatever may follow is no part of it
+                if loader.is_done:  # Ignore any bytes after the end of the RDB data.
                     break
             loader.end()
             yield from self._steps(loader)
@@ -120,14 +122,14 @@ class RdbPersistence:
         self._server.restore_slot_state(loader.aux)
         self._server.restore_libraries(loader.libraries)
         self.keys_loaded = loader.keys_loaded
-        self._told_of_load(loader, started_ms)
+        self._log_loaded(loader, started_ms)
 
     def _steps(self, loader: dump.Loader) -> Work:
         for _ in slowed(loader, self._world, self._options):
             self.loaded_bytes = loader.offset
             yield True
 
-    def _told_of_load(self, loader: dump.Loader, started_ms: int) -> None:
+    def _log_loaded(self, loader: dump.Loader, started_ms: int) -> None:
         aux = loader.aux
         self._log("notice", f"Loading RDB produced by version {aux.get(b'redis-ver', b'unknown').decode()}")
         if aux.get(b"ctime", b"").isdigit():
@@ -140,8 +142,10 @@ class RdbPersistence:
         seconds = (self._world.now_ms() - started_ms) / 1000
         self._log("notice", f"DB loaded from disk: {seconds:.3f} seconds")
 
-    def copied(self) -> None:
-        """A primary's data has taken the place of ours: they are not kept where we keep nothing."""
+    def full_sync_done(self) -> None:
+        """Finishes a full sync. With rdb-del-sync-files, the received file is deleted if persistence is
+        off.
+        """
         options = self._options
         if options.rdb_del_sync_files and not options.save and not options.appendonly:
             self._log(
@@ -154,10 +158,10 @@ class RdbPersistence:
                 self._log("warning", f"Error removing {options.dbfilename}: {error_text(error)}")
         self._server.dirty = 0
 
-    # saving
+    # Saving
 
-    def account(self) -> Account:
-        """Of a child that is to write all that there is."""
+    def account(self) -> ChildProgress:
+        """Starts progress tracking for a child that will write the whole dataset."""
         return self.accounts.open(sum(map(len, self._server.databases)), self._options.rdb_key_save_delay)
 
     def snapshot(
@@ -167,8 +171,9 @@ class RdbPersistence:
         count: Callable[[int], None] = lambda _: None,
         parts: frozenset[str] = RDB_PARTS,
     ) -> Iterable[bytes]:
-        """The data set, or some parts of it, as an RDB file, in chunks; `count` is told how many keys are
-        done."""
+        """Serializes the dataset, or the given `parts` of it, as chunks of an RDB file. `count` is called
+        with the number of newly written keys.
+        """
         options, now_ms = self._options, self._world.unix_ms()
         aux = {b"redis-ver": b"7.0.15", b"redis-bits": b"64", b"ctime": b"%d" % (now_ms // 1000)}
         aux |= {b"aof-base": b"1"} if is_aof_base else self._own_aux() | {b"aof-base": b"0"}
@@ -184,15 +189,16 @@ class RdbPersistence:
         )
 
     def save(self) -> str | None:
-        """SAVE: as write(), unless a child is writing the file as well."""
+        """Implements SAVE. It is like write(), but fails while a background save is running."""
         if self._child is not None:
             return _IN_PROGRESS
         self.saves += 1
         return self.write()
 
     def write(self) -> str | None:
-        """Writes the file now, while nobody is served; the reason when it can't. That is told to whoever
-        wanted it: writes are refused only when a save fails that nobody waits for."""
+        """Saves the RDB file synchronously, and returns an error message on failure. The caller sees that
+        error, so unlike a failed background save it does not make the node reject writes.
+        """
         try:
             self._world.files.write_atomically(self._options.dbfilename, self.snapshot())
         except RESOURCE_ERRORS as error:
@@ -203,8 +209,11 @@ class RdbPersistence:
         return None
 
     def flushed(self, *, saves_now: bool) -> None:
-        """All data is gone: neither the file nor a child that still writes it may bring it back. Not
-        `saves_now`: with the next settle_flush(). While an append only file is loaded that is no news."""
+        """Handles FLUSHALL, so that neither the RDB file nor a running save can bring the old data back.
+
+        Unless `saves_now` is set, the new file is written by the next save_after_flush(). A FLUSHALL replayed
+        from the AOF is ignored.
+        """
         if self._server.loading:
             return
         if self._child is not None:
@@ -212,17 +221,19 @@ class RdbPersistence:
             self._child_dirty = 0
         self._flush_is_due = bool(self._options.save)
         if saves_now:
-            self.settle_flush()
+            self.save_after_flush()
 
-    def settle_flush(self) -> None:
-        """Saves what there is behind a FLUSHALL, and the place in the stream that goes with it."""
+    def save_after_flush(self) -> None:
+        """Writes the RDB file if a FLUSHALL has made that necessary."""
         if self._flush_is_due:
             self._flush_is_due = False
             self.write()
 
     def request_bgsave(self, *, may_wait: bool, is_nested: bool) -> str:
-        """BGSAVE: what the client is told; an error begins with ERR. `may_wait` for another child's end
-        (SCHEDULE); `is_nested` in a transaction, which nothing is forked in the middle of."""
+        """Implements BGSAVE and returns the reply text; an error starts with "ERR". `may_wait` is the
+        SCHEDULE option. Inside a transaction (`is_nested`), the save is only scheduled, so that it cannot
+        capture a partial result.
+        """
         if self._child is not None:
             return _IN_PROGRESS
         if self.is_rewriting() or is_nested:
@@ -232,9 +243,10 @@ class RdbPersistence:
             return _SCHEDULED
         return _FAILED if self.save_in_background() else _STARTED
 
-    def save_in_background(self, done: Callable[[str], None] = _nobody) -> str | None:
-        """Has a forked child write the file, where is_busy is False; the reason when it can't. Otherwise
-        `done("")` comes in the end, or done(why it failed)."""
+    def save_in_background(self, done: Callable[[str], None] = _ignore) -> str | None:
+        """Forks a child that saves the RDB file; `is_busy` must be False. Returns an error message if the
+        fork fails. Otherwise `done` is called later with "" or an error message.
+        """
         self.is_scheduled = False
         self.saves += 1
         account = self.account()
@@ -249,7 +261,7 @@ class RdbPersistence:
             )
         except RESOURCE_ERRORS as error:
             self.accounts.close(account, RDB)
-            self._noted(ok=False)
+            self._record_status(ok=False)
             self._failed_ms = self._world.now_ms()
             self._log("warning", f"Can't save in background: fork: {error_text(error)}")
             return error_text(error)
@@ -261,23 +273,23 @@ class RdbPersistence:
         self._child = None
         self.last_duration_s = (self._world.now_ms() - self._child_since_ms) // 1000
         if failure:
-            words = failure if failure.startswith(BY_SIGNAL) else f"error: {failure}"
-            self._log("warning", f"Background saving {words}")
+            outcome = failure if failure.startswith(BY_SIGNAL) else f"error: {failure}"
+            self._log("warning", f"Background saving {outcome}")
             if failure != STOPPED:
-                self._noted(ok=False)
+                self._record_status(ok=False)
                 self._failed_ms = self._world.now_ms()
         else:
             self._saved(self._child_dirty)
             self._log("notice", "Background saving terminated with success")
         done(failure)
 
-    def _noted(self, *, ok: bool) -> None:
-        """How the last save went."""
+    def _record_status(self, *, ok: bool) -> None:
+        """Records whether the last save succeeded."""
         self.last_ok = ok
-        self.refuse_writes()
+        self.update_write_refusal()
 
-    def refuse_writes(self) -> None:
-        """Has writes refused from now on, or no longer, as the last save and the options say."""
+    def update_write_refusal(self) -> None:
+        """Updates whether writes are rejected, based on the last save and stop-writes-on-bgsave-error."""
         options = self._options
         self._server.save_failed = (
             not self.last_ok and options.stop_writes_on_bgsave_error and bool(options.save)
@@ -287,10 +299,10 @@ class RdbPersistence:
     def _saved(self, dirty: int) -> None:
         self._server.dirty -= dirty
         self.last_save_ms = self._world.unix_ms()
-        self._noted(ok=True)
+        self._record_status(ok=True)
 
     def tick(self) -> None:
-        """A few times a second: what waits for the end of another child, and the save points."""
+        """Runs the work that waited for another child, and checks the save points. Called by the cron."""
         while self._idle_calls and not self.is_busy:
             self._idle_calls.pop(0)()
         if self.is_busy or (not self.last_ok and self._world.now_ms() - self._failed_ms < _RETRY_MS):
@@ -308,13 +320,13 @@ class RdbPersistence:
                 return
 
     def stop(self) -> None:
-        """The node is ending: a child's file is not wanted any more."""
+        """Kills a running background save."""
         if self._child is not None:
             self._log("warning", "There is a child saving an .rdb. Killing it!")
             self._child.kill()
 
     def info_fields(self) -> dict[str, str | int]:
-        """What INFO persistence tells of the RDB file."""
+        """Returns the RDB fields of INFO persistence."""
         current_s = (self._world.now_ms() - self._child_since_ms) // 1000 if self._child else -1
         return {
             "rdb_changes_since_last_save": self._server.dirty,

@@ -1,1 +1,1 @@
-"""Connections that carry data to and from other nodes: replicas, full copies, migrated keys."""
+"""Connections that carry data between nodes: replication streams, full syncs and MIGRATE."""

@@ -1,4 +1,6 @@
-"""Whether a cluster node may feed a replica: it must be that replica's primary, and not have older data."""
+"""Decides whether a cluster node may sync a replica. It must be that replica's primary, and must not have
+older data than the replica.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +14,7 @@ from starling.protocol.psync import COMPARING_DATA
 
 
 def wrong_primary(core: Core | None, replica: Replica) -> bytes:
-    """The error for a cluster replica that has reached another node than its primary; empty if it has not."""
+    """Returns an error if a cluster replica has connected to a node that is not its primary, else b""."""
     if not replica.node_id:
         return b""
     if core is None:
@@ -23,21 +25,22 @@ def wrong_primary(core: Core | None, replica: Replica) -> bytes:
         return b"NOMASTERLINK Can't SYNC: you are not a member of my cluster"
     expected = replica.primary_id
     if not expected:
-        # Older releases do not name their primary. Gossip shows if it is a node whose address we have taken.
-        followed = core.peers.get(member.primary_id or "", me)
-        expected = followed.node_id if followed.client_address == me.client_address else me.node_id
+        # Older releases do not send their primary's id. Use gossip to see if the replica wants another node
+        # that used to have our address.
+        its_primary = core.peers.get(member.primary_id or "", me)
+        expected = its_primary.node_id if its_primary.client_address == me.client_address else me.node_id
     return b"" if expected == me.node_id else b"NOMASTERLINK Can't SYNC: I am not your primary"
 
 
-def older_data(host: ReplicaHost, replica: Replica, asked_id: str, asked_offset: int) -> bytes:
-    """The error while a restarted primary may have older data than a replica; empty once it may serve."""
+def older_data(host: ReplicaHost, replica: Replica, psync_id: str, psync_offset: int) -> bytes:
+    """Returns an error while this restarted primary may have older data than a replica, else b""."""
     core = host.server.core
     if core is None:
         return b""
     loaded = core.loaded_data
     # A replica that has our current id got its data from us after the restart.
-    if loaded is not None and replica.node_id and asked_id != host.replication.id:
-        data = replica.data or _estimate(asked_id, asked_offset)
+    if loaded is not None and replica.node_id and psync_id != host.replication.id:
+        data = replica.data or _estimate(psync_id, psync_offset)
         is_suspect = replica.data is not None or data.position.offset > loaded.position.offset
         if core.hollow or (is_suspect and host.is_unchanged_since_start()):
             report = ReplicaReported(replica.node_id, data, is_estimate=replica.data is None)
@@ -45,13 +48,15 @@ def older_data(host: ReplicaHost, replica: Replica, asked_id: str, asked_offset:
     return COMPARING_DATA if core.hollow else b""
 
 
-def _estimate(asked_id: str, asked_offset: int) -> DataReport:
-    """What PSYNC alone says about a replica of an older release. We assume the most that it may have."""
-    return DataReport(Position(asked_id, max(0, asked_offset - 1)), Content.KEYS, is_live=True)
+def _estimate(psync_id: str, psync_offset: int) -> DataReport:
+    """Estimates the data of a replica on an older release from its PSYNC arguments, assuming the most that it
+    could have.
+    """
+    return DataReport(Position(psync_id, max(0, psync_offset - 1)), Content.KEYS, is_live=True)
 
 
 def describe_data(server: Server) -> DataReport:
-    """This cluster node's copy of its shard."""
+    """Describes this node's copy of its shard's data, for comparison after a primary restarts."""
     core = server.core
     assert core is not None
     slots = server.databases[0].filled_slots()

@@ -1,12 +1,13 @@
-"""FAILOVER: a primary hands its role to one of its replicas, and loses nothing by it.
+"""The standalone FAILOVER command: a primary hands its role to a replica without losing writes.
 
-Writes are paused; when the replica has acknowledged all that there is, we become its replica, and our PSYNC
-asks it to be the primary (PSYNC id offset FAILOVER), which it does only if it has our history. Since nothing
-was written meanwhile, both histories end at the same place, and the stream goes on from there.
+The primary pauses writes and waits until the replica has acknowledged the whole stream. It then becomes a
+replica of that node and sends `PSYNC id offset FAILOVER`, which promotes the target if the replication id
+matches. Nothing was written in between, so both nodes are at the same offset and replication continues from
+there.
 
-What can go wrong: the replica never catches up (the timeout gives up, or with FORCE goes on all the same and
-loses what it had not got), or it refuses the role: then we take it back. A replica that has gone is tried
-again until FAILOVER ABORT.
+If the replica never catches up, the timeout aborts the failover; with FORCE it proceeds and loses the missing
+writes. If the target refuses the role, this node takes it back. An unreachable target is retried until
+FAILOVER ABORT.
 
 Source: https://redis.io/docs/latest/commands/failover/
 """
@@ -21,11 +22,11 @@ from starling.cluster.replication.primary import Replica
 from starling.cluster.replication.replication import FAILING_OVER, NO_FAILOVER, WAITING_FOR_SYNC, Replication
 
 PAUSE_MS = 1 << 40
-"""Longer than anybody waits: the end of the failover ends the pause."""
+"""Effectively forever. Writes are unpaused explicitly when the failover ends."""
 
 
 class FailoverHost(Protocol):
-    """What a failover needs of the node."""
+    """The part of the node that the FAILOVER command uses."""
 
     world: World
     log: Log
@@ -36,8 +37,8 @@ class FailoverHost(Protocol):
     def pause_writes(self, until_ms: int) -> None: ...
 
 
-class Failover:
-    """The one failover under way, if any."""
+class FailoverCommand:
+    """The state of the FAILOVER command in progress, if there is one."""
 
     def __init__(self, host: FailoverHost) -> None:
         self._host = host
@@ -46,30 +47,32 @@ class Failover:
         self._forces = False
 
     def begin(self, target: tuple[str, int] | None, *, timeout_ms: int, forces: bool) -> None:
-        """To that replica, or to the first that has caught up. `timeout_ms` 0 waits for ever."""
+        """Starts a failover to `target`, or to the first replica that catches up. `timeout_ms` 0 means no
+        timeout.
+        """
         host = self._host
         self._target, self._forces = target, forces
         self._deadline_ms = host.world.now_ms() + timeout_ms if timeout_ms else 0
         host.replication.failover_state = WAITING_FOR_SYNC
         host.pause_writes(host.world.unix_ms() + PAUSE_MS)
-        host.log("notice", f"FAILOVER requested to {self._shown()}.")
+        host.log("notice", f"FAILOVER requested to {self._target_name()}.")
 
-    def _shown(self) -> str:
+    def _target_name(self) -> str:
         return f"{self._target[0]}:{self._target[1]}" if self._target else "any replica"
 
     def tick(self) -> None:
-        """A few times a second."""
+        """Hands over the role once the target has caught up, and enforces the timeout. Called by the cron."""
         host = self._host
         if host.replication.failover_state != WAITING_FOR_SYNC:
             return
         ready = next(filter(self._is_ready, host.replication.replicas), None)
         if ready is not None:
             self._target = ready.name
-            host.log("notice", f"Failover target {self._shown()} is synced, failing over.")
+            host.log("notice", f"Failover target {self._target_name()} is synced, failing over.")
             self._hand_over(self._target)
         elif self._deadline_ms and host.world.now_ms() >= self._deadline_ms:
             if self._forces and self._target is not None:
-                host.log("notice", f"FAILOVER to {self._shown()} time out exceeded, failing over.")
+                host.log("notice", f"FAILOVER to {self._target_name()} time out exceeded, failing over.")
                 self._hand_over(self._target)
             else:
                 self.abort("Replica never caught up before timeout")
@@ -83,16 +86,16 @@ class Failover:
         self._host.replicate_from(target)
 
     def answered(self, *, accepted: bool) -> None:
-        """The target has taken the role, or refuses it."""
+        """Handles the target's response to PSYNC FAILOVER."""
         if accepted:
             self._clear()
         else:
             self.abort("Failover target rejected psync request")
 
     def abort(self, why: str) -> None:
-        """We are the primary still, or again."""
+        """Aborts the failover, and restores the primary role if it was already given up."""
         host = self._host
-        host.log("notice", f"FAILOVER to {self._shown()} aborted: {why}")
+        host.log("notice", f"FAILOVER to {self._target_name()} aborted: {why}")
         was_failing_over = host.replication.failover_state == FAILING_OVER
         host.replication.failover_state = NO_FAILOVER
         if was_failing_over:

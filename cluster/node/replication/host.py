@@ -1,4 +1,4 @@
-"""What replication's connections need of the node."""
+"""The interface between the replication connections and the node."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from starling.cluster.node.clients.connections import Clients
 from starling.cluster.node.log import Log
 from starling.cluster.node.persistence.loading import Loading
 from starling.cluster.node.persistence.rdb import RdbPersistence
-from starling.cluster.node.replication.failover import Failover
+from starling.cluster.node.replication.failover import FailoverCommand
 from starling.cluster.node.world import World
 from starling.cluster.replication.replication import Replication
 from starling.cluster.server.server import Server
@@ -19,7 +19,7 @@ from starling.cluster.store.clock import Clock
 
 
 class ReplicaHost(Protocol):
-    """A node, as replication's connections see it."""
+    """The part of the node that replication connections use."""
 
     world: World
     log: Log
@@ -32,7 +32,7 @@ class ReplicaHost(Protocol):
     clients: Clients
     rdb: RdbPersistence
     loading: Loading
-    failover: Failover
+    failover: FailoverCommand
 
     def replicate_from(self, primary: tuple[str, int] | None) -> None: ...
 
@@ -42,13 +42,13 @@ class ReplicaHost(Protocol):
     def after_requests(self) -> None: ...
 
     def before_reply(self) -> None:
-        """What was written goes to the append only file before anyone hears of it."""
+        """Flushes the AOF buffer, which must happen before a write is acknowledged."""
 
     def data_replaced(self) -> None:
-        """A full copy has taken the place of all data."""
+        """Called after a full sync has replaced the dataset."""
 
     def replication_advanced(self) -> None:
-        """A replica has acknowledged more of the stream."""
+        """Called when a replica has acknowledged more of the replication stream."""
 
     def primary_link_changed(self) -> None:
-        """We are in step with our primary now, or not any more."""
+        """Called when this replica gets in sync with its primary or falls out of sync."""

@@ -1,21 +1,23 @@
-"""The link to our primary: the replication machine's bytes, snapshot and commands, carried out.
+"""A replica's connection to its primary. It feeds the I/O-free protocol state machine and executes its
+effects.
 
-What can go wrong: the link may break at any byte, and the other side may send anything. A snapshot is loaded
-in the way that cluster.node.replication.copying describes, and counts when it is whole and sound, under the
-history that it belongs to. Where our data had to make room for one that then turned out not to be, we hold
-no place in any history (Replication.is_void), and the next link brings a whole one. Whatever ends a link, the
-next one asks to go on from the last command that was applied, so the two sides agree in the end. It comes at
-once where the other side, or CLIENT KILL, has closed one that was in step, lest the backlog move on
-meanwhile; else after a second, so that what went wrong is not tried without a pause."""
+The link may break at any byte, and the peer may send anything. A snapshot and its replication id take effect
+only once it is complete and valid (see sync_receiver.py). If the old data was discarded for a snapshot that
+then failed to load, the node has no replication position (`Replication.is_void`), and the next connection
+does a full sync. Otherwise the next connection resumes after the last applied command.
+
+If the primary or CLIENT KILL closes a link that was in sync, the replica reconnects at once, before the
+backlog moves on. After any other failure it waits a second, to avoid a tight retry loop.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Callable
 
-from starling.cluster.node.clients.addresses import shown_address
+from starling.cluster.node.clients.addresses import format_address
 from starling.cluster.node.replication import sync_receiver
 from starling.cluster.node.replication.host import ReplicaHost
-from starling.cluster.node.replication.sync_receiver import Copy
+from starling.cluster.node.replication.sync_receiver import SyncReceiver
 from starling.cluster.node.world import Link
 from starling.cluster.replication.replica import (
     AckDue,
@@ -37,12 +39,15 @@ from starling.protocol.position import AUX_FIELD, parse_position
 RETRY_MS = 1000
 CONNECT_TIMEOUT_MS_MAX = 5000
 NEWLINE_MS = 1000
-"""While a copy is loaded the primary hears so often that we are alive."""
+"""The interval at which a replica sends a newline during a full sync, to show the primary that it is
+alive.
+"""
 
 
-class Following:
-    """One connection to a primary: an Endpoint of the World. When it is over it sees to the next one, unless
-    stop() has been called."""
+class PrimaryConnection:
+    """One connection to the primary, as an Endpoint. When it ends, it schedules a reconnect unless stop() was
+    called.
+    """
 
     def __init__(
         self,
@@ -53,13 +58,14 @@ class Following:
         connect_again: Callable[[bool], None],
         drop_replicas: Callable[[], None],
     ) -> None:
-        """`is_resumed`: this link comes at once behind one that was in step. `connect_again` opens the next
-        one, and is told the same of it."""
+        """Starts connecting. `is_resumed` means that this is an immediate reconnect after a link that was in
+        sync. `connect_again(is_resumed)` opens the next connection.
+        """
         self._host = host
         self._connect_again = connect_again
         self._drop_replicas = drop_replicas
         self._link: Link | None = None
-        self._copy: Copy | None = None
+        self._receiver: SyncReceiver | None = None
         self._ended: str | None = None
         self._newline_ms = 0
         self._stopped = False
@@ -74,49 +80,47 @@ class Following:
         host.world.connect(*primary, self, timeout_ms=timeout_ms, by_tls=host.options.tls_replication)
 
     def stop(self) -> None:
-        """We follow somebody else now, or nobody."""
+        """Closes the connection without reconnecting, because the node has a new primary or was promoted."""
         self._stopped = True
         self._abandon()
-        self._leave_clients()
+        self._close_session()
         if self._link is not None:
             self._link.abort()
 
-    def cut(self) -> None:
-        """CLIENT KILL: this link is to end, and the next one to come."""
-        self._leave_clients()
+    def kill(self) -> None:
+        """Closes the connection for CLIENT KILL. A reconnect follows."""
+        self._close_session()
         if self._link is not None:
             self._link.abort()
 
     def tick(self) -> None:
-        """A few times a second."""
+        """Runs the protocol's timers and sends keepalive newlines during a full sync. Called by the cron."""
         if self._over:
             return
         now_ms = self._host.world.unix_ms()
         self._machine.tick(now_ms)
-        self._settle()
-        if self._copy is not None and self._link is not None and now_ms - self._newline_ms >= NEWLINE_MS:
+        self._run_effects()
+        if self._receiver is not None and self._link is not None and now_ms - self._newline_ms >= NEWLINE_MS:
             self._newline_ms = now_ms
             self._link.write(b"\n")
 
     def acknowledge(self) -> None:
-        """Tells the primary our offset now."""
+        """Sends REPLCONF ACK immediately."""
         self._machine.acknowledge(self._host.world.unix_ms())
-        self._settle()
+        self._run_effects()
 
-    # Endpoint
+    # Endpoint callbacks
 
     def connected(self, link: Link) -> None:
-        """The connection stands."""
         self._link = link
         if self._stopped:
             link.abort()
             return
         self._machine.connected(self._host.world.unix_ms())
-        self._settle()
+        self._run_effects()
 
     def received(self, data: bytes) -> None:
-        """Bytes from the primary."""
-        self._host.clients.traffic.heard_primary(len(data))
+        self._host.clients.traffic.count_primary_read(len(data))
         if self._over or self._stopped:
             return
         self._host.engine.when_idle(lambda: self._take(data))
@@ -128,13 +132,15 @@ class Following:
         if self._session is not None:
             self._session.last_interaction_ms = self._host.clock.now_ms
         self._machine.received(self._host.clock.now_ms, data)
-        self._settle()
+        self._run_effects()
         self._host.after_requests()
 
     def closed(self, reason: str) -> None:
-        """The connection is gone, or was never made."""
+        """Handles a closed or failed connection. If a snapshot is still loading from disk, reconnecting waits
+        for it.
+        """
         self._link = None
-        if self._copy is not None and self._copy.is_loading and not self._stopped:
+        if self._receiver is not None and self._receiver.is_loading and not self._stopped:
             self._ended = reason
         elif not self._over:
             self._end(reason, at_once=self._host.replication.link_up)
@@ -146,9 +152,9 @@ class Following:
             self._abandon()
             if not self._stopped:
                 self._machine.closed(world.unix_ms(), reason)
-                self._settle()
+                self._run_effects()
         finally:
-            # Nothing else would ever reconnect.
+            # Schedule the reconnect even after an exception, because nothing else would.
             if not self._stopped:
                 wait_ms = 0 if at_once else RETRY_MS
                 world.call_at(world.now_ms() + wait_ms, lambda: self._retry(is_resumed=at_once))
@@ -157,21 +163,21 @@ class Following:
         if not self._stopped:
             self._connect_again(is_resumed)
 
-    # effects
+    # Effects of the state machine
 
-    def _settle(self) -> None:
+    def _run_effects(self) -> None:
         while effects := self._machine.take_effects():
             for effect in effects:
                 if self._stopped:
                     return
-                self._carry_out(effect)
+                self._execute(effect)
         is_up = self._host.replication.link_up
         if is_up != self._was_up:
             self._was_up = is_up
             if is_up:
-                self._join_clients()
+                self._open_session()
             else:
-                self._leave_clients()
+                self._close_session()
             self._host.primary_link_changed()
         if self._was_behind and not self._host.replication.is_behind:
             self._host.primary_link_changed()
@@ -180,17 +186,17 @@ class Following:
             self._was_comparing = not self._was_comparing
             self._host.primary_link_changed()
 
-    def _join_clients(self) -> None:
+    def _open_session(self) -> None:
         link = self._link
-        here, there = (link.local_address, link.peer_address) if link is not None else (("", 0), ("", 0))
-        self._session = self._host.engine.open_primary(shown_address(there), shown_address(here), self.cut)
+        local, peer = (link.local_address, link.peer_address) if link is not None else (("", 0), ("", 0))
+        self._session = self._host.engine.open_primary(format_address(peer), format_address(local), self.kill)
 
-    def _leave_clients(self) -> None:
+    def _close_session(self) -> None:
         if self._session is not None:
             self._session = None
             self._host.engine.close_primary()
 
-    def _carry_out(self, effect: Effect) -> None:
+    def _execute(self, effect: Effect) -> None:
         match effect:
             case Apply(commands):
                 self._apply(commands, effect.offset)
@@ -205,14 +211,14 @@ class Following:
             case Log(level, text):
                 self._host.log(level, text)
             case SnapshotBegins(length):
-                self._begin_copy(length, is_our_history=effect.is_our_history)
+                self._begin_full_sync(length, is_our_history=effect.is_our_history)
             case SnapshotChunk(data):
                 self._take_part(data)
             case SnapshotEnds():
-                if self._copy is not None:
+                if self._receiver is not None:
                     if self._link is not None:
                         self._link.pause_reading()
-                    self._copy.end()
+                    self._receiver.end()
             case DropReplicas():
                 self._drop_replicas()
             case Hangup():
@@ -220,7 +226,7 @@ class Following:
 
     def _apply(self, commands: list[list[bytes]], offset: int) -> None:
         host, replication = self._host, self._host.replication
-        was_sound = not replication.divergence.error
+        was_consistent = not replication.divergence.error
         try:
             if self._session is not None:
                 self._session.context.prefetch_keys(commands)
@@ -232,7 +238,7 @@ class Following:
             replication.apply_failed(repr(error), host.clock.now_ms)
             raise
         finally:
-            if was_sound and replication.divergence.error:
+            if was_consistent and replication.divergence.error:
                 host.log(
                     "warning",
                     "This replica's data now differs from its MASTER's. It sends no acknowledgements and "
@@ -240,8 +246,8 @@ class Following:
                 )
                 host.primary_link_changed()
         replication.written_offset = offset
-        # Not within them: the offset that the file is to have is already that behind the last one.
-        host.rdb.settle_flush()
+        # Save only after the whole batch, because the RDB file records the offset at the end of the batch.
+        host.rdb.save_after_flush()
 
     def _hang_up(self) -> None:
         if self._link is not None:
@@ -249,14 +255,14 @@ class Following:
         if not self._over:
             self._end("")
 
-    # full copies
+    # Full sync
 
-    def _begin_copy(self, length: int | None, *, is_our_history: bool) -> None:
+    def _begin_full_sync(self, length: int | None, *, is_our_history: bool) -> None:
         assert self._link is not None
         host = self._host
         try:
-            self._copy = sync_receiver.begin(
-                host, self._link, self._copied, length=length, is_our_history=is_our_history
+            self._receiver = sync_receiver.begin(
+                host, self._link, self._full_sync_done, length=length, is_our_history=is_our_history
             )
         except OSError as error:
             self._machine.full_sync_failed(
@@ -264,15 +270,15 @@ class Following:
                 f"{error.strerror or error}"
             )
             return
-        where = "disk" if isinstance(self._copy, sync_receiver.FileCopy) else "parser"
+        where = "disk" if isinstance(self._receiver, sync_receiver.FileReceiver) else "parser"
         form = "streamed RDB from master with EOF" if length is None else f"{length} bytes from master"
         host.log("notice", f"MASTER <-> REPLICA sync: receiving {form} to {where}")
 
     def _take_part(self, data: bytes) -> None:
-        if self._copy is None:
+        if self._receiver is None:
             return
         try:
-            self._copy.take(data)
+            self._receiver.take(data)
         except OSError as error:
             self._machine.full_sync_failed(
                 "Write error or short write writing to the DB dump file needed for MASTER <-> REPLICA "
@@ -280,13 +286,13 @@ class Following:
             )
 
     def _abandon(self) -> None:
-        copy, self._copy = self._copy, None
-        if copy is not None:
-            copy.abandon()
+        receiver, self._receiver = self._receiver, None
+        if receiver is not None:
+            receiver.abandon()
 
-    def _copied(self, aux: dict[bytes, bytes], failure: str) -> None:
-        """The copy has become our data, or never will."""
-        host, self._copy = self._host, None
+    def _full_sync_done(self, aux: dict[bytes, bytes], failure: str) -> None:
+        """Completes a full sync after the snapshot has been loaded or has failed to load."""
+        host, self._receiver = self._host, None
         if self._link is not None:
             self._link.resume_reading()
         if failure:
@@ -298,9 +304,9 @@ class Following:
                 host.engine.apply([b"SELECT", database])
             self._machine.loaded(host.world.unix_ms())
             host.replication.inherit(parse_position(aux.get(AUX_FIELD, b"")), host.world.unix_ms())
-            host.rdb.copied()
+            host.rdb.full_sync_done()
             host.data_replaced()
-        self._settle()
+        self._run_effects()
         if self._ended is not None and not self._over:
             self._end(self._ended)
         host.after_requests()

@@ -1,14 +1,14 @@
-"""Replication's connections: replicas that follow us, and the one to a primary that we follow.
+"""Manages a node's replication connections: those from its replicas and the one to its primary.
 
-Full copies for replicas are full_copies' business; here is what comes before and behind them.
+This module handles REPLCONF, PSYNC and the replication stream. Full syncs are sent by sync_sender.py.
 """
 
 from __future__ import annotations
 
 from starling.cluster.node.replication.admission import describe_data, older_data, wrong_primary
 from starling.cluster.node.replication.host import ReplicaHost
-from starling.cluster.node.replication.primary_connection import Following
-from starling.cluster.node.replication.sync_sender import LOOK_AGAIN_MS, FullCopies, Outlet
+from starling.cluster.node.replication.primary_connection import PrimaryConnection
+from starling.cluster.node.replication.sync_sender import POLL_MS, ReplicaChannel, SyncSender
 from starling.cluster.replication.primary import FUNCTIONS, ONLINE, RDB_PARTS, SEND_BULK, WAIT_BGSAVE, Replica
 from starling.cluster.replication.replication import NO_FAILOVER
 from starling.cluster.session.session import Kind, Session
@@ -21,7 +21,7 @@ from starling.protocol.resp.types import NO_REPLY, OK, ErrorReply, Reply
 
 KEEPALIVE_MS = 1000
 UNSENT_BYTES_PAUSE = 1 << 20
-"""While a replica has not taken so much of the stream, it is sent no more of it."""
+"""A replica is sent no more of the stream while its connection has this many unsent bytes."""
 ADDRESS_BYTES_MAX = 255
 
 
@@ -34,16 +34,16 @@ class ReplicaLinks:
         self._replication.on_outgoing = self._flush_soon
         self._replication.on_synced = self._synced
         self._replication.describe_data = lambda: describe_data(host.server).encode()
-        self._outlets: dict[int, Outlet] = {}
-        self._copies = FullCopies(host, self._outlets, self.flush, self._go_online)
+        self._channels: dict[int, ReplicaChannel] = {}
+        self._sync_sender = SyncSender(host, self._channels, self.flush, self._go_online)
         self._kept_alive_ms = 0
-        self._looks_again = False
-        self._following: Following | None = None
+        self._is_poll_scheduled = False
+        self._primary_connection: PrimaryConnection | None = None
 
-    # following
+    # The connection to the primary
 
     def replicate_from(self, host: str, port: int) -> None:
-        """Replicate from there."""
+        """Starts replicating from the primary at this address."""
         if self._replication.primary == (host, port):
             return
         if self._replication.primary is None:
@@ -52,14 +52,15 @@ class ReplicaLinks:
                 "Before turning into a replica, using my own master parameters to synthesize a cached "
                 "master: I may be able to synchronize with the new master with just a partial transfer.",
             )
-        self._hang_up()
+        self._disconnect_primary()
         self._replication.replicate_from(host, port, self._host.world.unix_ms())
         self.connect((host, port))
 
     def connect(self, primary: tuple[str, int], *, is_resumed: bool = False) -> None:
-        """Opens the link to the primary, a first one or the next; `is_resumed`: at once behind one that was
-        in step."""
-        self._following = Following(
+        """Opens a connection to the primary. `is_resumed` marks an immediate reconnect after a link that was
+        in sync.
+        """
+        self._primary_connection = PrimaryConnection(
             self._host,
             primary,
             is_resumed=is_resumed,
@@ -68,10 +69,10 @@ class ReplicaLinks:
         )
 
     def stop(self) -> None:
-        """Replicate from nobody."""
+        """Stops replicating and promotes this node to primary."""
         if self._replication.primary is None:
             return
-        self._hang_up()
+        self._disconnect_primary()
         self.flush()
         self._replication.promote(self._host.world.unix_ms())
         self._host.engine.restart_stream()
@@ -82,22 +83,22 @@ class ReplicaLinks:
         )
         self.drop_replicas()
 
-    def _hang_up(self) -> None:
-        if self._following is not None:
-            self._following.stop()
-            self._following = None
+    def _disconnect_primary(self) -> None:
+        if self._primary_connection is not None:
+            self._primary_connection.stop()
+            self._primary_connection = None
 
     def close(self) -> None:
-        """The node is ending."""
-        self._hang_up()
-        self._copies.stop()
+        """Closes the connection to the primary and kills any full sync child, at shutdown."""
+        self._disconnect_primary()
+        self._sync_sender.stop()
 
     def tick(self) -> None:
-        """A few times a second."""
+        """Runs replication timeouts and keepalives. Called by the cron."""
         now_ms = self._host.world.unix_ms()
-        if self._following is not None:
-            self._following.tick()
-        self._copies.tick()
+        if self._primary_connection is not None:
+            self._primary_connection.tick()
+        self._sync_sender.tick()
         had_backlog = self._replication.backlog is not None
         self._replication.tick(now_ms)
         if had_backlog and self._replication.backlog is None:
@@ -108,69 +109,72 @@ class ReplicaLinks:
         keeps_alive = now_ms - self._kept_alive_ms >= KEEPALIVE_MS
         if keeps_alive:
             self._kept_alive_ms = now_ms
-        for outlet in list(self._outlets.values()):
-            if outlet.replica in self._replication.replicas:
-                self._look_after(outlet, now_ms, keeps_alive=keeps_alive)
+        for channel in list(self._channels.values()):
+            if channel.replica in self._replication.replicas:
+                self._check_replica(channel, now_ms, keeps_alive=keeps_alive)
 
-    def _look_after(self, outlet: Outlet, now_ms: int, *, keeps_alive: bool) -> None:
-        replica, timeout_ms = outlet.replica, self._host.options.repl_timeout * 1000
-        # Whatever it says, and be it a newline while it loads its copy, it is alive.
-        replica.ack_ms = max(replica.ack_ms, outlet.connection.heard_ms)
+    def _check_replica(self, channel: ReplicaChannel, now_ms: int, *, keeps_alive: bool) -> None:
+        replica, timeout_ms = channel.replica, self._host.options.repl_timeout * 1000
+        # Any input shows that the replica is alive, including the newlines that it sends while loading.
+        replica.ack_ms = max(replica.ack_ms, channel.connection.last_read_ms)
         core = self._host.server.core
         if replica.node_id and core is not None and not core.members:
-            self._drop(outlet, f"Disconnecting replica {replica.address}: this node has left its cluster.")
+            self._drop(channel, f"Disconnecting replica {replica.address}: this node has left its cluster.")
         elif replica.state == WAIT_BGSAVE and keeps_alive:
-            outlet.connection.write(b"\n")
+            channel.connection.write(b"\n")
         elif replica.state == ONLINE and now_ms - replica.ack_ms > timeout_ms and not replica.old_protocol:
-            self._drop(outlet, f"Disconnecting timedout replica (streaming sync): {replica.address}")
+            self._drop(channel, f"Disconnecting timedout replica (streaming sync): {replica.address}")
         elif replica.state == SEND_BULK:
-            unsent = outlet.connection.unsent_bytes()
-            if not unsent or unsent != outlet.unsent_bytes:
-                outlet.unsent_bytes, outlet.moved_ms = unsent, now_ms
-            elif now_ms - outlet.moved_ms > timeout_ms:
-                self._drop(outlet, f"Disconnecting timedout replica (full sync): {replica.address}")
+            unsent = channel.connection.unsent_bytes()
+            if not unsent or unsent != channel.unsent_bytes:
+                channel.unsent_bytes, channel.moved_ms = unsent, now_ms
+            elif now_ms - channel.moved_ms > timeout_ms:
+                self._drop(channel, f"Disconnecting timedout replica (full sync): {replica.address}")
 
     def _synced(self) -> None:
-        """Whoever waits for it at our primary hears of it now, not within a second."""
-        if self._following is not None:
-            self._following.acknowledge()
+        """Acknowledges an AOF fsync at once, so that WAITAOF on the primary need not wait for the periodic
+        ack.
+        """
+        if self._primary_connection is not None:
+            self._primary_connection.acknowledge()
 
-    # the stream
+    # The replication stream
 
     def _flush_soon(self) -> None:
-        # With cluster-write-acks replies to writes wait for longer than that.
+        # With cluster-write-acks, replies to writes already wait for the replicas' acks.
         self._host.clients.is_stream_due = (
             bool(self._replication.replicas) and not self._host.write_acks.is_on
         )
         self._host.world.call_at(self._host.world.now_ms(), self.flush)
 
     def flush(self) -> None:
-        """Sends each replica what it lacks of the stream."""
+        """Sends the pending replication stream to each replica."""
         if self._host.write_acks.wants_acks():
             self._replication.ask_for_acks()
         self._replication.take_outgoing()
         self._feed_all()
-        self._host.clients.follow_stream()
+        self._host.clients.stream_flushed()
 
     def _feed_all(self) -> None:
-        are_behind = [self._feed(outlet) for outlet in list(self._outlets.values())]
+        are_behind = [self._feed(channel) for channel in list(self._channels.values())]
         self._replication.trim_backlog()
-        if any(are_behind) and not self._looks_again:
-            self._looks_again = True
-            self._host.world.call_at(self._host.world.now_ms() + LOOK_AGAIN_MS, self._look_again)
+        if any(are_behind) and not self._is_poll_scheduled:
+            self._is_poll_scheduled = True
+            self._host.world.call_at(self._host.world.now_ms() + POLL_MS, self._poll)
 
-    def _look_again(self) -> None:
-        self._looks_again = False
+    def _poll(self) -> None:
+        self._is_poll_scheduled = False
         self._feed_all()
 
-    def _feed(self, outlet: Outlet) -> bool:
-        """Sends as much as the connection takes now; whether there is more. That waits in the backlog, which
-        all replicas share: slow ones cost no memory each."""
-        replica, connection, backlog = outlet.replica, outlet.connection, self._replication.backlog
+    def _feed(self, channel: ReplicaChannel) -> bool:
+        """Sends as much of the stream as the connection accepts, and returns whether more is pending. The
+        rest stays in the shared backlog, so slow replicas need no buffers of their own.
+        """
+        replica, connection, backlog = channel.replica, channel.connection, self._replication.backlog
         if backlog is None or replica.next_offset is None:
             return False
         if not backlog.covers(replica.next_offset):
-            self._drop(outlet, f"Disconnecting replica {replica.address}: our stream is another one now.")
+            self._drop(channel, f"Disconnecting replica {replica.address}: the backlog lacks its offset.")
             return False
         if replica.state == ONLINE:
             while connection.unsent_bytes() < UNSENT_BYTES_PAUSE:
@@ -183,22 +187,23 @@ class ReplicaLinks:
         return replica.state == ONLINE
 
     def _owed_bytes(self, replica: Replica) -> int:
-        """What of the stream a replica has not taken yet: its output buffer, as Redis counts it. A copy does
-        not belong to it."""
+        """Returns how much of the stream a replica has not been sent, which Redis counts as its output
+        buffer. The snapshot of a full sync is not included.
+        """
         if self._replication.backlog is None or replica.next_offset is None:
             return 0
         unsent = replica.unsent_bytes() if replica.state == ONLINE else 0
         return self._replication.backlog.next_offset - replica.next_offset + unsent
 
-    # replicas that follow us
+    # Connections from replicas
 
     def attach(self, session: Session, kind: str, argv: list[bytes]) -> Reply:
-        """REPLCONF, PSYNC or SYNC on a client's connection."""
-        outlet = self._outlet(session)
-        if outlet is None:
+        """Handles REPLCONF, PSYNC or SYNC on a client connection."""
+        channel = self._channel(session)
+        if channel is None:
             return NO_REPLY
         if kind == "REPLCONF":
-            return self._configure(outlet, argv)
+            return self._configure(channel, argv)
         if session.kind is Kind.REPLICA:
             return NO_REPLY
         replication = self._replication
@@ -210,35 +215,35 @@ class ReplicaLinks:
         if offset is None:
             return ErrorReply(NOT_AN_INTEGER.encode())
         history = argv[1].decode("latin-1") if kind == "PSYNC" else "?"
-        if refusal := self._sync_refusal(outlet.replica, history, offset):
+        if refusal := self._sync_refusal(channel.replica, history, offset):
             return ErrorReply(refusal)
-        self._host.log("notice", f"Replica {outlet.replica.address} asks for synchronization")
+        self._host.log("notice", f"Replica {channel.replica.address} asks for synchronization")
         self.flush()
-        outlet.replica.old_protocol = kind == "SYNC"
-        answer, reason = replication.answer_psync(outlet.replica, history, offset)
+        channel.replica.old_protocol = kind == "SYNC"
+        answer, reason = replication.answer_psync(channel.replica, history, offset)
         if kind == "PSYNC":
             self._host.log("notice", reason)
         session.kind = Kind.REPLICA
         session.refresh()
         had_backlog = replication.backlog is not None
-        replication.attach(outlet.replica, self._host.world.unix_ms())
+        replication.attach(channel.replica, self._host.world.unix_ms())
         if not had_backlog:
             ids = f"'{replication.id}' and '{replication.id2}'"
             self._host.log("notice", f"Replication backlog created, my new replication IDs are {ids}")
         if isinstance(answer, Continue):
-            outlet.replica.state, outlet.replica.next_offset = ONLINE, offset
-            outlet.connection.write(answer.line())
+            channel.replica.state, channel.replica.next_offset = ONLINE, offset
+            channel.connection.write(answer.line())
             self._flush_soon()
         else:
-            outlet.replica.diverged_at = answer.diverged_at
-            outlet.moved_ms = self._host.world.unix_ms()
+            channel.replica.diverged_at = answer.diverged_at
+            channel.moved_ms = self._host.world.unix_ms()
             if self._host.options.repl_diskless_sync and self._host.options.repl_diskless_sync_delay:
                 self._host.log("notice", "Delay next BGSAVE for diskless SYNC")
-            self._copies.begin_soon()
+            self._sync_sender.begin_soon()
         return NO_REPLY
 
     def _sync_refusal(self, replica: Replica, history: str, offset: int) -> bytes:
-        """The error if this replica cannot be fed now; empty if it can."""
+        """Returns an error if this replica cannot be synced now, else b""."""
         replication = self._replication
         if replication.failover_state != NO_FAILOVER:
             return b"NOMASTERLINK Can't SYNC while failing over"
@@ -252,7 +257,9 @@ class ReplicaLinks:
         return wrong_primary(host.server.core, replica) or older_data(host, replica, history, offset)
 
     def _take_role(self, session: Session, history: bytes) -> bytes:
-        """Our primary asks us to be the primary (its FAILOVER); why not, when we can't."""
+        """Handles PSYNC FAILOVER from our primary by promoting this node. Returns an error, or b"" on
+        success.
+        """
         self._host.log("warning", f"Failover request received for replid {history.decode('latin-1')}.")
         if self._replication.primary is None:
             return b"ERR PSYNC FAILOVER can't be sent to a master."
@@ -262,114 +269,114 @@ class ReplicaLinks:
         self._host.log("notice", f"MASTER MODE enabled (failover request from 'addr={session.address}')")
         return b""
 
-    def _outlet(self, session: Session) -> Outlet | None:
-        """What is known of this connection as a replica's; made when it first says something of the kind."""
-        outlet = self._outlets.get(session.id)
+    def _channel(self, session: Session) -> ReplicaChannel | None:
+        """Returns the replica state of a connection, and creates it on the first replication command."""
+        channel = self._channels.get(session.id)
         connection = self._host.clients.of(session)
-        if outlet is None and connection is not None:
+        if channel is None and connection is not None:
             host = session.address.rpartition(":")[0].strip("[]")
             replica = Replica(session.id, host, unsent_bytes=connection.unsent_bytes)
-            outlet = self._outlets[session.id] = Outlet(replica, connection)
+            channel = self._channels[session.id] = ReplicaChannel(replica, connection)
             connection.on_closed = lambda: self._detach(session.id)
             connection.owed_bytes = lambda: self._owed_bytes(replica)
-        return outlet
+        return channel
 
     def _detach(self, session_id: int) -> None:
-        outlet = self._outlets.pop(session_id, None)
-        if outlet is None or outlet.replica not in self._replication.replicas:
+        channel = self._channels.pop(session_id, None)
+        if channel is None or channel.replica not in self._replication.replicas:
             return
-        self._replication.detach(outlet.replica, self._host.world.unix_ms())
-        self._host.log("warning", f"Connection with replica {outlet.replica.address} lost.")
-        self._copies.gone(outlet)
+        self._replication.detach(channel.replica, self._host.world.unix_ms())
+        self._host.log("warning", f"Connection with replica {channel.replica.address} lost.")
+        self._sync_sender.gone(channel)
 
-    def _drop(self, outlet: Outlet, why: str) -> None:
+    def _drop(self, channel: ReplicaChannel, why: str) -> None:
         self._host.log("warning", why)
-        outlet.connection.abort()
+        channel.connection.abort()
 
     def drop_replicas(self) -> None:
-        """Has our replicas connect again: the history that they follow has another name now."""
-        for outlet in list(self._outlets.values()):
-            if outlet.replica in self._replication.replicas:
-                outlet.connection.abort()
+        """Disconnects all replicas, so that they reconnect and learn the new replication id."""
+        for channel in list(self._channels.values()):
+            if channel.replica in self._replication.replicas:
+                channel.connection.abort()
 
     # REPLCONF
 
-    def _configure(self, outlet: Outlet, argv: list[bytes]) -> Reply:
+    def _configure(self, channel: ReplicaChannel, argv: list[bytes]) -> Reply:
         if len(argv) % 2 == 0:
             return ErrorReply(b"ERR syntax error")
         for name, value in zip(argv[1::2], argv[2::2], strict=True):
-            word = name.lower()
-            if word == b"ack":
+            option = name.lower()
+            if option == b"ack":
                 synced = _integer(argv[4]) if len(argv) > 4 and argv[3].lower() == b"fack" else None
-                return self._acknowledged(outlet, value, -1 if synced is None else synced)
-            if word == b"getack":
-                if self._following is not None:
-                    self._following.acknowledge()
+                return self._acknowledged(channel, value, -1 if synced is None else synced)
+            if option == b"getack":
+                if self._primary_connection is not None:
+                    self._primary_connection.acknowledge()
                 return NO_REPLY
-            refusal = self._note(outlet.replica, word, value)
+            refusal = self._set_option(channel.replica, option, value)
             if refusal:
                 return ErrorReply(b"ERR " + refusal)
         return OK
 
-    def _note(self, replica: Replica, word: bytes, value: bytes) -> bytes:
-        """Notes what a replica says of itself; why not, when it can't be."""
-        if word in (b"listening-port", b"rdb-only"):
+    def _set_option(self, replica: Replica, option: bytes, value: bytes) -> bytes:
+        """Applies one REPLCONF option. Returns an error, or b"" on success."""
+        if option in (b"listening-port", b"rdb-only"):
             number = _integer(value)
-            if number is None or (word == b"rdb-only" and number not in (0, 1)):
+            if number is None or (option == b"rdb-only" and number not in (0, 1)):
                 return b"value is not an integer or out of range"
-            if word == b"rdb-only":
+            if option == b"rdb-only":
                 replica.rdb_only = bool(number)
             else:
                 replica.port = number
-        elif word == b"cluster-node-id":
+        elif option == b"cluster-node-id":
             replica.node_id = value.decode("latin-1")
-        elif word == b"cluster-primary-id":
+        elif option == b"cluster-primary-id":
             replica.primary_id = value.decode("latin-1")
-        elif word == b"cluster-data":
+        elif option == b"cluster-data":
             replica.data = parse_report(value)
-        elif word == b"ip-address":
+        elif option == b"ip-address":
             if len(value) > ADDRESS_BYTES_MAX:
                 return b"REPLCONF ip-address provided by replica instance is too long: %d bytes" % len(value)
             replica.announced_host = value.decode("latin-1")
-        elif word == b"capa":
+        elif option == b"capa":
             replica.supports_eof |= value.lower() == b"eof"
             replica.supports_psync2 |= value.lower() == b"psync2"
             replica.supports_field_expiry |= value.lower() == FIELD_EXPIRY_CAPABILITY
-        elif word == b"rdb-filter-only":
-            return _note_parts(replica, value)
+        elif option == b"rdb-filter-only":
+            return _set_rdb_filter(replica, value)
         else:
-            return b"Unrecognized REPLCONF option: " + word[:128]
+            return b"Unrecognized REPLCONF option: " + option[:128]
         return b""
 
-    def _acknowledged(self, outlet: Outlet, value: bytes, synced_offset: int) -> Reply:
+    def _acknowledged(self, channel: ReplicaChannel, value: bytes, synced_offset: int) -> Reply:
         offset = _integer(value)
-        if offset is None or outlet.connection.session.kind is not Kind.REPLICA:
+        if offset is None or channel.connection.session.kind is not Kind.REPLICA:
             return NO_REPLY
-        if outlet.replica.state == SEND_BULK and self._copies.is_over(outlet):
-            self._go_online(outlet)
+        if channel.replica.state == SEND_BULK and self._sync_sender.is_over(channel):
+            self._go_online(channel)
         self._replication.attachments.acknowledge(
-            outlet.replica, offset, self._host.world.unix_ms(), synced_offset=synced_offset
+            channel.replica, offset, self._host.world.unix_ms(), synced_offset=synced_offset
         )
-        self._host.write_acks.acked(outlet.replica.node_id, offset)
+        self._host.write_acks.acked(channel.replica.node_id, offset)
         self._host.replication_advanced()
         return NO_REPLY
 
-    def _go_online(self, outlet: Outlet) -> None:
-        outlet.replica.state = ONLINE
-        outlet.replica.ack_ms = self._host.world.unix_ms()
-        self._host.log("notice", f"Synchronization with replica {outlet.replica.address} succeeded")
+    def _go_online(self, channel: ReplicaChannel) -> None:
+        channel.replica.state = ONLINE
+        channel.replica.ack_ms = self._host.world.unix_ms()
+        self._host.log("notice", f"Synchronization with replica {channel.replica.address} succeeded")
         self._flush_soon()
 
 
-def _note_parts(replica: Replica, text: bytes) -> bytes:
-    """Notes of which parts a replica wants a copy; why not, when there are no such parts."""
-    words = split_args(text)
-    if words is None:
+def _set_rdb_filter(replica: Replica, text: bytes) -> bytes:
+    """Applies REPLCONF rdb-filter-only. Returns an error, or b"" on success."""
+    options = split_args(text)
+    if options is None:
         return b"Missing rdb-filter-only values"
     replica.rdb_parts = frozenset()
-    for word in words:
-        if word.lower() != FUNCTIONS.encode():
-            return b"Unsupported rdb-filter-only option: " + word
+    for option in options:
+        if option.lower() != FUNCTIONS.encode():
+            return b"Unsupported rdb-filter-only option: " + option
         replica.rdb_parts |= {FUNCTIONS}
     return b""
 

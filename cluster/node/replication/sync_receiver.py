@@ -1,15 +1,14 @@
-"""A full copy of a primary's data on its way into memory, in one of two ways.
+"""The replica's side of a full sync: receives the primary's RDB snapshot and loads it in one of two ways.
 
-By way of a file (repl-diskless-load disabled): what we have is served on until the copy is whole, on disk and
-its checksum right. Only then are our data thrown away, and the file, which has become our RDB file, is
-loaded. So one data set at a time is in memory, and a link that breaks, or a primary that sends garbage, costs
-nothing.
+Through a file (`repl-diskless-load disabled`): the old data is served until the snapshot is complete, fsynced
+and its checksum verified. Only then is the old data discarded and the new RDB file loaded. Only one dataset
+is in memory at a time, and a broken link or a corrupt transfer loses nothing.
 
-Straight from the socket (swapdb, or on-empty-db where there is nothing to lose): into databases of their own,
-which take the old ones' place when the copy is whole and sound.
+From the socket (`swapdb`, or `on-empty-db` on an empty node): the snapshot is loaded into separate databases,
+which replace the old ones once it is complete and valid.
 
-Either way in slices of the loop (cluster.node.persistence.loading); where memory is the slower one, the
-link waits.
+Both ways load in time slices (see persistence/loading.py). If loading is slower than the network, reading
+from the link is paused.
 """
 
 from __future__ import annotations
@@ -35,11 +34,11 @@ from starling.protocol.rdb.footer import FooterCheck
 from starling.protocol.rdb.records import CorruptFile
 
 UNLOADED_BYTES_PAUSE = 1 << 20
-"""So much may have arrived and not been loaded before the link waits."""
+"""Reading from the link pauses when this many received bytes have not been loaded yet."""
 
 
-class CopyHost(Protocol):
-    """What a copy needs of the node."""
+class ReceiverHost(Protocol):
+    """The part of the node that receiving a full sync uses."""
 
     world: World
     log: Log
@@ -52,38 +51,44 @@ class CopyHost(Protocol):
 
 
 Done = Callable[[dict[bytes, bytes], str], None]
-"""The copy is our data now, and these are its auxiliary fields; or why it is not."""
+"""The completion callback. It receives the snapshot's auxiliary fields, and "" or an error message."""
 
 
-class Copy(Protocol):
-    """One copy: its bytes come with take(), end() says that they are all here. `done` is called once behind
-    that, unless abandon() comes before. `is_loading` when what we had is gone and the link does not
-    matter."""
+class SyncReceiver(Protocol):
+    """Receives one snapshot. take() passes in its bytes, and end() marks the last of them. `done` is then
+    called once, unless abandon() is called first.
+
+    `is_loading` is True once the old data is gone and loading no longer depends on the link.
+    """
 
     is_loading: bool
 
     def take(self, data: bytes) -> None:
-        """Raises OSError."""
+        """Accepts the next bytes of the snapshot. Raises OSError."""
 
     def end(self) -> None: ...
 
     def abandon(self) -> None: ...
 
 
-def begin(host: CopyHost, link: Link, done: Done, *, length: int | None, is_our_history: bool) -> Copy:
-    """Begins in the way that repl-diskless-load asks for. Raises OSError."""
-    way = host.options.repl_diskless_load
+def begin(
+    host: ReceiverHost, link: Link, done: Done, *, length: int | None, is_our_history: bool
+) -> SyncReceiver:
+    """Creates the receiver that repl-diskless-load selects. Raises OSError."""
+    mode = host.options.repl_diskless_load
     is_empty = not any(len(database) for database in host.server.databases)
-    if way == "swapdb" or (way == "on-empty-db" and is_empty):
-        return SocketCopy(host, link, done, length or 0, serves_meanwhile=way == "swapdb" and is_our_history)
-    return FileCopy(host, done)
+    if mode == "swapdb" or (mode == "on-empty-db" and is_empty):
+        return SocketReceiver(
+            host, link, done, length or 0, serves_meanwhile=mode == "swapdb" and is_our_history
+        )
+    return FileReceiver(host, done)
 
 
-class FileCopy:
-    """By way of a file."""
+class FileReceiver:
+    """Writes the snapshot to a temporary file and loads it afterwards."""
 
-    def __init__(self, host: CopyHost, done: Done) -> None:
-        """Raises OSError."""
+    def __init__(self, host: ReceiverHost, done: Done) -> None:
+        """Creates the temporary file. Raises OSError."""
         self._host = host
         self._done = done
         self._name = f"temp-{host.world.unix_ms() // 1000}.{host.world.pid}.rdb"
@@ -149,7 +154,7 @@ class FileCopy:
         self.is_loading = True
         host.log("notice", "MASTER <-> REPLICA sync: Flushing old data")
         host.replication.discard_data()
-        old = taken_out(host)
+        old = detach_databases(host)
         host.log("notice", "MASTER <-> REPLICA sync: Loading DB in memory")
         host.loading.begin(self._work(old), host.rdb, self._loaded)
 
@@ -157,7 +162,7 @@ class FileCopy:
         try:
             for each in old:
                 yield from free_database(each)
-        except GeneratorExit:  # it is abandoned, which is no reason to let go of the rest at once
+        except GeneratorExit:  # The sync was abandoned. Free the remaining old data lazily, not all at once.
             self._host.server.lazy_free.add_databases(old)
             raise
         yield from self._host.rdb.load(alive_at_ms=0)
@@ -167,11 +172,11 @@ class FileCopy:
         self._done(self._host.rdb.aux, "" if error is None else str(error))
 
 
-class SocketCopy:
-    """Straight from the socket."""
+class SocketReceiver:
+    """Loads the snapshot directly from the socket into separate databases."""
 
     def __init__(
-        self, host: CopyHost, link: Link, done: Done, length: int, *, serves_meanwhile: bool
+        self, host: ReceiverHost, link: Link, done: Done, length: int, *, serves_meanwhile: bool
     ) -> None:
         self._host = host
         self._link = link
@@ -180,9 +185,9 @@ class SocketCopy:
         self._loader = dump.Loader(
             self._fresh, [], limits=host.options, checksum=host.server.verifies_checksums
         )
-        self._is_whole = False
-        self._is_held = False
-        self._taken_bytes = 0
+        self._is_complete = False
+        self._is_paused = False
+        self._received_bytes = 0
         self.total_bytes = length
         self.loaded_bytes = 0
         self.is_loading = False
@@ -190,61 +195,64 @@ class SocketCopy:
         host.loading.begin(self._work(), self, self._loaded, serves_meanwhile=serves_meanwhile)
 
     def take(self, data: bytes) -> None:
-        self._taken_bytes += len(data)
+        self._received_bytes += len(data)
         self._loader.feed(data)
-        if not self._is_held and self._taken_bytes - self.loaded_bytes > UNLOADED_BYTES_PAUSE:
-            self._is_held = True
+        if not self._is_paused and self._received_bytes - self.loaded_bytes > UNLOADED_BYTES_PAUSE:
+            self._is_paused = True
             self._link.pause_reading()
         self._host.loading.wake()
 
     def end(self) -> None:
-        self._is_whole = True
+        self._is_complete = True
         self._loader.end()
         self._host.loading.wake()
 
     def abandon(self) -> None:
         self._host.loading.stop()
-        self._let_go()
+        self._discard()
 
-    def _let_go(self) -> None:
-        """Of what has been loaded in vain: it may be gigabytes, and would stay until the next copy comes."""
+    def _discard(self) -> None:
+        """Frees a partly loaded snapshot. It may hold gigabytes, which would otherwise stay until the next
+        sync.
+        """
         self._host.server.lazy_free.add_databases(self._fresh)
 
     def _work(self) -> Work:
         loader = self._loader
         try:
             while not loader.is_done:
-                seen = self._taken_bytes, self._is_whole
+                seen = self._received_bytes, self._is_complete
                 for _ in slowed(loader, self._host.world, self._host.options):
                     self.loaded_bytes = loader.offset
                     yield True
-                if seen != (self._taken_bytes, self._is_whole):
-                    continue  # between two slices; nobody will wake us for it again
-                if self._is_whole:
+                if seen != (self._received_bytes, self._is_complete):
+                    # More data arrived between two slices, and there will be no second wake() for it.
+                    continue
+                if self._is_complete:
                     break
                 self._resume()
                 yield False
-            while not self._is_whole:
+            while not self._is_complete:
                 yield False
             loader.check_end()
         except CorruptFile as error:
             raise LoadError(str(error)) from error
 
     def _resume(self) -> None:
-        # What is not loaded now belongs to a value that is not whole: only more of it helps.
-        self.loaded_bytes = self._taken_bytes
-        if self._is_held:
-            self._is_held = False
+        # Any bytes not loaded yet belong to an incomplete value, so reading must continue.
+        self.loaded_bytes = self._received_bytes
+        if self._is_paused:
+            self._is_paused = False
             self._link.resume_reading()
 
     def _loaded(self, error: LoadError | None) -> None:
         host = self._host
         if error is not None:
-            self._let_go()
+            self._discard()
             self._done({}, str(error))
             return
         host.log("notice", "MASTER <-> REPLICA sync: Swapping active DB with loaded DB")
-        old = taken_out(host, self._fresh)
+        old = detach_databases(host, self._fresh)
         for mine, fresh in zip(host.server.databases, self._fresh, strict=True):
             mine.swap(fresh)
         host.log("notice", "MASTER <-> REPLICA sync: Discarding old DB in background")
@@ -254,17 +262,20 @@ class SocketCopy:
         self._done(self._loader.aux, "")
 
 
-def taken_out(host: CopyHost, fresh: Sequence[Keyspace] = ()) -> list[Keyspace]:
-    """All data, out of the databases that clients see. `fresh` are those that take their place, where they
-    are there already: who watches a key that is in neither sees no change."""
+def detach_databases(host: ReceiverHost, fresh: Sequence[Keyspace] = ()) -> list[Keyspace]:
+    """Detaches and returns the contents of the live databases, and invalidates WATCH and client tracking.
+
+    `fresh` are the replacement databases, if they are already loaded. A watched key that exists in neither
+    the old nor the new data does not count as modified.
+    """
     server, old = host.server, []
     for database in server.databases:
         index = database.index
         old.append(database.detach_all())
-        server.database_replaced(index, partial(_lives_in, fresh[index : index + 1]))
+        server.database_replaced(index, partial(_exists_in, fresh[index : index + 1]))
     server.tracking.flushed()
     return old
 
 
-def _lives_in(databases: Sequence[Keyspace], key: bytes) -> bool:
+def _exists_in(databases: Sequence[Keyspace], key: bytes) -> bool:
     return any(database.exists(key) for database in databases)

@@ -1,14 +1,14 @@
-"""Full copies of our data for replicas.
+"""The primary's side of a full sync: produces an RDB snapshot and sends it to replicas.
 
-A copy is taken by a forked child at one moment of the stream: `+FULLRESYNC` names that moment, and what the
-stream brings meanwhile stays in the backlog and is sent behind the copy. All replicas that wait at the
-moment of a fork, and want the same parts, share it. With repl-diskless-sync-delay
-it comes later, for more of them to arrive; without, a replica that is late only costs another fork.
+A forked child takes the snapshot at the replication offset that `+FULLRESYNC` announces. Later writes stay in
+the backlog and are sent after the snapshot. All replicas that are waiting at the time of the fork and want
+the same RDB contents share it. `repl-diskless-sync-delay` postpones the fork so that more replicas can join;
+a late replica only costs another fork.
 
-The child's bytes go straight to the replicas (repl-diskless-sync), as fast as the slowest of them takes them.
-With repl-diskless-sync no, or where one of them does not know how such a copy ends, they become our RDB file,
-which is then sent from the disk. Neither way is more in memory than what a replica has not taken of the last
-few megabytes."""
+With `repl-diskless-sync`, the child's output goes straight to the replicas, at the pace of the slowest.
+Without it, or if a replica does not support the EOF marker, the child writes the RDB file, which is then sent
+from disk. In both cases only a few megabytes per replica are buffered.
+"""
 
 from __future__ import annotations
 
@@ -29,13 +29,13 @@ from starling.cluster.spec.options import Options
 from starling.protocol.psync import FullResync
 
 UNSENT_BYTES_PAUSE = 8 << 20
-"""While a replica has not taken so much of its copy, whoever produces it waits."""
-LOOK_AGAIN_MS = 10
+"""Producing the snapshot pauses while a replica has more than this many unsent bytes."""
+POLL_MS = 10
 PART_BYTES = 256 * 1024
 
 
-class CopyingHost(Protocol):
-    """What full copies need of the node."""
+class SenderHost(Protocol):
+    """The part of the node that sending a full sync uses."""
 
     world: World
     log: Log
@@ -46,8 +46,10 @@ class CopyingHost(Protocol):
     server: Server
 
 
-class Outlet:
-    """A replica's connection. `is_being_sent`: its copy, from a file. Times are unix milliseconds."""
+class ReplicaChannel:
+    """A replica and its client connection. `is_being_sent` is True while the RDB file is being sent to it
+    from disk. `moved_ms` is the Unix time at which its full sync last made progress.
+    """
 
     __slots__ = ("connection", "is_being_sent", "moved_ms", "replica", "unsent_bytes")
 
@@ -59,52 +61,57 @@ class Outlet:
         self.moved_ms = 0
 
 
-class FullCopy:
-    """One fork, and the replicas that get what it produces: these parts."""
+class SyncJob:
+    """One snapshot in progress: the forked child, the RDB `parts` that it writes, and the replicas that
+    receive it.
+    """
 
-    def __init__(self, outlets: list[Outlet], marker: bytes, parts: frozenset[str]) -> None:
-        self.outlets = outlets
+    def __init__(self, channels: list[ReplicaChannel], marker: bytes, parts: frozenset[str]) -> None:
+        self.channels = channels
         self.parts = parts
         self.marker = marker
         self.child: Child | None = None
         self.is_paused = False
 
 
-class FullCopies:
-    """`outlets` are all replicas' connections; `flush` sends what the stream has until now; `done` is called
-    with an outlet that has its whole copy and need not acknowledge it."""
+class SyncSender:
+    """Runs the full syncs of a primary, one fork at a time.
+
+    `channels` holds all replica connections. `flush` sends the pending replication stream. `done` is called
+    for a replica that has been sent the whole RDB file, and so can go online without an ack.
+    """
 
     def __init__(
         self,
-        host: CopyingHost,
-        outlets: dict[int, Outlet],
+        host: SenderHost,
+        channels: dict[int, ReplicaChannel],
         flush: Callable[[], None],
-        done: Callable[[Outlet], None],
+        done: Callable[[ReplicaChannel], None],
     ) -> None:
         self._host = host
-        self._outlets = outlets
+        self._channels = channels
         self._flush = flush
         self._done = done
-        self._copy: FullCopy | None = None
-        self._is_due = False
+        self._job: SyncJob | None = None
+        self._is_scheduled = False
         self._waits_for_more = False
 
     def begin_soon(self) -> None:
-        """A replica waits for a copy."""
-        # Behind what this turn of the loop still brings, so that replicas that come together share a fork.
-        if not self._is_due and self._copy is None:
-            self._is_due = True
+        """Schedules a full sync for the replicas that are waiting for one."""
+        # Start after the current loop iteration, so that replicas that arrive together share a fork.
+        if not self._is_scheduled and self._job is None:
+            self._is_scheduled = True
             self._host.world.call_at(
                 self._host.world.now_ms(), lambda: self._host.engine.when_idle(self._begin)
             )
 
     def tick(self) -> None:
-        """A few times a second."""
+        """Retries a full sync that was delayed or failed to start. Called by the cron."""
         if self._waits_for_more:
             self.begin_soon()
 
-    def _should_wait(self, waiting: list[Outlet]) -> bool:
-        """Whether more replicas may come that would share the fork (repl-diskless-sync-delay)."""
+    def _should_wait(self, waiting: list[ReplicaChannel]) -> bool:
+        """Whether to wait for more replicas to share the fork (repl-diskless-sync-delay)."""
         options = self._host.options
         most = options.repl_diskless_sync_max_replicas
         if not options.repl_diskless_sync or 0 < most <= len(waiting):
@@ -113,59 +120,62 @@ class FullCopies:
         return waited_ms < options.repl_diskless_sync_delay * 1000
 
     def stop(self) -> None:
-        """The node is ending."""
-        if self._copy is not None and self._copy.child is not None:
-            self._copy.child.kill()
+        """Kills the snapshot child at shutdown."""
+        if self._job is not None and self._job.child is not None:
+            self._job.child.kill()
 
-    def is_over(self, outlet: Outlet) -> bool:
-        """Whether no copy is being sent there."""
-        return not outlet.is_being_sent and (self._copy is None or outlet not in self._copy.outlets)
+    def is_over(self, channel: ReplicaChannel) -> bool:
+        """Whether no snapshot is being sent to this replica."""
+        return not channel.is_being_sent and (self._job is None or channel not in self._job.channels)
 
-    def gone(self, outlet: Outlet) -> None:
-        """Its connection is closed."""
-        outlet.is_being_sent = False
-        copy = self._copy
-        if copy is not None and outlet in copy.outlets:
-            copy.outlets.remove(outlet)
-            if not copy.outlets and copy.child is not None:
+    def gone(self, channel: ReplicaChannel) -> None:
+        """Removes a disconnected replica, and kills the child if it was the last recipient."""
+        channel.is_being_sent = False
+        job = self._job
+        if job is not None and channel in job.channels:
+            job.channels.remove(channel)
+            if not job.channels and job.child is not None:
                 self._host.log("notice", "Diskless rdb transfer, last replica dropped, killing fork child.")
-                copy.child.kill()
+                job.child.kill()
 
     def _begin(self) -> None:
-        self._is_due = False
+        self._is_scheduled = False
         if not run_guarded(self._host.world, "the start of a full sync", self._begin_for_waiting):
-            self._waits_for_more = True  # tick() tries again
+            self._waits_for_more = True  # tick() tries again.
 
     def _begin_for_waiting(self) -> None:
         waiting = [
             each
-            for each in self._outlets.values()
+            for each in self._channels.values()
             if each.replica.state == WAIT_BGSAVE and each.replica in self._host.replication.replicas
         ]
         self._waits_for_more = False
-        if not waiting or self._copy is not None:
+        if not waiting or self._job is not None:
             return
         if self._should_wait(waiting):
             self._waits_for_more = True
             return
-        waiting = self._able(waiting)
+        waiting = self._compatible(waiting)
         if not waiting:
             return
         self._flush()
         parts = waiting[0].replica.rdb_parts
         waiting = [each for each in waiting if each.replica.rdb_parts == parts]
         supports_eof = all(each.replica.supports_eof for each in waiting)
-        # Our RDB file is never to have less than all.
+        # A filtered snapshot is always streamed, so that it never replaces the complete RDB file.
         streams = parts != RDB_PARTS or (self._host.options.repl_diskless_sync and supports_eof)
-        copy = FullCopy(waiting, b"%040x" % self._host.world.random.getrandbits(160), parts)
+        job = SyncJob(waiting, b"%040x" % self._host.world.random.getrandbits(160), parts)
         if streams:
-            self._begin_stream(copy)
+            self._begin_stream(job)
         else:
-            self._begin_file(copy)
+            self._begin_file(job)
 
-    def _able(self, waiting: list[Outlet]) -> list[Outlet]:
-        """Those that can read what we have: a redis-server 7.0 ends itself over a hash whose fields have
-        ends. The others are sent off, to ask again; who only keeps the file (redis-cli --rdb) may have it."""
+    def _compatible(self, waiting: list[ReplicaChannel]) -> list[ReplicaChannel]:
+        """Returns the replicas that can load this dataset, and disconnects the others, which will retry.
+
+        redis-server 7.0 exits when it loads a hash with field expiry. A client that only stores the file
+        (`redis-cli --rdb`) is always served.
+        """
         if not any(each.has_expiring_fields() for each in self._host.server.databases):
             return waiting
         able = []
@@ -176,35 +186,35 @@ class FullCopies:
                 continue
             self._host.log(
                 "warning",
-                f"Replica {replica.address} gets no copy: it has not said that it can read hashes whose "
-                "fields expire (HEXPIRE), and there are some.",
+                f"Replica {replica.address} cannot be synced: it has not announced support for hash field "
+                "expiry (HEXPIRE), which this dataset uses.",
             )
             each.connection.write(b"-NOMASTERLINK Can't SYNC: there are hashes whose fields expire\r\n")
             each.connection.close()
         return able
 
-    def _tell_moment(self, copy: FullCopy) -> None:
-        """To each replica, which place in the stream the copy is of."""
+    def _send_fullresync(self, job: SyncJob) -> None:
+        """Sends +FULLRESYNC with the snapshot's replication id and offset to each replica."""
         replication = self._host.replication
-        for outlet in copy.outlets:
-            outlet.replica.state = SEND_BULK
-            outlet.replica.next_offset = replication.offset + 1
-            outlet.moved_ms = self._host.world.unix_ms()
-            if not outlet.replica.old_protocol:
-                answer = FullResync(replication.id, replication.offset, outlet.replica.diverged_at)
-                outlet.connection.write(answer.line())
+        for channel in job.channels:
+            channel.replica.state = SEND_BULK
+            channel.replica.next_offset = replication.offset + 1
+            channel.moved_ms = self._host.world.unix_ms()
+            if not channel.replica.old_protocol:
+                answer = FullResync(replication.id, replication.offset, channel.replica.diverged_at)
+                channel.connection.write(answer.line())
 
-    def _failed(self, copy: FullCopy, failure: str) -> None:
-        self._copy = None
+    def _failed(self, job: SyncJob, failure: str) -> None:
+        self._job = None
         self._host.log("warning", f"Background RDB transfer error: {failure}")
-        for outlet in list(copy.outlets):
-            outlet.connection.abort()
+        for channel in list(job.channels):
+            channel.connection.abort()
         self.begin_soon()
 
-    # straight to the sockets
+    # Diskless sync
 
-    def _begin_stream(self, copy: FullCopy) -> None:
-        host, self._copy = self._host, copy
+    def _begin_stream(self, job: SyncJob) -> None:
+        host, self._job = self._host, job
         host.replication.full_sync_started()
         host.log("notice", "Starting BGSAVE for SYNC with target: replicas sockets")
         account = host.rdb.account()
@@ -214,63 +224,63 @@ class FullCopies:
             self._streamed(failure)
 
         try:
-            copy.child = host.world.fork_stream(
-                lambda: host.rdb.snapshot(count=account.count, parts=copy.parts),
+            job.child = host.world.fork_stream(
+                lambda: host.rdb.snapshot(count=account.count, parts=job.parts),
                 self._chunk,
                 streamed,
                 account,
             )
         except RESOURCE_ERRORS as error:
             host.rdb.accounts.close(account, RDB)
-            self._failed(copy, f"Can't fork: {error_text(error)}")
+            self._failed(job, f"Can't fork: {error_text(error)}")
             return
-        host.log("notice", f"Background RDB transfer started by pid {copy.child.pid}")
-        self._tell_moment(copy)
-        for outlet in copy.outlets:
-            outlet.connection.write(b"$EOF:%b\r\n" % copy.marker)
+        host.log("notice", f"Background RDB transfer started by pid {job.child.pid}")
+        self._send_fullresync(job)
+        for channel in job.channels:
+            channel.connection.write(b"$EOF:%b\r\n" % job.marker)
 
     def _chunk(self, data: bytes) -> None:
-        copy = self._copy
-        if copy is None:
+        job = self._job
+        if job is None:
             return
-        for outlet in list(copy.outlets):
-            outlet.connection.write(data)
-        self._throttle(copy)
+        for channel in list(job.channels):
+            channel.connection.write(data)
+        self._throttle(job)
 
-    def _throttle(self, copy: FullCopy) -> None:
-        """Holds the child while a replica is behind, and lets it go on when all have taken most of it."""
-        if copy is not self._copy or copy.child is None:
+    def _throttle(self, job: SyncJob) -> None:
+        """Pauses the child while any replica's output is backed up, and resumes it once all have drained."""
+        if job is not self._job or job.child is None:
             return
-        is_behind = any(_is_behind(each) for each in copy.outlets)
-        if is_behind and not copy.is_paused:
-            copy.child.pause_reading()
-        elif copy.is_paused and not is_behind:
-            copy.child.resume_reading()
-        copy.is_paused = is_behind
+        is_behind = any(_is_behind(each) for each in job.channels)
+        if is_behind and not job.is_paused:
+            job.child.pause_reading()
+        elif job.is_paused and not is_behind:
+            job.child.resume_reading()
+        job.is_paused = is_behind
         if is_behind:
-            self._host.world.call_at(self._host.world.now_ms() + LOOK_AGAIN_MS, lambda: self._throttle(copy))
+            self._host.world.call_at(self._host.world.now_ms() + POLL_MS, lambda: self._throttle(job))
 
     def _streamed(self, failure: str) -> None:
-        copy = self._copy
-        if copy is None:
+        job = self._job
+        if job is None:
             return
         if failure:
-            self._failed(copy, failure)
+            self._failed(job, failure)
             return
-        self._copy = None
+        self._job = None
         self._host.log("notice", "Background RDB transfer terminated with success")
-        for outlet in list(copy.outlets):
-            outlet.connection.write(copy.marker)
+        for channel in list(job.channels):
+            channel.connection.write(job.marker)
             self._host.log(
                 "notice",
-                f"Streamed RDB transfer with replica {outlet.replica.address} succeeded (socket). "
+                f"Streamed RDB transfer with replica {channel.replica.address} succeeded (socket). "
                 "Waiting for REPLCONF ACK from slave to enable streaming",
             )
         self.begin_soon()
 
-    # by way of our RDB file
+    # Disk-based sync
 
-    def _begin_file(self, copy: FullCopy) -> None:
+    def _begin_file(self, job: SyncJob) -> None:
         host = self._host
         if host.rdb.is_busy:
             host.log(
@@ -278,51 +288,51 @@ class FullCopies:
             )
             host.rdb.when_idle(self.begin_soon)
             return
-        self._copy = copy
+        self._job = job
         host.replication.full_sync_started()
         host.log("notice", "Starting BGSAVE for SYNC with target: disk")
-        failure = host.rdb.save_in_background(lambda failure: self._saved(copy, failure))
+        failure = host.rdb.save_in_background(lambda failure: self._saved(job, failure))
         if failure:
-            self._failed(copy, failure)
+            self._failed(job, failure)
             return
-        self._tell_moment(copy)
+        self._send_fullresync(job)
 
-    def _saved(self, copy: FullCopy, failure: str) -> None:
+    def _saved(self, job: SyncJob, failure: str) -> None:
         if failure:
-            self._failed(copy, failure)
+            self._failed(job, failure)
             return
-        self._copy = None
+        self._job = None
         files, name = self._host.world.files, self._host.options.dbfilename
-        for outlet in list(copy.outlets):
+        for channel in list(job.channels):
             try:
                 size = files.size_bytes(name) or 0
-                outlet.connection.write(b"$%d\r\n" % size)
-                outlet.is_being_sent = True
-                self._send(outlet, files.read_parts(name, PART_BYTES))
+                channel.connection.write(b"$%d\r\n" % size)
+                channel.is_being_sent = True
+                self._send(channel, files.read_parts(name, PART_BYTES))
             except RESOURCE_ERRORS as error:
                 self._host.log("warning", f"Failed to open/stat DB file after BGSAVE: {error_text(error)}")
-                outlet.connection.abort()
+                channel.connection.abort()
         self.begin_soon()
 
-    def _send(self, outlet: Outlet, parts: Iterator[bytes]) -> None:
-        """As much as it takes now, and the rest when it has taken that."""
-        while outlet.is_being_sent and not _is_behind(outlet):
+    def _send(self, channel: ReplicaChannel, parts: Iterator[bytes]) -> None:
+        """Sends the RDB file until the replica's output is backed up, and continues from a timer."""
+        while channel.is_being_sent and not _is_behind(channel):
             try:
                 part = next(parts, None)
             except RESOURCE_ERRORS as error:
                 self._host.log("warning", f"Read error sending DB to replica: {error_text(error)}")
-                outlet.connection.abort()
+                channel.connection.abort()
                 return
             if part is None:
-                outlet.is_being_sent = False
-                if not outlet.replica.rdb_only:
-                    self._done(outlet)
+                channel.is_being_sent = False
+                if not channel.replica.rdb_only:
+                    self._done(channel)
                 return
-            outlet.connection.write(part)
-        if outlet.is_being_sent:
+            channel.connection.write(part)
+        if channel.is_being_sent:
             world = self._host.world
-            world.call_at(world.now_ms() + LOOK_AGAIN_MS, lambda: self._send(outlet, parts))
+            world.call_at(world.now_ms() + POLL_MS, lambda: self._send(channel, parts))
 
 
-def _is_behind(outlet: Outlet) -> bool:
-    return outlet.connection.unsent_bytes() > UNSENT_BYTES_PAUSE
+def _is_behind(channel: ReplicaChannel) -> bool:
+    return channel.connection.unsent_bytes() > UNSENT_BYTES_PAUSE

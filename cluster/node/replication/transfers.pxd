@@ -2,7 +2,7 @@ from starling.cluster.session.session cimport Session
 from starling.cluster.store.keyspace cimport Keyspace
 
 
-cdef class Target:
+cdef class TargetConnection:
     cdef public object address, link, transfer, _reader
     cdef public int database
     cdef public long long idle_since_ms
@@ -12,10 +12,10 @@ cdef class Transfer:
     cdef object _transfers, _host, _request, _error, _target_id
     cdef Session _session
     cdef Keyspace _database
-    cdef Target _target
+    cdef TargetConnection _target
     cdef list _awaited, _moved, _unclear, _fence
     cdef int _slot
-    cdef bint _was_kept, _is_astray, _heard, _is_over
+    cdef bint _is_reused, _setup_failed, _has_received, _is_over
     cdef long long _progress_ms, _demotions
 
     cdef _restore(self, bytes key, bint is_in_doubt)

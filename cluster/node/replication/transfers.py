@@ -1,16 +1,21 @@
-"""MIGRATE's transfers: keys dumped here, restored on another node, and then deleted here.
+"""Implements MIGRATE: keys are dumped here, restored on the target, and then deleted here.
 
-Why no write is lost: from the moment that its keys are dumped until their end, a transfer has them in
-server.in_transfer, and the engine parks every request that touches one. A parked request is routed anew when
-the transfer is over: it finds the key still here, or gone, and is then sent to the target (ASK).
+No write is lost, because the keys are in `server.in_transfer` for the whole transfer and the engine postpones
+every request that touches them. When the transfer ends, a postponed request is routed again: it either finds
+the key still here or is redirected to the target with ASK.
 
-What can go wrong:
-- The target's answer is lost, late or unclear. It may or may not have a copy. Ours stays and is served; in a
-  migrating slot the key is now in doubt (cluster.server.slot_state), so that the copy can never be served.
-  Otherwise the next attempt gets BUSYKEY, or overwrites the copy with REPLACE, as in Redis.
-- This node is demoted meanwhile. It deletes nothing: its new primary has the keys, and decides.
-- The slot is taken away meanwhile, and its keys with it. There is nothing left to delete.
-In each case every key is on at least one of the two, and the owner of the slot has the one that is served.
+Failure cases:
+
+- The target's reply is lost, late or ambiguous, so it may or may not have a copy. The local key is kept and
+  served. In a migrating slot, the key is marked as in doubt (see server/slot_state.py), so that the target's
+  copy is never served. Otherwise, as in Redis, the next attempt gets BUSYKEY or overwrites the copy with
+  REPLACE.
+- This node is demoted during the transfer. It deletes nothing, because its new primary has the keys and
+  decides.
+- The slot and its keys are taken away during the transfer. There is nothing left to delete.
+
+In each case, every key exists on at least one of the two nodes, and the slot's owner has the version that is
+served.
 """
 
 from __future__ import annotations
@@ -38,16 +43,16 @@ from starling.protocol.resp.types import OK, ErrorReply, Reply
 
 IDLE_MS_MAX = 10_000
 IDLE_LINKS_MAX = 64
-PATIENCE_MS = 1
+SYNC_WAIT_MS = 1
 PAUSED_RETRY_MS = 10
 UNCONFIRMED = ("NOREPLICAS Not enough replicas have", "NOREPLICAS What")
-"""The errors of a target that has carried out the command but could not replicate it."""
+"""The errors of a target that executed the command but could not replicate it."""
 REFUSED = "Connection refused"
 _NOTHING: Final = object()
 
 
 class TransferHost(Protocol):
-    """What transfers need of the node."""
+    """The part of the node that MIGRATE uses."""
 
     world: World
     options: Options
@@ -58,9 +63,10 @@ class TransferHost(Protocol):
     def after_requests(self) -> None: ...
 
 
-class Target:
-    """A link to another node: an Endpoint of the World. It serves one transfer at a time, and is kept for a
-    while."""
+class TargetConnection:
+    """A connection to a MIGRATE target, as an Endpoint. It serves one transfer at a time and is cached for
+    reuse.
+    """
 
     def __init__(self, address: tuple[str, int]) -> None:
         self.address = address
@@ -71,7 +77,6 @@ class Target:
         self._reader = hiredis.Reader(notEnoughData=_NOTHING)
 
     def connected(self, link: Link) -> None:
-        """The connection stands."""
         self.link = link
         if self.transfer is not None:
             self.transfer.connected()
@@ -79,9 +84,9 @@ class Target:
             link.abort()
 
     def received(self, data: bytes) -> None:
-        """Bytes of the target's replies."""
+        """Parses the target's replies and passes them to the current transfer."""
         if self.transfer is not None:
-            self.transfer.heard()
+            self.transfer.note_progress()
         try:
             self._reader.feed(data)
             while (reply := self._reader.gets()) is not _NOTHING:
@@ -93,19 +98,18 @@ class Target:
             self.abort()
 
     def closed(self, reason: str) -> None:
-        """The connection is gone, or was never made."""
         was_connected, self.link = self.link is not None, None
         if self.transfer is not None:
             self.transfer.lost(reason, was_connected=was_connected)
 
     def abort(self) -> None:
-        """Closes at once."""
+        """Closes the connection immediately."""
         if self.link is not None:
             self.link.abort()
 
 
 class Transfer:
-    """One MIGRATE under way."""
+    """One MIGRATE command in progress."""
 
     def __init__(self, transfers: Transfers, session: Session, request: Migration) -> None:
         self._transfers = transfers
@@ -113,8 +117,8 @@ class Transfer:
         self._session = session
         self._request = request
         self._database = self._host.server.databases[session.database]
-        self._target: Target
-        self._was_kept = False
+        self._target: TargetConnection
+        self._is_reused = False
         self._awaited: list[bytes | None] = []
         self._moved: list[bytes] = []
         self._unclear: list[bytes] = []
@@ -123,20 +127,22 @@ class Transfer:
         self._target_id = core.migrating.get(self._slot, "") if core is not None else ""
         self._fence: list[bytes] = []
         self._error: ErrorReply | None = None
-        self._is_astray = False
-        self._heard = False
+        self._setup_failed = False
+        self._has_received = False
         self._demotions = transfers.demotions
         self._is_over = False
         self._progress_ms = self._host.world.now_ms()
 
     @property
     def due_ms(self) -> int:
-        """When it has waited for too long."""
+        """The time at which the transfer times out unless it makes progress."""
         return self._progress_ms + self._request.timeout_ms
 
     @property
     def _was_demoted(self) -> bool:
-        """Even if this node is a primary again, another one may have changed the keys in between."""
+        """Whether this node was demoted during the transfer. Even if it is a primary again, another primary
+        may have changed the keys in between.
+        """
         return self._demotions != self._transfers.demotions
 
     def has_lost_target(self) -> bool:
@@ -148,18 +154,18 @@ class Transfer:
         return target.fail_holds() or core.migrating.get(self._slot, self._target_id) != self._target_id
 
     def start(self) -> None:
-        """Takes the keys, and a link."""
+        """Locks the keys and connects to the target, reusing a cached connection if possible."""
         self._host.server.in_transfer.update(self._request.keys)
-        self._take_link(self._transfers.kept((self._request.host, self._request.port)))
+        self._take_link(self._transfers.take_cached((self._request.host, self._request.port)))
 
-    def _take_link(self, kept: Target | None) -> None:
-        self._was_kept = kept is not None
-        if kept is not None:
-            self._target = kept
-            kept.transfer = self
+    def _take_link(self, cached: TargetConnection | None) -> None:
+        self._is_reused = cached is not None
+        if cached is not None:
+            self._target = cached
+            cached.transfer = self
             self.connected()
             return
-        self._target = Target((self._request.host, self._request.port))
+        self._target = TargetConnection((self._request.host, self._request.port))
         self._target.transfer = self
         self._host.world.connect(
             self._request.host,
@@ -170,7 +176,7 @@ class Transfer:
         )
 
     def connected(self) -> None:
-        """Sends all there is to send, in one go."""
+        """Sends AUTH, SELECT and all RESTORE commands as one pipeline."""
         if self._is_over or self._target.link is None:
             self._target.abort()
             return
@@ -194,16 +200,18 @@ class Transfer:
         self._awaited.reverse()
         self._target.link.write(out)
         if not self._awaited:
-            # All keys have expired. Not from here: the request that began this has not returned yet.
+            # All keys have expired. Finish from a timer, because the MIGRATE command has not returned yet.
             self._host.world.call_at(self._host.world.now_ms(), partial(self._end, keeps_link=True))
 
     def _restore(self, key: bytes, is_in_doubt: bool) -> bytes:
-        """The command that gives the target our version of the key; nothing when it has just expired."""
+        """Encodes the RESTORE command for a key. Returns b"" if the key has just expired and is not in
+        doubt.
+        """
         entry = self._database.peek(key)
         if entry is None and is_in_doubt:
             # Restoring a key that has already expired deletes it, and needs no further ACL permission.
-            words = [key, b"1", dump.dump(b""), b"REPLACE", b"ABSTTL", *self._fence]
-            return encode_command([b"RESTORE-ASKING", *words])
+            args = [key, b"1", dump.dump(b""), b"REPLACE", b"ABSTTL", *self._fence]
+            return encode_command([b"RESTORE-ASKING", *args])
         if entry is None:
             return b""
         ttl_ms = max(1, entry.expire_ms - self._host.world.unix_ms()) if entry.expire_ms else 0
@@ -213,10 +221,10 @@ class Transfer:
         replace = [b"REPLACE"] if self._request.replace or is_newer else []
         return encode_command([name, key, b"%d" % ttl_ms, payload, *replace, *self._fence])
 
-    # what comes back
+    # Replies from the target
 
     def take_replies(self, until_ms: int) -> None:
-        """Takes what comes without a pause, until then at the latest."""
+        """Reads replies synchronously while they keep arriving, until `until_ms` at the latest."""
         world, target = self._host.world, self._target
         while not self._is_over and target.link is not None and world.now_ms() <= until_ms:
             data = world.read_soon(target.link)
@@ -224,13 +232,13 @@ class Transfer:
                 return
             target.received(data)
 
-    def heard(self) -> None:
-        """Something has come from the target."""
-        self._heard = True
+    def note_progress(self) -> None:
+        """Records that data has arrived from the target, which resets the timeout."""
+        self._has_received = True
         self._progress_ms = self._host.world.now_ms()
 
     def replied(self, reply: object) -> None:
-        """One reply of the target's."""
+        """Handles one reply from the target."""
         if not self._awaited:
             self._target.abort()
             return
@@ -239,26 +247,29 @@ class Transfer:
             if self._error is None:
                 text = str(reply).encode("utf-8", "surrogateescape")
                 self._error = ErrorReply(b"ERR Target instance replied with error: " + text)
-            # After a refused AUTH or SELECT the keys may be there, but not where they were to go.
-            self._is_astray = self._is_astray or key is None
+            # After a failed AUTH or SELECT, the keys may have been restored in the wrong database.
+            self._setup_failed = self._setup_failed or key is None
             if key is not None and str(reply).startswith(UNCONFIRMED):
                 self._unclear.append(key)
         elif key is not None:
-            (self._unclear if self._is_astray else self._moved).append(key)
+            (self._unclear if self._setup_failed else self._moved).append(key)
         if not self._awaited:
             self._end(keeps_link=self._error is None)
 
     def lost(self, reason: str, *, was_connected: bool) -> None:
-        """The link is gone. One that had been kept may have been closed long ago: then a new one is tried."""
+        """Handles a closed connection. A cached connection may have been closed long ago, so in that case the
+        transfer retries on a new one.
+        """
         if self._is_over:
             return
-        if self._was_kept and not self._heard:
+        if self._is_reused and not self._has_received:
             self._doubt_unclear()
             self._take_link(None)
         elif was_connected:
             self._fail("reading to target instance")
         else:
-            # Redis hears of a refused connection when it writes, of other failures before.
+            # Match Redis, which notices a refused connection only when it writes, but other failures while
+            # connecting.
             refused = reason == REFUSED
             self._fail("writing to target instance" if refused else "connecting to the client")
 
@@ -269,7 +280,7 @@ class Transfer:
         return f"{'writing' if link.unsent_bytes() else 'reading'} to target instance"
 
     def time_out(self) -> None:
-        """Nothing has come for too long."""
+        """Fails the transfer with an IOERR timeout."""
         if not self._is_over:
             self._fail(self._waits_for())
 
@@ -278,10 +289,10 @@ class Transfer:
             self._error = ErrorReply(f"IOERR error or timeout {doing}".encode())
         self._end(keeps_link=False)
 
-    # the end
+    # Completion
 
     def _doubt_unclear(self) -> None:
-        """Remembers the keys of which the target may now have a copy, though ours stay."""
+        """Marks as in doubt the keys that stay here although the target may now have a copy."""
         unclear = self._unclear + [key for key in self._awaited if key is not None]
         if self._was_demoted or (self._request.copy and self._fence and self._target_id):
             unclear += self._moved
@@ -304,7 +315,7 @@ class Transfer:
         self._target.transfer = None
         if keeps_link:
             self._target.database = self._request.database
-            self._transfers.keep(self._target)
+            self._transfers.cache(self._target)
         else:
             self._target.abort()
         self._finish()
@@ -324,7 +335,7 @@ class Transfer:
         self._host.after_requests()
 
     def _delete_moved(self) -> Reply:
-        """Deletes what the target has now; what the client is to be told."""
+        """Deletes the keys that the target has confirmed, and returns the reply to MIGRATE."""
         reply = OK if self._error is None else self._error
         if self._request.copy:
             return reply
@@ -332,7 +343,8 @@ class Transfer:
         if replication.primary is not None or self._was_demoted:
             return ErrorReply(b"READONLY You can't write against a read only replica.")
         server = self._host.server
-        # Before the DEL: a replica that had only the DEL would take the moved key for a stale copy.
+        # Resolve before the DEL: a replica that received only the DEL would treat the moved key as a stale
+        # copy.
         server.slot_state.resolve(self._slot, self._moved)
         gone = [key for key in self._moved if database.delete(key)]
         if gone:
@@ -347,28 +359,28 @@ class Transfer:
 
 
 class Transfers:
-    """All transfers of a node, and the links that are kept for the next ones.
+    """Tracks a node's running transfers and its cached target connections.
 
-    They share a timer: slots move by thousands of transfers, and hardly one of them is ever late.
+    All of them share one timer, because resharding runs thousands of transfers and hardly any time out.
     """
 
     def __init__(self, host: TransferHost) -> None:
         self.host = host
         self.running: list[Transfer] = []
         self.begun: list[Transfer] = []
-        """Those of this turn of the event loop."""
+        """The transfers started in the current loop iteration."""
         self.demotions = 0
-        """How often this node has been told to follow a primary."""
+        """The number of times that this node has been made a replica."""
         self.failed = 0
-        """How many have left keys in doubt. Part of the fencing token."""
+        """The number of transfers that have left keys in doubt. It is part of the fencing token."""
         self._incarnation = host.server.core.me.incarnation if host.server.core is not None else 0
         self._is_awaiting = False
-        self._kept: list[Target] = []
+        self._cached: list[TargetConnection] = []
         self._timer: Timer | None = None
         self._wakes_ms = 0
 
     def start(self, session: Session, request: Migration) -> None:
-        """Begins a transfer; the session gets its reply at the end."""
+        """Starts a transfer. The session stays blocked until it ends."""
         transfer = Transfer(self, session, request)
         session.waiting = transfer
         self.running.append(transfer)
@@ -377,8 +389,9 @@ class Transfers:
         self.begun.append(transfer)
 
     def fence(self, slot: int, request: Migration) -> list[bytes]:
-        """The FENCE option for RESTORE-ASKING, if this request goes to the other side of an open slot and
-        that node knows the option."""
+        """Returns the FENCE option for RESTORE-ASKING, if the request goes to the other side of an open slot
+        and that node supports the option.
+        """
         core = self.host.server.core
         if core is None:
             return []
@@ -392,38 +405,41 @@ class Transfers:
         return [FENCE, RETURNING]
 
     def tick(self) -> None:
-        """Ends transfers to a lost target. Their keys would be blocked until the timeout, often a minute."""
+        """Fails transfers whose target has failed or been replaced. Their keys would otherwise stay locked
+        until the timeout, often a minute.
+        """
         for transfer in [each for each in self.running if each.has_lost_target()]:
             transfer.time_out()
 
     def await_begun(self) -> None:
-        """Waits a moment for those that have just begun: a few keys are over there sooner than the event loop
-        comes round. (Redis waits to the end.)"""
+        """Waits briefly for newly started transfers, because a few keys move faster than one event loop
+        iteration. Redis blocks for the whole transfer.
+        """
         if self._is_awaiting:
-            # The end of one has let others begin, which had waited for its keys: they are in the list.
+            # A finished transfer unblocked other MIGRATE commands. The outer call will find them in the list.
             return
         self._is_awaiting = True
-        until_ms = self.host.world.now_ms() + PATIENCE_MS
+        until_ms = self.host.world.now_ms() + SYNC_WAIT_MS
         try:
             while self.begun:
                 self.begun.pop(0).take_replies(until_ms)
         finally:
             self._is_awaiting = False
 
-    def kept(self, address: tuple[str, int]) -> Target | None:
-        """An idle link to that node, if there is one."""
-        for target in self._kept:
+    def take_cached(self, address: tuple[str, int]) -> TargetConnection | None:
+        """Takes a cached connection to this address, if there is one."""
+        for target in self._cached:
             if target.address == address and target.link is not None:
-                self._kept.remove(target)
+                self._cached.remove(target)
                 return target
         return None
 
-    def keep(self, target: Target) -> None:
-        """Takes a link that is idle now; it is closed when nobody wants it."""
+    def cache(self, target: TargetConnection) -> None:
+        """Caches an idle connection. It is closed if it is not reused within IDLE_MS_MAX."""
         target.idle_since_ms = self.host.world.now_ms()
-        self._kept.append(target)
-        if len(self._kept) > IDLE_LINKS_MAX:
-            self._kept.pop(0).abort()
+        self._cached.append(target)
+        if len(self._cached) > IDLE_LINKS_MAX:
+            self._cached.pop(0).abort()
         self._wake_by(target.idle_since_ms + IDLE_MS_MAX)
 
     def _wake_by(self, due_ms: int) -> None:
@@ -431,19 +447,19 @@ class Transfers:
             if self._timer is not None:
                 self._timer.cancel()
             self._wakes_ms = due_ms
-            self._timer = self.host.world.call_at(due_ms, self._look)
+            self._timer = self.host.world.call_at(due_ms, self._on_timer)
 
-    def _look(self) -> None:
-        """Ends what has waited for too long, and sees when to look again."""
+    def _on_timer(self) -> None:
+        """Times out overdue transfers, closes idle connections and resets the timer."""
         self._timer = None
         now_ms = self.host.world.now_ms()
         for transfer in [each for each in self.running if each.due_ms <= now_ms]:
             run_guarded(self.host.world, "a MIGRATE timeout", transfer.time_out)
-        for target in [each for each in self._kept if each.idle_since_ms + IDLE_MS_MAX <= now_ms]:
-            self._kept.remove(target)
+        for target in [each for each in self._cached if each.idle_since_ms + IDLE_MS_MAX <= now_ms]:
+            self._cached.remove(target)
             target.abort()
         waits = [transfer.due_ms for transfer in self.running]
-        waits += [target.idle_since_ms + IDLE_MS_MAX for target in self._kept]
+        waits += [target.idle_since_ms + IDLE_MS_MAX for target in self._cached]
         if waits:
             self._wake_by(min(waits))
 

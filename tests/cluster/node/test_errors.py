@@ -234,10 +234,10 @@ def test_a_replica_reconnects_even_if_the_end_of_its_link_raises():
 def test_a_full_sync_that_fails_to_start_is_started_again():
     cluster = SimCluster(1, 2, cluster_enabled="no")
     primary, replica = cluster.hosts
-    primary.node.replicas._copies._able = broken
+    primary.node.replicas._sync_sender._compatible = broken
     replica.call("REPLICAOF", primary.host, "7000")
     cluster.until(lambda: primary.node.errors.count > 0, 10_000)
-    del primary.node.replicas._copies._able
+    del primary.node.replicas._sync_sender._compatible
     cluster.until(lambda: replica.node.replication.link_up, 10_000)
 
 

@@ -31,7 +31,7 @@ def test_a_node_keeps_its_id_and_refuses_a_cut_configuration() -> None:
     single.disk.contents["nodes.conf.synced"] = saved
     with pytest.raises(StartError, match="corrupted cluster config file"):
         single.start()
-    assert single.logged("nodes.conf.synced is what the disk had last")
+    assert single.logged("copy nodes.conf.synced (the last fsynced version)")
 
 
 def test_an_empty_configuration_is_none() -> None:

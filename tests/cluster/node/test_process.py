@@ -18,7 +18,7 @@ from pathlib import Path
 import pytest
 import redis
 
-from starling.cluster.node.process import _spare_collector
+from starling.cluster.node.process import _limit_gc
 from starling.tools.up.ports import free_port
 from tests.support.process import PROGRAM, ROOT, Start, client_of, ready
 
@@ -279,7 +279,7 @@ def test_debug_ends_the_process_and_starts_it_again(start: Start) -> None:
 def test_a_collection_looks_at_few_objects() -> None:
     before = gc.get_threshold()
     try:
-        _spare_collector()
+        _limit_gc()
         young, older, oldest = gc.get_threshold()
     finally:
         gc.set_threshold(*before)

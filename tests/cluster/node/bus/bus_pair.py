@@ -61,7 +61,7 @@ class Two:
     def _start(self, index: int, run: int, secrets: tuple[str, ...]) -> tuple[SimWorld, Bus]:
         world = SimWorld(self.simulation, self.network, f"10.0.0.{index + 1}", SimDisk(), run)
         bus = Bus(world, Log(world.log, world.unix_ms, 1), partial(self._note, index))
-        bus.trust(secrets, by_tls=False)
+        bus.set_secrets(secrets, by_tls=False)
         bus.open(("*",), BUS_PORT)
         return world, bus
 

@@ -178,16 +178,16 @@ def test_a_node_without_a_secret_starts_without_cryptography() -> None:
 def test_both_ends_name_the_other_when_a_certificate_is_no_good(
     world: OsWorld, certificates: Certificates
 ) -> None:
-    strange = certificates.untrusted
+    strange = certificates.tls_failed
     shown = {"tls_client_cert_file": str(strange.certificate), "tls_client_key_file": str(strange.key)}
     world.use_tls(options(certificates, **shown))
     logs: list[list[str]] = [[], []]
     buses = [Bus(world, Log(lines.append, world.unix_ms, 1), lambda *_: None) for lines in logs]
     with socket.create_server(("127.0.0.1", 0)) as free:
         port = free.getsockname()[1]
-    buses[1].trust((), by_tls=True)
+    buses[1].set_secrets((), by_tls=True)
     buses[1].open(("127.0.0.1",), port)
-    buses[0].trust((), by_tls=True)
+    buses[0].set_secrets((), by_tls=True)
     buses[0].send(Address("127.0.0.1", port), probe())
     run_until(world, lambda: all(logs))
     assert f"Connection with the node at cluster bus 127.0.0.1:{port} failed: SSL: " in logs[0][0]

@@ -3,13 +3,13 @@ from __future__ import annotations
 import pytest
 
 from starling.cluster.node.bus.crypto import (
-    WINDOW,
+    REPLAY_WINDOW,
     DatagramKeys,
-    RecordOpener,
-    RecordSealer,
-    agree,
-    greeting,
-    is_by,
+    RecordDecryptor,
+    RecordEncryptor,
+    derive_keys,
+    make_hello,
+    verify_hello,
 )
 from starling.protocol.gossip.envelope import ANSWER_BYTES, HELLO_BYTES, NONCE_BYTES, AuthenticationFailed
 
@@ -18,48 +18,48 @@ KEY, OTHER_KEY = b"k" * 32, b"o" * 32
 
 
 def test_a_greeting_shows_who_knows_the_secret() -> None:
-    hello = greeting(SECRET, 17000, bytes(NONCE_BYTES))
+    hello = make_hello(SECRET, 17000, bytes(NONCE_BYTES))
     assert len(hello) == HELLO_BYTES
     assert hello.startswith(b"STARLNG2\x42\x68")
-    assert is_by(SECRET, hello)
-    assert not is_by(SECRET + b"s", hello)
+    assert verify_hello(SECRET, hello)
+    assert not verify_hello(SECRET + b"s", hello)
     for place in range(HELLO_BYTES):
-        assert not is_by(SECRET, hello[:place] + bytes([hello[place] ^ 1]) + hello[place + 1 :])
+        assert not verify_hello(SECRET, hello[:place] + bytes([hello[place] ^ 1]) + hello[place + 1 :])
 
 
 def test_each_link_has_keys_of_its_own() -> None:
-    hello = greeting(SECRET, 17000, bytes(NONCE_BYTES))
-    agreed = agree(SECRET, hello, bytes(NONCE_BYTES))
-    assert agree(SECRET, hello, bytes(NONCE_BYTES)) == agreed
+    hello = make_hello(SECRET, 17000, bytes(NONCE_BYTES))
+    agreed = derive_keys(SECRET, hello, bytes(NONCE_BYTES))
+    assert derive_keys(SECRET, hello, bytes(NONCE_BYTES)) == agreed
     assert NONCE_BYTES + len(agreed.proof) == ANSWER_BYTES
     others = [
-        agree(SECRET, hello, b"x" * NONCE_BYTES),
-        agree(SECRET, greeting(SECRET, 17000, b"x" * NONCE_BYTES), bytes(NONCE_BYTES)),
-        agree(SECRET, greeting(SECRET, 17001, bytes(NONCE_BYTES)), bytes(NONCE_BYTES)),
-        agree(b"", hello, bytes(NONCE_BYTES)),
+        derive_keys(SECRET, hello, b"x" * NONCE_BYTES),
+        derive_keys(SECRET, make_hello(SECRET, 17000, b"x" * NONCE_BYTES), bytes(NONCE_BYTES)),
+        derive_keys(SECRET, make_hello(SECRET, 17001, bytes(NONCE_BYTES)), bytes(NONCE_BYTES)),
+        derive_keys(b"", hello, bytes(NONCE_BYTES)),
     ]
     assert len({part for each in (agreed, *others) for part in each}) == 25
 
 
 def test_records_are_opened_in_their_order_however_they_are_cut() -> None:
-    sealer = RecordSealer(KEY)
-    stream = sealer.seal(0, b"one") + sealer.seal(1, b"") + sealer.seal(0, b"x" * 70_000)
+    sealer = RecordEncryptor(KEY)
+    stream = sealer.encrypt(0, b"one") + sealer.encrypt(1, b"") + sealer.encrypt(0, b"x" * 70_000)
     for size in (997, len(stream)):
-        opener = RecordOpener(KEY)
+        opener = RecordDecryptor(KEY)
         found = [each for at in range(0, len(stream), size) for each in opener.feed(stream[at : at + size])]
         assert found == [(0, b"one"), (1, b""), (0, b"x" * 70_000)]
 
 
 def test_records_that_are_altered_doubled_left_out_or_by_another_key_are_refused() -> None:
-    sealer = RecordSealer(KEY)
-    first, second = sealer.seal(0, b"one"), sealer.seal(0, b"two")
+    sealer = RecordEncryptor(KEY)
+    first, second = sealer.encrypt(0, b"one"), sealer.encrypt(0, b"two")
     altered = [
         first[:place] + bytes([first[place] ^ 1]) + first[place + 1 :] for place in range(4, len(first))
     ]
     lengths = [bytes(4) + first, b"\xff" + first, b"\0\0\0\x10" + first[4:]]
-    for stream in [*altered, *lengths, first + first, second, RecordSealer(OTHER_KEY).seal(0, b"one")]:
+    for stream in [*altered, *lengths, first + first, second, RecordEncryptor(OTHER_KEY).encrypt(0, b"one")]:
         with pytest.raises(AuthenticationFailed):
-            RecordOpener(KEY).feed(stream)
+            RecordDecryptor(KEY).feed(stream)
 
 
 def pair() -> tuple[DatagramKeys, DatagramKeys]:
@@ -68,17 +68,17 @@ def pair() -> tuple[DatagramKeys, DatagramKeys]:
 
 def test_datagrams_may_overtake_each_other_but_come_once() -> None:
     one, other = pair()
-    sent = [one.seal(b"%d" % number) for number in range(2 * WINDOW)]
-    assert other.open(sent[1]) == b"1"
-    assert other.open(sent[0]) == b"0"
-    assert other.open(sent[WINDOW]) == b"%d" % WINDOW
-    assert [other.open(data) for data in sent[:2]] == [None, None]
-    assert other.open(sent[2]) == b"2"
-    assert other.open(sent[-1]) == b"%d" % (2 * WINDOW - 1)
-    assert [other.open(data) for data in sent[: WINDOW + 1]] == [None] * (WINDOW + 1)
-    assert other.open(sent[WINDOW + 1]) is not None
+    sent = [one.encrypt(b"%d" % number) for number in range(2 * REPLAY_WINDOW)]
+    assert other.decrypt(sent[1]) == b"1"
+    assert other.decrypt(sent[0]) == b"0"
+    assert other.decrypt(sent[REPLAY_WINDOW]) == b"%d" % REPLAY_WINDOW
+    assert [other.decrypt(data) for data in sent[:2]] == [None, None]
+    assert other.decrypt(sent[2]) == b"2"
+    assert other.decrypt(sent[-1]) == b"%d" % (2 * REPLAY_WINDOW - 1)
+    assert [other.decrypt(data) for data in sent[: REPLAY_WINDOW + 1]] == [None] * (REPLAY_WINDOW + 1)
+    assert other.decrypt(sent[REPLAY_WINDOW + 1]) is not None
 
 
 def test_what_a_peer_has_sealed_does_not_come_from_it_when_sent_back() -> None:
     one, _ = pair()
-    assert one.open(one.seal(b"x")) is None
+    assert one.decrypt(one.encrypt(b"x")) is None

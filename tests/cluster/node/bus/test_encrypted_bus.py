@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from starling.cluster.node.bus.bus import GREETING_MS, NOTICES_MAX, STRANGERS_MAX
+from starling.cluster.node.bus.bus import HANDSHAKE_TIMEOUT_MS, HANDSHAKING_LINKS_MAX, NOTICES_MAX
 from starling.protocol.gossip.codec import encode
 from starling.protocol.gossip.envelope import ENCRYPTED_DATAGRAM, KEY_ID_END, REFUSAL, UNKNOWN_KEY
 from starling.tools.sim.nodes.cluster import SimCluster
@@ -44,7 +44,7 @@ def test_both_may_begin_at_once() -> None:
         two.buses[1].send(FIRST, probe(number))
         two.send(probe(number))
     assert two.got == [[(source, probe(number)) for number in range(4)] for source in (SECOND, FIRST)]
-    assert [bus.stats.forged for bus in two.buses] == [0, 0]
+    assert [bus.stats.unauthenticated for bus in two.buses] == [0, 0]
 
 
 def test_a_peer_that_was_restarted_gets_what_was_sent_by_its_old_key() -> None:
@@ -60,8 +60,8 @@ def test_a_link_that_is_there_already_brings_no_new_key() -> None:
     two = Two((ONE,), (ONE,))
     two.send(probe(0))
     assert two.buses[1].keyring is not None
-    two.buses[1].keyring.trust(())
-    two.buses[1].keyring.trust((ONE.encode(),))
+    two.buses[1].keyring.set_secrets(())
+    two.buses[1].keyring.set_secrets((ONE.encode(),))
     for number in range(1, 4):
         two.send(probe(number))
     assert two.got[1] == [(FIRST, probe(number)) for number in range(4)]
@@ -80,7 +80,7 @@ def test_a_datagram_is_taken_once_and_unaltered() -> None:
     for data in [sealed, *altered, *cut, encode(probe(3))]:
         two.inject(data, FIRST[:2])
     assert len(two.got[1]) == 2
-    assert two.buses[1].stats.forged == 2 * len(sealed) + 2
+    assert two.buses[1].stats.unauthenticated == 2 * len(sealed) + 2
     assert two.buses[1].stats.corrupt == 0
     assert two.send(probe(4))[2:] == [(FIRST, probe(4))]
 
@@ -123,9 +123,9 @@ def test_other_secrets_are_told_once_on_both_sides_and_nothing_is_heard(
     assert two.got == [[], []]
     for index, other in ((0, SECOND), (1, FIRST)):
         (line,) = two.logged(index)
-        had = "another cluster-secret or" if secrets[index] else "a cluster-secret or"
+        had = "a different or missing cluster-secret or" if secrets[index] else "a cluster-secret or"
         assert f"cluster bus {other.host}:{other.port} has {had}" in line
-        assert two.buses[index].stats.forged > 3
+        assert two.buses[index].stats.unauthenticated > 3
 
 
 def test_a_secret_is_changed_without_a_message_lost() -> None:
@@ -133,7 +133,7 @@ def test_a_secret_is_changed_without_a_message_lost() -> None:
     sent = 0
     steps = [(ONE, OTHER), (OTHER, ONE), (OTHER,)]
     for index, secrets in [(index, secrets) for secrets in steps for index in range(2)]:
-        two.buses[index].trust(secrets, by_tls=False)
+        two.buses[index].set_secrets(secrets, by_tls=False)
         for is_reliable in (True, False, True):
             sent += 1
             two.buses[1].send(FIRST, probe(sent), reliable=is_reliable)
@@ -147,7 +147,7 @@ def test_a_secret_that_is_believed_no_more_opens_nothing() -> None:
     two = Two((ONE,), (ONE, OTHER))
     two.send(probe(1))
     two.send(probe(2), reliable=True)
-    two.buses[1].trust((OTHER,), by_tls=False)
+    two.buses[1].set_secrets((OTHER,), by_tls=False)
     two.send(probe(3))
     two.send(probe(4), reliable=True)
     assert len(two.got[1]) == 2
@@ -172,11 +172,11 @@ def test_what_was_said_on_a_link_is_of_no_use_to_another() -> None:
     assert len(again.heard) == 48
     assert not again.is_open
     assert len(two.got[1]) == 1
-    assert two.buses[1].stats.forged == 1
+    assert two.buses[1].stats.unauthenticated == 1
     # Its greeting alone is answered, but shows nobody: the member's own keys stay in use, and no others.
     assert two.stranger(said[0]).is_open
     two.buses[1].send(FIRST, probe(2))
-    two.simulation.run_for(GREETING_MS + 100)
+    two.simulation.run_for(HANDSHAKE_TIMEOUT_MS + 100)
     two.buses[1].tick()
     two.simulation.run_for(50)
     assert two.buses[1].keyring is not None
@@ -186,11 +186,11 @@ def test_what_was_said_on_a_link_is_of_no_use_to_another() -> None:
 
 def test_strangers_are_few_and_do_not_stay() -> None:
     two = Two((ONE,), (ONE,))
-    strangers = [two.stranger(b"STARLNG2", wait_ms=1) for _ in range(STRANGERS_MAX + 50)]
-    assert two.buses[1].links <= STRANGERS_MAX
+    strangers = [two.stranger(b"STARLNG2", wait_ms=1) for _ in range(HANDSHAKING_LINKS_MAX + 50)]
+    assert two.buses[1].links <= HANDSHAKING_LINKS_MAX
     assert [one.is_open for one in strangers[::100]] == [False, True, True, True]
     assert two.send(probe()) == [(FIRST, probe())]
-    two.simulation.run_for(GREETING_MS + 100)
+    two.simulation.run_for(HANDSHAKE_TIMEOUT_MS + 100)
     two.buses[1].tick()
     two.simulation.run_for(50)
     assert two.buses[1].links == 1

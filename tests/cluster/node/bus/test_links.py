@@ -36,7 +36,7 @@ def test_who_is_no_node_is_put_off_at_once(first: bytes) -> None:
 def test_who_speaks_tls_to_a_node_without_it_is_told_apart_in_the_log() -> None:
     two = Two()
     two.stranger(b"\x16\x03\x01\x02\x00\x01")
-    assert two.logged(1)[0].endswith(": it has tls-cluster, or is no node")
+    assert two.logged(1)[0].endswith(": unexpected TLS; check tls-cluster")
 
 
 def test_an_opener_is_known_when_its_first_words_are_whole() -> None:

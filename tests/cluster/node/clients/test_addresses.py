@@ -2,7 +2,7 @@ from __future__ import annotations
 
 import pytest
 
-from starling.cluster.node.clients.addresses import is_local, shown_address
+from starling.cluster.node.clients.addresses import format_address, is_local
 
 
 @pytest.mark.parametrize(
@@ -16,4 +16,4 @@ from starling.cluster.node.clients.addresses import is_local, shown_address
     ],
 )
 def test_addresses(address: tuple[str, int], shown: str, local: bool) -> None:
-    assert (shown_address(address), is_local(address)) == (shown, local)
+    assert (format_address(address), is_local(address)) == (shown, local)

@@ -8,7 +8,7 @@ def test_what_the_primary_sends_is_part_of_all_and_rates_are_those_of_two_second
     traffic.sample(0)
     assert traffic.info_fields()["instantaneous_input_kbps"] == "0.00"
     for second in range(1, 5):
-        traffic.heard_primary(2048 * second)
+        traffic.count_primary_read(2048 * second)
         traffic.sample(second * 1000)
     fields = traffic.info_fields()
     assert fields["total_reads_processed"] == 4

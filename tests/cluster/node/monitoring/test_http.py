@@ -20,7 +20,7 @@ def test_each_path_has_its_answer(single: SingleNode) -> None:
     assert (status, body[:6], body[-1:]) == (200, b"# HELP", b"\n")
     assert ask(single, "/live") == (200, b"This node is alive\n")
     assert ask(single, "/ready?verbose") == (200, b"This node is ready\n")
-    assert ask(single, "/") == (404, b"There are /metrics, /live, /ready\n")
+    assert ask(single, "/") == (404, b"Available paths: /metrics, /live, /ready\n")
     assert ask(single, "/metrics", "POST") == (405, b"Method Not Allowed\n")
 
 
@@ -37,7 +37,7 @@ def test_head_is_answered_without_the_body(single: SingleNode) -> None:
         heads.append(answer.partition(b"\r\n\r\n")[0])
     assert answer.endswith(b"\r\n\r\n")
     assert heads[0] == heads[1]
-    assert b"Content-Length: 16" in heads[1]
+    assert b"Content-Length: 19" in heads[1]
 
 
 @pytest.mark.parametrize(

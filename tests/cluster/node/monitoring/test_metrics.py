@@ -1,6 +1,6 @@
 from __future__ import annotations
 
-from starling.cluster.node.monitoring.metrics import SAMPLES_AT_ONCE, exposition
+from starling.cluster.node.monitoring.metrics import SAMPLES_PER_CHUNK, exposition
 from starling.cluster.server.server import Server
 from starling.protocol.resp.types import Verbatim
 from starling.tools.sim.nodes.cluster import SimCluster
@@ -51,11 +51,11 @@ def test_durations_are_a_histogram_and_in_seconds() -> None:
 
 def test_a_metric_with_many_samples_is_introduced_once() -> None:
     single = SingleNode()
-    for number in range(2 * SAMPLES_AT_ONCE + 1):
+    for number in range(2 * SAMPLES_PER_CHUNK + 1):
         single.node.server.statistics.of(f"command{number}").calls = number + 1
     text = b"".join(exposition(single.node.server))
     assert text.count(b"# TYPE redis_commands_total ") == 1
-    assert text.count(b"\nredis_commands_total{") == 2 * SAMPLES_AT_ONCE + 1
+    assert text.count(b"\nredis_commands_total{") == 2 * SAMPLES_PER_CHUNK + 1
 
 
 def test_words_of_clients_can_not_spoil_the_text() -> None:

@@ -11,14 +11,14 @@ import pytest
 from starling.hot_path import IS_COMPILED
 
 PROGRAM = """
-from starling.cluster.node.os.allocation_counter import begin_tally, tallied_bytes
-if begin_tally() and begin_tally():
+from starling.cluster.node.os.allocation_counter import start_counting, counted_bytes
+if start_counting() and start_counting():
     kept = [bytes(100_000), bytearray(b"x" * 200_000)]
-    sizes = [tallied_bytes()]
+    sizes = [counted_bytes()]
     kept[1] *= 2
-    sizes.append(tallied_bytes())
+    sizes.append(counted_bytes())
     del kept
-    print(*[round(size / 100_000) for size in (*sizes, tallied_bytes())])
+    print(*[round(size / 100_000) for size in (*sizes, counted_bytes())])
 """
 
 

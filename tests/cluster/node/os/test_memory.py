@@ -51,7 +51,7 @@ def test_what_one_turn_has_freed_serves_the_next() -> None:
 
 
 def test_a_count_is_kept_for_a_while(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("starling.cluster.node.os.memory.REST_PER_COST", 10**9)
+    monkeypatch.setattr("starling.cluster.node.os.memory.CACHE_TIME_FACTOR", 10**9)
     memory = OsMemory()
     first = memory.allocated()
     kept = [bytes(MEGABYTE)]

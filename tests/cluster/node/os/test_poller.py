@@ -68,7 +68,7 @@ def test_a_connection_gets_the_keepalive_of_its_moment(world: OsWorld) -> None:
     world.keepalive_s = 7
     with socket.create_connection(("127.0.0.1", port)):
         run_until(world, lambda: end.link is not None)
-        (descriptor,) = world._turns.links
+        (descriptor,) = world._poller.links
         with socket.fromfd(descriptor, socket.AF_INET, socket.SOCK_STREAM) as accepted:
             assert accepted.getsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE) == 7
 

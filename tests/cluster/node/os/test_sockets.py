@@ -163,7 +163,7 @@ def test_a_name_leads_to_addresses_or_to_none(world: OsWorld) -> None:
 def test_a_flood_of_datagrams_is_taken_together_and_whole(
     world: OsWorld, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(sockets, "_CALM_DATAGRAMS", 5)
+    monkeypatch.setattr(sockets, "_BATCHING_RATE", 5)
     found: list[bytes] = []
     port = world.datagram("127.0.0.1", 0, lambda data, *_: found.append(data))
     for number in range(6):
@@ -183,7 +183,7 @@ def test_a_flood_of_datagrams_is_taken_together_and_whole(
     run_until(world, lambda: len(found) == 206)
     assert found == [b"%d" % number for number in range(206)]
     assert looks <= 206 // 128 + 2
-    run_until(world, lambda: not port._gathers)  # calm again: what comes is taken at once
+    run_until(world, lambda: not port._is_batching)  # calm again: what comes is taken at once
     port.send(b"last", "127.0.0.1", port.port)
     run_until(world, lambda: found[-1] == b"last")
     port.close()

@@ -37,7 +37,7 @@ def test_a_key_is_opened_with_its_password(certificates: Certificates) -> None:
     }
     load_contexts(options(certificates, **locked, tls_key_file_pass=PASSWORD))
     for wrong in ("", "open barley"):
-        with pytest.raises(TlsError, match=r"Failed to load private key: .*locked.key .* another password"):
+        with pytest.raises(TlsError, match=r"Failed to load private key: .*locked.key .* wrong password"):
             load_contexts(options(certificates, **locked, tls_key_file_pass=wrong))
 
 
@@ -72,7 +72,7 @@ def test_a_mistake_is_called_what_redis_calls_it(
 ) -> None:
     """The words of the system's and OpenSSL's own differ."""
     given = {
-        name: str(certificates.untrusted.key) if value == "STRANGE" else value
+        name: str(certificates.tls_failed.key) if value == "STRANGE" else value
         for name, value in (certificates.options() | mistake).items()
     }
     assert SERVER is not None

@@ -69,7 +69,7 @@ def test_a_certificate_that_is_no_good_lets_nobody_in(
 
 def test_nor_does_one_let_us_go_on(secured: OsWorld, certificates: Certificates) -> None:
     guests, client = Guests(), Recorder()
-    strange = certificates.untrusted
+    strange = certificates.tls_failed
     secured.use_tls(
         options(certificates, tls_cert_file=str(strange.certificate), tls_key_file=str(strange.key))
     )
@@ -86,7 +86,7 @@ def test_new_certificates_are_for_new_connections(secured: OsWorld, certificates
     first, second = Recorder(), Recorder()
     secured.connect("127.0.0.1", listener.port, first, by_tls=True)
     run_until(secured, lambda: first.link is not None)
-    strange = certificates.untrusted
+    strange = certificates.tls_failed
     secured.use_tls(
         options(
             certificates,

@@ -1,12 +1,12 @@
 from __future__ import annotations
 
-from starling.cluster.node.persistence.child_progress import AOF, RDB, Accounts
+from starling.cluster.node.persistence.child_progress import AOF, RDB, ChildTracker
 from tests.cluster.node.single import SingleNode
 
 
 def test_what_a_child_tells_is_shown_until_it_ends() -> None:
     single = SingleNode()
-    accounts = Accounts(single.world)
+    accounts = ChildTracker(single.world)
     account = accounts.open(keys_total=200)
     assert accounts.info_fields()["current_save_keys_total"] == 200
     assert accounts.info_fields()["current_cow_size_age"] == 0
@@ -29,7 +29,7 @@ def test_what_a_child_tells_is_shown_until_it_ends() -> None:
 
 
 def test_of_two_children_the_later_is_shown() -> None:
-    accounts = Accounts(SingleNode().world)
+    accounts = ChildTracker(SingleNode().world)
     first, second = accounts.open(1), accounts.open(2)
     first.count(1)
     assert first.keys_done == 1

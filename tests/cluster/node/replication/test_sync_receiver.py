@@ -133,7 +133,7 @@ def test_old_data_go_bit_by_bit_even_when_the_copy_is_given_up_meanwhile() -> No
     for number in range(20 * STEP_ELEMENTS):
         database.put(b"{tag}%d" % number, b"v")
     (slot,) = filter(None, database.slots)
-    copy = sync_receiver.FileCopy(single.node, lambda _aux, _error: None)
+    copy = sync_receiver.FileReceiver(single.node, lambda _aux, _error: None)
     work = copy._work([database.detach_all()])
     next(work)
     assert isinstance(work, Generator)
