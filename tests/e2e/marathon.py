@@ -114,9 +114,7 @@ def restarts(cluster: RunningCluster, rounds: int) -> bool:
 def publish(cluster: RunningCluster, messages: int) -> bool:
     """Publishes on several nodes at once."""
     result = broadcast(cluster, messages)
-    print(
-        f"{result.messages} messages published on {PUBLISHERS} nodes, received on all in {result.took_s:.1f} s"
-    )
+    print(f"{result.messages} messages from {PUBLISHERS} nodes, received on all in {result.took_s:.1f} s")
     print(f"{result.frames_a_node:.3f} frames a message and node; faults: {result.faults}")
     return not result.faults
 

@@ -61,8 +61,8 @@ def refused(cluster: Cluster, kind: str) -> int:
 def recorded(cluster: Cluster, folder: Path) -> tuple[Recording, Recording]:
     """Returns the recorded datagrams and the recorded data of the TCP links."""
     assert cluster.network is not None
-    cluster.network.call("save", str(folder / "said"))
-    return saved(folder / "said")
+    cluster.network.call("save", str(folder / "recording"))
+    return saved(folder / "recording")
 
 
 @pytest.mark.parametrize(

@@ -223,7 +223,7 @@ def test_a_corrupt_rdb_file_stops_the_start_and_is_kept(start: Start, tmp_path: 
 
 
 @pytest.mark.parametrize(
-    ("words", "reason"),
+    ("args", "reason"),
     [
         (("--nosuch", "1"), "Bad directive or wrong number of arguments"),
         (("--port", "65536"), "argument must be between 0 and 65535 inclusive"),

@@ -20,7 +20,7 @@ pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("e2e")]
 @plain_and_tls
 def test_events_report_a_failover_and_the_old_primarys_return(tmp_path: Path, by_tls: bool) -> None:
     cluster = RunningCluster(tmp_path / "cluster", tls=by_tls)
-    output = tmp_path / "told"
+    output = tmp_path / "events.json"
 
     def events() -> list[dict[str, Any]]:
         lines = output.read_text().splitlines(keepends=True)

@@ -202,7 +202,7 @@ class Network:
         run("ip", "-netns", host.space, "link", "set", interface, "up")
 
     def name_hosts(self) -> None:
-        """Each host finds all others by name, at the addresses of now."""
+        """Writes each host's /etc/hosts, so that all host names resolve to the current addresses."""
         text = "127.0.0.1 localhost\n" + "".join(f"{host.address} {host.name}\n" for host in self.hosts)
         for host in self.hosts:
             folder = _NAMES / host.space
@@ -220,19 +220,18 @@ class Network:
         self.until("the nodes to answer", lambda: all(host.cli("PING") == "PONG" for host in hosts))
 
     def create(self, *addresses: str, replicas: int = 0) -> None:
-        """Makes a cluster as a user does it, from the first host; of the nodes on all hosts by default."""
+        """Forms a cluster with redis-cli on the first host, from the nodes of all hosts by default."""
         wanted = addresses or [f"{host.address}:{PORT}" for host in self.hosts]
         options = ("--cluster-replicas", str(replicas), "--cluster-yes")
         self.hosts[0].run("redis-cli", "--cluster", "create", *wanted, *options)
         self.settle()
 
     def settle(self, hosts: Sequence[Host] = ()) -> None:
-        """Waits until the nodes on these hosts, or on all, know each other at the right addresses, and all is
-        well."""
-        wait_until("a cluster that is well", lambda: _unwell(hosts or self.hosts), WAIT_SECONDS_MAX)
+        """Waits until the nodes of these hosts (default: all) are healthy and know each other's addresses."""
+        wait_until("a healthy cluster", lambda: _problem(hosts or self.hosts), WAIT_SECONDS_MAX)
 
     def close(self) -> None:
-        """Ends all nodes, and leaves nothing behind."""
+        """Kills all nodes and deletes the namespaces."""
         for host in self._made:
             host.kill()
             shutil.rmtree(_NAMES / host.space, ignore_errors=True)
@@ -240,11 +239,11 @@ class Network:
         run("ip", "netns", "del", self._switch)
 
 
-def _unwell(hosts: Sequence[Host]) -> str:
+def _problem(hosts: Sequence[Host]) -> str:
     wanted = {host.address for host in hosts}
     for host in hosts:
         if host.own_address() != host.address:
-            return f"{host.name} takes itself to be at {host.own_address()}"
+            return f"{host.name} reports its address as {host.own_address()}"
         members = host.members()
         if {address.rpartition(":")[0] for address in members} != wanted:
             return f"{host.name} knows {members}"

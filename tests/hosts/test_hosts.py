@@ -1,4 +1,4 @@
-"""Hosts in a cluster: what an administrator does with them, and what befalls them."""
+"""Tests clusters that span several hosts: address changes, NAT, firewalls, IPv6 and partitions."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ README = Path(__file__).parents[2] / "README.md"
 
 
 def three(network: Network, *, named: bool = False) -> None:
-    """A cluster of three hosts, a primary on each."""
+    """Forms a cluster of three hosts with one primary on each."""
     for number in range(1, 4):
         host = network.host(f"host{number}", f"10.77.0.{number}/24")
         if named:
@@ -23,7 +23,7 @@ def three(network: Network, *, named: bool = False) -> None:
     network.create()
 
 
-def test_the_readme_leads_from_host_to_host(network: Network) -> None:
+def test_the_documented_commands_form_a_cluster_across_hosts(network: Network) -> None:
     start, create = re.findall(
         r"^starling (.*--protected-mode no|create 10\..*?) +#.*$", README.read_text(), re.M
     )
@@ -38,14 +38,14 @@ def test_the_readme_leads_from_host_to_host(network: Network) -> None:
     assert all(network.hosts[2].cli("GET", f"key{number}") == "value" for number in range(10))
 
 
-def test_a_node_that_comes_back_elsewhere_is_found_there(network: Network) -> None:
+def test_a_node_that_restarts_with_a_new_address_is_found(network: Network) -> None:
     three(network)
     one, two, three_ = network.hosts
     two.kill()
     two.move("10.77.0.12/24")
     network.start([two])
     network.settle()
-    # Each at the other's address: whoever answers there is not who was asked.
+    # Two nodes swap addresses, so each address answers with an unexpected node id.
     one.kill()
     three_.kill()
     one.move("10.77.0.3/24")
@@ -54,7 +54,7 @@ def test_a_node_that_comes_back_elsewhere_is_found_there(network: Network) -> No
     network.settle()
 
 
-def test_all_come_back_elsewhere_and_find_each_other_by_name(network: Network) -> None:
+def test_all_nodes_change_address_and_find_each_other_by_hostname(network: Network) -> None:
     three(network, named=True)
     for number, host in enumerate(network.hosts):
         host.kill()
@@ -64,8 +64,10 @@ def test_all_come_back_elsewhere_and_find_each_other_by_name(network: Network) -
     network.settle()
 
 
-def test_ports_that_are_published_by_a_router(network: Network) -> None:
-    """One node behind it announces what others see, with ports of its own; one leaves it to the others."""
+def test_nodes_behind_nat(network: Network) -> None:
+    """One node announces its public address and remapped ports. The other's address is learned by its
+    peers.
+    """
     outside = network.host("outside", "10.77.0.1/24")
     behind: list[Host] = []
     for number, port in ((1, 7100), (2, PORT)):
@@ -104,7 +106,7 @@ def test_a_firewall_that_drops_datagrams(network: Network, secret: str) -> None:
     )
     network.settle()
     assert all(host.log.count("by TCP, not by UDP") == 1 for host in network.hosts)
-    # A death is found out, and a return, without a datagram.
+    # A failure and a recovery are detected without UDP.
     other.kill()
     network.until(
         "the dead node to be seen", lambda: one.members()[f"{other.address}:{PORT}"] == "master,fail"
@@ -115,15 +117,14 @@ def test_a_firewall_that_drops_datagrams(network: Network, secret: str) -> None:
 
 
 def test_hosts_with_several_addresses(network: Network) -> None:
-    """The nodes listen at the loopback address and one of two others, and are met there, though each has its
-    other one on the network that it sends by."""
+    """Each node listens on two networks. The cluster forms on the first and moves to the second."""
     for number in range(1, 4):
         host = network.host(f"host{number}", f"10.77.0.{number}/24", f"10.78.0.{number}/24")
         host.set(bind=f"127.0.0.1 10.77.0.{number} 10.78.0.{number}")
     network.start(network.hosts)
     network.create()
     assert all(host.info()["cluster_nodes_without_udp"] == "0" for host in network.hosts)
-    # The first network fails, and the second one is left.
+    # The first network fails.
     for host in network.hosts:
         host.run("ip", "link", "set", "eth0", "down")
         host.address = host.address.replace("10.77", "10.78")
@@ -133,7 +134,7 @@ def test_hosts_with_several_addresses(network: Network) -> None:
 
 
 def test_a_cluster_of_one_host_is_joined_from_another(network: Network) -> None:
-    """Those who were made a cluster at 127.0.0.1 know no other address of their own."""
+    """Nodes that met at 127.0.0.1 must learn their external address when another host joins."""
     first, second = network.host("first", "10.77.0.1/24"), network.host("second", "10.77.0.2/24")
     network.start(network.hosts)
     first.start(port="7001", cluster_config_file="nodes-7001.conf")
@@ -162,7 +163,7 @@ def test_ipv6(network: Network) -> None:
     network.settle()
 
 
-def test_a_cut_and_its_end(network: Network) -> None:
+def test_a_partition_and_its_healing(network: Network) -> None:
     three(network)
     alone, *others = network.hosts
     alone.drop("iifname eth0")

@@ -1,9 +1,9 @@
-"""The comparer: commands go to Starling and to a real redis-server; the replies' bytes must be equal.
+"""Sends commands to Starling and to a real redis-server, and asserts that the replies are byte-identical.
 
     def test_a_string_that_grows(oracle: Oracle) -> None:
         play(oracle, [(b"SET", b"a", b"1"), (b"APPEND", b"a", b"2")])
 
-Random commands, by the thousand, are tests.parity.drive's.
+tests.parity.drive does the same with thousands of random commands.
 """
 
 from __future__ import annotations
@@ -33,24 +33,23 @@ TOLERANCE_MS = 2000
 UNORDERED = frozenset(b"KEYS HGETALL HKEYS HVALS SMEMBERS SUNION SINTER SDIFF SPOP".split())
 DRAWS = frozenset(b"SRANDMEMBER HRANDFIELD ZRANDMEMBER".split())
 SCANS = {b"SCAN": False, b"SSCAN": False, b"HSCAN": True, b"ZSCAN": True}
-"""Whether what they find comes in pairs."""
+"""The SCAN commands, and whether each returns its elements in pairs."""
 TIMES_MS = frozenset(b"PTTL PEXPIRETIME".split())
 TIMES_S = frozenset(b"TTL EXPIRETIME".split())
 
 
-def some(*words: st.Draws[bytes] | bytes) -> st.Draws[Command]:
-    """A command of these words."""
-    return st.tuples(*(st.just(word) if isinstance(word, bytes) else word for word in words))
+def some(*args: st.Draws[bytes] | bytes) -> st.Draws[Command]:
+    """Generates a command from fixed and randomly drawn arguments."""
+    return st.tuples(*(st.just(arg) if isinstance(arg, bytes) else arg for arg in args))
 
 
 def joined(head: st.Draws[Command], tail: st.Draws[Sequence[Command]]) -> st.Draws[Command]:
-    """A command with options behind it."""
-    return st.tuples(head, tail).map(lambda parts: (*parts[0], *(word for part in parts[1] for word in part)))
+    """Generates a command followed by a list of options."""
+    return st.tuples(head, tail).map(lambda parts: (*parts[0], *(arg for part in parts[1] for arg in part)))
 
 
 def same(command: Command, ours: Frame, theirs: Frame) -> bool:
-    """Equality, up to the order where Redis promises none, to what is drawn by lot, and to the time that
-    passes between the two."""
+    """Compares two replies, ignoring unspecified order, random choices and small differences in time."""
     name = command[0].upper()
     if name in UNORDERED:
         return _sorted(ours) == _sorted(theirs)
@@ -62,7 +61,7 @@ def same(command: Command, ours: Frame, theirs: Frame) -> bool:
         return ours.kind == theirs.kind and (ours.text == b"-1") == (theirs.text == b"-1")
     if name in SCANS and ours.children and theirs.children:
         if command[1 if name == b"SCAN" else 2] != b"0":
-            return True  # where a scan is that nobody began, is each server's own affair
+            return True  # The meaning of a cursor other than 0 differs between servers.
         in_pairs = SCANS[name]
         ours_found, theirs_found = (_sorted(frame.children[1], in_pairs=in_pairs) for frame in (ours, theirs))
         return ours.children[0] == theirs.children[0] and ours_found == theirs_found
@@ -74,7 +73,7 @@ def same(command: Command, ours: Frame, theirs: Frame) -> bool:
 
 
 def _shape(frame: Frame) -> tuple[object, ...]:
-    """How many there are of what, whichever they are."""
+    """Returns a reply's types and array lengths, without its contents."""
     return (frame.kind, frame.text if frame.kind == b"*" else b"", *map(_shape, frame.children))
 
 
@@ -92,8 +91,7 @@ def _same_time(ours: Frame, theirs: Frame, tolerance: int) -> bool:
 
 
 def _same_payload(ours: Frame, theirs: Frame) -> bool:
-    """A hash table has its own order; where a node of a list ends is a matter of the list's past, and so is
-    how wide an intset's integers are."""
+    """Compares DUMP payloads, ignoring hash table order, quicklist node boundaries and intset width."""
     nothing = b"-1" in (ours.text, theirs.text) or b"_" in (ours.kind, theirs.kind)
     if nothing or ours.text[0] != theirs.text[0]:
         return False
@@ -110,7 +108,7 @@ def _same_payload(ours: Frame, theirs: Frame) -> bool:
 
 
 def _timeless(stream: StreamRecord) -> StreamRecord:
-    """Without the times at which consumers were seen and entries delivered."""
+    """Returns the stream with its consumers' seen times and its delivery times set to zero."""
     groups = [
         replace(
             group,
@@ -123,7 +121,9 @@ def _timeless(stream: StreamRecord) -> StreamRecord:
 
 
 def play(oracle: Oracle, script: Sequence[Command], protocol: int = 2, same: Same = same) -> None:
-    """One run of commands on both, from an empty database. Raises AssertionError at the first difference."""
+    """Runs the commands on both servers from an empty database. Raises AssertionError at the first
+    difference.
+    """
     local = Local(protocol=protocol)
     local.options.enable_debug_command = "yes"
     oracle.raw(b"FLUSHALL")
@@ -136,6 +136,6 @@ def play(oracle: Oracle, script: Sequence[Command], protocol: int = 2, same: Sam
 
 
 def difference(script: Sequence[Command], protocol: int, ours: bytes, theirs: bytes) -> str:
-    """A difference in the last reply, as a person wants to read it."""
-    told = "\n".join(" ".join(map(repr, command)) for command in script)
-    return f"RESP{protocol}, after\n{told}\nours   {ours!r}\ntheirs {theirs!r}"
+    """Formats the commands sent so far and the two differing replies."""
+    history = "\n".join(" ".join(map(repr, command)) for command in script)
+    return f"RESP{protocol}, after\n{history}\nours   {ours!r}\ntheirs {theirs!r}"

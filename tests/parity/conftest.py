@@ -1,4 +1,4 @@
-"""What the comparisons share: the driver as a fixture, and its figures at the end of a long run."""
+"""Fixtures for the comparisons with redis-server, and the summary that `make parity` prints."""
 
 from __future__ import annotations
 
@@ -13,12 +13,12 @@ from tests.parity import drive as driver
 from tests.support.oracle import Oracle
 from tests.support.server_process import ServerProcess
 
-TOLD = "parity"
+SUMMARY_PROPERTY = "parity"
 
 
 @pytest.fixture(params=["starling", "redis-server"])
 def server(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[ServerProcess]:
-    """Each of the two in turn: the same scenario has to pass against both."""
+    """Runs the test once against a Starling process and once against redis-server."""
     made = ServerProcess(request.param, tmp_path / request.param)
     yield made
     made.kill()
@@ -26,14 +26,14 @@ def server(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[ServerPro
 
 @pytest.fixture
 def drive(oracle: Oracle, record_property: Callable[[str, object], None]) -> driver.Drive:
-    """Drives a family against the real server, and has the run's last lines say how far."""
+    """Returns a function that fuzzes a command family against redis-server and records a summary line."""
 
     def run(family: driver.Driven) -> None:
         began = time.monotonic()
         tally = driver.drive(oracle, family)
         names = len(family.covers.split())
         record_property(
-            TOLD,
+            SUMMARY_PROPERTY,
             f"{tally.sent} requests of {names} commands, {time.monotonic() - began:.0f} s, no difference",
         )
 
@@ -46,5 +46,5 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
     terminalreporter.write_line(f"parity: first seed {driver.FIRST_SEED}")
     for report in terminalreporter.getreports("passed"):
         for name, text in report.user_properties:
-            if name == TOLD and report.when == "call":
+            if name == SUMMARY_PROPERTY and report.when == "call":
                 terminalreporter.write_line(f"parity: {report.nodeid.partition('::')[2]}: {text}")

@@ -1,8 +1,8 @@
-"""Random requests from a seeded `random.Random`, by hypothesis's names for the same things.
+"""Random value generators on a seeded `random.Random`, named after Hypothesis's strategies.
 
-Hypothesis looks for one failing input, and likes to come back to what it has tried: of 25,000 commands on
-sorted sets that it made 3,300 were distinct, and to make them took longer than to serve them. What is wanted
-here is many different requests; which of a failing run's matter is found out by leaving out the others.
+Hypothesis itself is a poor fit. It revisits inputs (only 3,300 of 25,000 generated sorted set commands were
+distinct), and generating them took longer than serving them. These tests need many different requests, and
+shrink a failing run by leaving commands out.
 """
 
 from __future__ import annotations
@@ -18,50 +18,50 @@ _U = TypeVar("_U")
 
 
 class Draws(Generic[_D]):
-    """Something that is drawn anew each time."""
+    """A generator of random values."""
 
     __slots__ = ("draw",)
 
     def __init__(self, draw: Callable[[Random], _D]) -> None:
         self.draw = draw
 
-    def map(self, made: Callable[[_D], _U]) -> Draws[_U]:
-        """What is made of it."""
+    def map(self, function: Callable[[_D], _U]) -> Draws[_U]:
+        """Returns a generator that applies a function to each drawn value."""
         draw = self.draw
-        return Draws(lambda rng: made(draw(rng)))
+        return Draws(lambda rng: function(draw(rng)))
 
-    def flatmap(self, made: Callable[[_D], Draws[_U]]) -> Draws[_U]:
-        """What is drawn from what is made of it."""
+    def flatmap(self, function: Callable[[_D], Draws[_U]]) -> Draws[_U]:
+        """Returns a generator that draws from the generator that a function builds from each drawn value."""
         draw = self.draw
-        return Draws(lambda rng: made(draw(rng)).draw(rng))
+        return Draws(lambda rng: function(draw(rng)).draw(rng))
 
     def __or__(self, other: Draws[_D]) -> Draws[_D]:
         return one_of(self, other)
 
 
 def just(value: _T) -> Draws[_T]:
-    """Always the same."""
+    """Always generates `value`."""
     return Draws(lambda _rng: value)
 
 
 def sampled_from(values: Sequence[_T]) -> Draws[_T]:
-    """One of these; more often one that stands there more often."""
+    """Generates one of the values. Repeat a value to make it more likely."""
     chosen = list(values)
     return Draws(lambda rng: chosen[int(rng.random() * len(chosen))])
 
 
 def one_of(*each: Draws[_T]) -> Draws[_T]:
-    """Drawn from one of these; more often from one that is given more often."""
+    """Draws from one of the generators. Repeat a generator to make it more likely."""
     return Draws(lambda rng: each[int(rng.random() * len(each))].draw(rng))
 
 
 def integers(least: int, most: int) -> Draws[int]:
-    """Both ends are possible, and likelier than others."""
+    """Generates an integer in an inclusive range, with extra weight on the two bounds."""
     return Draws(lambda rng: rng.choice((least, most)) if rng.random() < 0.05 else rng.randint(least, most))
 
 
 def floats(least: float = -1e38, most: float = 1e38, *, width: int = 64) -> Draws[float]:
-    """Of any magnitude, and whole ones among them."""
+    """Generates floats of many magnitudes, including whole numbers."""
 
     def draw(rng: Random) -> float:
         value = rng.uniform(least, most)
@@ -79,22 +79,22 @@ def booleans() -> Draws[bool]:
 
 
 def binary(*, max_size: int) -> Draws[bytes]:
-    """Bytes of any kind."""
+    """Generates random bytes of up to `max_size`."""
     return Draws(lambda rng: rng.randbytes(int(rng.random() * (max_size + 1))))
 
 
 def lists(of: Draws[_T], *, min_size: int = 0, max_size: int) -> Draws[list[_T]]:
-    """As many as there may be, each number as likely as any other."""
+    """Generates a list whose length is uniform between `min_size` and `max_size`."""
     draw, sizes = of.draw, max_size + 1 - min_size
     return Draws(lambda rng: [draw(rng) for _ in range(min_size + int(rng.random() * sizes))])
 
 
 def tuples(*each: Draws[Any]) -> Draws[tuple[Any, ...]]:
-    """One of each."""
+    """Generates a tuple with one value from each generator."""
     draws = tuple(one.draw for one in each)
     return Draws(lambda rng: tuple([draw(rng) for draw in draws]))
 
 
-def builds(made: Callable[..., _T], *each: Draws[Any]) -> Draws[_T]:
-    """What is made of one of each."""
-    return tuples(*each).map(lambda parts: made(*parts))
+def builds(function: Callable[..., _T], *each: Draws[Any]) -> Draws[_T]:
+    """Calls a function with one value from each generator."""
+    return tuples(*each).map(lambda parts: function(*parts))

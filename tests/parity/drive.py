@@ -1,15 +1,15 @@
-"""A family of commands, driven at random against Starling and a real redis-server: many runs, all counted.
+"""Differential fuzzer: sends random commands of one family to Starling and to a real redis-server.
 
     FAMILY = Family("GET SET ...", mixes=(st.one_of(a_get, a_set),), keys=KEYS)
 
     def test_strings(drive: Drive) -> None:
         drive(FAMILY)
 
-A mix draws one command; a run is a few dozen of one mix's. With the replies the keyspace events of all that
-is done are compared, and then what a run leaves behind: the hits, misses and changes that were counted,
-types, ends, encodings, digests, DUMP payloads, and what each side makes of the other's payloads.
-STARLING_PARITY_COMMANDS says how many commands a family gets, STARLING_PARITY_SEED where the random runs
-begin: the same seed, the same runs.
+A mix generates single commands, and a run is about a hundred commands from one mix. The fuzzer compares
+replies and keyspace events. After each run it compares the hit, miss and change counters, and each key's
+type, expiry, encoding, digest and DUMP payload. It also restores each server's payloads on the other.
+
+STARLING_PARITY_COMMANDS sets the number of commands per family, and STARLING_PARITY_SEED the first seed.
 """
 
 from __future__ import annotations
@@ -54,23 +54,23 @@ DATA_GROUPS = frozenset(
 RUN_COMMANDS_MIN = 60
 RUN_COMMANDS_MAX = 140
 ATTEMPTS = 8
-"""A difference counts when it shows each time: a millisecond that passes between two of the real server's
-commands (EXPIRE k 100, EXPIRE k 100 GT) is none."""
+"""A difference counts only if it shows in every attempt, because some depend on timing: `EXPIRE k 100`
+followed by `EXPIRE k 100 GT` differs when a millisecond passes between them.
+"""
 
 LONGER_MAX = 4
-"""How much further than wanted it goes on to meet each option."""
+"""The fuzzer may send this many times the requested commands to cover every option."""
 
 SOON = b"@SOON"
-"""(SOON, key): the key is to end soon."""
+"""The pseudo-command (SOON, key) gives the key a short TTL."""
 SOON_MS = 15
 LATER = b"@LATER"
-"""(LATER,): here those keys are over, though nobody has removed them yet."""
+"""The pseudo-command (LATER,) waits until those keys have expired. They are not yet deleted."""
 
 QUESTIONS = ("TYPE KEY", "PEXPIRETIME KEY", "OBJECT ENCODING KEY", "DEBUG DIGEST-VALUE KEY", "DUMP KEY")
 
 LOOKS_IN_ANY_ORDER = frozenset([b"SORT", b"SORT_RO", b"SCAN"])
-"""A set's members, or all keys, in the order of the real server's hash tables: that decides which keys are
-missed, and in which order those are found that are over."""
+"""Commands that look up keys in hash table order, so their miss counts and expiry order differ by server."""
 
 HITS, MISSES, EXPIRED = b"keyspace_hits", b"keyspace_misses", b"expired_keys"
 CHANGES = b"rdb_changes_since_last_save"
@@ -80,7 +80,7 @@ NO_OPTIONS: st.Draws[list[Command]] = st.just([])
 
 @dataclass(frozen=True)
 class Case:
-    """One run, and under which options: commands, or the steps of several clients."""
+    """One run: the RESP version, the setup commands, and the commands or multi-client steps to send."""
 
     protocol: int
     options: Sequence[Any]
@@ -88,7 +88,7 @@ class Case:
 
 
 class Driven(Protocol):
-    """What can be driven: one client's requests (Family), or those of several (tests.parity.together)."""
+    """A source of runs for the fuzzer: `Family` for one client, or tests.parity.together for several."""
 
     @property
     def covers(self) -> str: ...
@@ -97,18 +97,21 @@ class Driven(Protocol):
     def untaken(self) -> frozenset[tuple[str, str]]: ...
 
     def cases(self) -> st.Draws[Case]:
-        """Runs."""
+        """Returns a generator of runs."""
 
     def play(self, oracle: Oracle, case: Case, soon_ms: int, tally: Tally | None) -> None:
-        """Plays a run on both. Raises Differs, or TooSlow."""
+        """Executes a run on both servers. Raises Differs or TooSlow."""
 
 
 @dataclass(frozen=True)
 class Family:
-    """What to drive: `covers` are the commands (a subcommand as "xgroup|create"), each of whose options must
-    be seen to be taken at least once, but for those `untaken` with a reason. `options` begin a run. Among a
-    mix's commands come careless ones, but not in the `careful` mixes: what these compare is Redis's own
-    chance once a careless command has done its work."""
+    """A family of commands to fuzz.
+
+    `covers` lists the commands (a subcommand as "xgroup|create"). Each must succeed with every option and
+    fail at least once, except for the pairs in `untaken`. `options` generates the setup commands of a run.
+    Malformed commands are added to `mixes` but not to `careful`, where their effects could make Redis's
+    replies nondeterministic.
+    """
 
     covers: str
     mixes: tuple[st.Draws[Command], ...]
@@ -120,7 +123,7 @@ class Family:
     careful: tuple[st.Draws[Command], ...] = ()
 
     def cases(self) -> st.Draws[Case]:
-        """Runs of one of the mixes; now and then some keys end on the way."""
+        """Returns a generator of runs. In one run of 15, some keys expire halfway."""
         names = self.covers.split()
         ends = st.lists(some(SOON, st.sampled_from(list(self.keys))), min_size=1, max_size=3)
         made = []
@@ -133,13 +136,13 @@ class Family:
         return st.builds(Case, st.sampled_from([2, 3]), self.options, st.one_of(*made))
 
     def play(self, oracle: Oracle, case: Case, soon_ms: int, tally: Tally | None) -> None:
-        """One run. Raises Differs, or TooSlow."""
+        """Executes a run on both servers. Raises Differs or TooSlow."""
         Run(oracle, self, case, soon_ms, tally).play()
 
 
 @dataclass
 class Tally:
-    """What has been sent: how many commands, which options were taken, which commands refused."""
+    """Records how many commands were sent, which options succeeded and which commands returned errors."""
 
     sent: int = 0
     taken: dict[str, set[str]] = field(default_factory=dict)
@@ -152,11 +155,11 @@ class Tally:
             self.refused.add(name)
         else:
             self.taken.setdefault(name, set()).update(
-                tokens(name).intersection(word.decode("latin-1").upper() for word in command)
+                tokens(name).intersection(arg.decode("latin-1").upper() for arg in command)
             )
 
     def gaps(self, family: Driven) -> list[str]:
-        """What the family should have met, and has not."""
+        """Returns the family's commands, options and error cases that no run has covered yet."""
         found = []
         for name in family.covers.split():
             if name not in self.taken:
@@ -169,34 +172,34 @@ class Tally:
 
 
 def specs() -> Iterator[CommandSpec]:
-    """Each command and subcommand that does something."""
+    """Yields every command and subcommand that has a handler."""
     for spec in COMMANDS.values():
         yield from spec.subcommands.values() if spec.handler is None else [spec]
 
 
 def names_of_data_commands() -> set[str]:
-    """As INFO commandstats has them; of a command with subcommands only these."""
+    """Returns the data commands' names in the form of INFO commandstats, such as "xgroup|create"."""
     return {spec.name for spec in specs() if spec.group in DATA_GROUPS}
 
 
 NEWER_THAN_THE_SERVER = (7, 2)
-"""The server is 7.0: what is said to have come with this version or later it cannot know."""
+"""The oracle is Redis 7.0, so it lacks everything declared as added in this version or later."""
 
 
 def is_newer(version: str) -> bool:
-    """Whether the server cannot know what has come with a version."""
+    """Returns whether a Redis version is newer than the oracle."""
     return tuple(int(part) for part in version.split(".")[:2]) >= NEWER_THAN_THE_SERVER
 
 
 def newer_words(spec: CommandSpec) -> frozenset[str]:
-    """The words of options that the server cannot know: the command's history says when they came."""
-    told = " ".join(text for version, text in spec.history if is_newer(version))
-    return frozenset(_tokens(spec.arguments)).intersection(re.findall(r"[\w-]+", told))
+    """Returns the command's option tokens that, by its declared history, are newer than the oracle."""
+    history = " ".join(text for version, text in spec.history if is_newer(version))
+    return frozenset(_tokens(spec.arguments)).intersection(re.findall(r"[\w-]+", history))
 
 
 @cache
 def tokens(name: str) -> frozenset[str]:
-    """The words that a command's declaration has of its own, as far as the server knows them."""
+    """Returns the literal tokens in a command's syntax that the oracle knows."""
     spec = _spec(name)
     return frozenset() if spec is None else frozenset(_tokens(spec.arguments)) - newer_words(spec)
 
@@ -229,26 +232,26 @@ def name_of(command: Command) -> str:
 
 STRAY = (b"0", b"1", b"2", b"-1", b"x", b"", b"1.5", b"9223372036854775808")
 WAITS = ("BLOCK", "*")
-"""What has no place among requests that are answered at once, and alike by both clocks."""
+"""Tokens to leave out of random commands, because they block or generate a time-based id."""
 
 
 def careless(names: Sequence[str], keys: Sequence[bytes]) -> st.Draws[Command]:
-    """A command with whatever words may come behind it: mostly one too many, too few, or a wrong one."""
+    """Generates a command with random arguments, which are usually wrong in number or value."""
 
     def made(name: str) -> st.Draws[Command]:
-        words = [word.encode() for word in sorted(tokens(name)) if word not in WAITS]
-        tail = st.lists(st.sampled_from([*keys, *keys, *STRAY, *words, *words]), max_size=6)
+        args = [arg.encode() for arg in sorted(tokens(name)) if arg not in WAITS]
+        tail = st.lists(st.sampled_from([*keys, *keys, *STRAY, *args, *args]), max_size=6)
         return tail.map(lambda rest: (*name.upper().encode().split(b"|"), *rest))
 
     return st.sampled_from(sorted(names)).flatmap(made)
 
 
 Drive = Callable[[Driven], None]
-"""Drives a family: the fixture of that name."""
+"""The type of the `drive` fixture."""
 
 
 def config(**values: Sequence[str]) -> st.Draws[list[Command]]:
-    """The beginning of a run: it sets each of these, so that no run is left with another's choice."""
+    """Generates CONFIG SET commands for all these directives, so that no run inherits another's settings."""
     names = [name.replace("_", "-").encode() for name in values]
     chosen = st.tuples(*(st.sampled_from(each) for each in values.values()))
     return chosen.map(
@@ -259,24 +262,24 @@ def config(**values: Sequence[str]) -> st.Draws[list[Command]]:
 
 
 def ask(question: str, key: bytes) -> Command:
-    """A question about a key: "LRANGE KEY 0 -1"."""
-    return tuple(key if word == "KEY" else word.encode() for word in question.split())
+    """Builds a command from a template such as "LRANGE KEY 0 -1"."""
+    return tuple(key if arg == "KEY" else arg.encode() for arg in question.split())
 
 
 class TooSlow(Exception):
-    """The keys that were to end soon have ended before all was said that comes before."""
+    """The keys with a short TTL expired too early, so the run must be repeated with a longer TTL."""
 
 
 class Differs(Exception):
-    """The two servers disagree; the text shows it."""
+    """The two servers disagree. The message shows the commands and both replies."""
 
 
 def drive(
     oracle: Oracle, family: Driven, commands: int = COMMANDS_WANTED, first_seed: int = FIRST_SEED
 ) -> Tally:
-    """Plays runs until so many commands have been sent, in RESP2 or RESP3, and each option has been met.
+    """Executes random runs in RESP2 and RESP3 until `commands` have been sent and every option is covered.
 
-    Raises AssertionError with the shortest run that shows the first difference, or with what was never met.
+    Raises AssertionError with a minimal run for the first difference, or with the uncovered options.
     """
     tally = Tally()
     oracle.raw("DEBUG", "SET-ACTIVE-EXPIRE", "0")
@@ -292,7 +295,7 @@ def drive(
 
 
 def differs(oracle: Oracle, family: Driven, case: Case, tally: Tally | None = None) -> str:
-    """The difference that a run shows, "" where it shows none."""
+    """Returns a description of the run's reproducible difference, or "" if there is none."""
     soon_ms, attempt, found = SOON_MS, 0, ""
     while attempt < ATTEMPTS:
         try:
@@ -310,7 +313,7 @@ def differs(oracle: Oracle, family: Driven, case: Case, tally: Tally | None = No
 
 
 def shortest(oracle: Oracle, family: Driven, case: Case) -> str:
-    """The difference in a run from which no command can be left out."""
+    """Shrinks a failing run by removing commands, and returns the description of its difference."""
     found = differs(oracle, family, case)
     left, size = list(case.script), len(case.script) // 2
     while size:
@@ -327,7 +330,7 @@ def shortest(oracle: Oracle, family: Driven, case: Case) -> str:
 
 
 class Run:
-    """One run on both servers, from an empty database."""
+    """Executes one run on both servers, starting from an empty database."""
 
     def __init__(self, oracle: Oracle, family: Family, case: Case, soon_ms: int, tally: Tally | None) -> None:
         self._connection = oracle.connection(case.protocol)
@@ -335,7 +338,7 @@ class Run:
         self._case = case
         self._local = Local(protocol=case.protocol)
         self._local.options.enable_debug_command = "yes"
-        self._ear = Ear(oracle, self._local)
+        self._events = Ear(oracle, self._local)
         self._tally = tally
         self._soon_ms = soon_ms
         self._end_ms = 0
@@ -343,11 +346,11 @@ class Run:
         self._done: list[Command] = []
 
     def play(self) -> None:
-        """Raises Differs, or TooSlow."""
+        """Executes the run. Raises Differs or TooSlow."""
         try:
             self._play()
         finally:
-            self._ear.close()
+            self._events.close()
 
     def _play(self) -> None:
         script = self._case.script
@@ -375,7 +378,7 @@ class Run:
         self._done += commands
 
     def _pipeline(self, commands: Sequence[Command], tally: Tally | None = None) -> list[bytes]:
-        """Sends these at once; our replies."""
+        """Sends the commands as a pipeline, compares replies and events, and returns Starling's replies."""
         real = [self._really(command) for command in commands]
         self._local.now_ms = _now_ms()
         theirs = self._connection.pipeline(real)
@@ -388,14 +391,14 @@ class Run:
             for at, (command, mine) in enumerate(zip(commands, ours, strict=True)):
                 frame, stop = parse_frame(theirs, end)
                 if mine != theirs[end:stop] and not self._family.same(command, parse_reply(mine), frame):
-                    told = [*self._done, *commands[: at + 1]]
-                    raise Differs(difference(told, self._case.protocol, mine, theirs[end:stop]))
+                    history = [*self._done, *commands[: at + 1]]
+                    raise Differs(difference(history, self._case.protocol, mine, theirs[end:stop]))
                 end = stop
         self._compare_events(commands)
         return ours
 
     def _counts(self) -> dict[bytes, int]:
-        """What the real server has counted."""
+        """Returns redis-server's hit, miss, expiry and change counters."""
         lines = [line.partition(b":") for line in self._connection.call(b"INFO", b"all").text.split(b"\r\n")]
         return {name: int(value) for name, _, value in lines if name in (HITS, MISSES, EXPIRED, CHANGES)}
 
@@ -412,11 +415,11 @@ class Run:
             for counts in (ours, theirs):
                 del counts[HITS], counts[MISSES]
         if ours != theirs:
-            told = [repr(counts).encode() for counts in (ours, theirs)]
-            raise Differs(difference(self._done, self._case.protocol, *told))
+            history = [repr(counts).encode() for counts in (ours, theirs)]
+            raise Differs(difference(self._done, self._case.protocol, *history))
 
     def _compare_events(self, commands: Sequence[Command]) -> None:
-        ours, theirs = self._ear.heard()
+        ours, theirs = self._events.heard()
         if ours == theirs:
             return
         names = {command[0].upper() for command in commands}
@@ -437,7 +440,7 @@ class Run:
         self._done.append((LATER,))
 
     def _draw(self, command: Command, key: bytes) -> None:
-        """A command whose effect the real server draws by lot: ours follows it."""
+        """Runs a command with a random effect, then restores redis-server's resulting key on both servers."""
         self._local.now_ms = _now_ms()
         ours, theirs = self._local.raw(*command), self._connection.raw(*command)
         if self._tally is not None:
@@ -450,17 +453,18 @@ class Run:
         self._compare_events([command])
         self._pipeline([(b"TYPE", key), (b"PEXPIRETIME", key)])
         digest = (b"DEBUG", b"DIGEST-VALUE", key)
-        if self._local.raw(*digest) == self._connection.raw(*digest):  # what is left decides the encoding
+        # The encoding depends on the remaining members.
+        if self._local.raw(*digest) == self._connection.raw(*digest):
             self._pipeline([(b"OBJECT", b"ENCODING", key)])
-        end_ms, payload = (self._connection.call(word, key).text for word in (b"PEXPIRETIME", b"DUMP"))
+        end_ms, payload = (self._connection.call(arg, key).text for arg in (b"PEXPIRETIME", b"DUMP"))
         self._local.raw(b"PEXPIRETIME", key), self._local.raw(b"DUMP", key)
-        self._ear.heard()
+        self._events.heard()
         if payload not in (b"-1", b""):
             follow = (b"RESTORE", key, end_ms if int(end_ms) > 0 else b"0", payload, b"REPLACE", b"ABSTTL")
             self._pipeline([follow])
 
     def _compare_state(self) -> None:
-        """What the run leaves behind, and what each makes of the other's payloads."""
+        """Compares the keys after a run, and restores each server's DUMP payloads on the other."""
         keys = list(self._family.keys)
         self._pipeline([(b"SELECT", b"0"), (b"DEBUG", b"DIGEST"), (b"DBSIZE",)])
         for question in (*self._family.state, *QUESTIONS):
@@ -478,25 +482,25 @@ class Run:
             self._connection.raw(b"RESTORE", copy, 0, mine),
         )
         if replies != (b"+OK\r\n", b"+OK\r\n"):
-            told = [*self._done, (b"RESTORE", copy)]
-            raise Differs(difference(told, self._case.protocol, *replies))
+            history = [*self._done, (b"RESTORE", copy)]
+            raise Differs(difference(history, self._case.protocol, *replies))
         for question in QUESTIONS:
             if mine == theirs or question != "DUMP KEY":
                 self._pipeline([ask(question, copy)])
 
 
 def drawn_key(command: Command) -> bytes | None:
-    """The key on which a command leaves what is drawn by lot, or which of several alike; None for others."""
+    """Returns the key that a command leaves in a random or tie-dependent state, or None if there is none."""
     name = command[0].upper()
     if name == b"SPOP" and len(command) > 1:
         return command[1]
-    words = [word.upper() for word in command]
-    alike = (name.startswith(b"GEO") and b"COUNT" in words) or (name == b"SORT" and b"BY" in words)
+    args = [arg.upper() for arg in command]
+    alike = (name.startswith(b"GEO") and b"COUNT" in args) or (name == b"SORT" and b"BY" in args)
     if not alike:
         return None
     if name == b"GEOSEARCHSTORE":
         return command[1]
-    stores = [at for at, word in enumerate(words[:-1]) if word in (b"STORE", b"STOREDIST")]
+    stores = [at for at, arg in enumerate(args[:-1]) if arg in (b"STORE", b"STOREDIST")]
     return command[stores[-1] + 1] if stores else None
 
 

@@ -1,4 +1,4 @@
-"""A client of both servers that hears every keyspace event."""
+"""Subscribes to all keyspace events on both Starling and redis-server."""
 
 from __future__ import annotations
 
@@ -8,12 +8,12 @@ from tests.support.local import Local
 from tests.support.oracle import Connection, Oracle
 
 CLASSES = b"EAmn"
-"""By name of the event, of every class."""
+"""The notify-keyspace-events value that enables keyevent notifications of every class."""
 PATTERN = b"__keyevent@*__:*"
 
 
 class Ear:
-    """Listens from when it is made."""
+    """Collects the keyspace events of both servers from its creation on."""
 
     def __init__(self, oracle: Oracle, local: Local) -> None:
         self._theirs = Connection(oracle.port, protocol=3)
@@ -27,7 +27,7 @@ class Ear:
         local.raw(b"CONFIG", b"SET", b"notify-keyspace-events", CLASSES)
 
     def heard(self) -> tuple[bytes, bytes]:
-        """What has come since the last time from our server, and what from the real one."""
+        """Returns the encoded events since the last call, from Starling and from redis-server."""
         ours = bytearray()
         for push in self._ours:
             encode(push, 3, ours)

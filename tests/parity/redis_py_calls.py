@@ -1,8 +1,7 @@
-"""What a program does through redis-py: every data command by redis-py's own method, a function for each
-family.
+"""Calls every data command through redis-py's own methods, with one function per command family.
 
-`r` is a Recorder around a RedisCluster. Where redis-py has no method for a command, execute_command stands.
-All keys share one slot, so that commands of several keys may be tried as well; "{t}" is its tag.
+`r` is a Recorder that wraps a RedisCluster. Commands without a redis-py method use execute_command. All keys
+have the hash tag "{t}", so that multi-key commands work.
 """
 
 from __future__ import annotations
@@ -15,53 +14,54 @@ from redis.exceptions import RedisClusterException, RedisError
 from starling.tools.admin.waiting import wait_until
 
 LATER_S = 4_102_444_800
-"""An expiry far in the future, so that a moment more or less does not matter."""
+"""An absolute expiry far in the future, so that results do not depend on timing."""
 
 ABOUT = frozenset(["ttl", "pttl", "object", "xpending_range", "xinfo_stream", "xinfo_consumers"])
-"""Methods that tell how much time is left or has passed; the script keeps all such times near 1050 seconds or
-near none, so that hundreds of them are the same on any machine."""
+"""Methods that return a TTL or an idle time. Their results are rounded to hundreds of seconds, and the calls
+keep such times near 1050 seconds or near zero, so timing does not change them.
+"""
 UNIX_MS_MIN = 1 << 40
-"""What is greater is no duration but a time of delivery."""
+"""Larger values are Unix timestamps rather than durations."""
 TIMES = frozenset(["idle", "inactive", "time_since_delivered", "seen-time", "active-time"])
 
 Family = Callable[["Recorder"], None]
-Told = tuple[str, object]
-"""A call as text, and what came of it: its result, or an error's class and text."""
+RecordedCall = tuple[str, object]
+"""A call as text, with its result or with its error's class and message."""
 
 
 class Recorder:
-    """A RedisCluster that notes what each call gives. `plain` is the client itself."""
+    """Wraps a RedisCluster and records the result of each call. `plain` is the wrapped client."""
 
     def __init__(self, plain: Any) -> None:
         self.plain = plain
-        self.told: list[Told] = []
+        self.told: list[RecordedCall] = []
         self.direct: set[str] = set()
 
     def __getattr__(self, method: str) -> Callable[..., Any]:
-        def call(*words: Any, **options: Any) -> Any:
+        def call(*args: Any, **options: Any) -> Any:
             shown = {name: value for name, value in options.items() if name != "target_nodes"}
-            return self.note(f"{method}{words}{shown}", getattr(self.plain, method), *words, **options)
+            return self.note(f"{method}{args}{shown}", getattr(self.plain, method), *args, **options)
 
         return call
 
-    def execute_command(self, *words: Any, **options: Any) -> Any:
-        """For what redis-py has no method for."""
-        self.direct.add(str(words[0]).lower())
-        return self.note(str(words), self.plain.execute_command, *words, **options)
+    def execute_command(self, *args: Any, **options: Any) -> Any:
+        """Records a command for which redis-py has no method."""
+        self.direct.add(str(args[0]).lower())
+        return self.note(str(args), self.plain.execute_command, *args, **options)
 
     def help_of(self, container: str, key: str) -> None:
-        """The texts are in our own words: only that there are some is told."""
+        """Records only that HELP returns some text, because Starling's wording differs from Redis's."""
         text = self.plain.execute_command(f"{container} HELP", target_nodes=self.owner(key))
         self.told.append((f"{container} HELP", len(text) > 2))
 
-    def sorted(self, method: str, *words: Any, **options: Any) -> None:
-        """Where Redis promises no order, and for iterators."""
-        self.note(f"{method}{words}", lambda: sorted(getattr(self.plain, method)(*words, **options)))
+    def sorted(self, method: str, *args: Any, **options: Any) -> None:
+        """Records a call's result in sorted order, for iterators and for replies in unspecified order."""
+        self.note(f"{method}{args}", lambda: sorted(getattr(self.plain, method)(*args, **options)))
 
-    def note(self, name: str, call: Callable[..., Any], *words: Any, **options: Any) -> Any:
-        """Calls something that is no method of its own, and notes what it gives."""
+    def note(self, name: str, call: Callable[..., Any], *args: Any, **options: Any) -> Any:
+        """Calls any function and records its result under `name`."""
         try:
-            result = call(*words, **options)
+            result = call(*args, **options)
         except (RedisClusterException, RedisError) as error:
             self.told.append((name, (type(error).__name__, str(error))))
             return None
@@ -70,12 +70,12 @@ class Recorder:
         return result
 
     def owner(self, key: str) -> Any:
-        """The node that serves a key."""
+        """Returns the node that serves a key."""
         return self.plain.get_node_from_key(key)
 
 
 def settled(result: Any, *, about: bool = False) -> Any:
-    """A result without what differs from one moment, or one port, to the next."""
+    """Returns the result with its time-dependent parts normalised."""
     if isinstance(result, dict):
         return {
             key: "a time" if _name(key) in TIMES else settled(value, about=about)
@@ -456,17 +456,17 @@ def transactions(r: Recorder) -> None:
 
     r.note("a pipeline over all nodes", piped)
     connection = r.owner("{t}n").redis_connection.client()
-    for words in ("MULTI", "SET {t}n 1", "DISCARD", "GET {t}n", "EXEC"):
-        r.note(words, connection.execute_command, *words.split())
+    for args in ("MULTI", "SET {t}n 1", "DISCARD", "GET {t}n", "EXEC"):
+        r.note(args, connection.execute_command, *args.split())
     connection.close()
 
 
-def _message(heard: Any, *, sharded: bool = False) -> Any:
-    """The next message; the client answers None while there is none."""
+def _message(subscriber: Any, *, sharded: bool = False) -> Any:
+    """Waits for the next Pub/Sub message and returns it."""
     found: list[Any] = []
 
     def missing() -> str:
-        message = heard.get_sharded_message(timeout=1) if sharded else heard.get_message(timeout=1)
+        message = subscriber.get_sharded_message(timeout=1) if sharded else subscriber.get_message(timeout=1)
         found.extend([message] if message else [])
         return "" if found else "none yet"
 
@@ -475,30 +475,30 @@ def _message(heard: Any, *, sharded: bool = False) -> Any:
 
 
 def pubsub(r: Recorder) -> None:
-    heard = r.plain.pubsub(node=r.owner("{t}"))
-    heard.subscribe("news")
-    heard.psubscribe("n*")
-    told = [_message(heard) for _ in range(2)]
+    subscriber = r.plain.pubsub(node=r.owner("{t}"))
+    subscriber.subscribe("news")
+    subscriber.psubscribe("n*")
+    messages = [_message(subscriber) for _ in range(2)]
     r.publish("news", "hello", target_nodes=r.owner("{t}"))
-    told += [_message(heard) for _ in range(2)]
+    messages += [_message(subscriber) for _ in range(2)]
     r.pubsub_channels(target_nodes=r.owner("{t}"))
     r.pubsub_numsub("news", "none", target_nodes=r.owner("{t}"))
     r.pubsub_numpat(target_nodes=r.owner("{t}"))
-    heard.unsubscribe()
-    heard.punsubscribe()
-    told += [_message(heard) for _ in range(2)]
-    heard.close()
+    subscriber.unsubscribe()
+    subscriber.punsubscribe()
+    messages += [_message(subscriber) for _ in range(2)]
+    subscriber.close()
     sharded = r.plain.pubsub()
     sharded.ssubscribe("{t}shard")
-    told.append(_message(sharded, sharded=True))
+    messages.append(_message(sharded, sharded=True))
     r.spublish("{t}shard", "to whom it concerns")
-    told.append(_message(sharded, sharded=True))
+    messages.append(_message(sharded, sharded=True))
     r.pubsub_shardchannels(target_nodes=r.owner("{t}"))
     r.pubsub_shardnumsub("{t}shard", target_nodes=r.owner("{t}"))
     sharded.sunsubscribe("{t}shard")
-    told.append(_message(sharded, sharded=True))
+    messages.append(_message(sharded, sharded=True))
     sharded.close()
-    r.note("heard", lambda: told)
+    r.note("heard", lambda: messages)
     r.help_of("PUBSUB", "{t}")
 
 

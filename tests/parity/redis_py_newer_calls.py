@@ -1,5 +1,5 @@
-"""What programs do with commands that are newer than Redis 7.0, by redis-py's own methods. There is no real
-server to ask, so this says what comes of them.
+"""Calls the commands that are newer than Redis 7.0 through redis-py. The oracle lacks them, so the expected
+results are written out.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from tests.parity.redis_py_calls import LATER_S
 
 
 def newer_commands(r: Any) -> None:
-    """Compared with what is documented of them."""
+    """Checks the newer commands against their documented behaviour."""
     r.flushall(target_nodes=RedisCluster.PRIMARIES)
     r.hset("{t}h", mapping={"a": 1, "b": 2, "c": 3})
     assert r.hexpire("{t}h", 1050, "a", "absent") == [1, -2]
@@ -33,7 +33,7 @@ def newer_commands(r: Any) -> None:
     assert r.hgetall("{t}h") == {b"a": b"1"}
     assert r.hpexpireat("{t}h", 1, "a") == [2]
     assert r.exists("{t}h") == 0
-    # An absent key: see https://redis.io/docs/latest/commands/hexpire/
+    # For a missing key, see https://redis.io/docs/latest/commands/hexpire/
     assert r.hexpire("{t}h", 10, "a") == [-2]
     assert r.hscan("{t}h", 0, no_values=True) == (0, [])
     assert r.waitaof(0, 0, 10, target_nodes=r.get_node_from_key("{t}h")) == [0, 0]
@@ -67,7 +67,7 @@ def newer_string_commands(r: Any) -> None:
 
 
 def valkey_commands(r: Any) -> None:
-    """Those for which redis-py has no methods."""
+    """Checks Valkey's commands, for which redis-py has no methods."""
     r.set("{t}mine", "x")
     assert [r.execute_command("DELIFEQ", "{t}mine", text) for text in ("y", "x")] == [0, 1]
     cursor, keys = r.execute_command("CLUSTERSCAN", "0", target_nodes=r.get_node_from_key("{t}mine"))
@@ -86,7 +86,7 @@ def newer_list_and_set_commands(r: Any) -> None:
 
 
 def newer_stream_commands(r: Any) -> None:
-    """Of Redis 8.2 to 8.10."""
+    """Checks the stream commands and options of Redis 8.2 to 8.10."""
     first, second, third = (r.xadd("{t}s", {"n": n}, idmp=("p", b"%d" % n)) for n in range(3))
     assert r.xadd("{t}s", {"n": 9}, idmp=("p", b"0")) == first
     assert r.xadd("{t}s", {"n": 9}, idmpauto="p") == r.xadd("{t}s", {"n": 9}, idmpauto="p")
@@ -105,6 +105,8 @@ def newer_stream_commands(r: Any) -> None:
 
 
 def _entries(reply: Any) -> int:
-    """How many entries there are of the one stream. With RESP3 redis-py has them in one list more."""
+    """Returns the number of entries in a reply for one stream. With RESP3, redis-py nests them one level
+    deeper.
+    """
     [(_, entries)] = reply.items() if isinstance(reply, dict) else reply
     return len(entries[0] if isinstance(reply, dict) else entries)

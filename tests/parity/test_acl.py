@@ -1,6 +1,6 @@
-"""Users made of random rules, on both servers: how they are told, and what they may do.
+"""Creates ACL users from random rules on both servers, and compares their descriptions and permissions.
 
-STARLING_PARITY_USERS says how many, STARLING_PARITY_SEED where they begin.
+STARLING_PARITY_USERS sets the number of users, and STARLING_PARITY_SEED the first seed.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ pytestmark = pytest.mark.parity
 USERS = int(os.environ.get("STARLING_PARITY_USERS", "2000"))
 FIRST_SEED = int(os.environ.get("STARLING_PARITY_SEED", "0"))
 PARTS = 4
-"""They run beside each other."""
+"""The users are split into this many tests, which can run in parallel."""
 REQUESTS = 200
 NEWER = newer()
 
@@ -39,15 +39,15 @@ PATTERNS = ("*", "a*", "b?", "[ab]*", "c", "{x}*", "\\a", "")
 CHANNELS = ("news", "news.1", "talk", "n*")
 HASH = "2c26b46b68ffc68ff99b453c1d30413413422d706483bfa0f98a5e886266e7ae"
 REQUESTED = (Path(__file__).parent / "acl_requests.txt").read_text().splitlines()
-"""K stands for a key, C for a channel."""
+"""Request templates, in which K stands for a key and C for a channel."""
 COMMANDS = sorted(
-    {word for line in REQUESTED for word in (line.split()[0].lower(), "|".join(line.lower().split()[:2]))}
+    {arg for line in REQUESTED for arg in (line.split()[0].lower(), "|".join(line.lower().split()[:2]))}
 )
-"""Those that are asked for, with all second words, which some of them take for a subcommand."""
+"""The templates' commands, alone and with their first argument as a possible subcommand."""
 
 
 SKIPPED = (b"BLPOP", b"AUTH", b"HELLO", b"QUIT", b"RESET", b"SELECT")
-"""They wait, or make the client another."""
+"""Commands that block or change the connection's state."""
 SHAPES = (
     *("~{p}", "%R~{p}", "%W~{p}", "%rw~{p}", "allkeys", "resetkeys", "&{p}", "allchannels", "resetchannels"),
     *("on", "off", "nopass", "resetpass", ">secret", ">other", "<secret", "#{h}", "!{h}", "reset"),
@@ -58,7 +58,7 @@ SHAPES = (
 
 
 def rule(random: Random) -> str:
-    """Mostly one that does."""
+    """Returns a random ACL rule, which is usually valid."""
     pattern = random.choice(PATTERNS)
     command = random.choice(COMMANDS)
     shape = random.choice(SHAPES)
@@ -67,21 +67,21 @@ def rule(random: Random) -> str:
 
 
 def request(random: Random) -> list[bytes]:
-    """One that any server knows."""
+    """Returns a random request that both servers know."""
     names = {"K": KEYS, "C": CHANNELS}
-    words = random.choice(REQUESTED).split()
-    return [random.choice(names[word]).encode() if word in names else word.encode() for word in words]
+    args = random.choice(REQUESTED).split()
+    return [random.choice(names[arg]).encode() if arg in names else arg.encode() for arg in args]
 
 
-def told(frame: Frame) -> object:
-    """A reply for comparing. A real server tells single commands in the order of its hash table."""
+def normalised(frame: Frame) -> object:
+    """Normalises an ACL GETUSER reply. redis-server lists individual commands in hash table order."""
     if frame.children:
-        return [told(child) for child in frame.children]
+        return [normalised(child) for child in frame.children]
     text = frame.text
     if text[:5] not in (b"+@all", b"-@all"):
         return text
-    words = text.split()
-    return [word for word in words if b"@" in word], {word for word in words if b"@" not in word}
+    args = text.split()
+    return [arg for arg in args if b"@" in arg], {arg for arg in args if b"@" not in arg}
 
 
 @pytest.fixture
@@ -94,7 +94,7 @@ def admin(oracle: Oracle) -> Iterator[Connection]:
 
 @pytest.fixture
 def same_commands(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
-    """Categories are chosen by the commands that there are: only those that both know."""
+    """Hides Starling's newer commands, because they would change which categories describe a user."""
     every = rules.every_command
 
     def known() -> Iterator[CommandSpec]:
@@ -107,7 +107,7 @@ def same_commands(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
 
 
 def dry_run(local: Local, argv: list[bytes]) -> bytes:
-    """By the handler alone: the way to it costs more than it does, and there are many."""
+    """Calls the ACL DRYRUN handler directly, which is much faster than going through the engine."""
     try:
         reply = acl_dryrun(local.session.context, *argv[2:])
     except CommandError as error:
@@ -125,22 +125,24 @@ def test_users(admin: Connection, part: int) -> None:
     changed = 0
     for number in range(USERS // PARTS):
         name = NAMES[number % len(NAMES)]
-        words = [rule(random) for _ in range(random.randrange(1, 9))]
-        reply = local.raw("ACL", "SETUSER", name, *words)
-        assert reply == admin.raw("ACL", "SETUSER", name, *words), (number, words)
+        args = [rule(random) for _ in range(random.randrange(1, 9))]
+        reply = local.raw("ACL", "SETUSER", name, *args)
+        assert reply == admin.raw("ACL", "SETUSER", name, *args), (number, args)
         changed += reply == b"+OK\r\n"
         ours, theirs = local.raw("ACL", "GETUSER", name), admin.raw("ACL", "GETUSER", name)
-        assert told(parse_reply(ours)) == told(parse_reply(theirs)), (number, words)
+        assert normalised(parse_reply(ours)) == normalised(parse_reply(theirs)), (number, args)
         requests = [[b"ACL", b"DRYRUN", name.encode(), *request(random)] for _ in range(REQUESTS)]
         expected = admin.pipeline(requests)
         if b"".join(dry_run(local, each) for each in requests) != expected:
             for each in requests:
-                assert dry_run(local, each) == admin.raw(*each), str((number, each, told(parse_reply(ours))))
+                assert dry_run(local, each) == admin.raw(*each), str(
+                    (number, each, normalised(parse_reply(ours)))
+                )
     assert changed > USERS / PARTS / 3
 
 
 def bare(entry: Frame) -> dict[bytes, bytes]:
-    """An entry of ACL LOG without what differs from client to client."""
+    """Returns an ACL LOG entry without its age and client info."""
     texts = [child.text for child in entry.children]
     found = dict(zip(texts[::2], texts[1::2], strict=True))
     assert float(found.pop(b"age-seconds")) < 60
@@ -148,7 +150,7 @@ def bare(entry: Frame) -> dict[bytes, bytes]:
     return found
 
 
-def test_what_is_refused_and_noted(oracle: Oracle, admin: Connection) -> None:
+def test_denials_and_the_acl_log(oracle: Oracle, admin: Connection) -> None:
     local = Local()
     local.options.enable_debug_command = "yes"
     random = Random(FIRST_SEED)
@@ -170,22 +172,22 @@ def test_what_is_refused_and_noted(oracle: Oracle, admin: Connection) -> None:
         assert local.raw(*name) == admin.raw(*name)
     session, client = local.connect(), Connection(oracle.port)
     refused = 0
-    for words in (
+    for args in (
         [b"AUTH", b"limited", b"wrong"],
         [b"AUTH", b"limited", b"p"],
         *(request(random) for _ in range(500)),
     ):
-        if words[0] in SKIPPED and words[1:2] != [b"limited"]:
+        if args[0] in SKIPPED and args[1:2] != [b"limited"]:
             continue
-        ours = local.engine.serve(session, words)
-        theirs = client.raw(*words)
+        ours = local.engine.serve(session, args)
+        theirs = client.raw(*args)
         if isinstance(ours, ErrorReply) and ours.startswith((b"NOPERM", b"WRONGPASS")):
             out = bytearray()
             encode(ours, 2, out)
-            assert theirs == bytes(out), words
+            assert theirs == bytes(out), args
             refused += 1
         else:
-            assert not theirs.startswith(b"-NOPERM"), words
+            assert not theirs.startswith(b"-NOPERM"), args
         if session.kind.value == "pubsub":
             local.engine.close(session)
             client.close()

@@ -1,4 +1,4 @@
-"""The append only file's folder, written by one server and loaded by the other."""
+"""Tests that Starling and redis-server can each load the other's multi-part AOF."""
 
 from __future__ import annotations
 
@@ -23,13 +23,13 @@ pytestmark = [
     pytest.mark.skipif(SERVER is None and not REQUIRED, reason=NO_SERVER),
 ]
 DATA_SETS = int(os.environ.get("STARLING_DATA_SETS", "4"))
-"""For each direction and each form of the base."""
+"""The number of random datasets for each direction and each format of the base file."""
 CHECK_AOF = shutil.which("redis-check-aof")
 FOLDER = "appendonlydir"
 
 
 def commands(rng: random.Random) -> list[Command]:
-    """Writes of all types, with expiries, transactions and several databases."""
+    """Returns random writes of all types, with expiries, transactions and several databases."""
     return [
         *data_set(rng, keys=6),
         *map(to_argv, (("MULTI",), ("INCR", "counter"), ("RPUSH", "log", rng.randrange(99)), ("EXEC",))),
@@ -41,7 +41,7 @@ def commands(rng: random.Random) -> list[Command]:
 
 
 def ours(rng: random.Random, preamble: str) -> tuple[bytes, dict[str, bytes]]:
-    """The digest of our data, and our folder."""
+    """Writes a random dataset to Starling. Returns its digest and the files of its AOF."""
     single = SingleNode(
         appendonly="yes", aof_use_rdb_preamble=preamble, aof_timestamp_enabled=rng.choice(["yes", "no"])
     )
@@ -54,7 +54,7 @@ def ours(rng: random.Random, preamble: str) -> tuple[bytes, dict[str, bytes]]:
 
 
 def digest(single: SingleNode) -> bytes:
-    """What DEBUG DIGEST says of our data."""
+    """Returns the node's DEBUG DIGEST."""
     single.node.options.enable_debug_command = "yes"
     return single.connect().send(b"DEBUG DIGEST\r\n")
 
@@ -82,7 +82,7 @@ def test_redis_server_loads_our_folder(seed: int, preamble: str, tmp_path: Path)
 @pytest.mark.parametrize("seed", range(DATA_SETS))
 def test_we_load_redis_servers_folder(seed: int, preamble: str, tmp_path: Path) -> None:
     rng = random.Random(seed)
-    # It ends by kill -9: with everysec, what it wrote during an fsync would be gone.
+    # The server is killed with SIGKILL, so with everysec it could lose writes made during an fsync.
     settings = ("--appendonly", "yes", "--appendfsync", "always", "--aof-use-rdb-preamble", preamble)
     server = Oracle(tmp_path, *settings)
     try:
@@ -104,7 +104,7 @@ def test_we_load_redis_servers_folder(seed: int, preamble: str, tmp_path: Path) 
 
 
 def _loading(server: Oracle) -> str:
-    """DEBUG is served while data are loaded, PING is not."""
+    """Returns "" once loading has finished. It uses PING, because DEBUG is also served while loading."""
     reply = server.raw("PING")
     return "" if reply == b"+PONG\r\n" else reply.decode()
 
@@ -114,7 +114,7 @@ def _rewriting(server: Oracle) -> str:
 
 
 @pytest.mark.parametrize("preamble", ["yes", "no"])
-def test_libraries_of_functions_go_through_our_rewrite(preamble: str, tmp_path: Path) -> None:
+def test_function_libraries_survive_a_rewrite(preamble: str, tmp_path: Path) -> None:
     code = b"#!lua name=mine\nredis.register_function('one', function() return 1 end)"
     single = SingleNode(appendonly="yes", aof_use_rdb_preamble=preamble)
     raw = single.connect()
@@ -148,10 +148,10 @@ AGED = f"""
     ZADD copied 1 a; PEXPIREAT copied 1000; COPY copied copy; PERSIST copy; ZINCRBY copied 1 a
     SET read a; GETEX read PXAT 1000; GETEX read PERSIST
 """
-"""What a file says of keys whose times were over (1000 is long ago) only after it had been written."""
+"""An AOF whose keys were alive when it was written, but have expired (at 1000 ms) when it is loaded."""
 
 
-def test_while_a_file_is_loaded_no_key_goes_for_its_age(tmp_path: Path) -> None:
+def test_keys_do_not_expire_while_an_aof_is_loaded(tmp_path: Path) -> None:
     requests = [to_argv(tuple(line.split())) for line in AGED.replace("\n", ";").split(";") if line.strip()]
     contents = {
         f"{FOLDER}/appendonly.aof.manifest": b"file appendonly.aof.1.incr.aof seq 1 type i\n",
@@ -169,15 +169,15 @@ def test_while_a_file_is_loaded_no_key_goes_for_its_age(tmp_path: Path) -> None:
         wait_until("the load to end", lambda: _loading(server), 20.0)
         for database in (0, 1):
             for key in sorted({argv[1] for argv in requests} | {b"other", b"copy"}):
-                for asked in ((b"EXISTS", key), (b"PEXPIRETIME", key), (b"DUMP", key)):
-                    expected = server.raw(*asked)
-                    assert ours.send(encode_command(asked)) == expected, (database, asked)
+                for query in ((b"EXISTS", key), (b"PEXPIRETIME", key), (b"DUMP", key)):
+                    expected = server.raw(*query)
+                    assert ours.send(encode_command(query)) == expected, (database, query)
             assert ours.send(b"SELECT 1\r\n") == server.raw("SELECT", 1)
     finally:
         server.stop()
 
 
-def test_messages_are_for_replicas_and_not_for_the_file(tmp_path: Path) -> None:
+def test_published_messages_are_not_written_to_the_aof(tmp_path: Path) -> None:
     written = []
     for kind in ("redis-server", "starling"):
         server = ServerProcess(kind, tmp_path / kind, "--appendonly", "yes")

@@ -58,12 +58,12 @@ bits = st.one_of(
     some(b"BITOP", st.sampled_from([b"and", b"OR", b"xor", b"NOT"]), key, key, key),
 )
 
-wide = st.one_of(
+field_type = st.one_of(
     st.integers(1, 63).map(lambda value: b"u%d" % value),
     st.integers(1, 64).map(lambda value: b"i%d" % value),
     st.sampled_from([b"u8", b"i8", b"i64", b"u63", b"u64", b"i65", b"i0", b"x8", b"u", b"i-1", b""]),
 )
-place = st.one_of(
+field_offset = st.one_of(
     st.integers(0, 130).map(lambda value: b"%d" % value),
     st.integers(0, 9).map(lambda value: b"#%d" % value),
     st.sampled_from([b"-1", b"#-1", b"x", b"#", b"4294967296", b"#9223372036854775807"]),
@@ -73,9 +73,9 @@ operand = st.one_of(
     st.integers(-(2**63), 2**63 - 1).map(lambda value: b"%d" % value),
     st.integers(-300, 300).map(lambda value: b"%d" % value),
 )
-sound_wide = st.sampled_from([b"u1", b"u8", b"i8", b"i5", b"u13", b"i64", b"u63", b"i63"])
-sound_place = st.sampled_from([b"0", b"3", b"8", b"17", b"64", b"#0", b"#1", b"#2"])
-sound_operand = st.one_of(
+valid_type = st.sampled_from([b"u1", b"u8", b"i8", b"i5", b"u13", b"i64", b"u63", b"i63"])
+valid_offset = st.sampled_from([b"0", b"3", b"8", b"17", b"64", b"#0", b"#1", b"#2"])
+valid_operand = st.one_of(
     st.integers(-(2**63), 2**63 - 1),
     st.sampled_from([-(2**63), -(2**63) + 100, 2**63 - 1, -1, 1, 128, -129, 255]),
 ).map(lambda value: b"%d" % value)
@@ -91,17 +91,20 @@ def operations(kind: st.Draws[bytes], where: st.Draws[bytes], value: st.Draws[by
     )
 
 
-sound = st.tuples(
-    overflow, st.lists(operations(sound_wide, sound_place, sound_operand), min_size=1, max_size=5)
+valid_operations = st.tuples(
+    overflow, st.lists(operations(valid_type, valid_offset, valid_operand), min_size=1, max_size=5)
 ).map(lambda parts: [parts[0], *parts[1]])
 any_operation = st.lists(
-    st.one_of(operations(wide, place, operand), some(b"OVERFLOW", b"what"), some(b"SET", wide)), max_size=3
+    st.one_of(
+        operations(field_type, field_offset, operand), some(b"OVERFLOW", b"what"), some(b"SET", field_type)
+    ),
+    max_size=3,
 )
 fields = st.one_of(
-    joined(some(b"BITFIELD", key), sound),
+    joined(some(b"BITFIELD", key), valid_operations),
     joined(some(b"BITFIELD", key), any_operation),
     joined(some(b"BITFIELD_RO", key), any_operation),
-    joined(some(b"BITFIELD_RO", key), st.lists(some(b"GET", sound_wide, sound_place), max_size=3)),
+    joined(some(b"BITFIELD_RO", key), st.lists(some(b"GET", valid_type, valid_offset), max_size=3)),
 )
 
 
@@ -118,7 +121,7 @@ def test_bitmaps(drive: Drive) -> None:
 
 
 def test_long_strings(oracle: Oracle) -> None:
-    """What is done piece by piece must not show where the pieces meet."""
+    """Long strings are processed in chunks, and the chunk boundaries must not affect the results."""
     script: list[Command] = [(b"SETBIT", b"a", b"2097160", b"1"), (b"BITOP", b"NOT", b"b", b"a")]
     for name, value in ((b"a", b"1"), (b"b", b"0"), (b"a", b"0"), (b"b", b"1")):
         script += [

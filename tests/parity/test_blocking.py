@@ -1,5 +1,6 @@
-"""Clients that wait for keys, compared with a real redis-server: three clients, random requests, and one who
-hears the keyspace events."""
+"""Compares blocking commands with redis-server: three clients send random requests, and a fourth receives the
+keyspace events.
+"""
 
 from __future__ import annotations
 
@@ -55,7 +56,7 @@ fills = st.one_of(
     request("SET", key, "s"),
     request("DEL", key),
     request(st.sampled_from(["RENAME", "RENAMENX", "LMOVE"]), key, key).map(
-        lambda words: (*words, "LEFT", "RIGHT") if words[0] == "LMOVE" else words
+        lambda args: (*args, "LEFT", "RIGHT") if args[0] == "LMOVE" else args
     ),
     request("COPY", key, key, "REPLACE"),
     request("SORT", key, "ALPHA STORE", key),
@@ -70,7 +71,7 @@ fills = st.one_of(
 )
 others = st.one_of(
     request(st.sampled_from(["MULTI", "EXEC", "EXEC", "FLUSHALL", "DISCARD", "WAIT 0 0"])).map(
-        lambda words: tuple(str(words[0]).split())
+        lambda args: tuple(str(args[0]).split())
     ),
     request("TYPE", key),
     request("CLIENT UNBLOCK", st.sampled_from(CLIENTS).map(ClientId), st.sampled_from(["ERROR", "TIMEOUT"])),
@@ -85,12 +86,12 @@ FAMILY = Talk(
 )
 
 
-def test_who_gets_what(drive: Drive) -> None:
+def test_random_blocking_commands(drive: Drive) -> None:
     drive(FAMILY)
 
 
 @pytest.mark.parametrize("protocol", [2, 3])
-def test_what_the_end_of_time_gives(oracle: Oracle, protocol: int) -> None:
+def test_timeout_replies(oracle: Oracle, protocol: int) -> None:
     script = steps("0 BLPOP a b 0.5", "1 BLMOVE a b LEFT RIGHT 0.5", "2 BZMPOP 0.5 1 a MIN", "3 WAIT 5 500")
     compare_with_redis(oracle, script, clients=4, protocol=protocol, runs_out=True)
 
@@ -113,9 +114,7 @@ def test_other_databases(oracle: Oracle, protocol: int) -> None:
 
 
 @pytest.mark.parametrize("protocol", [2, 3])
-def test_the_end_of_a_group_wakes_readers_of_a_stream_whose_entries_have_gone(
-    oracle: Oracle, protocol: int
-) -> None:
+def test_destroying_a_group_wakes_readers_of_an_empty_stream(oracle: Oracle, protocol: int) -> None:
     script = steps(
         "1 XGROUP CREATE s g $ MKSTREAM",
         "1 XGROUP CREATE s h 1-1",

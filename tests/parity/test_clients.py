@@ -1,4 +1,4 @@
-"""Pauses and limits for clients: the same scenario passes against both servers."""
+"""Tests CLIENT PAUSE and client limits. Each test must pass on both Starling and redis-server."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ SOON_MS = 250
 
 
 def held_ms(server: ServerProcess, *argv: str) -> float:
-    """For how long a request waits."""
+    """Returns how many milliseconds a request takes."""
     with closing(Connection(server.port, timeout_s=SERVER_TIMEOUT_S)) as client:
         began = time.monotonic()
         client.raw(*argv)
@@ -37,7 +37,7 @@ def test_a_second_pause_only_adds_to_the_first(
     server: ServerProcess, first: str, second: str, request_: str, waits: bool
 ) -> None:
     with closing(Connection(server.port, timeout_s=SERVER_TIMEOUT_S)) as client:
-        # In one go: a pause of everything would hold up the second.
+        # Use one transaction, because PAUSE ALL would block the second command.
         client.raw("MULTI")
         for each in (first, second):
             client.raw("CLIENT", "PAUSE", *each.split())
@@ -45,8 +45,8 @@ def test_a_second_pause_only_adds_to_the_first(
     assert (held_ms(server, *request_.split()) > SOON_MS) is waits
 
 
-def test_who_has_waited_goes_on_at_once(server: ServerProcess) -> None:
-    """Not with a timer that runs ten times a second."""
+def test_paused_clients_resume_immediately(server: ServerProcess) -> None:
+    """They must not wait for the next cron run, which is up to 100 ms away."""
     delays = []
     with closing(Connection(server.port, timeout_s=SERVER_TIMEOUT_S)) as client:
         for _ in range(7):
@@ -70,7 +70,7 @@ def test_a_tiny_limit_for_all_clients_locks_nobody_out(server: ServerProcess) ->
                 client.next_reply()
 
 
-def test_who_monitors_may_be_silent(server: ServerProcess) -> None:
+def test_timeout_does_not_apply_to_monitor_clients(server: ServerProcess) -> None:
     with closing(Connection(server.port, timeout_s=SERVER_TIMEOUT_S)) as client:
         idle = Connection(server.port, timeout_s=SERVER_TIMEOUT_S)
         client.raw("MONITOR")

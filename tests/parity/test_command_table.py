@@ -1,4 +1,4 @@
-"""What every declared command says of itself, compared with a real server's COMMAND and COMMAND DOCS."""
+"""Compares every declared command with a real redis-server's COMMAND and COMMAND DOCS."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def specs() -> list[CommandSpec]:
 
 
 def value(frame: Frame) -> Any:
-    """A reply as plain Python values."""
+    """Converts a reply to plain Python values."""
     if frame.kind == b"%":
         children = [value(child) for child in frame.children]
         return dict(zip(children[::2], children[1::2], strict=True))
@@ -35,8 +35,9 @@ def value(frame: Frame) -> Any:
 
 
 def facts(row: list[Any]) -> dict[str, Any]:
-    """One command of COMMAND's reply. Flags, categories and tips are in no order; notes on keys are in our
-    own words."""
+    """Normalises one row of COMMAND: unordered parts become sets, and key notes, whose wording differs, are
+    dropped.
+    """
     key_specs = [
         {name: fact for name, fact in spec.items() if name != "notes"} | {"flags": set(spec["flags"])}
         for spec in row[8]
@@ -54,23 +55,23 @@ def facts(row: list[Any]) -> dict[str, Any]:
 
 
 def whole_table(reply: Frame) -> dict[str, dict[str, Any]]:
-    """All commands and subcommands of COMMAND's reply by name."""
+    """Returns all commands and subcommands in the reply of COMMAND, by name."""
     rows = value(reply)
     return {row[0]: facts(row) for top in rows for row in (top, *top[9])}
 
 
 OWN_COMMANDS = {"cluster|events", "cluster|rumors"}
-"""Neither Redis nor Valkey has them, in any version."""
+"""Commands that no version of Redis or Valkey has."""
 
 
 def newer() -> set[str]:
-    """What the server cannot know."""
+    """Returns the names of the commands that Redis 7.0 lacks."""
     return OWN_COMMANDS | {spec.name for spec in specs() if is_newer(spec.since)}
 
 
 @pytest.fixture(scope="module")
 def tables(request: pytest.FixtureRequest) -> tuple[dict[str, Any], dict[str, Any]]:
-    """What COMMAND replies here and there."""
+    """The command tables of Starling and of redis-server."""
     server: Oracle = request.getfixturevalue("oracle")
     ours = whole_table(parse_reply(Local(protocol=3).raw("COMMAND")))
     return ours, whole_table(server.call("COMMAND", protocol=3))
@@ -99,39 +100,40 @@ OWN_ARGUMENTS = {
     ("set", "condition"),
     *((name, "aggregate") for name in ("zunion", "zunionstore", "zinter", "zinterstore")),
 }
-"""As Valkey has them, and later versions of Redis."""
+"""Arguments that differ from Redis 7.0 because Starling follows Valkey or a later Redis."""
 FACTS = ("since", "group", "doc_flags", "deprecated_since", "replaced_by")
-"""Summary, complexity and the texts of the history are in our own words, and tell of our own structures."""
+"""The COMMAND DOCS fields to compare. Summary, complexity and history texts are Starling's own."""
 
 
 def our_arguments(spec: CommandSpec) -> list[Any]:
-    """The arguments as a client reads them off the wire."""
+    """Returns the command's arguments from COMMAND DOCS, as a client decodes them."""
     out = bytearray()
     docs = document(spec)
     assert isinstance(docs, dict)
     encode(docs.get(b"arguments", []), 3, out)
-    told: list[Any] = value(parse_reply(bytes(out)))
-    return told
+    described: list[Any] = value(parse_reply(bytes(out)))
+    return described
 
 
 def compared(name: str, arguments: list[Any]) -> list[Any]:
-    """A command's arguments without those that differ for a reason."""
-    return [tree(told) for told in arguments if (name, told["name"]) not in OWN_ARGUMENTS]
+    """Returns the command's normalised arguments, without those in OWN_ARGUMENTS."""
+    return [tree(described) for described in arguments if (name, described["name"]) not in OWN_ARGUMENTS]
 
 
 def tree(argument: dict[str, Any]) -> dict[str, Any]:
-    """An argument as COMMAND DOCS has it, but for the versions in which it came and went: those no client
-    needs to form a request. Its flags are in no order."""
-    told = {name: fact for name, fact in argument.items() if name not in ("since", "deprecated_since")}
-    if "flags" in told:
-        told["flags"] = sorted(told["flags"])
-    if "arguments" in told:
-        told["arguments"] = [tree(child) for child in told["arguments"]]
-    return told
+    """Normalises an argument of COMMAND DOCS: sorts its flags and drops its versions, which clients do not
+    need.
+    """
+    described = {name: fact for name, fact in argument.items() if name not in ("since", "deprecated_since")}
+    if "flags" in described:
+        described["flags"] = sorted(described["flags"])
+    if "arguments" in described:
+        described["arguments"] = [tree(child) for child in described["arguments"]]
+    return described
 
 
 def is_known(argument: dict[str, Any], newer: frozenset[str]) -> bool:
-    """Whether the server knows an argument, or one of those that it consists of."""
+    """Returns whether Redis 7.0 knows the argument or any of its children."""
     parts = argument.get("arguments", [])
     return argument.get("token") not in newer and (not parts or any(is_known(part, newer) for part in parts))
 
@@ -145,7 +147,8 @@ def ours_as_docs(spec: CommandSpec) -> dict[str, Any]:
         "replaced_by": spec.replaced_by,
         "history": [version for version, _ in spec.history if not is_newer(version)],
         "arguments": compared(
-            spec.name, [told for told in our_arguments(spec) if is_known(told, newer_words(spec))]
+            spec.name,
+            [described for described in our_arguments(spec) if is_known(described, newer_words(spec))],
         ),
     }
     return {name: fact for name, fact in facts.items() if fact}

@@ -1,4 +1,6 @@
-"""The comparer itself: a difference is found, and what Redis leaves open is none."""
+"""Tests the reply comparison itself: it finds real differences and ignores those that Redis leaves
+unspecified.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +13,7 @@ from tests.support.oracle import Oracle
 
 @pytest.mark.parity
 def test_a_difference_is_found_and_shown(oracle: Oracle) -> None:
-    """OBJECT HELP is in our own words."""
+    """OBJECT HELP always differs, because Starling has its own wording."""
     with pytest.raises(AssertionError, match="OBJECT"):
         play(oracle, [(b"PING",), (b"OBJECT", b"HELP")])
 
@@ -37,5 +39,5 @@ def replies(ours: bytes, theirs: bytes) -> tuple[Frame, Frame]:
         (b"PTTL", b":-1\r\n", b":-2\r\n", False),
     ],
 )
-def test_what_counts_as_the_same(name: bytes, ours: bytes, theirs: bytes, expected: bool) -> None:
+def test_which_replies_count_as_equal(name: bytes, ours: bytes, theirs: bytes, expected: bool) -> None:
     assert same((name, b"0"), *replies(ours, theirs)) is expected

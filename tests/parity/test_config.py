@@ -1,4 +1,4 @@
-"""CONFIG SET of what the process itself acts on: the same scenario passes against both servers."""
+"""Tests CONFIG SET of addresses, ports, directories and limits, on both Starling and redis-server."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ OTHER_LOOPBACK = "127.0.0.2"
 
 @pytest.fixture
 def server(kind: str, tmp_path: Path) -> Iterator[ServerProcess]:
-    """On every address, as a server is that has been told nothing."""
+    """A server that listens on all addresses, as it does by default."""
     wildcards = ("--bind", "*", "-::*", "--protected-mode", "no", "--enable-protected-configs", "yes")
     running = ServerProcess(kind, tmp_path / kind, *wildcards)
     yield running
@@ -71,7 +71,7 @@ def test_dir(server: ServerProcess) -> None:
     assert (server.folder / "new" / "dump.rdb").exists()
 
 
-def test_what_is_beyond_its_bounds(server: ServerProcess) -> None:
+def test_out_of_range_values(server: ServerProcess) -> None:
     refused = server.do("CONFIG", "SET", "maxclients", 4_000_000)
     assert refused.startswith(refusal("maxclients", "The operating system is not able to handle the ")[:-2])
     assert server.do("CONFIG", "GET", "maxclients") == b"*2\r\n$10\r\nmaxclients\r\n$5\r\n10000\r\n"
@@ -82,10 +82,10 @@ def test_what_is_beyond_its_bounds(server: ServerProcess) -> None:
     assert server.do("CONFIG", "SET", "proc-title-template", "{title} {nosuch}") == unknown
 
 
-def test_where_connections_leave_from(server: ServerProcess) -> None:
+def test_bind_source_addr(server: ServerProcess) -> None:
     with socket.create_server(("127.0.0.1", 0)) as primary:
         primary.settimeout(30)
-        # The last is no address of this machine: any other will do.
+        # The last address is not local, so the server falls back to another.
         for source, seen in ((OTHER_LOOPBACK, OTHER_LOOPBACK), ("", "127.0.0.1"), ("9.9.9.9", "127.0.0.1")):
             server.ok("CONFIG", "SET", "bind-source-addr", source)
             server.ok("REPLICAOF", "127.0.0.1", primary.getsockname()[1])

@@ -1,4 +1,4 @@
-"""Connections, compared byte by byte with a real server: each request on a new connection of its own."""
+"""Compares the replies to connection and admin commands with redis-server, each on a new connection."""
 
 from __future__ import annotations
 

@@ -1,5 +1,6 @@
-"""Each truncation and each flipped byte of an RDB file and of an append only file: refused or read, and
-nothing else; and what redis-check-rdb and redis-check-aof say of a sample, ours say as well.
+"""Loads every truncation and every flipped byte of an RDB file, which must fail cleanly or succeed.
+
+For a sample of damaged RDB and AOF files, Starling's checkers must agree with Redis's.
 """
 
 from __future__ import annotations
@@ -30,7 +31,7 @@ SAMPLE = 40
 
 
 def small() -> list[Command]:
-    """Data of all types and encodings of which a file is small."""
+    """Returns commands that create a small dataset with every type and encoding."""
     lines: list[tuple[bytes | str | int, ...]] = [
         ("SET", "text", "x" * 60),
         ("SET", "number", -12345),
@@ -65,12 +66,12 @@ def aof() -> bytes:
 
 
 def flipped(data: bytes, at: int) -> bytes:
-    """With one bit the other way."""
+    """Returns the data with one bit of the byte at `at` flipped."""
     return data[:at] + bytes((data[at] ^ 1 << at % 8,)) + data[at + 1 :]
 
 
 def damaged(data: bytes, step: int = 1) -> Iterator[bytes]:
-    """Cut short at each place, and with each byte flipped."""
+    """Yields the data truncated at each offset, and with a bit flipped at each offset."""
     for at in range(0, len(data), step):
         yield data[:at]
         yield flipped(data, at)
@@ -100,7 +101,7 @@ def test_without_a_checksum_a_damaged_file_is_refused_or_read(rdb: bytes) -> Non
 
 
 def verdict(tool: str | None, path: Path) -> bool:
-    """Whether Redis's tool is content."""
+    """Returns whether Redis's check tool accepts the file."""
     assert tool is not None
     done = subprocess.run([tool, str(path)], capture_output=True, check=False, stdin=subprocess.DEVNULL)
     return done.returncode == 0
@@ -121,17 +122,17 @@ def test_redis_check_rdb_finds_the_same(rdb: bytes, tmp_path: Path) -> None:
 @compared
 def test_redis_check_aof_finds_the_same(aof: bytes, tmp_path: Path) -> None:
     path = tmp_path / "file.aof"
-    sound = 0
+    valid = 0
     for bad in (aof, *damaged(aof, len(aof) // SAMPLE)):
         path.write_bytes(bad)
-        ours = is_sound(path)
+        ours = is_valid(path)
         assert ours is verdict(CHECK_AOF, path), bad
-        sound += ours
-    assert 1 < sound < SAMPLE
+        valid += ours
+    assert 1 < valid < SAMPLE
 
 
-def is_sound(path: Path) -> bool:
-    """Whether our checker is content."""
+def is_valid(path: Path) -> bool:
+    """Returns whether Starling's AOF checker accepts the file."""
     try:
         Checker(lambda _: None, lambda _: False, NOW_MS, False, None).check(path)
     except CheckFailed:

@@ -1,4 +1,4 @@
-"""DEBUG's subcommands about data, compared with a real redis-server: digests above all."""
+"""Compares DEBUG subcommands, especially the digests, with a real redis-server."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ commands = st.one_of(
 def test_each_subcommand_that_redis_lists_is_here(oracle: Oracle) -> None:
     listed = oracle.call("DEBUG", "HELP").children[1:]
     names = {line.text.split()[0] for line in listed if not line.text.startswith(b" ")}
-    # These two ask jemalloc, by which our memory does not come.
+    # These two query jemalloc, which Starling does not use.
     assert names - _SUBCOMMANDS.keys() == {b"MALLCTL", b"MALLCTL-STR"}
 
 
@@ -64,7 +64,7 @@ def test_each_subcommand_that_redis_lists_is_here(oracle: Oracle) -> None:
         "REPLICATE PING", "REPLICATE", "RESTART x", "CRASH-AND-RECOVER x", "SET-SKIP-CHECKSUM-VALIDATION 0",
     ],
 )  # fmt: skip
-def test_replies_of_what_upsets_a_node_or_looks_into_it(oracle: Oracle, request_: str) -> None:
+def test_replies_of_fault_and_introspection_subcommands(oracle: Oracle, request_: str) -> None:
     served = EngineHarness()
     served.options.enable_debug_command = "yes"
     replies = []
@@ -87,8 +87,7 @@ def test_digests(drive: Drive) -> None:
 
 
 def same_object(command: Command, ours: Frame, theirs: Frame) -> bool:
-    """All but the address, the clock that follows from the time of the last use, and how quicklists are laid
-    out."""
+    """Compares DEBUG OBJECT replies, ignoring the address, the LRU clock and the quicklist layout."""
     if b"OBJECT" not in command:
         return same_reply(command, ours, theirs)
     facts = [
@@ -108,5 +107,5 @@ def test_objects(oracle: Oracle) -> None:
         (b"HSET", b"f", b"1", b"two"),
         (b"ZADD", b"g", b"1", b"two"),
     ]
-    questions: list[Command] = [(b"DEBUG", b"OBJECT", words[1]) for words in fillings]
+    questions: list[Command] = [(b"DEBUG", b"OBJECT", args[1]) for args in fillings]
     play(oracle, [*fillings, *questions], same=same_object)

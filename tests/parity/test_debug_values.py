@@ -1,4 +1,4 @@
-"""DEBUG's replies of each type, and how lists and packed values lie, compared with a real redis-server."""
+"""Compares DEBUG PROTOCOL, and DEBUG's view of lists and listpacks, with a real redis-server."""
 
 from __future__ import annotations
 
@@ -15,8 +15,8 @@ pytestmark = pytest.mark.parity
 
 
 @pytest.fixture
-def opened(monkeypatch: pytest.MonkeyPatch) -> None:
-    """DEBUG is refused unless a node was started otherwise."""
+def debug_enabled(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Enables the DEBUG command, which is off by default."""
     made = Local.__init__
 
     def open_(self: Local, **settings: int) -> None:
@@ -27,7 +27,7 @@ def opened(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def same_object(command: Command, ours: Frame, theirs: Frame) -> bool:
-    """All but the address, and the clock that follows from the time of the last use."""
+    """Compares DEBUG OBJECT replies, ignoring the address and the LRU clock."""
     if b"OBJECT" not in command:
         return same_reply(command, ours, theirs)
     facts = [
@@ -41,14 +41,14 @@ def same_object(command: Command, ours: Frame, theirs: Frame) -> bool:
 
 
 @pytest.mark.parametrize("protocol", [2, 3])
-def test_a_reply_of_each_type(oracle: Oracle, opened: None, protocol: int) -> None:
-    """In RESP3 two of them are two frames each: see test_debug_protocol."""
+def test_a_reply_of_each_type(oracle: Oracle, debug_enabled: None, protocol: int) -> None:
+    """In RESP3, attrib and push each send two frames. test_debug_protocol covers them."""
     names = [name for name in REPLIES if name not in (b"attrib", b"push") or protocol == 2]
     script: list[Command] = [(b"DEBUG", b"PROTOCOL", name) for name in (*names, b"NULL", b"what", b"")]
     play(oracle, [*script, (b"DEBUG", b"PROTOCOL"), (b"DEBUG", b"PROTOCOL", b"a", b"b")], protocol)
 
 
-def test_large_elements_lie_by_themselves(oracle: Oracle, opened: None) -> None:
+def test_large_elements_get_plain_quicklist_nodes(oracle: Oracle, debug_enabled: None) -> None:
     threshold: Command = (b"DEBUG", b"QUICKLIST-PACKED-THRESHOLD")
     elements = [b"a" * 5, b"b" * 50, b"c", b"d" * 12, b"e" * 9, b"1" * 10, b"2" * 15]
     sizes = (b"0", b"1", b"-1", b"x", b"2b", b"4gb", b"4293918720", b"4293918721", b"1kb", b"")
@@ -58,7 +58,7 @@ def test_large_elements_lie_by_themselves(oracle: Oracle, opened: None) -> None:
     play(oracle, script, same=same_object)
 
 
-def test_listpacks(oracle: Oracle, opened: None) -> None:
+def test_listpacks(oracle: Oracle, debug_enabled: None) -> None:
     fillings: list[Command] = [
         (b"SET", b"a", b"12"),
         (b"RPUSH", b"b", b"1", b"two"),
@@ -67,7 +67,7 @@ def test_listpacks(oracle: Oracle, opened: None) -> None:
         (b"HSET", b"e", b"1", b"two" * 50),
         (b"ZADD", b"f", b"1", b"two"),
     ]
-    questions: list[Command] = [(b"DEBUG", b"LISTPACK", words[1]) for words in fillings]
+    questions: list[Command] = [(b"DEBUG", b"LISTPACK", args[1]) for args in fillings]
     rest: list[Command] = [
         (b"DEBUG", b"LISTPACK", b"absent"),
         (b"DEBUG", b"LISTPACK"),

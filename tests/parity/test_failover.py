@@ -1,4 +1,4 @@
-"""FAILOVER between a redis-server and us, there and back."""
+"""Tests the FAILOVER command between a redis-server and a Starling node, in both directions."""
 
 from __future__ import annotations
 
@@ -18,13 +18,13 @@ pytestmark = [
 
 
 @pytest.mark.parametrize("first", ["ours", "theirs"])
-def test_the_role_goes_over_and_comes_back_without_a_copy(request: pytest.FixtureRequest, first: str) -> None:
+def test_failover_there_and_back_needs_no_full_sync(request: pytest.FixtureRequest, first: str) -> None:
     both: dict[str, Side] = dict(request.getfixturevalue("sides"))
     primary = both.pop(first)
     (replica,) = both.values()
     assert primary.do("SET", "before", "1") == b"+OK\r\n"
     replica.follow(primary.port)
-    wait("the first copy", replica.is_online)
+    wait("the first full sync", replica.is_online)
     hand_over(primary, replica, b"there")
     assert replica.info("stats", "sync_full") == "0"
     hand_over(replica, primary, b"back")
@@ -33,8 +33,8 @@ def test_the_role_goes_over_and_comes_back_without_a_copy(request: pytest.Fixtur
 
 
 def hand_over(primary: Side, replica: Side, key: bytes) -> None:
-    """From one to the other; a write to the new primary reaches the old one."""
-    wait("the copy to be acknowledged", lambda: b"state=online" in primary.do("INFO", "replication"))
+    """Fails over to the replica, and checks that a write to it reaches the old primary."""
+    wait("the full sync to be acknowledged", lambda: b"state=online" in primary.do("INFO", "replication"))
     assert primary.do("FAILOVER", "TO", "127.0.0.1", replica.port) == b"+OK\r\n"
     wait("the old primary to follow", lambda: b"role:slave" in primary.do("INFO", "replication"))
     wait("the link", primary.is_online)

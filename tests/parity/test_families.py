@@ -1,4 +1,4 @@
-"""What the driver does, and that the families together drive every data command."""
+"""Tests the differential fuzzer itself, and that its families cover every data command."""
 
 from __future__ import annotations
 
@@ -35,11 +35,11 @@ ELSEWHERE = {
     "xgroup|help": "in our own words",
     "xinfo|help": "in our own words",
 }
-"""Commands on data that the server knows and no family drives, each with the reason."""
+"""Data commands of Redis 7.0 that no family covers, each with the reason."""
 
 
 def families() -> dict[str, Family]:
-    """Every FAMILY in the files beside this one."""
+    """Returns the FAMILY of each test module in this folder."""
     names = sorted(path.stem for path in Path(__file__).parent.glob("test_*.py"))
     modules = [
         importlib.import_module(f"tests.parity.{name}") for name in names if name != Path(__file__).stem
@@ -55,7 +55,7 @@ def test_every_data_command_is_in_a_family() -> None:
     assert driven <= {spec.name for spec in specs()}
 
 
-def test_what_is_never_met_is_told() -> None:
+def test_uncovered_commands_and_options_are_reported() -> None:
     family = Family("get set", mixes=(some(b"GET", b"a"),), keys=[b"a"])
     tally = Tally()
     tally.note((b"GET", b"a"), b"$1\r\nx\r\n")
@@ -74,7 +74,7 @@ def test_the_same_seed_makes_the_same_run() -> None:
         assert family.cases().draw(Random(7)) == family.cases().draw(Random(7))
 
 
-def test_options_are_known_by_their_words() -> None:
+def test_option_tokens_come_from_the_declaration() -> None:
     assert {"NX", "XX", "KEEPTTL", "GET", "EX", "PXAT"} <= tokens("set")
     assert "MKSTREAM" in tokens("xgroup|create")
 
@@ -91,27 +91,27 @@ def test_options_are_known_by_their_words() -> None:
         ("GET k", None),
     ],
 )
-def test_what_is_drawn_by_lot_lands_on_a_key(request_: str, key: bytes | None) -> None:
+def test_the_key_with_a_random_result_is_identified(request_: str, key: bytes | None) -> None:
     assert drawn_key(tuple(request_.encode().split())) == key
 
 
 HELP = Family("", mixes=(some(b"OBJECT", b"HELP"), some(b"PING")), keys=[b"a"])
-"""OBJECT HELP is in our own words: a difference that is always there."""
+"""A family that always shows a difference, because Starling words OBJECT HELP differently."""
 
 
 @pytest.mark.parity
 def test_a_difference_is_found_and_its_run_shortened(oracle: Oracle) -> None:
     case = Case(2, [], [*[(b"PING",)] * 5, (b"OBJECT", b"HELP"), (b"PING",)])
     assert differs(oracle, HELP, case)
-    told = shortest(oracle, HELP, case)
-    assert told.splitlines()[1] == "b'OBJECT' b'HELP'"
+    description = shortest(oracle, HELP, case)
+    assert description.splitlines()[1] == "b'OBJECT' b'HELP'"
     with pytest.raises(AssertionError, match=r"seed \d+: RESP"):
         drive(oracle, HELP, 500)
 
 
 @pytest.mark.parity
-def test_keys_end_on_the_way(oracle: Oracle) -> None:
-    """Both see the key before, and neither sees it after: nothing but the clock has removed it."""
+def test_keys_expire_during_a_run(oracle: Oracle) -> None:
+    """Both servers see the key before its TTL ends and not after, although active expiry is off."""
     family = Family("", mixes=(some(b"PING"),), keys=[b"a"], state=["EXISTS KEY"])
     script = [(b"SET", b"a", b"1"), (SOON, b"a"), (b"EXISTS", b"a"), (b"DBSIZE",), (LATER,), (b"DBSIZE",)]
     tally = Tally()

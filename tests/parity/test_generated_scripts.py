@@ -1,7 +1,7 @@
-"""Random Lua programs, compared with a real redis-server: as scripts and as functions.
+"""Compares random Lua programs with a real redis-server, both as scripts and as functions.
 
-script_grammar.txt has what they are made of: each of its parts is a choice of lines, in which <name> stands
-for another part. The first line of a part is where a deep program ends.
+script_grammar.txt holds the grammar. Each rule is a list of alternative lines, in which <name> refers to
+another rule. Beyond DEPTH_MAX, the generator always takes a rule's first line.
 """
 
 from __future__ import annotations
@@ -28,11 +28,11 @@ KEPT_SCRIPTS = 20
 KEYS = [b"a", b"b", b"{a}\0\r\n", b"n", b"l", b"h", b"s", b"z", b"g", b"t", b"p"]
 
 Part = list[list[str]]
-"""Lines, each as text and names of parts in turn."""
+"""A rule's alternatives. Each alternates literal text and rule names."""
 
 
 def grammar() -> dict[str, Part]:
-    """By name."""
+    """Returns the grammar's rules by name."""
     parts = re.split("^== ", Path(__file__).with_name("script_grammar.txt").read_text(), flags=re.MULTILINE)
     lines = [part.splitlines() for part in parts[1:]]
     return {name: [re.split("<([a-z ]+)>", line) for line in choices if line] for name, *choices in lines}
@@ -40,7 +40,8 @@ def grammar() -> dict[str, Part]:
 
 PARTS = grammar()
 MADE: dict[str, Callable[[Random], str]] = {
-    "number": lambda random: f"({number(random)} + 0)",  # which makes 0 of -0: docs/design.md, section 7
+    # Adding 0 turns -0 into 0. The servers differ on -0: see docs/compatibility.md.
+    "number": lambda random: f"({number(random)} + 0)",
     "text": lambda random: quoted(text(random)),
     "gap": lambda random: random.choice(" \n"),
     "newline": lambda _: "\n",
@@ -48,7 +49,7 @@ MADE: dict[str, Callable[[Random], str]] = {
 
 
 def program(name: str) -> st.Draws[bytes]:
-    """Lua code for a part."""
+    """Returns a generator of Lua code for a grammar rule."""
 
     def written(random: Random, name: str, depth: int) -> str:
         if name in MADE:
@@ -62,7 +63,7 @@ def program(name: str) -> st.Draws[bytes]:
     return st.Draws(lambda random: written(random, name, 0).encode())
 
 
-words = st.one_of(
+call_args = st.one_of(
     *[some(b"2", b"a", b"b", b"c", b"17")] * 20,
     some(b"1", st.sampled_from(KEYS), st.binary(max_size=4)),
     some(b"0"),
@@ -71,8 +72,8 @@ words = st.one_of(
 
 
 def called(names: list[bytes], what: st.Draws[bytes]) -> st.Draws[Command]:
-    """A script or function with keys and arguments."""
-    return joined(some(st.sampled_from(names), what), words.map(lambda each: [each]))
+    """Generates a call of a script or function, with keys and arguments."""
+    return joined(some(st.sampled_from(names), what), call_args.map(lambda each: [each]))
 
 
 KEPT = [program("script").draw(Random(number)) for number in range(KEPT_SCRIPTS)]
@@ -96,9 +97,9 @@ STATE = ["INFO errorstats"]
 
 
 def same_functions(command: Command, ours: Frame, theirs: Frame) -> bool:
-    """Which of several functions is named that exist already, is up to the order of a hash table."""
-    told = re.compile(rb"ERR Function \w+ already exists")
-    return same(command, ours, theirs) or all(told.fullmatch(each.text) for each in (ours, theirs))
+    """Compares replies. Which of several existing functions an error names depends on hash table order."""
+    pattern = re.compile(rb"ERR Function \w+ already exists")
+    return same(command, ours, theirs) or all(pattern.fullmatch(each.text) for each in (ours, theirs))
 
 
 SCRIPTS = Family(

@@ -76,7 +76,7 @@ def flat(lists: tuple[list[Command], list[Command]]) -> list[Command]:
     return [*lists[0], *lists[1]]
 
 
-sound_search = st.tuples(parts(centre, extent), st.lists(common_options, max_size=3)).map(flat)
+valid_search = st.tuples(parts(centre, extent), st.lists(common_options, max_size=3)).map(flat)
 bad_search = st.tuples(
     st.lists(st.one_of(bad_centre, bad_extent), max_size=3), st.lists(bad_options, max_size=2)
 ).map(flat)
@@ -92,12 +92,12 @@ store_search = st.tuples(
     ),
 ).map(flat)
 
-places = st.lists(st.tuples(longitude, latitude, member), min_size=1, max_size=8)
+locations = st.lists(st.tuples(longitude, latitude, member), min_size=1, max_size=8)
 additions = st.one_of(
-    joined(some(b"GEOADD", key), places),
-    joined(some(b"GEOADD", key), places),
-    joined(some(b"GEOADD", key, st.sampled_from([b"NX", b"xx", b"CH"])), places),
-    joined(some(b"GEOADD", key, b"CH", st.sampled_from([b"NX", b"xx", b"CH"])), places),
+    joined(some(b"GEOADD", key), locations),
+    joined(some(b"GEOADD", key), locations),
+    joined(some(b"GEOADD", key, st.sampled_from([b"NX", b"xx", b"CH"])), locations),
+    joined(some(b"GEOADD", key, b"CH", st.sampled_from([b"NX", b"xx", b"CH"])), locations),
     some(b"GEOADD", key, b"NX", b"XX", longitude, latitude, member),
     some(b"GEOADD", key, wrong_number, latitude, member),
     some(b"GEOADD", key, longitude, wrong_number, member),
@@ -120,8 +120,8 @@ searches = st.one_of(
     joined(
         some(b"GEORADIUS_RO", key, longitude, latitude, length, unit), st.lists(common_options, max_size=3)
     ),
-    joined(some(b"GEOSEARCH", key), sound_search),
-    joined(some(b"GEOSEARCH", key), sound_search),
+    joined(some(b"GEOSEARCH", key), valid_search),
+    joined(some(b"GEOSEARCH", key), valid_search),
     joined(some(b"geosearch", key, b"COUNT", b"1"), bad_search),
     joined(some(b"GEOSEARCHSTORE", key, key), store_search),
     joined(some(b"GeoSearchStore", key, key, b"COUNT", b"1"), bad_search),
@@ -143,11 +143,13 @@ searches = st.one_of(
 
 
 def same_up_to_ties(command: Command, ours: Frame, theirs: Frame) -> bool:
-    """Who of several at the same distance comes first, Redis leaves to its sorting."""
-    words = [word.upper() for word in command]
-    if b"COUNT" not in words or ours.kind != b"*" or theirs.kind != b"*":
+    """Compares replies, ignoring the order of members at the same distance, which Redis leaves
+    unspecified.
+    """
+    args = [arg.upper() for arg in command]
+    if b"COUNT" not in args or ours.kind != b"*" or theirs.kind != b"*":
         return same(command, ours, theirs)
-    if b"WITHDIST" not in words:
+    if b"WITHDIST" not in args:
         return len(ours.children) == len(theirs.children)
     distances = [[row.children[1] for row in frame.children] for frame in (ours, theirs)]
     return distances[0] == distances[1]
@@ -163,12 +165,12 @@ FAMILY = Family(
 )
 
 
-def test_places(drive: Drive) -> None:
+def test_geo_commands(drive: Drive) -> None:
     drive(FAMILY)
 
 
 def test_a_grid(oracle: Oracle) -> None:
-    """Many places around many centres: every cell and bound comes into play."""
+    """Searches a worldwide grid from several centres, to exercise every geohash cell and boundary."""
     script: list[Command] = [
         (b"GEOADD", b"a", b"%d" % column, b"%d" % row, b"%d/%d" % (column, row))
         for row in range(-85, 86, 5)

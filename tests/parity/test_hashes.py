@@ -74,16 +74,16 @@ def test_hashes(drive: Drive) -> None:
 @pytest.mark.parametrize("fields", [512, 513])
 @pytest.mark.parametrize("protocol", [2, 3])
 def test_a_hash_that_grows_is_converted_and_stays_so(oracle: Oracle, fields: int, protocol: int) -> None:
-    words = [b"%d" % number for number in range(fields) for _ in range(2)]
+    args = [b"%d" % number for number in range(fields) for _ in range(2)]
     play(
         oracle,
         [
-            (b"HSET", b"a", *words),
+            (b"HSET", b"a", *args),
             (b"OBJECT", b"ENCODING", b"a"),
             (b"HGETALL", b"a"),
-            (b"HDEL", b"a", *words[:1000]),
+            (b"HDEL", b"a", *args[:1000]),
             (b"OBJECT", b"ENCODING", b"a"),
-            (b"HDEL", b"a", *words),
+            (b"HDEL", b"a", *args),
             (b"EXISTS", b"a"),
         ],
         protocol,

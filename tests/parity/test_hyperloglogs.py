@@ -34,7 +34,7 @@ def sketch_of(*shown: bytes, dense: bool = False) -> bytes:
 ENDS = hyperloglog.new_sketch()[:16]
 corrupt = st.one_of(
     st.binary(max_size=30),
-    # The byte at the end: else a run may lack its second half, which Redis reads and writes all the same.
+    # The final byte completes a two-byte opcode. Redis would otherwise access memory beyond the value.
     st.binary(max_size=6).map(lambda tail: bytes(ENDS) + tail + b"\0"),
     st.binary(max_size=6).map(lambda tail: sketch_of(b"x", b"y") + tail + b"\0"),
     st.sampled_from([b"12", sketch_of()[:-2], sketch_of(b"x", dense=True)[:-1], sketch_of(b"x", dense=True)]),
@@ -103,8 +103,8 @@ def test_each_byte_flipped(oracle: Oracle, dense: bool) -> None:
     play(oracle, script)
 
 
-def test_registers_that_cannot_be(oracle: Oracle) -> None:
-    """Where all of them are too high there is nothing to estimate from."""
+def test_impossible_register_values(oracle: Oracle) -> None:
+    """If every register is above the maximum, there is no valid estimate."""
     full = sketch_of(dense=True)[:15] + b"\x80" + b"\xff" * (hyperloglog.DENSE_BYTES - 16)
     play(oracle, [(b"SET", b"a", full), (b"PFCOUNT", b"a"), (b"PFCOUNT", b"a", b"b"), (b"GET", b"a")])
 

@@ -1,4 +1,4 @@
-"""What INFO, SLOWLOG and their settings tell of the requests served: the same scenario against both."""
+"""Tests INFO counters and SLOWLOG settings. Each test must pass on both Starling and redis-server."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ def test_the_traffic_of_replication_is_counted(server: ServerProcess, tmp_path: 
     replica.kill()
 
 
-def test_who_waits_for_some_time_is_counted(server: ServerProcess) -> None:
+def test_clients_blocked_with_a_timeout_are_counted(server: ServerProcess) -> None:
     with closing(Connection(server.port, timeout_s=SERVER_TIMEOUT_S)) as client:
         client.send("BLPOP", "nokey", 100)
         server.until("it to wait", lambda: server.info("clients", "clients_in_timeout_table") == "1")
@@ -59,7 +59,7 @@ def test_latencystats_say_nothing_while_latency_is_not_tracked(server: ServerPro
     assert b"latency_percentiles_usec_set:" in server.do("INFO", "latencystats")
 
 
-def test_a_shorter_slow_log_is_shorter_at_once(server: ServerProcess) -> None:
+def test_lowering_slowlog_max_len_trims_the_log_at_once(server: ServerProcess) -> None:
     server.ok("CONFIG", "SET", "slowlog-log-slower-than", 0)
     for _ in range(10):
         server.ok("SET", "key", "value")

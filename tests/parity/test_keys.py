@@ -31,7 +31,7 @@ odd_time = st.sampled_from(
 seconds = st.one_of(far, odd_time)
 milliseconds = st.one_of(far_ms, odd_time)
 conditions = st.lists(
-    st.sampled_from([b"NX", b"xx", b"GT", b"Lt", b"w\r\nhat"]).map(lambda word: (word,)), max_size=2
+    st.sampled_from([b"NX", b"xx", b"GT", b"Lt", b"w\r\nhat"]).map(lambda arg: (arg,)), max_size=2
 )
 database = st.sampled_from([b"0", b"1", b"15", b"16", b"-1", b"x", b"3000000000"])
 copy_option = st.one_of(some(b"REPLACE"), some(b"DB", database), some(b"DB"), some(b"WHAT"))

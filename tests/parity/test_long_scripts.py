@@ -1,5 +1,4 @@
-"""Scripts that run for long: what others hear meanwhile, and how such a script ends. A node of ours and a
-redis-server do alike."""
+"""Tests long-running scripts on Starling and redis-server: BUSY replies to other clients, and killing."""
 
 from __future__ import annotations
 
@@ -33,14 +32,14 @@ def server(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[ServerPro
 
 @pytest.fixture
 def other(server: ServerProcess) -> Iterator[Connection]:
-    """Another client."""
+    """A second client, which runs the script."""
     other = Connection(server.port, timeout_s=30.0)
     yield other
     other.close()
 
 
 def begin(server: ServerProcess, other: Connection, *argv: str) -> None:
-    """When this returns the other client's script has been running for long."""
+    """Starts a script and waits until the server replies BUSY to other clients."""
     other.send(*argv)
     server.until("the script to be long", lambda: server.do("PING").startswith(b"-BUSY"))
 
@@ -60,7 +59,7 @@ def test_a_script_is_killed(server: ServerProcess, other: Connection) -> None:
     assert other.raw("PING") == b"+PONG\r\n"
 
 
-def test_nothing_in_a_script_outlives_its_kill(server: ServerProcess, other: Connection) -> None:
+def test_pcall_and_coroutines_cannot_catch_a_kill(server: ServerProcess, other: Connection) -> None:
     loop = "while true do end"
     handled = f"while true do pcall(function() {loop} end) end"
     begin(server, other, "EVAL", f"local f = coroutine.wrap(function() {handled} end) f()", "0")
@@ -81,7 +80,7 @@ def test_a_function_is_killed(server: ServerProcess, other: Connection) -> None:
         b"command",
         b"duration_ms",
     ]
-    assert [word.text for word in argv.children] == [b"FCALL", b"endless", b"0"]
+    assert [arg.text for arg in argv.children] == [b"FCALL", b"endless", b"0"]
     assert server.do("SCRIPT", "KILL") == BUSY % b"FUNCTION"
     assert server.do("FUNCTION", "KILL") == b"+OK\r\n"
     assert (
@@ -90,7 +89,7 @@ def test_a_function_is_killed(server: ServerProcess, other: Connection) -> None:
     )
 
 
-def test_one_that_has_written_cannot_be_killed(server: ServerProcess, other: Connection) -> None:
+def test_a_script_that_has_written_cannot_be_killed(server: ServerProcess, other: Connection) -> None:
     begin(server, other, "EVAL", "redis.call('set', 'a', 1) while true do end", "0")
     for kind in ("SCRIPT", "FUNCTION"):
         assert server.do(kind, "KILL").startswith(
@@ -100,7 +99,7 @@ def test_one_that_has_written_cannot_be_killed(server: ServerProcess, other: Con
     assert server.process.wait(30) == 0
 
 
-def test_what_comes_meanwhile_waits_for_the_end(server: ServerProcess, other: Connection) -> None:
+def test_other_requests_wait_until_the_script_ends(server: ServerProcess, other: Connection) -> None:
     server.ok("CONFIG", "SET", "busy-reply-threshold", "60000")
     work = "redis.call('set', 'a', 1) for i = 1, 2e7 do end return redis.call('incr', 'a')"
     other.send("EVAL", work, "0")
@@ -110,7 +109,7 @@ def test_what_comes_meanwhile_waits_for_the_end(server: ServerProcess, other: Co
     assert [other.next_reply(), other.next_reply()] == [b":2\r\n", b"$1\r\n2\r\n"]
 
 
-def test_a_transaction_with_a_long_script_is_whole(server: ServerProcess, other: Connection) -> None:
+def test_a_transaction_continues_after_its_script_is_killed(server: ServerProcess, other: Connection) -> None:
     for argv in (["MULTI"], ["SET", "a", "1"], ["EVAL", "while true do end", "0"], ["INCR", "a"]):
         other.raw(*argv)
     begin(server, other, "EXEC")

@@ -1,8 +1,9 @@
-"""The libraries of Lua scripts, compared with the real server's: results, texts of errors and order of keys.
+"""Compares the Lua libraries (cjson, cmsgpack, struct, bit) with redis-server: results, errors and key order.
 
-Each case is a Lua expression with a call: those of lua_calls.txt, written by hand, and random ones. They
-run by the hundred in one script, whose lines they are, so that errors name the line.
-STARLING_PARITY_LUA_CASES says how many random ones each generator makes.
+Each case is a Lua expression, either from lua_calls.txt or random. One script runs many cases, one per line,
+so that error messages show the line.
+
+STARLING_PARITY_LUA_CASES sets the number of random cases per generator.
 """
 
 from __future__ import annotations
@@ -53,14 +54,14 @@ local function try(call)
 end
 local function all(...) return ... end
 """.replace("\n", " ")
-"""What each script starts with, on its first line: every value of an answer as text."""
+"""The prelude on the first line of each script. It formats every result as text."""
 
 KEY_LENGTH_MAX = 31
-"""Redis's Lua hashes each byte of a longer string, Lua itself some of them: `next` gives another order."""
+"""For longer keys the order of `next` differs: Redis's Lua hashes every byte, and stock Lua only some."""
 
 
-def by_hand() -> dict[str, list[str]]:
-    """The calls written by hand, by the library that they are about."""
+def listed_calls() -> dict[str, list[str]]:
+    """Returns the cases in lua_calls.txt, grouped by library."""
     parts = re.split("^== ", Path(__file__).with_name("lua_calls.txt").read_text(), flags=re.MULTILINE)[1:]
     return {lines[0]: lines[1:] for lines in (part.splitlines() for part in parts)}
 
@@ -109,7 +110,7 @@ BYTES = (
 
 
 def quoted(data: bytes) -> str:
-    """Bytes as a literal of Lua."""
+    """Formats bytes as a Lua string literal."""
     return (
         "'"
         + "".join(
@@ -148,19 +149,19 @@ def table(random: Random, depth: int) -> str:
     is_list = random.random() < 0.4
     for _ in range(random.choice((0, 1, 2, 3, 5, 9, 17)[: 7 - depth])):
         key = random.randrange(7)
-        place = ""
+        key_prefix = ""
         if key < 2 and not is_list:
-            place = f"[{quoted(text(random)[:KEY_LENGTH_MAX])}]="
+            key_prefix = f"[{quoted(text(random)[:KEY_LENGTH_MAX])}]="
         elif key == 2 and not is_list:
-            place = f"[{number(random).replace('0/0', '1/0')}]="
+            key_prefix = f"[{number(random).replace('0/0', '1/0')}]="
         elif key == 3 and not is_list:
-            place = f"[{random.randrange(1, 25)}]="
-        items.append(place + value(random, depth + 1))
+            key_prefix = f"[{random.randrange(1, 25)}]="
+        items.append(key_prefix + value(random, depth + 1))
     return "{" + ",".join(items) + "}"
 
 
 def value(random: Random, depth: int = 0) -> str:
-    """An expression for a value of any type."""
+    """Returns a Lua expression for a random value of any type."""
     kind = random.randrange(12)
     if kind < 4 - depth:
         return table(random, depth)
@@ -172,7 +173,7 @@ def value(random: Random, depth: int = 0) -> str:
 
 
 def damaged(random: Random, data: bytes) -> bytes:
-    """The same bytes, or with some lost, changed or put in."""
+    """Returns the data unchanged, or with a few bytes deleted, replaced or inserted."""
     for _ in range(random.choice((0, 0, 1, 1, 2))):
         at = random.randrange(len(data) + 1)
         piece = random.choice(
@@ -183,7 +184,7 @@ def damaged(random: Random, data: bytes) -> bytes:
 
 
 def json(random: Random, depth: int = 0) -> bytes:
-    """A text in JSON, more or less."""
+    """Returns random JSON, which may have invalid numbers or escapes."""
     space = random.choice((b"", b"", b"", b" ", b"\n  ", b"\t\r"))
     kind = random.randrange(12)
     if kind < 2 and depth < 5:
@@ -280,7 +281,7 @@ BIT_NAMES = (
 
 
 def with_settings(random: Random, call: str) -> str:
-    """A call of a cjson whose settings were changed, and with what they answered."""
+    """Wraps a cjson call so that it runs on a new cjson instance with random settings."""
     settings = (
         f"encode_sparse_array({random.choice(SWITCHES)}, {random.randrange(4)}, {random.randrange(12)})",
         f"encode_max_depth({random.randrange(1, 5)})",
@@ -316,7 +317,7 @@ def cmsgpack_both_ways(random: Random) -> str:
 
 
 def message(random: Random, depth: int = 0) -> bytes:
-    """MessagePack, of codes that pack never writes too."""
+    """Returns random MessagePack, including type codes that cmsgpack.pack never writes."""
     kind = random.randrange(10)
     if kind < 3 and depth < 4:
         count = random.randrange(5)
@@ -345,12 +346,12 @@ def message(random: Random, depth: int = 0) -> bytes:
 def cmsgpack_unpack(random: Random) -> str:
     data = quoted(damaged(random, b"".join(message(random) for _ in range(random.randrange(4)))))
     name = random.choice(("unpack", "unpack", "unpack_one", "unpack_limit"))
-    places = [str(random.choice((0, 0, 1, 2, 3, 5, 20, -1))) for _ in range(random.randrange(3))]
-    return f"cmsgpack.{name}({','.join([data, *places])})"
+    offsets = [str(random.choice((0, 0, 1, 2, 3, 5, 20, -1))) for _ in range(random.randrange(3))]
+    return f"cmsgpack.{name}({','.join([data, *offsets])})"
 
 
 def layout(random: Random) -> tuple[str, list[str]]:
-    """A format of struct, and as many values."""
+    """Returns a random struct format and matching values."""
     options, values = [], []
     for _ in range(random.randrange(1, 6)):
         options.append(random.choice(("", "", "<", ">", "!", "!4", "!2", " ", "!16", "x")))
@@ -403,13 +404,14 @@ GENERATORS = (
 
 @cache
 def our_node() -> Local:
-    """One node for all tests: settings of cjson outlive the scripts that make them, as those of the real
-    server."""
+    """Returns one node for all tests, because cjson's settings persist between scripts, as they do on the
+    oracle.
+    """
     return Local()
 
 
 def compare(oracle: Oracle, cases: list[str]) -> None:
-    """Both servers' answers to each case, side by side where they differ."""
+    """Runs the cases on both servers, and fails with the first few differences."""
     differences = []
     for start in range(0, len(cases), CASES_PER_SCRIPT):
         some = cases[start : start + CASES_PER_SCRIPT]
@@ -420,25 +422,27 @@ def compare(oracle: Oracle, cases: list[str]) -> None:
         assert len(theirs) == len(some), theirs[:3]
         assert len(ours) == len(some), ours[:3]
         differences += [each for each in zip(some, theirs, ours, strict=True) if each[1] != each[2]]
-    told = [f"{case}\nredis: {their.decode()}\nours:  {our.decode()}" for case, their, our in differences[:5]]
-    if told:
-        pytest.fail(f"{len(differences)} differ:\n\n" + "\n\n".join(told), pytrace=False)
+    report = [
+        f"{case}\nredis: {their.decode()}\nours:  {our.decode()}" for case, their, our in differences[:5]
+    ]
+    if report:
+        pytest.fail(f"{len(differences)} differ:\n\n" + "\n\n".join(report), pytrace=False)
 
 
 @pytest.mark.parity
-@pytest.mark.parametrize("name", by_hand())
-def test_answers_by_hand(oracle: Oracle, name: str) -> None:
-    compare(oracle, by_hand()[name])
+@pytest.mark.parametrize("name", listed_calls())
+def test_listed_calls(oracle: Oracle, name: str) -> None:
+    compare(oracle, listed_calls()[name])
 
 
 @pytest.mark.parity
 @pytest.mark.parametrize("generator", GENERATORS, ids=lambda generator: generator.__name__)
-def test_random_answers(oracle: Oracle, generator: Callable[[Random], str]) -> None:
+def test_random_calls(oracle: Oracle, generator: Callable[[Random], str]) -> None:
     random = Random(f"{generator.__name__} {FIRST_SEED}")
     compare(oracle, [generator(random) for _ in range(CASES)])
 
 
 @pytest.mark.parity
 @pytest.mark.parametrize("script", [b"return cjson.decode('x')", b"local a = 1\nreturn struct.pack('i')"])
-def test_an_error_names_the_line_of_a_call_that_is_returned(oracle: Oracle, script: bytes) -> None:
+def test_an_error_in_a_tail_call_names_its_line(oracle: Oracle, script: bytes) -> None:
     assert our_node().raw("EVAL", script, 0) == oracle.raw("EVAL", script, 0)

@@ -1,5 +1,5 @@
-"""What does not depend on how much memory there is, compared with a real server: errors, OBJECT FREQ and
-IDLETIME under each policy, RESTORE's FREQ and IDLETIME, -OOM.
+"""Compares MEMORY errors, OBJECT FREQ and IDLETIME under each eviction policy, and RESTORE's FREQ and
+IDLETIME options with a real redis-server.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ def test_errors(oracle: Oracle, protocol: int) -> None:
 
 
 @pytest.mark.parametrize("policy", POLICIES)
-def test_what_is_known_of_a_keys_use_under_each_policy(oracle: Oracle, policy: str) -> None:
+def test_object_freq_and_idletime_under_each_policy(oracle: Oracle, policy: str) -> None:
     payload = oracle_payload(oracle)
     lines = f"""
         CONFIG SET maxmemory-policy {policy} lfu-log-factor 0; SET k v; OBJECT FREQ k; OBJECT IDLETIME k;
@@ -63,12 +63,13 @@ USES = {
     "SADD k 1 2": "SADD k 3, SMOVE k set 1",
     "ZADD k 1 a 2 b": "ZADD k 1 c, ZINCRBY k 1 a, ZPOPMIN k",
 }
-"""How a key is made, and what may be done with it then. Redis has one counter for all keys that hold the same
-number below 10,000."""
+"""Maps a command that creates a key to commands that then use it. The number is above 10,000 because Redis
+shares the objects, and so the LFU counters, of smaller ones.
+"""
 
 
 @pytest.mark.parametrize("making", USES)
-def test_writes_count_as_uses_and_a_key_takes_its_count_along(oracle: Oracle, making: str) -> None:
+def test_writes_increment_the_lfu_counter_and_renames_keep_it(oracle: Oracle, making: str) -> None:
     lines = "CONFIG SET maxmemory-policy allkeys-lfu lfu-log-factor 0 lfu-decay-time 0;"
     for use in USES[making].split(","):
         lines += f"FLUSHALL; SET text v; SADD set 1; {making}; TOUCH k k k; {use}; OBJECT FREQ k; SELECT 0;"

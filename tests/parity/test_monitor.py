@@ -1,4 +1,4 @@
-"""MONITOR, compared with a real redis-server up to the time and the client's address."""
+"""Compares MONITOR output with a real redis-server, ignoring timestamps and client addresses."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def comparable(shown: bytes) -> bytes:
     return re.sub(rb"\+\d+\.\d{6} \[(\d+) [^\]]*\]", rb"+time [\1 address]", shown)
 
 
-def test_what_is_shown(oracle: Oracle) -> None:
+def test_monitor_output(oracle: Oracle) -> None:
     watching, asking = Connection(oracle.port), Connection(oracle.port)
     assert watching.raw("MONITOR") == b"+OK\r\n"
     served = EngineHarness()

@@ -1,4 +1,4 @@
-"""oom-score-adj: what the system is told by a node of ours and by a redis-server."""
+"""Tests the OOM score that `oom-score-adj` sets, on both Starling and redis-server."""
 
 from __future__ import annotations
 
@@ -20,8 +20,8 @@ pytestmark = [
 
 @pytest.mark.parametrize("kind", ["starling", "redis-server"])
 def test_the_score_follows_the_settings_and_the_role(kind: str, tmp_path: Path) -> None:
-    given = ("--oom-score-adj", "relative", "--oom-score-adj-values", "10", "200", "800")
-    server = ServerProcess(kind, tmp_path / kind, *given, "--enable-debug-command", "yes")
+    args = ("--oom-score-adj", "relative", "--oom-score-adj-values", "10", "200", "800")
+    server = ServerProcess(kind, tmp_path / kind, *args, "--enable-debug-command", "yes")
     before = int(Path("/proc/self/oom_score_adj").read_text())
 
     def score(pid: int = server.process.pid) -> int:

@@ -1,4 +1,4 @@
-"""What nodes answer while a slot is on its way from one to another: ours as redis-server."""
+"""Compares the replies of Starling and redis-server clusters while a slot is being migrated."""
 
 from __future__ import annotations
 
@@ -21,16 +21,18 @@ pytestmark = [
     pytest.mark.skipif(SERVER is None and not REQUIRED, reason=NO_SERVER),
 ]
 
-PATIENT = {"cluster-node-timeout": "60000"}
-"""On a machine that is busy with other tests no node is to be given up."""
+LONG_TIMEOUT = {"cluster-node-timeout": "60000"}
+"""A long node timeout, so that a busy test machine causes no node to be marked as failed."""
 SLOT = key_slot(b"t2")
 HOST = "127.0.0.1"
 SOURCE, TARGET, THIRD = "source", "target", "third"
 
 
 class Shards:
-    """Three primaries, by what they are to the slot: in requests and replies `source` stands for that one's
-    id, and `source-port` for its port."""
+    """Connections to three primaries, named by their role in the migration: source, target and third.
+
+    In requests and replies, `source` stands for that node's id and `source-port` for its port.
+    """
 
     def __init__(self, cluster: RunningCluster) -> None:
         members = sorted(cluster.primaries(), key=lambda member: SLOT not in member.slots)
@@ -41,9 +43,9 @@ class Shards:
             self._connections[name] = Connection(member.address[1])
 
     def do(self, name: str, request: str) -> str:
-        """The reply of one of them; '' in a request is an empty word."""
-        words = [self._names.get(word, word).replace("''", "") for word in request.split()]
-        reply = self._connections[name].raw(*words).decode()
+        """Sends a request to the named node and returns the reply. '' stands for an empty argument."""
+        args = [self._names.get(arg, arg).replace("''", "") for arg in request.split()]
+        reply = self._connections[name].raw(*args).decode()
         for shown, real in self._names.items():
             reply = reply.replace(real, shown)
         return reply
@@ -55,13 +57,15 @@ class Shards:
 
 @pytest.fixture(scope="module")
 def clusters(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[RunningCluster, RunningCluster]]:
-    """Of Starling's nodes and of redis-servers."""
+    """A Starling cluster and a redis-server cluster."""
     assert SERVER is not None
     with ExitStack() as stack:
         running = []
         for name, command in (("starling", NODE_COMMAND), ("redis", [SERVER])):
             running.append(
-                RunningCluster(tmp_path_factory.mktemp(name), 3, 0, tls=False, command=command, **PATIENT)
+                RunningCluster(
+                    tmp_path_factory.mktemp(name), 3, 0, tls=False, command=command, **LONG_TIMEOUT
+                )
             )
             stack.callback(running[-1].stop)
         yield running[0], running[1]
@@ -69,7 +73,7 @@ def clusters(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Running
 
 @pytest.fixture
 def both(clusters: tuple[RunningCluster, RunningCluster]) -> Iterator[tuple[Shards, Shards]]:
-    """Their nodes, with three keys at the source of a slot that is open at both ends."""
+    """Both clusters, with a slot set to MIGRATING and IMPORTING and three keys on its source."""
     ours, theirs = (Shards(cluster) for cluster in clusters)
     for each in (ours, theirs):
         assert each.do(SOURCE, "MSET {t2}1 a {t2}2 b {t2}3 c") == "+OK\r\n"
@@ -84,21 +88,22 @@ def both(clusters: tuple[RunningCluster, RunningCluster]) -> Iterator[tuple[Shar
 
 
 def compare(both: tuple[Shards, Shards], script: str) -> list[str]:
-    """The replies to these requests, a line each (`name request`), which are the same in both clusters."""
+    """Sends each `node request` line to both clusters, asserts that the replies match, and returns them."""
     ours, theirs = both
-    told = []
+    replies = []
     for line in filter(None, map(str.strip, script.splitlines())):
         name, _, request = line.partition(" ")
         reply = theirs.do(name, request)
         assert ours.do(name, request) == reply, line
-        told.append(reply)
-    return told
+        replies.append(reply)
+    return replies
 
 
 def test_migrate_works_on_an_open_slot_whatever_keys_are_there(both: tuple[Shards, Shards]) -> None:
-    """A key may expire between GETKEYSINSLOT and MIGRATE, and what an interrupted move has left behind may
-    have to go back: from the target, when the source has closed the slot already."""
-    told = compare(
+    """A key may expire between GETKEYSINSLOT and MIGRATE. After an interrupted migration, keys may also have
+    to move back from the target when the source has already closed the slot.
+    """
+    replies = compare(
         both,
         f"""
         source MIGRATE {HOST} target-port '' 0 5000 KEYS {{t2}}1 {{t2}}gone
@@ -116,8 +121,8 @@ def test_migrate_works_on_an_open_slot_whatever_keys_are_there(both: tuple[Shard
         source MIGRATE {HOST} target-port '' 0 5000 KEYS {{t2}}1
         """,
     )
-    assert told[:3] == ["+OK\r\n", "+NOKEY\r\n", "+NOKEY\r\n"]
-    assert told[6:8] == ["+NOKEY\r\n", "+OK\r\n"]
+    assert replies[:3] == ["+OK\r\n", "+NOKEY\r\n", "+NOKEY\r\n"]
+    assert replies[6:8] == ["+NOKEY\r\n", "+OK\r\n"]
 
 
 @pytest.mark.parametrize(
@@ -138,18 +143,18 @@ def test_migrate_works_on_an_open_slot_whatever_keys_are_there(both: tuple[Shard
 )
 def test_asking_lasts_for_one_request_or_one_transaction(both: tuple[Shards, Shards], script: str) -> None:
     requests = "\n".join(f"target {request}" for request in script.split("; "))
-    told = compare(both, f"target ASKING\n{requests}\ntarget GET {{t2}}n")
-    assert told[-1].startswith(f"-MOVED {SLOT} ")
+    replies = compare(both, f"target ASKING\n{requests}\ntarget GET {{t2}}n")
+    assert replies[-1].startswith(f"-MOVED {SLOT} ")
 
 
 def test_asking_within_a_transaction_ends_with_it(both: tuple[Shards, Shards]) -> None:
-    told = compare(both, "target MULTI\ntarget ASKING\ntarget EXEC\ntarget GET {t2}n")
-    assert told[-1].startswith(f"-MOVED {SLOT} ")
+    replies = compare(both, "target MULTI\ntarget ASKING\ntarget EXEC\ntarget GET {t2}n")
+    assert replies[-1].startswith(f"-MOVED {SLOT} ")
 
 
 def test_a_slot_is_deleted_at_its_owner_only(both: tuple[Shards, Shards]) -> None:
-    """`--cluster fix` deletes one and adds it again; clients of other nodes are not to suffer for it."""
-    told = compare(
+    """`--cluster fix` deletes a slot and adds it again, which must not affect the clients of other nodes."""
+    replies = compare(
         both,
         f"""
         source CLUSTER SETSLOT {SLOT} STABLE
@@ -164,12 +169,12 @@ def test_a_slot_is_deleted_at_its_owner_only(both: tuple[Shards, Shards]) -> Non
         source GET {{t2}}1
         """,
     )
-    assert told[5] == told[6] == f"-MOVED {SLOT} {HOST}:source-port\r\n"
+    assert replies[5] == replies[6] == f"-MOVED {SLOT} {HOST}:source-port\r\n"
 
 
 @pytest.mark.parametrize("kind", ["starling", "redis-server"])
 def test_a_restored_file_with_keys_of_other_slots_is_noticed(kind: str, tmp_path: Path) -> None:
-    """They would stay out of everyone's reach: `--cluster fix` looks for open slots."""
+    """The node must mark such slots as importing, or `--cluster fix` would never find their keys."""
     server = ServerProcess(kind, tmp_path / "node")
     try:
         server.ok("MSET", "{t2}1", "a", "{t2}2", "b", "x", "c", "foo", "d")

@@ -1,4 +1,4 @@
-"""client-output-buffer-limit: whom our node and a redis-server close, and what they have done before."""
+"""Compares which clients `client-output-buffer-limit` disconnects, and which of their commands still run."""
 
 from __future__ import annotations
 
@@ -30,9 +30,10 @@ REQUESTS: tuple[tuple[tuple[bytes, ...], ...], ...] = (
 
 
 def sent(server: ServerProcess, requests: tuple[tuple[bytes, ...], ...]) -> bytes | None:
-    """All replies, with those of an ECHO and a QUIT behind them; None where the server closes the connection
-    before. On a busy machine some may have come until then, MULTI's OK for one: a node writes what it has
-    when a client's turn is over."""
+    """Sends the requests, then ECHO and QUIT. Returns all replies, or None if the server disconnects first.
+
+    Partial replies are ignored, because their amount depends on when the client's time slice ends.
+    """
     found = b""
     ending = ((b"ECHO", b"end"), (b"QUIT",))
     with socket.create_connection(("127.0.0.1", server.port), timeout=SERVER_TIMEOUT_S) as client:
@@ -54,12 +55,12 @@ def outcomes(server: ServerProcess) -> list[object]:
         with pytest.raises(ConnectionError):
             client.next_reply()
     found.append(server.log.count("scheduled to be closed ASAP for overcoming of output buffer limits."))
-    # A soft limit is for those who stay above it.
+    # The soft limit applies only to clients that stay above it.
     server.ok("CONFIG", "SET", "client-output-buffer-limit", f"normal 0 {LIMIT_BYTES} 60")
     return [*found, sent(server, REQUESTS[0])]
 
 
-def test_who_is_sent_too_much_is_closed_however_fast_it_reads(tmp_path: Path) -> None:
+def test_a_client_over_the_hard_limit_is_closed_however_fast_it_reads(tmp_path: Path) -> None:
     with contextlib.ExitStack() as stack:
         found = []
         for kind in ("starling", "redis-server"):

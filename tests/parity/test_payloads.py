@@ -1,5 +1,4 @@
-"""DUMP payloads both ways, of values at each encoding's limits; and damaged ones, which neither server takes
-for what they are not."""
+"""Exchanges DUMP payloads with redis-server for values near each encoding limit, and fuzzes RESTORE."""
 
 from __future__ import annotations
 
@@ -31,7 +30,7 @@ RESTORES_AT_ONCE = 250
 GROWTH_KIB_MAX = 64 * 1024
 
 SIZES = (1, 2, 5, 127, 128, 129, 511, 512, 513, 700)
-"""Around the limits of sorted sets (128) and of hashes and sets (512)."""
+"""Sizes around the encoding limits of sorted sets (128) and of hashes and sets (512)."""
 READS = {
     b"string": ["GET k"],
     b"list": ["LRANGE k 0 -1"],
@@ -45,7 +44,7 @@ Command = list[bytes]
 
 
 def text(rng: random.Random) -> bytes:
-    """A member: a number, bytes of any kind, or what LZF makes smaller; about as long as encodings allow."""
+    """Returns a random element (a number, binary or compressible), with a length near the encoding limits."""
     size = rng.choice((0, 1, 10, 20, 63, 64, 65, 300))
     return rng.choice(
         (
@@ -83,9 +82,9 @@ def hash_(rng: random.Random) -> list[Command]:
 def sorted_set(rng: random.Random) -> list[Command]:
     scores = (b"inf", b"-inf", b"0", b"-0", b"1e17", b"4611686018427387904", b"3.5", b"1e-300", b"-1e308")
     pairs = [
-        word
+        arg
         for _ in range(rng.choice(SIZES))
-        for word in (rng.choice((*scores, repr(rng.uniform(-9, 9)).encode())), text(rng))
+        for arg in (rng.choice((*scores, repr(rng.uniform(-9, 9)).encode())), text(rng))
     ]
     return [[b"ZADD", b"k", *pairs]]
 
@@ -116,7 +115,7 @@ def stream(rng: random.Random) -> list[Command]:
 
 
 ENCODING = 1
-"""The place of OBJECT ENCODING among the questions."""
+"""The index of OBJECT ENCODING among the commands that `_read_key` sends."""
 
 KINDS: dict[str, Callable[[random.Random], list[Command]]] = {
     "string": string,
@@ -130,7 +129,7 @@ KINDS: dict[str, Callable[[random.Random], list[Command]]] = {
 
 @pytest.mark.parametrize("kind", KINDS)
 def test_values_travel_both_ways(oracle: Oracle, kind: str) -> None:
-    """What each makes of the other's payload reads as what it was made from, and has its encoding."""
+    """A payload restored on the other server must give the same contents and encoding."""
     for number in range(FIRST_SEED, FIRST_SEED + VALUES):
         rng = random.Random(f"{kind} {number}")
         local = Local(now_ms=time.time_ns() // 1_000_000)
@@ -141,31 +140,31 @@ def test_values_travel_both_ways(oracle: Oracle, kind: str) -> None:
         oracle.connection().pipeline(commands)
         ours, theirs = local.call("DUMP", "k"), oracle.call("DUMP", "k").text
         assert isinstance(ours, bytes)
-        before = _told(local, oracle)
+        before = _read_key(local, oracle)
         assert before[0] == before[1], f"seed {number}"
         assert local.call("RESTORE", "k", 0, theirs, "REPLACE") == b"OK", f"seed {number}"
         assert oracle.raw("RESTORE", "k", 0, ours, "REPLACE") == b"+OK\r\n", f"seed {number}"
-        after = _told(local, oracle)
+        after = _read_key(local, oracle)
         assert after[0] == after[1], f"seed {number}"
-        # Of its encoding a value forgets that it was larger once.
+        # RESTORE may choose a smaller encoding for a value that has shrunk.
         assert [each for at, each in enumerate(after[0]) if at != ENCODING] == [
             each for at, each in enumerate(before[0]) if at != ENCODING
         ], f"seed {number}"
 
 
-def _told(local: Local, oracle: Oracle) -> tuple[list[bytes], list[bytes]]:
-    """What a client can read of the key, from each of the two: what has no order in order, without times."""
+def _read_key(local: Local, oracle: Oracle) -> tuple[list[bytes], list[bytes]]:
+    """Returns each server's replies to reads of the key, sorted where unordered and without idle times."""
     kind = local.call("TYPE", "k")
     assert isinstance(kind, bytes)
     local.options.enable_debug_command = "yes"
     questions = ["TYPE k", "OBJECT ENCODING k", "DEBUG DIGEST-VALUE k", *READS[kind]]
     return (
-        [_settled(question, local.raw(*question.split())) for question in questions],
-        [_settled(question, oracle.raw(*question.split())) for question in questions],
+        [_normalised(question, local.raw(*question.split())) for question in questions],
+        [_normalised(question, oracle.raw(*question.split())) for question in questions],
     )
 
 
-def _settled(question: str, reply: bytes) -> bytes:
+def _normalised(question: str, reply: bytes) -> bytes:
     if question.startswith(("SMEMBERS", "HGETALL")):
         return b"\r\n".join(sorted(reply.split(b"\r\n")))
     if question == "XPENDING k g - + 1000":
@@ -175,8 +174,7 @@ def _settled(question: str, reply: bytes) -> bytes:
 
 
 def damaged(rng: random.Random, payload: bytes) -> bytes:
-    """With bytes changed, left out or put in, or cut short; the checksum is right again, so that the content
-    is looked at. One in twenty keeps the wrong one."""
+    """Corrupts a payload, and usually recomputes its checksum so that the server parses the content."""
     body = bytearray(payload[:-10])
     for _ in range(rng.choice((1, 1, 1, 2, 5))):
         at = rng.randrange(len(body))
@@ -201,7 +199,7 @@ def damaged(rng: random.Random, payload: bytes) -> bytes:
 
 
 def _samples(rng: random.Random) -> list[bytes]:
-    """Small payloads of each kind, for damage to hit what matters."""
+    """Returns a small payload of each type, so that corruption is likely to hit structural bytes."""
     made = []
     for kind in KINDS.values():
         local = Local()
@@ -214,8 +212,11 @@ def _samples(rng: random.Random) -> list[bytes]:
 
 
 def test_damaged_payloads(tmp_path: Path) -> None:
-    """Nothing breaks, hangs, grows or touches another key; what Redis refuses is refused with its words, and
-    what both take is the same value. Redis looks closely here: by default it takes more, and may crash."""
+    """RESTORE of corrupt payloads must not crash, hang, leak memory or affect other keys.
+
+    A payload that Redis rejects gets the same error, and one that both accept gives the same value. Redis
+    runs with sanitize-dump-payload, without which it accepts more and may crash.
+    """
     number = FIRST_SEED
     sent = both = 0
     local = Local()
@@ -236,7 +237,7 @@ def test_damaged_payloads(tmp_path: Path) -> None:
             theirs = _their_verdicts(oracle, payloads)
             if theirs is None:
                 oracle.stop()
-                oracle = None  # it has crashed, which is its own affair
+                oracle = None  # redis-server crashed; restart it for the next batch.
             for at, payload in enumerate(payloads):
                 both += _is_judged_alike(local, payload, None if theirs is None else theirs[at])
     finally:
@@ -249,8 +250,7 @@ def test_damaged_payloads(tmp_path: Path) -> None:
 
 
 def _their_verdicts(oracle: Oracle, payloads: list[bytes]) -> list[tuple[bytes, bytes]] | None:
-    """The reply to each RESTORE, and the digest of what it has made; None when the server has crashed, or
-    answers no more: some damage keeps it busy for ever."""
+    """Returns redis-server's reply and resulting digest for each RESTORE, or None if it crashed or hung."""
     verdicts = []
     try:
         for payload in payloads:
@@ -263,8 +263,12 @@ def _their_verdicts(oracle: Oracle, payloads: list[bytes]) -> list[tuple[bytes, 
 
 
 def _is_judged_alike(local: Local, payload: bytes, theirs: tuple[bytes, bytes] | None) -> bool:
-    """Whether both have taken it. Ours may refuse what Redis takes; the other way round, it may take only
-    kinds that Redis 7.0 does not know yet."""
+    """Asserts that Starling handles the payload consistently with Redis, and returns whether both accepted
+    it.
+
+    Starling may reject what Redis accepts. It may accept what Redis rejects only for types newer than Redis
+    7.0.
+    """
     theirs = None if payload[:1] >= bytes([codes.SET_LISTPACK]) else theirs
     reply = local.call("RESTORE", "k", 0, payload)
     if isinstance(reply, ErrorReply):

@@ -1,4 +1,4 @@
-"""Requests sent in one go, and what a client is told between the replies: real processes of both kinds."""
+"""Compares pipelines with redis-server on real processes, including the pushes between their replies."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ from tests.support.server_process import SERVER_TIMEOUT_S, ServerProcess
 
 pytestmark = pytest.mark.parity
 
-OVER = ("SET k v PX 100 | GET k | DEBUG SLEEP 0.12",)
-"""The client has read a key whose time is over since, and which is still stored."""
+EXPIRED_KEY = ("SET k v PX 100 | GET k | DEBUG SLEEP 0.12",)
+"""Leaves a key that the client has read, and that has expired but is not yet deleted."""
 
 
 @pytest.fixture(scope="module")
 def node(oracle: Oracle, tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerProcess]:
-    del oracle  # without a redis-server there is nothing to compare with
+    del oracle  # Requested only to skip the tests when there is no redis-server.
     started = ServerProcess(
         "starling", tmp_path_factory.mktemp("node") / "data", "--enable-debug-command", "yes"
     )
@@ -28,7 +28,7 @@ def node(oracle: Oracle, tmp_path_factory: pytest.TempPathFactory) -> Iterator[S
 
 
 def play(port: int, parts: tuple[str, ...]) -> list[bytes]:
-    """What one client gets for each part: requests between bars, sent together."""
+    """Sends each part as a pipeline of requests separated by `|`, and returns the bytes received for each."""
     control, client = Connection(port), Connection(port, protocol=3)
     for request in ("FLUSHALL", "DEBUG SET-ACTIVE-EXPIRE 0", "CONFIG SET tracking-table-max-keys 1000"):
         assert control.raw(*request.split()) == b"+OK\r\n"
@@ -54,23 +54,21 @@ def play(port: int, parts: tuple[str, ...]) -> list[bytes]:
         ("CLIENT TRACKING ON | GET k | FLUSHALL | PING",),
         ("CLIENT TRACKING ON | GET k | EVAL redis.call('set','k',1) 0 | PING",),
         ("CLIENT TRACKING ON | GET k | CLIENT REPLY SKIP | SET k 1 | PING",),
-        ("CLIENT TRACKING ON", *OVER, "GET k | PING"),
-        ("CLIENT TRACKING ON", *OVER, "EXISTS k | PING"),
-        ("CLIENT TRACKING ON", *OVER, "SET k 1 | PING"),
-        ("CLIENT TRACKING ON", *OVER, "MULTI | GET k | PING | EXEC | PING"),
-        ("CLIENT TRACKING ON NOLOOP", *OVER, "GET k | PING"),
-        (*OVER, "WATCH k | FLUSHDB | MULTI | PING | EXEC"),
-        (*OVER, "WATCH k | FLUSHALL | SET k 1 | MULTI | PING | EXEC"),
-        (*OVER, "WATCH k | SWAPDB 0 1 | MULTI | PING | EXEC"),
-        (*OVER, "SELECT 1 | WATCH k | SWAPDB 0 1 | MULTI | PING | EXEC"),
-        (*OVER, "WATCH k | SET k 1 | FLUSHDB | MULTI | PING | EXEC"),
-        (*OVER, "SET k 1 | WATCH k | FLUSHDB | MULTI | PING | EXEC"),
+        ("CLIENT TRACKING ON", *EXPIRED_KEY, "GET k | PING"),
+        ("CLIENT TRACKING ON", *EXPIRED_KEY, "EXISTS k | PING"),
+        ("CLIENT TRACKING ON", *EXPIRED_KEY, "SET k 1 | PING"),
+        ("CLIENT TRACKING ON", *EXPIRED_KEY, "MULTI | GET k | PING | EXEC | PING"),
+        ("CLIENT TRACKING ON NOLOOP", *EXPIRED_KEY, "GET k | PING"),
+        (*EXPIRED_KEY, "WATCH k | FLUSHDB | MULTI | PING | EXEC"),
+        (*EXPIRED_KEY, "WATCH k | FLUSHALL | SET k 1 | MULTI | PING | EXEC"),
+        (*EXPIRED_KEY, "WATCH k | SWAPDB 0 1 | MULTI | PING | EXEC"),
+        (*EXPIRED_KEY, "SELECT 1 | WATCH k | SWAPDB 0 1 | MULTI | PING | EXEC"),
+        (*EXPIRED_KEY, "WATCH k | SET k 1 | FLUSHDB | MULTI | PING | EXEC"),
+        (*EXPIRED_KEY, "SET k 1 | WATCH k | FLUSHDB | MULTI | PING | EXEC"),
     ],
     ids=" then ".join,
 )
-def test_replies_and_what_comes_between_them(
-    oracle: Oracle, node: ServerProcess, parts: tuple[str, ...]
-) -> None:
+def test_replies_and_pushes(oracle: Oracle, node: ServerProcess, parts: tuple[str, ...]) -> None:
     assert play(node.port, parts) == play(oracle.port, parts)
 
 
@@ -81,17 +79,19 @@ def test_replies_and_what_comes_between_them(
         ("CLIENT TRACKING ON | MGET a b c | CONFIG SET tracking-table-max-keys 1 | PING | PING",),
     ],
 )
-def test_the_next_request_finds_the_tracked_keys_within_their_bound(
+def test_the_tracking_table_is_trimmed_before_the_next_request(
     oracle: Oracle, node: ServerProcess, parts: tuple[str, ...]
 ) -> None:
-    """Redis chooses by chance which keys it forgets."""
+    """Key names are masked, because Redis evicts tracked keys at random."""
     ours, theirs = (re.sub(rb"\b[abc]\b", b"?", b"".join(play(each.port, parts))) for each in (node, oracle))
     assert ours == theirs
     assert ours.count(b"invalidate") == 2
 
 
-def looked_at(port: int) -> list[tuple[bytes, ...]]:
-    """What others see of a client while its request is held up, and after that."""
+def paused_client_info(port: int) -> list[tuple[bytes, ...]]:
+    """Returns the CLIENT LIST fields of a client during CLIENT PAUSE, its reply, and its fields
+    afterwards.
+    """
     control, client = Connection(port), Connection(port)
     number = client.call("CLIENT", "ID").text.decode()
     control.raw("CLIENT", "PAUSE", 100_000, "WRITE")
@@ -110,13 +110,13 @@ def looked_at(port: int) -> list[tuple[bytes, ...]]:
 
 
 def test_a_paused_client_is_a_blocked_one(oracle: Oracle, node: ServerProcess) -> None:
-    assert looked_at(node.port) == looked_at(oracle.port)
+    assert paused_client_info(node.port) == paused_client_info(oracle.port)
 
 
 @pytest.mark.parametrize(
     "request_", ["GET", "NOSUCH", "CLIENT NOSUCH", "MULTI | INCR n", "MULTI | PING | EXEC"]
 )
-def test_the_last_command_is_shown_whatever_became_of_it(
+def test_client_list_shows_the_last_command_even_if_it_failed(
     oracle: Oracle, node: ServerProcess, request_: str
 ) -> None:
     seen = []

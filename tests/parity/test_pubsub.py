@@ -1,4 +1,4 @@
-"""Publish and subscribe, keyspace events among it, compared with a real redis-server: several clients."""
+"""Compares Pub/Sub and keyspace events with a real redis-server, using several clients."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from tests.parity.together import Talk, listening, request
 pytestmark = pytest.mark.parity
 
 channel = st.sampled_from(["a", "b", "ab"])
-# No two match one channel: which of a client's patterns is served first is the hash table's affair.
+# No two patterns match the same channel, because their delivery order depends on a hash table.
 pattern = st.sampled_from(["a*", "[b-c]", "?x"])
 chatter = st.one_of(
     request(st.sampled_from(["SUBSCRIBE", "UNSUBSCRIBE", "SSUBSCRIBE", "SUNSUBSCRIBE"]), channel),
@@ -20,10 +20,10 @@ chatter = st.one_of(
     request(st.sampled_from(["PUBLISH", "SPUBLISH"]), channel, "message"),
     request("PUBSUB", st.sampled_from(["NUMSUB", "SHARDNUMSUB"]), channel, channel),
     request("PUBSUB", st.sampled_from(["NUMSUB", "SHARDNUMSUB", "NUMPAT"])),
-    # With a pattern that one channel matches at the most: their order is the hash table's affair as well.
+    # Each pattern matches at most one channel, because the order of several depends on a hash table.
     request("PUBSUB", st.sampled_from(["CHANNELS", "SHARDCHANNELS"]), st.sampled_from(["b", "[b-c]"])),
     request("PUBSUB", st.sampled_from(["CHANNELS", "SHARDCHANNELS", "NUMPAT"]), "a b"),
-    # What leaves all of several is left out: in which order it does so is the hash table's affair.
+    # UNSUBSCRIBE without arguments is left out, because its reply order depends on a hash table.
     request(st.sampled_from(["PING", "SUBSCRIBE", "PSUBSCRIBE", "SSUBSCRIBE", "PUBLISH", "SPUBLISH", "GET"])),
     request(st.sampled_from(["MULTI", "EXEC", "EXEC", "DISCARD"])),
     request(st.sampled_from(["PUBLISH", "SPUBLISH"]), channel),
@@ -44,7 +44,7 @@ FAMILY = Talk(
 )
 
 
-def test_who_hears_what(drive: Drive) -> None:
+def test_random_pubsub_commands(drive: Drive) -> None:
     drive(FAMILY)
 
 
@@ -83,7 +83,9 @@ changes = st.one_of(
 EVENTS = Talk(
     "",
     mixes=(changes,),
-    listeners=1,  # for its own changes Redis sends some replies before the event and some behind it
+    # A separate listener: for a client's own changes, Redis sends some replies before the event and some
+    # after.
+    listeners=1,
     before=st.sampled_from(["KEA", "KEAmn", "KEn", "Em", "Kg$", "A", "KElshz"]).map(listening),
     ends=["k", "l"],
 )

@@ -1,7 +1,6 @@
-"""RDB files of random data sets, saved by one server and loaded by the other: all content, expiries and
-encodings are equal.
+"""Saves random datasets on one server and loads them on the other. Contents, TTLs and encodings must match.
 
-STARLING_DATA_SETS sets how many for each direction.
+STARLING_DATA_SETS sets the number of datasets for each direction.
 """
 
 from __future__ import annotations
@@ -34,9 +33,9 @@ pytestmark = [
 ]
 DATA_SETS = int(os.environ.get("STARLING_DATA_SETS", "8"))
 PARTS = 4
-"""Tests to a direction."""
+"""The datasets of each direction are split over this many tests."""
 PENDING_BYTES = 25
-"""What a file keeps of an entry that is not acknowledged: id, time of delivery and how often."""
+"""The RDB size of a pending stream entry: its id, delivery time and delivery count."""
 CHECK_RDB = shutil.which("redis-check-rdb")
 FILE = "dump.rdb"
 SETTINGS = {
@@ -51,14 +50,14 @@ SETTINGS = {
 
 
 class Side:
-    """One of the two servers, and the file that it saves to and loads from."""
+    """A Starling or redis-server process, with the path of its RDB file."""
 
     def __init__(self, folder: Path, port: int) -> None:
         self.file = folder / FILE
         self.reader = Reader(port)
 
     def do(self, *argv: bytes | str | int) -> None:
-        """A command that must not fail."""
+        """Sends a command and asserts that the reply is OK."""
         (reply,) = self.reader.ask(to_argv(argv))
         assert reply == b"+OK\r\n", (argv, reply)
 
@@ -85,7 +84,7 @@ def theirs(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Side]:
     folder = tmp_path_factory.mktemp("theirs")
     server = Oracle(folder)
     side = Side(folder, server.port)
-    # Lists then have nodes that are one large item: by default only those of a gigabyte are.
+    # Makes large list elements plain quicklist nodes, which by default takes a gigabyte.
     side.do("DEBUG", "QUICKLIST-PACKED-THRESHOLD", 5000)
     yield side
     side.reader.close()
@@ -107,8 +106,8 @@ def test_we_load_redis_servers_file(ours: Side, theirs: Side, part: int) -> None
         carry(theirs, ours, DATA_SETS + seed)
 
 
-def test_a_value_of_several_pieces_is_read_as_one(ours: Side, theirs: Side) -> None:
-    """What is read at once ends among the entries that somebody has not acknowledged yet."""
+def test_a_value_that_spans_several_reads_is_loaded(ours: Side, theirs: Side) -> None:
+    """A read boundary falls within the consumer group's pending entries."""
     theirs.do("FLUSHALL")
     entries = [to_argv(("XADD", "s", f"{ms}-0", "f", ms)) for ms in range(1, 2 * PART_BYTES // PENDING_BYTES)]
     theirs.reader.ask(*entries, to_argv(("XGROUP", "CREATE", "s", "g", "0")))
@@ -121,8 +120,8 @@ def test_a_value_of_several_pieces_is_read_as_one(ours: Side, theirs: Side) -> N
 
 
 @pytest.mark.parametrize("version", [1, 2, 4, 5, 6, 7, 8, 9, 10])
-def test_files_of_older_versions_say_the_same_to_both(ours: Side, theirs: Side, version: int) -> None:
-    """Every kind of value since Redis 2.6, made by hand, in two databases and with expiries in seconds."""
+def test_files_of_older_rdb_versions_load_identically(ours: Side, theirs: Side, version: int) -> None:
+    """The file has every value encoding since Redis 2.6, in two databases, with expiries in seconds."""
     kinds = [body for body, _ in EVERY_KIND if body[0] != codes.SET_LISTPACK]
     group = b"\x01\x01g\x01\x00" + b"\x00" + b"\x00"
     kinds.append(bytes((codes.STREAM_LISTPACKS,)) + ONE_ENTRY + group)
@@ -142,7 +141,7 @@ def test_files_of_older_versions_say_the_same_to_both(ours: Side, theirs: Side, 
     assert not differences(found, theirs.reader.content())[:3]
 
 
-def test_libraries_of_functions_go_through_us(ours: Side, theirs: Side) -> None:
+def test_function_libraries_survive_a_round_trip(ours: Side, theirs: Side) -> None:
     code = b"#!lua name=mine\nredis.register_function('one', function() return 1 end)"
     theirs.reader.ask(to_argv(("FLUSHALL",)), to_argv(("FUNCTION", "LOAD", "REPLACE", code)))
     theirs.do("SAVE")
@@ -157,7 +156,7 @@ def test_libraries_of_functions_go_through_us(ours: Side, theirs: Side) -> None:
 
 
 @pytest.mark.parametrize("source", ["ours", "theirs"])
-def test_how_keys_were_used_goes_with_them(ours: Side, theirs: Side, source: str) -> None:
+def test_lru_and_lfu_data_survive_a_save_and_load(ours: Side, theirs: Side, source: str) -> None:
     saving, loading = (ours, theirs) if source == "ours" else (theirs, ours)
     for policy, option, value, question in (
         ("allkeys-lfu", "FREQ", 77, "FREQ"),
@@ -178,8 +177,10 @@ def test_how_keys_were_used_goes_with_them(ours: Side, theirs: Side, source: str
 
 
 def carry(source: Side, target: Side, seed: int) -> None:
-    """Fills one, saves, loads into the other, compares. Then the one loads its file as well: encodings may
-    depend on how a value has grown, but not on who loads it."""
+    """Fills the source, saves it, loads the file on the target and compares them.
+
+    Encodings are compared after the source has reloaded too, because they depend on a value's history.
+    """
     rng = random.Random(seed)
     for name, values in SETTINGS.items():
         value = rng.choice(values)

@@ -1,4 +1,4 @@
-"""redis-py's everyday calls give the same on a Starling cluster and on a cluster of redis-servers."""
+"""Tests that redis-py's calls give the same results on a Starling cluster and on a redis-server cluster."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from starling.tools.up.processes import NODE_COMMAND
 from tests.conftest import NO_SERVER, REQUIRED
 from tests.e2e.cluster import RunningCluster
 from tests.parity.drive import names_of_data_commands
-from tests.parity.redis_py_calls import FAMILIES, Recorder, Told
+from tests.parity.redis_py_calls import FAMILIES, RecordedCall, Recorder
 from tests.parity.redis_py_newer_calls import newer_commands
 from tests.support.oracle import SERVER
 
@@ -20,22 +20,23 @@ pytestmark = [
     pytest.mark.parity,
     pytest.mark.xdist_group("redis-py"),
     pytest.mark.skipif(SERVER is None and not REQUIRED, reason=NO_SERVER),
-    pytest.mark.filterwarnings("ignore::DeprecationWarning"),  # of methods that Redis has replaced by others
-    pytest.mark.filterwarnings("ignore:Call to:UserWarning"),  # of methods that redis-py calls experimental
+    # Methods for commands that Redis has deprecated.
+    pytest.mark.filterwarnings("ignore::DeprecationWarning"),
+    pytest.mark.filterwarnings("ignore:Call to:UserWarning"),  # Methods that redis-py marks as experimental.
 ]
 
-PATIENT = {"cluster-node-timeout": "60000"}
-"""On a machine that is busy with other tests no node is to be given up."""
+LONG_TIMEOUT = {"cluster-node-timeout": "60000"}
+"""A long node timeout, so that a busy test machine causes no node to be marked as failed."""
 SENT_AS_ANOTHER = {"incr", "decr", "sort_ro"}
 """redis-py's methods of these names send INCRBY, DECRBY and SORT, so execute_command has to send these."""
 
 
 @pytest.fixture(scope="module")
 def both(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[int, int]]:
-    """The ports of Starling and of Redis."""
+    """The ports of a Starling cluster and of a redis-server cluster."""
     assert SERVER is not None
     running = [
-        RunningCluster(tmp_path_factory.mktemp(name), 3, 0, tls=False, command=command, **PATIENT)
+        RunningCluster(tmp_path_factory.mktemp(name), 3, 0, tls=False, command=command, **LONG_TIMEOUT)
         for name, command in (("starling", NODE_COMMAND), ("redis", [SERVER]))
     ]
     yield running[0].port, running[1].port
@@ -57,7 +58,9 @@ def recorded(port: int, protocol: int) -> Recorder:
 def test_the_same_results(both: tuple[int, int], protocol: int) -> None:
     ours, theirs = (recorded(port, protocol).told for port in both)
     assert [name for name, _ in ours] == [name for name, _ in theirs]
-    unequal: list[tuple[Told, Told]] = [pair for pair in zip(ours, theirs, strict=True) if pair[0] != pair[1]]
+    unequal: list[tuple[RecordedCall, RecordedCall]] = [
+        pair for pair in zip(ours, theirs, strict=True) if pair[0] != pair[1]
+    ]
     assert not unequal
 
 
@@ -68,8 +71,8 @@ def test_every_data_command_is_among_them(both: tuple[int, int]) -> None:
     newer_commands(client)
     served = {
         name.removeprefix("cmdstat_")
-        for told in client.info("commandstats", target_nodes=RedisCluster.PRIMARIES).values()
-        for name in told
+        for stats in client.info("commandstats", target_nodes=RedisCluster.PRIMARIES).values()
+        for name in stats
     }
     client.close()
     assert names_of_data_commands() - served == set()

@@ -1,7 +1,7 @@
-"""A redis-server that follows us, and we a redis-server: under load, with the link cut again and again, and
-then with the roles exchanged.
+"""Replicates between Starling and redis-server in both directions, under load, with link cuts and a
+promotion.
 
-STARLING_REPLICATION_S has it go on for so many seconds, with a cut every 5.
+STARLING_REPLICATION_S extends the test to that many seconds, with a cut every 5 seconds.
 """
 
 from __future__ import annotations
@@ -27,11 +27,11 @@ DURATION_S = float(os.environ.get("STARLING_REPLICATION_S", "0"))
 CUT_EVERY_S = 5.0
 CUTS_MIN = 2
 WRITES_BETWEEN_CUTS = 200
-PATIENCE_S = 60.0
+TIMEOUT_S = 60.0
 SOON_MS = 300_000
 SETTINGS = (
     *("--repl-backlog-size", "32mb", "--repl-diskless-sync-delay", "0", "--save", ""),
-    *("--repl-ping-replica-period", "3600"),  # a primary without writes does not move on
+    *("--repl-ping-replica-period", "3600"),  # Without PINGs, an idle primary's offset stays constant.
 )
 
 
@@ -44,18 +44,18 @@ pytestmark = [
 
 
 class Side:
-    """A running server."""
+    """A client for a running Starling or redis-server process."""
 
     def __init__(self, port: int) -> None:
         self.port = port
         self.reader = Reader(port)
 
     def do(self, *argv: bytes | str | int) -> bytes:
-        """The reply to a command."""
+        """Sends a command and returns its raw reply."""
         return self.reader.ask(to_argv(argv))[0]
 
     def info(self, section: str, name: str) -> str:
-        """A field of INFO."""
+        """Returns a field of INFO."""
         lines = self.do("INFO", section).decode().split("\r\n")
         return next(line.partition(":")[2] for line in lines if line.startswith(f"{name}:"))
 
@@ -63,7 +63,7 @@ class Side:
         assert self.do("REPLICAOF", "127.0.0.1", port) == b"+OK\r\n"
 
     def is_online(self) -> bool:
-        """Whether it is a replica with a standing link."""
+        """Returns whether the server is a replica whose link to its primary is up."""
         return self.info("replication", "master_link_status") == "up"
 
     def digest(self) -> bytes:
@@ -72,7 +72,7 @@ class Side:
 
 @pytest.fixture
 def sides(tmp_path: Path) -> Iterator[dict[str, Side]]:
-    """One server of each kind, which do not know one another."""
+    """One Starling node and one redis-server, not yet connected to each other."""
     with ExitStack() as stack:
         folder = tmp_path / "ours"
         folder.mkdir()
@@ -96,17 +96,17 @@ def _end(process: Process) -> None:
 
 
 @pytest.mark.parametrize("first", ["ours", "theirs"])
-def test_each_follows_the_other_through_cuts_and_a_promotion(sides: dict[str, Side], first: str) -> None:
+def test_each_replicates_the_other_through_cuts_and_a_promotion(sides: dict[str, Side], first: str) -> None:
     primary = sides.pop(first)
     (replica,) = sides.values()
     with closing(Proxy(primary.port)) as link:
         replica.follow(link.port)
-        wait("the first copy", replica.is_online)
+        wait("the first full sync", replica.is_online)
         cuts = load_with_cuts(primary, replica, link)
         assert_same(primary, replica)
     assert primary.info("stats", "sync_full") == "1"
     keys = len(primary.reader.content())
-    print(f"{cuts} cuts, {resumptions(primary)} partial resyncs, 1 full copy, {keys} keys")
+    print(f"{cuts} cuts, {partial_resyncs(primary)} partial resyncs, 1 full sync, {keys} keys")
 
     assert replica.do("REPLICAOF", "NO", "ONE") == b"+OK\r\n"
     assert replica.do("SET", "promoted", "yes") == b"+OK\r\n"
@@ -116,13 +116,13 @@ def test_each_follows_the_other_through_cuts_and_a_promotion(sides: dict[str, Si
         load.wait_for(WRITES_BETWEEN_CUTS)
     assert_same(replica, primary)
     assert primary.do("GET", "promoted") == b"$3\r\nyes\r\n"
-    # It was in step when the other was promoted: it goes on from there, without a copy of everything.
+    # The old primary was in sync at the promotion, so it needs only a partial resync.
     assert replica.info("stats", "sync_full") == "0"
-    assert resumptions(replica) >= 1
+    assert partial_resyncs(replica) >= 1
 
 
 def load_with_cuts(primary: Side, replica: Side, link: Proxy) -> int:
-    """Mixed load on the primary while the link is cut. How often it was."""
+    """Runs a mixed load on the primary while cutting the link repeatedly. Returns the number of cuts."""
     cuts, end_s = 0, time.monotonic() + DURATION_S
     with MixedLoad(primary.port, seed=1) as load:
         while cuts < CUTS_MIN or time.monotonic() < end_s:
@@ -131,18 +131,18 @@ def load_with_cuts(primary: Side, replica: Side, link: Proxy) -> int:
                 time.sleep(CUT_EVERY_S)
             assert link.cut() >= 1
             cuts += 1
-            wait("the link to be resumed", lambda: resumptions(primary) >= cuts)  # noqa: B023
-            wait("the link to stand", replica.is_online)
+            wait("the link to be resumed", lambda: partial_resyncs(primary) >= cuts)  # noqa: B023
+            wait("the link to be up", replica.is_online)
     assert load.failure is None, load.failure
     return cuts
 
 
-def resumptions(primary: Side) -> int:
+def partial_resyncs(primary: Side) -> int:
     return int(primary.info("stats", "sync_partial_ok"))
 
 
 def assert_same(primary: Side, replica: Side) -> None:
-    """The replica has all of the stream, and both have the same content."""
+    """Waits until the replica has caught up, and asserts that both servers have the same data."""
     wait("what expires soon to be gone", lambda: primary.reader.settle(SOON_MS))
     wait("the replica to have all", lambda: offset(primary) == offset(replica))
     contents = [side.reader.content(without=NOT_REPLICATED) for side in (primary, replica)]
@@ -156,4 +156,4 @@ def offset(side: Side) -> str:
 
 
 def wait(what: str, holds: Callable[[], bool]) -> None:
-    wait_until(what, lambda: "" if holds() else "not yet", PATIENCE_S)
+    wait_until(what, lambda: "" if holds() else "not yet", TIMEOUT_S)

@@ -1,4 +1,4 @@
-"""Settings of replication, as a client, a replica or a primary sees them: ours and redis-server's."""
+"""Tests the replication directives on both Starling and redis-server, with fake primaries and replicas."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def server(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[ServerPro
 
 
 class Primary:
-    """Plays a primary: sends an empty copy, unless it is `mute` from the first word, and then nothing."""
+    """A fake primary that sends an empty snapshot and then goes silent. With `mute`, it never answers."""
 
     def __init__(self, *, mute: bool) -> None:
         self._mute = mute
@@ -85,7 +85,7 @@ def test_writes_need_good_replicas(server: ServerProcess) -> None:
         server.until("it to be good", lambda: server.info("replication", "min_slaves_good_slaves") == "1")
         replica.acknowledge()
         server.until("writes to be taken", lambda: server.do("SET", "a", 1) == b"+OK\r\n")
-        # It says nothing more: soon it is not good any more, though its link stands.
+        # Without further acks the replica soon exceeds min-replicas-max-lag, although it stays connected.
         server.until("it to lag", lambda: server.do("SET", "a", 2) == REFUSED)
         assert server.info("replication", "connected_slaves") == "1"
         replica.acknowledge()
@@ -103,21 +103,19 @@ HANDSHAKES: tuple[tuple[tuple[str, ...], ...], ...] = (
 )
 
 
-def test_what_a_replica_may_say(tmp_path: Path) -> None:
+def test_replies_to_unusual_handshakes(tmp_path: Path) -> None:
     replies = []
     for kind in KINDS:
         server = ServerProcess(kind, tmp_path / kind)
         for requests in HANDSHAKES:
             with contextlib.closing(Connection(server.port)) as replica:
-                replies.append([(words, replica.raw(*words)) for words in requests])
+                replies.append([(args, replica.raw(*args)) for args in requests])
         server.kill()
     assert replies[: len(HANDSHAKES)] == replies[len(HANDSHAKES) :]
 
 
 @pytest.mark.parametrize(("parts", "keys"), [(None, 1), ("functions", 0), ("", 0)])
-def test_a_copy_has_the_parts_that_were_asked_for(
-    server: ServerProcess, parts: str | None, keys: int
-) -> None:
+def test_rdb_filter_only_limits_the_snapshot(server: ServerProcess, parts: str | None, keys: int) -> None:
     server.ok("SET", "key", "value")
     server.ok("CONFIG", "SET", "repl-diskless-sync", "no")
     with contextlib.closing(RawReplica(server, parts=parts)) as replica:
@@ -125,7 +123,7 @@ def test_a_copy_has_the_parts_that_were_asked_for(
     assert len(found) == keys
 
 
-def test_the_backlog_has_a_least_size(server: ServerProcess) -> None:
+def test_the_backlog_has_a_minimum_size(server: ServerProcess) -> None:
     server.ok("CONFIG", "SET", "repl-backlog-size", 1)
     assert server.do("CONFIG", "GET", "repl-backlog-size").split(b"\r\n")[4] == b"16384"
 
@@ -142,7 +140,7 @@ def test_a_replica_that_never_had_a_link_says_so(server: ServerProcess) -> None:
     assert server.info("replication", names[1]) == "1"
 
 
-def test_a_redis_server_gets_no_copy_that_it_could_not_read(tmp_path: Path) -> None:
+def test_redis_server_is_refused_a_full_sync_that_it_could_not_load(tmp_path: Path) -> None:
     with contextlib.ExitStack() as stack:
         ours, theirs, also_ours = (
             ServerProcess(kind, tmp_path / name)
@@ -172,14 +170,16 @@ def test_a_silent_replica_is_dropped(server: ServerProcess) -> None:
 
 
 @pytest.mark.parametrize("mute", [True, False])
-def test_a_silent_primary_is_given_up_and_tried_again(server: ServerProcess, mute: bool) -> None:
+def test_a_silent_primary_times_out_and_is_retried(server: ServerProcess, mute: bool) -> None:
     server.ok("SET", "kept", "value")
     server.ok("CONFIG", "SET", "repl-timeout", 1)
-    said = "Timeout connecting to the MASTER..." if mute else "MASTER timeout: no data nor PING received..."
+    message = (
+        "Timeout connecting to the MASTER..." if mute else "MASTER timeout: no data nor PING received..."
+    )
     with contextlib.closing(Primary(mute=mute)) as primary:
         server.ok("REPLICAOF", "127.0.0.1", primary.port)
-        server.until("it to be given up twice", lambda: server.log.count(said) >= 2)
-    # Only a copy takes the place of what we have.
+        server.until("it to be given up twice", lambda: server.log.count(message) >= 2)
+    # The old data is dropped only when a snapshot arrives.
     assert server.do("GET", "kept") == (b"$5\r\nvalue\r\n" if mute else b"$-1\r\n")
 
 
@@ -200,13 +200,13 @@ def test_a_stuck_replica_costs_bounded_memory(server: ServerProcess) -> None:
 def test_a_stuck_replica_is_dropped_at_the_soft_limit_too(server: ServerProcess) -> None:
     server.ok("CONFIG", "SET", "client-output-buffer-limit", "replica 0 1mb 1")
     with contextlib.closing(RawReplica(server)):
-        for _ in range(24):  # more than the system's own buffers take
+        for _ in range(24):  # More than the kernel's socket buffers hold.
             server.ok("SET", "key", b"x" * MEGABYTE)
         server.until("it to be gone", lambda: server.info("replication", "connected_slaves") == "0")
         assert "overcoming of output buffer limits." in server.log
 
 
-def test_a_backlog_that_nobody_wants_is_given_up(server: ServerProcess) -> None:
+def test_an_unused_backlog_is_freed(server: ServerProcess) -> None:
     server.ok("CONFIG", "SET", "repl-backlog-ttl", 1)
     RawReplica(server).close()
     assert server.info("replication", "repl_backlog_active") == "1"
@@ -247,16 +247,16 @@ def test_what_is_served_without_a_primary(tmp_path: Path, serves: str) -> None:
             server.ok("SET", "a", "stale")
             server.ok("CONFIG", "SET", "replica-serve-stale-data", serves)
             server.ok("REPLICAOF", "127.0.0.1", nobody)
-            replies.append([(words, server.do(*words)) for words in REQUESTS])
+            replies.append([(args, server.do(*args)) for args in REQUESTS])
         ours, theirs = replies
         for our, their in zip(ours, theirs, strict=True):
-            if our[0] != ("COMMAND", "COUNT"):  # we have some of later versions, and not all
+            if our[0] != ("COMMAND", "COUNT"):  # Starling has more commands than Redis 7.0.
                 assert re.sub(rb"^:1\d{9}", b":now", our[1]) == their[1], our[0]
         refusals = sum(reply.startswith(b"-MASTERDOWN ") for _, reply in theirs)
         assert refusals > 5 if serves == "no" else not refusals
 
 
-def test_what_is_counted_of_synchronizations(server: ServerProcess) -> None:
+def test_sync_counters(server: ServerProcess) -> None:
     names = ("sync_full", "sync_partial_ok", "sync_partial_err")
 
     def counted() -> list[str]:
@@ -269,9 +269,9 @@ def test_what_is_counted_of_synchronizations(server: ServerProcess) -> None:
         RawReplica(server, after=reached).close()
         assert counted() == ["2", "1", "0"]
     history = server.info("replication", "master_replid").encode()
-    for count, asked in enumerate((b"x" * 40, history, b"?", b"?x"), 3):
+    for count, replid in enumerate((b"x" * 40, history, b"?", b"?x"), 3):
         with socket.create_connection(("127.0.0.1", server.port), timeout=SERVER_TIMEOUT_S) as replica:
-            replica.sendall(encode_command([b"PSYNC", asked, b"99999"]))
+            replica.sendall(encode_command([b"PSYNC", replid, b"99999"]))
             server.until("a copy", lambda: counted()[0] == str(count))  # noqa: B023
     assert counted() == ["6", "1", "2"]
     assert server.info("stats", "total_forks") != "0"
@@ -280,7 +280,7 @@ def test_what_is_counted_of_synchronizations(server: ServerProcess) -> None:
     assert server.info("stats", "total_forks") == "0"
 
 
-def test_a_copy_may_wait_for_replicas_to_share_it(server: ServerProcess) -> None:
+def test_a_diskless_sync_waits_for_more_replicas(server: ServerProcess) -> None:
     server.ok("CONFIG", "SET", "repl-diskless-sync-delay", 3600, "repl-diskless-sync-max-replicas", 3)
     with contextlib.ExitStack() as stack:
         for count in (1, 2, 3):

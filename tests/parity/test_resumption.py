@@ -1,5 +1,5 @@
-"""Going on without a full copy: behind a restart from a snapshot, along a chain of replicas, and behind a
-change of primary, between us and redis-servers in each role.
+"""Tests partial resyncs after restarts, along replica chains and after promotions, with Starling and
+redis-server in each role.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ Make = Callable[[str], ServerProcess]
 
 @pytest.fixture
 def make(tmp_path: Path) -> Iterator[Make]:
-    """Starts one of a kind; all end with the test."""
+    """Returns a function that starts a Starling or redis-server process. All are killed after the test."""
     with ExitStack() as stack:
         count = iter(range(9))
 
@@ -40,13 +40,13 @@ def make(tmp_path: Path) -> Iterator[Make]:
         yield made
 
 
-def follow(replica: ServerProcess, port: int) -> None:
+def replicate(replica: ServerProcess, port: int) -> None:
     replica.ok("REPLICAOF", "127.0.0.1", port)
-    replica.until("the link to stand", lambda: replica.info("replication", "master_link_status") == "up")
+    replica.until("the link to be up", lambda: replica.info("replication", "master_link_status") == "up")
 
 
 def write(primary: ServerProcess, mark: str) -> None:
-    """A few writes in two databases, a transaction among them."""
+    """Sends a few writes to two databases, including a transaction."""
     primary.ok("SELECT", 3)
     primary.do("RPUSH", "list", mark)
     primary.ok("SELECT", 0)
@@ -56,66 +56,66 @@ def write(primary: ServerProcess, mark: str) -> None:
     primary.do("EXEC")
 
 
-def followed(make: Make, first: str, second: str) -> tuple[ServerProcess, ServerProcess]:
-    """A primary and its replica, which have all of what was written."""
+def primary_and_replica(make: Make, first: str, second: str) -> tuple[ServerProcess, ServerProcess]:
+    """Starts a primary with some data and a replica that is in sync with it."""
     primary, replica = make(first), make(second)
-    follow(replica, primary.port)
+    replicate(replica, primary.port)
     write(primary, "before")
-    in_step(primary, replica)
+    wait_in_sync(primary, replica)
     return primary, replica
 
 
-def in_step(*servers: ServerProcess) -> None:
-    """All have the whole stream, under one id, and the same data."""
+def wait_in_sync(*servers: ServerProcess) -> None:
+    """Waits until all servers have the same replication id and offset, and asserts that their data match."""
 
-    def place(server: ServerProcess) -> list[str]:
+    def position(server: ServerProcess) -> list[str]:
         return [server.info("replication", name) for name in ("master_replid", "master_repl_offset")]
 
-    servers[-1].until("all to be in step", lambda: len({*map(str, map(place, servers))}) == 1)
+    servers[-1].until("all to be in sync", lambda: len({*map(str, map(position, servers))}) == 1)
     assert len({server.do("DEBUG", "DIGEST") for server in servers}) == 1
 
 
 def syncs(server: ServerProcess) -> tuple[str, str]:
-    """Full copies and resumptions that it has granted."""
+    """Returns the numbers of full syncs and partial resyncs that the server has served."""
     return server.info("stats", "sync_full"), server.info("stats", "sync_partial_ok")
 
 
 @pytest.mark.parametrize(("first", "second"), PAIRS)
-def test_a_replica_goes_on_behind_its_restart(make: Make, first: str, second: str) -> None:
-    primary, replica = followed(make, first, second)
+def test_a_restarted_replica_resyncs_partially(make: Make, first: str, second: str) -> None:
+    primary, replica = primary_and_replica(make, first, second)
     replica.shutdown()
     write(primary, "meanwhile")
     replica.start("--replicaof", f"127.0.0.1 {primary.port}")
-    in_step(primary, replica)
+    wait_in_sync(primary, replica)
     write(primary, "behind")
-    in_step(primary, replica)
+    wait_in_sync(primary, replica)
     assert syncs(primary) == ("1", "1")
 
 
 @pytest.mark.parametrize(("first", "second"), PAIRS)
-def test_a_primarys_restart_costs_no_copy(make: Make, first: str, second: str) -> None:
-    primary, replica = followed(make, first, second)
+def test_a_primarys_restart_needs_no_full_sync(make: Make, first: str, second: str) -> None:
+    primary, replica = primary_and_replica(make, first, second)
     primary.shutdown()
     primary.start()
-    in_step(primary, replica)
+    wait_in_sync(primary, replica)
     write(primary, "behind")
-    in_step(primary, replica)
+    wait_in_sync(primary, replica)
     assert syncs(primary) == ("0", "1")
 
 
 @pytest.mark.parametrize(("first", "second"), [(OURS, THEIRS), (THEIRS, OURS)])
-def test_the_others_snapshot_serves_to_go_on(make: Make, first: str, second: str) -> None:
-    """A replica of the one kind ends, and one of the other kind takes its file and its place."""
-    primary, replica, heir = make(THEIRS), make(first), make(second)
-    follow(replica, primary.port)
+def test_the_other_servers_snapshot_allows_a_partial_resync(make: Make, first: str, second: str) -> None:
+    """A replica shuts down, and a server of the other kind replaces it, starting from its RDB file."""
+    primary, replica, successor = make(THEIRS), make(first), make(second)
+    replicate(replica, primary.port)
     write(primary, "before")
-    in_step(primary, replica)
+    wait_in_sync(primary, replica)
     replica.shutdown()
-    heir.shutdown()
-    shutil.copy(replica.folder / "dump.rdb", heir.folder / "dump.rdb")
+    successor.shutdown()
+    shutil.copy(replica.folder / "dump.rdb", successor.folder / "dump.rdb")
     write(primary, "meanwhile")
-    heir.start("--replicaof", f"127.0.0.1 {primary.port}")
-    in_step(primary, heir)
+    successor.start("--replicaof", f"127.0.0.1 {primary.port}")
+    wait_in_sync(primary, successor)
     assert syncs(primary) == ("1", "1")
 
 
@@ -123,19 +123,19 @@ def test_the_others_snapshot_serves_to_go_on(make: Make, first: str, second: str
 def test_a_chain(make: Make, kinds: tuple[str, str, str]) -> None:
     top, middle, end = map(make, kinds)
     with closing(Proxy(top.port)) as upper, closing(Proxy(middle.port)) as lower:
-        follow(middle, upper.port)
-        follow(end, lower.port)
+        replicate(middle, upper.port)
+        replicate(end, lower.port)
         write(top, "one")
-        in_step(top, middle, end)
+        wait_in_sync(top, middle, end)
         for number, link in enumerate((upper, lower, upper)):
             link.cut()
             write(top, f"cut {number}")
-            in_step(top, middle, end)
+            wait_in_sync(top, middle, end)
         assert (syncs(top), syncs(middle)) == (("1", "2"), ("1", "1"))
         middle.ok("REPLICAOF", "NO", "ONE")
         write(middle, "promoted")
-        in_step(middle, end)
-        follow(top, lower.port)
+        wait_in_sync(middle, end)
+        replicate(top, lower.port)
         write(middle, "turned")
-        in_step(middle, end, top)
+        wait_in_sync(middle, end, top)
     assert syncs(middle)[0] == "1"

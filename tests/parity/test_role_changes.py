@@ -1,4 +1,4 @@
-"""What clients, CONFIG and INFO tell while a server's role and its primary change: ours as redis-server."""
+"""Tests what clients, CONFIG and INFO see when a server changes role, on both Starling and redis-server."""
 
 from __future__ import annotations
 
@@ -26,14 +26,14 @@ Make = Callable[..., ServerProcess]
 
 @pytest.fixture(params=["starling", "redis-server"])
 def make(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Make]:
-    """Starts one more of the kind with these words; all end with the test."""
+    """Returns a function that starts a server with the given arguments. All are killed after the test."""
     with ExitStack() as stack:
         count = iter(range(9))
 
-        def made(*words: str, config: str | None = None) -> ServerProcess:
+        def made(*args: str, config: str | None = None) -> ServerProcess:
             folder = tmp_path / f"{next(count)}"
             server = ServerProcess(
-                request.param, folder, "--enable-debug-command", "yes", *words, config=config
+                request.param, folder, "--enable-debug-command", "yes", *args, config=config
             )
             stack.callback(server.kill)
             return server
@@ -41,49 +41,49 @@ def make(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Make]:
         yield made
 
 
-def follow(replica: ServerProcess, primary: ServerProcess) -> None:
+def replicate(replica: ServerProcess, primary: ServerProcess) -> None:
     replica.ok("REPLICAOF", "127.0.0.1", primary.port)
-    in_step(replica, primary)
+    wait_in_sync(replica, primary)
 
 
-def in_step(replica: ServerProcess, primary: ServerProcess) -> None:
-    """The link stands, and both ends of it know."""
-    replica.until("the link to stand", lambda: replica.info("replication", "master_link_status") == "up")
+def wait_in_sync(replica: ServerProcess, primary: ServerProcess) -> None:
+    """Waits until both ends report the replication link as up."""
+    replica.until("the link to be up", lambda: replica.info("replication", "master_link_status") == "up")
     primary.until("the replica to be online", lambda: "state=online" in primary.info("replication", "slave0"))
 
 
-def followed(server: ServerProcess) -> bytes:
-    """What CONFIG GET says."""
+def configured_primary(server: ServerProcess) -> bytes:
+    """Returns the value of CONFIG GET replicaof."""
     return server.do("CONFIG", "GET", "replicaof").split(b"\r\n")[4]
 
 
-def test_the_configuration_tells_whom_a_server_follows(make: Make) -> None:
+def test_config_get_and_rewrite_show_the_current_primary(make: Make) -> None:
     primary, replica = make(), make(config="maxmemory-samples 7\n")
     line = f"replicaof 127.0.0.1 {primary.port}"
-    assert followed(replica) == b""
-    follow(replica, primary)
-    assert followed(replica) == f"127.0.0.1 {primary.port}".encode()
+    assert configured_primary(replica) == b""
+    replicate(replica, primary)
+    assert configured_primary(replica) == f"127.0.0.1 {primary.port}".encode()
     replica.ok("CONFIG", "REWRITE")
     assert line in replica.config.read_text().splitlines()
     primary.ok("FAILOVER")
-    primary.until("it to follow", lambda: primary.info("replication", "role") == "slave")
-    assert followed(primary) == f"127.0.0.1 {replica.port}".encode()
+    primary.until("it to become a replica", lambda: primary.info("replication", "role") == "slave")
+    assert configured_primary(primary) == f"127.0.0.1 {replica.port}".encode()
     replica.until("it to be the primary", lambda: replica.info("replication", "role") == "master")
-    assert followed(replica) == b""
+    assert configured_primary(replica) == b""
     replica.ok("CONFIG", "REWRITE")
     assert "replicaof" not in replica.config.read_text()
 
 
 def described(server: ServerProcess, kind: str) -> list[dict[str, str]]:
-    """The clients of a kind, as CLIENT LIST has them."""
+    """Returns the CLIENT LIST entries of one client type."""
     text = parse_reply(server.do("CLIENT", "LIST", "TYPE", kind)).text.decode()
     return [dict(field.partition("=")[::2] for field in line.split()) for line in text.splitlines()]
 
 
 def came_back(replica: ServerProcess, primary: ServerProcess, times: int) -> None:
-    """The link was cut so often, and another one stands."""
+    """Waits until the replica has made its `times`-th partial resync and is online."""
     replica.until("it to go on", lambda: primary.info("stats", "sync_partial_ok") == str(times))
-    in_step(replica, primary)
+    wait_in_sync(replica, primary)
 
 
 FIELDS = ["id", "addr", "flags", "db", "multi", "cmd", "user", "resp"]
@@ -94,21 +94,21 @@ def test_the_link_to_the_primary_is_a_client(make: Make) -> None:
     primary.ok("SELECT", 3)
     primary.ok("SET", "key", 1)
     before = replica.info("clients", "connected_clients")
-    follow(replica, primary)
+    replicate(replica, primary)
     primary.ok("SET", "key", 2)
     replica.until("the write", lambda: "cmd=set" in replica.do("CLIENT", "LIST", "TYPE", "master").decode())
     (link,) = described(replica, "master")
     address = f"127.0.0.1:{primary.port}"
-    told = [link[name] for name in FIELDS[1:]]
-    assert told == [address, "M", "3", "-1", "set", "(superuser)", "2"]
+    values = [link[name] for name in FIELDS[1:]]
+    assert values == [address, "M", "3", "-1", "set", "(superuser)", "2"]
     assert link["laddr"] == described(primary, "replica")[0]["addr"]
     assert int(replica.info("clients", "connected_clients")) == int(before) + 1
     assert primary.info("clients", "connected_clients") == before
     ways = (("TYPE", "master"), ("ID", link["id"]), ("ADDR", address), ("LADDR",), (address,))
-    for times, words in enumerate(ways, 1):
+    for times, args in enumerate(ways, 1):
         laddr = described(replica, "master")[0]["laddr"]
-        told = [*words, laddr] if words == ("LADDR",) else [*words]
-        assert replica.do("CLIENT", "KILL", *told) == (b":1\r\n" if len(told) > 1 else b"+OK\r\n")
+        values = [*args, laddr] if args == ("LADDR",) else [*args]
+        assert replica.do("CLIENT", "KILL", *values) == (b":1\r\n" if len(values) > 1 else b"+OK\r\n")
         came_back(replica, primary, times)
         assert described(replica, "master")[0]["id"] == link["id"]
     assert replica.do("CLIENT", "KILL", "USER", "default", "SKIPME", "yes") == b":0\r\n"
@@ -118,7 +118,7 @@ def test_the_link_to_the_primary_is_a_client(make: Make) -> None:
 
 def test_a_replica_that_is_cut_off_comes_back_at_once(make: Make) -> None:
     primary, replica = make(), make()
-    follow(replica, primary)
+    replicate(replica, primary)
     assert primary.do("CLIENT", "KILL", "TYPE", "replica") == b":1\r\n"
     came_back(replica, primary, 1)
     assert "Connection with master lost." in replica.log
@@ -126,11 +126,11 @@ def test_a_replica_that_is_cut_off_comes_back_at_once(make: Make) -> None:
     assert replica.log.count("Connecting to MASTER") == 1
 
 
-def test_what_clients_of_a_writable_replica_give_an_end_is_removed(make: Make) -> None:
+def test_a_writable_replica_expires_the_keys_of_its_own_clients(make: Make) -> None:
     primary, replica = make(), make("--replica-read-only", "no")
     primary.ok("DEBUG", "SET-ACTIVE-EXPIRE", 0)
     primary.ok("SET", "theirs", 1, "PX", 100)
-    follow(replica, primary)
+    replicate(replica, primary)
     primary.ok("SET", "later", 1, "PX", 100)
     replica.until("the write", lambda: replica.do("DBSIZE") == b":2\r\n")
 
@@ -149,7 +149,7 @@ def test_what_clients_of_a_writable_replica_give_an_end_is_removed(make: Make) -
     replica.until("them to be forgotten", lambda: tracked() == "1")
     assert replica.info("stats", "expired_keys") == "2"
     replica.ok("SELECT", 0)
-    assert replica.do("DBSIZE") == b":2\r\n"  # only the primary says when those are over
+    assert replica.do("DBSIZE") == b":2\r\n"  # Only the primary may expire its own keys.
     replica.ok("FLUSHALL")
     assert tracked() == "0"
 
@@ -170,7 +170,7 @@ LOGGED = (
 
 def test_a_failover_is_logged_as_redis_does(make: Make) -> None:
     primary, replica = make(), make()
-    follow(replica, primary)
+    replicate(replica, primary)
     name = f"127.0.0.1:{replica.port}"
     os.kill(replica.process.pid, signal.SIGSTOP)
     primary.ok("SET", "key", 1)
@@ -182,30 +182,30 @@ def test_a_failover_is_logged_as_redis_does(make: Make) -> None:
     primary.wait_for_log("time out exceeded")
     primary.ok("FAILOVER", "ABORT")
     os.kill(replica.process.pid, signal.SIGCONT)
-    in_step(replica, primary)
+    wait_in_sync(replica, primary)
     primary.ok("FAILOVER")
-    primary.until("it to follow", lambda: primary.info("replication", "master_link_status") == "up")
-    said = primary.log + replica.log
-    assert [line for line in LOGGED if line.format(replica=name) not in said] == []
+    primary.until("it to become a replica", lambda: primary.info("replication", "master_link_status") == "up")
+    logs = primary.log + replica.log
+    assert [line for line in LOGGED if line.format(replica=name) not in logs] == []
 
 
 NO_KEY_IS_VALID = b">2\r\n$10\r\ninvalidate\r\n_\r\n"
 
 
 @pytest.mark.parametrize("load", ["disabled", "swapdb"])
-def test_caches_and_watches_hear_of_a_full_copy(make: Make, load: str) -> None:
+def test_a_full_sync_invalidates_tracked_and_watched_keys(make: Make, load: str) -> None:
     primary, replica = make(), make("--repl-diskless-load", load)
     primary.ok("SET", "theirs", 1)
     replica.ok("SET", "mine", 1)
     readers = [Connection(replica.port, 3) for _ in range(2)]
-    for reader, words in zip(readers, ((), ("BCAST",)), strict=True):
-        assert reader.raw("CLIENT", "TRACKING", "ON", *words) == b"+OK\r\n"
+    for reader, args in zip(readers, ((), ("BCAST",)), strict=True):
+        assert reader.raw("CLIENT", "TRACKING", "ON", *args) == b"+OK\r\n"
         reader.raw("GET", "mine")
     watched = ("mine", "neither", *(("theirs",) if load == "swapdb" else ()))
     watchers = [Connection(replica.port, 3) for _ in watched]
     for watcher, key in zip(watchers, watched, strict=True):
         assert watcher.raw("WATCH", key) == b"+OK\r\n"
-    follow(replica, primary)
+    replicate(replica, primary)
     for reader in readers:
         assert reader.next_reply() == NO_KEY_IS_VALID
         assert reader.raw("PING") == b"+PONG\r\n"
@@ -219,7 +219,7 @@ def test_caches_and_watches_hear_of_a_full_copy(make: Make, load: str) -> None:
         connection.close()
 
 
-def test_caches_hear_of_a_reload(make: Make) -> None:
+def test_debug_reload_invalidates_tracked_keys(make: Make) -> None:
     server = make()
     server.ok("SET", "key", 1)
     with closing(Connection(server.port, 3)) as reader:
@@ -227,21 +227,21 @@ def test_caches_hear_of_a_reload(make: Make) -> None:
         reader.raw("GET", "key")
         server.ok("DEBUG", "RELOAD")
         assert reader.next_reply() == NO_KEY_IS_VALID
-        # Whoever reloads is told behind the answer.
+        # The client that reloads gets the invalidation after its reply.
         assert reader.raw("DEBUG", "RELOAD") == b"+OK\r\n"
         assert reader.next_reply() == NO_KEY_IS_VALID
 
 
 def shard(make: Make) -> tuple[ServerProcess, ServerProcess]:
-    """A cluster of one primary with one replica."""
-    words = ("--cluster-enabled", "yes", "--cluster-node-timeout", "2000")
-    primary, replica = make(*words), make(*words, config="maxmemory-samples 7\n")
+    """Starts a cluster of one primary and one replica."""
+    args = ("--cluster-enabled", "yes", "--cluster-node-timeout", "2000")
+    primary, replica = make(*args), make(*args, config="maxmemory-samples 7\n")
     primary.ok("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
     primary.ok("CLUSTER", "SET-CONFIG-EPOCH", 1)
     replica.ok("CLUSTER", "MEET", "127.0.0.1", primary.port)
     node_id = primary.do("CLUSTER", "MYID").split(b"\r\n")[1]
     replica.until("it to be a replica", lambda: replica.do("CLUSTER", "REPLICATE", node_id) == b"+OK\r\n")
-    in_step(replica, primary)
+    wait_in_sync(replica, primary)
     primary.until(
         "the cluster to be ok",
         lambda: all(b"state:ok" in each.do("CLUSTER", "INFO") for each in (primary, replica)),
@@ -250,9 +250,9 @@ def shard(make: Make) -> tuple[ServerProcess, ServerProcess]:
     return primary, replica
 
 
-def test_in_cluster_mode_the_primary_is_told_but_not_written(make: Make) -> None:
+def test_in_cluster_mode_replicaof_is_shown_but_not_rewritten(make: Make) -> None:
     primary, replica = shard(make)
-    assert followed(replica) == f"127.0.0.1 {primary.port}".encode()
+    assert configured_primary(replica) == f"127.0.0.1 {primary.port}".encode()
     replica.ok("CONFIG", "REWRITE")
     assert "replicaof" not in replica.config.read_text()
     assert primary.do("FAILOVER") == (
@@ -260,13 +260,13 @@ def test_in_cluster_mode_the_primary_is_told_but_not_written(make: Make) -> None
     )
 
 
-def test_who_listens_to_a_shard_is_sent_off_a_primary_that_is_none_any_more(make: Make) -> None:
+def test_shard_subscribers_are_unsubscribed_from_a_demoted_primary(make: Make) -> None:
     primary, replica = shard(make)
     listeners = [Connection(server.port) for server in (primary, replica)]
     for listener in listeners:
         assert listener.raw("SSUBSCRIBE", "channel").startswith(b"*3\r\n$10\r\nssubscribe")
     replica.ok("CLUSTER", "FAILOVER")
-    primary.until("it to follow", lambda: primary.info("replication", "role") == "slave")
+    primary.until("it to become a replica", lambda: primary.info("replication", "role") == "slave")
     assert listeners[0].next_reply() == b"*3\r\n$12\r\nsunsubscribe\r\n$7\r\nchannel\r\n:0\r\n"
     assert primary.do("PUBSUB", "SHARDCHANNELS") == b"*0\r\n"
     assert replica.do("PUBSUB", "SHARDCHANNELS") == b"*1\r\n$7\r\nchannel\r\n"
@@ -274,13 +274,13 @@ def test_who_listens_to_a_shard_is_sent_off_a_primary_that_is_none_any_more(make
         listener.close()
 
 
-@pytest.mark.parametrize("words", [("WAIT", 1, 0), ("BLPOP", "list", 0)])
-def test_whoever_waits_on_a_primary_that_is_none_any_more_is_sent_off(
-    make: Make, words: tuple[str | int, ...]
+@pytest.mark.parametrize("args", [("WAIT", 1, 0), ("BLPOP", "list", 0)])
+def test_blocked_clients_are_disconnected_from_a_demoted_primary(
+    make: Make, args: tuple[str | int, ...]
 ) -> None:
     primary, server = make(), make()
     with closing(Connection(server.port)) as waiting:
-        waiting._socket.sendall(encode_command([str(word).encode() for word in words]))
+        waiting._socket.sendall(encode_command([str(arg).encode() for arg in args]))
         server.until("it to wait", lambda: server.info("clients", "blocked_clients") == "1")
         server.ok("REPLICAOF", "127.0.0.1", primary.port)
         assert waiting.next_reply() == (

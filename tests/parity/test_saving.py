@@ -1,6 +1,4 @@
-"""Snapshots and rewrites, what ends them and what they leave behind: a node of ours and a redis-server do
-alike.
-"""
+"""Tests snapshots and AOF rewrites on Starling and redis-server: aborts, failures and leftover files."""
 
 from __future__ import annotations
 
@@ -20,7 +18,7 @@ pytestmark = pytest.mark.xdist_group("e2e")
 Start = Callable[..., ServerProcess]
 SLOW = ("--enable-debug-command", "yes", "--save", "3600 1")
 LARGE = {"starling": 5_000_000, "redis-server": 100_000_000}
-"""So many bytes take them a while to write."""
+"""A value size that takes each server a noticeable time to save."""
 
 
 @pytest.fixture(params=["starling", "redis-server"])
@@ -29,8 +27,8 @@ def start(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Start]:
         pytest.skip(NO_SERVER)
     started: list[ServerProcess] = []
 
-    def begin(*words: str) -> ServerProcess:
-        started.append(ServerProcess(request.param, tmp_path / request.param, *words))
+    def begin(*args: str) -> ServerProcess:
+        started.append(ServerProcess(request.param, tmp_path / request.param, *args))
         return started[-1]
 
     yield begin
@@ -39,96 +37,96 @@ def start(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Start]:
 
 
 def fill(server: ServerProcess) -> None:
-    """So much that a child is at work for a while."""
+    """Writes enough data to keep a forked child busy for a while."""
     for number in range(4):
         server.do("SETRANGE", f"large{number}", LARGE[server.folder.name], "x")
 
 
 def files(server: ServerProcess) -> list[str]:
-    """What is in its folder, but for the log."""
+    """Returns the names of the files in the server's folder, except for the log."""
     return sorted(each.name for each in server.folder.rglob("*") if each.is_file() and each.name != "log")
 
 
 def stopped(server: ServerProcess) -> list[str]:
-    """The keys that are there after a kill -9 and a start."""
+    """Kills and restarts the server, and returns the keys that survive."""
     server.kill()
     server.start()
     return server.do("KEYS", "*").decode().split("\r\n")[2::2]
 
 
 def until(server: ServerProcess, name: str, value: str) -> None:
-    """Waits until INFO has this."""
+    """Waits until a field of INFO persistence has this value."""
     server.until(f"{name} to be {value}", lambda: server.info("persistence", name) == value)
 
 
-def child(server: ServerProcess, words: str) -> int:
-    """The child of which the log has told last."""
-    return int(re.findall(rf"{words} by pid (\d+)", server.log)[-1])
+def child(server: ServerProcess, message: str) -> int:
+    """Returns the pid in the last log line that says "`message` by pid"."""
+    return int(re.findall(rf"{message} by pid (\d+)", server.log)[-1])
 
 
 @pytest.mark.parametrize(
-    ("command", "words", "status"),
+    ("command", "message", "status"),
     [
         ("BGSAVE", "Background saving started", "rdb_last_bgsave_status"),
         ("BGREWRITEAOF", "Background append only file rewriting started", "aof_last_bgrewrite_status"),
     ],
 )
-def test_nothing_stays_of_a_child_that_a_signal_has_ended(
-    start: Start, command: str, words: str, status: str
+def test_a_child_killed_by_a_signal_leaves_no_files(
+    start: Start, command: str, message: str, status: str
 ) -> None:
     server = start(*SLOW)
     fill(server)
     for number, verdict in ((signal.SIGUSR1, "ok"), (signal.SIGKILL, "err")):
         server.do(command)
-        os.kill(child(server, words), number)
+        os.kill(child(server, message), number)
         server.wait_for_log(f"terminated by signal {number}")
         assert server.info("persistence", status) == verdict
         assert files(server) == []
 
 
 @pytest.mark.parametrize(
-    ("command", "words"),
+    ("command", "message"),
     [
         ("BGSAVE", "There is a child saving an .rdb. Killing it!"),
         ("BGREWRITEAOF", "There is a child rewriting the AOF. Killing it!"),
     ],
 )
-def test_nothing_stays_of_a_child_when_the_server_ends(start: Start, command: str, words: str) -> None:
+def test_a_shutdown_kills_the_child_and_leaves_no_files(start: Start, command: str, message: str) -> None:
     server = start(*SLOW)
     fill(server)
     server.do(command)
     server.client._socket.sendall(b"SHUTDOWN NOSAVE\r\n")
     assert server.process.wait(30) == 0
-    assert words in server.log
+    assert message in server.log
     assert files(server) == []
 
 
 @pytest.mark.parametrize(
-    ("command", "words"),
+    ("command", "message"),
     [
         ("BGSAVE", "Background saving started"),
         ("BGREWRITEAOF", "Background append only file rewriting started"),
     ],
 )
-def test_a_child_does_not_outlive_a_server_that_was_killed(start: Start, command: str, words: str) -> None:
+def test_a_child_does_not_outlive_a_server_that_was_killed(start: Start, command: str, message: str) -> None:
     server = start(*SLOW)
     fill(server)
     server.do(command)
-    pid = child(server, words)
+    pid = child(server, message)
     server.until("the child to write", lambda: files(server) != [])
     server.kill()
     server.until("the child to end", lambda: has_ended(pid))
-    # A redis-server's leaves half a file behind.
+    # redis-server's child leaves a partial temporary file.
     assert [name for name in files(server) if server.folder.name == "starling" or "temp-" not in name] == []
 
 
 def has_ended(pid: int) -> bool:
-    """Whether a process runs no more, be it that nobody has taken note of its end."""
+    """Returns whether a process has exited, even if it has not been reaped."""
     status = Path(f"/proc/{pid}/status")
     return not status.exists() or "State:\tZ" in status.read_text()
 
 
-def test_nothing_stays_of_a_rewrite_that_is_called_off(start: Start) -> None:
+def test_an_aborted_rewrite_leaves_no_files(start: Start) -> None:
     server = start(*SLOW)
     fill(server)
     server.ok("CONFIG", "SET", "appendonly", "yes")
@@ -136,17 +134,17 @@ def test_nothing_stays_of_a_rewrite_that_is_called_off(start: Start) -> None:
     assert [name for name in files(server) if "temp-rewriteaof" in name or name.endswith(".rdb")] == []
 
 
-@pytest.mark.parametrize("words", [("FLUSHALL",), ("FLUSHALL", "ASYNC"), ("MULTI", "FLUSHALL", "EXEC")])
-def test_what_was_flushed_does_not_come_back(start: Start, words: tuple[str, ...]) -> None:
+@pytest.mark.parametrize("args", [("FLUSHALL",), ("FLUSHALL", "ASYNC"), ("MULTI", "FLUSHALL", "EXEC")])
+def test_what_was_flushed_does_not_come_back(start: Start, args: tuple[str, ...]) -> None:
     server = start("--save", "3600 1")
     server.ok("SET", "a", "1")
     server.ok("SAVE")
     server.ok("SET", "b", "2")
-    if words[0] == "MULTI":
-        for word in words:
-            server.do(word)
+    if args[0] == "MULTI":
+        for arg in args:
+            server.do(arg)
     else:
-        server.ok(*words)
+        server.ok(*args)
     assert server.log.count("DB saved on disk") == 2
     assert server.info("persistence", "rdb_changes_since_last_save") == "0"
     assert stopped(server) == []
@@ -164,7 +162,7 @@ def test_without_save_points_flushing_saves_nothing_nor_does_flushing_one_databa
     assert stopped(server) == ["a"]
 
 
-def test_a_child_that_saves_what_was_flushed_is_ended(start: Start) -> None:
+def test_flushall_aborts_a_running_bgsave(start: Start) -> None:
     server = start(*SLOW)
     fill(server)
     server.do("BGSAVE")
@@ -175,7 +173,7 @@ def test_a_child_that_saves_what_was_flushed_is_ended(start: Start) -> None:
     assert stopped(server) == []
 
 
-def test_a_rewrite_goes_on_behind_a_flush(start: Start) -> None:
+def test_a_rewrite_continues_after_flushall(start: Start) -> None:
     server = start(*SLOW, "--appendonly", "yes")
     fill(server)
     server.do("BGREWRITEAOF")
@@ -186,12 +184,12 @@ def test_a_rewrite_goes_on_behind_a_flush(start: Start) -> None:
 
 
 def unwritable(server: ServerProcess) -> None:
-    """From now on no snapshot can be written: a folder has its name."""
-    server.do("PING")  # it looks for a file when it listens already
+    """Makes saves fail by creating a directory with the RDB file's name."""
+    server.do("PING")  # The server listens before it looks for the RDB file.
     (server.folder / "dump.rdb").mkdir()
 
 
-def test_only_a_save_that_nobody_waits_for_has_writes_refused(start: Start) -> None:
+def test_only_a_failed_background_save_blocks_writes(start: Start) -> None:
     server = start("--save", "3600 1")
     unwritable(server)
     server.ok("SET", "a", "1")
@@ -204,7 +202,7 @@ def test_only_a_save_that_nobody_waits_for_has_writes_refused(start: Start) -> N
     server.do("BGSAVE")
     server.wait_for_log("Background saving error")
     server.until(
-        "the failure to be told", lambda: server.info("persistence", "rdb_bgsave_in_progress") == "0"
+        "the failure to be reported", lambda: server.info("persistence", "rdb_bgsave_in_progress") == "0"
     )
     assert server.do("SET", "a", "2").startswith(b"-MISCONF")
     assert server.info("persistence", "rdb_last_bgsave_status") == "err"
@@ -216,12 +214,12 @@ def test_only_a_save_that_nobody_waits_for_has_writes_refused(start: Start) -> N
 
 
 @pytest.mark.parametrize(("name", "off"), [("stop-writes-on-bgsave-error", "no"), ("save", "")])
-def test_whether_writes_are_refused_is_settled_at_once(start: Start, name: str, off: str) -> None:
+def test_config_set_blocks_and_unblocks_writes_immediately(start: Start, name: str, off: str) -> None:
     server = start("--save", "3600 1")
     unwritable(server)
     server.do("BGSAVE")
     server.until(
-        "the failure to be told", lambda: server.info("persistence", "rdb_last_bgsave_status") == "err"
+        "the failure to be reported", lambda: server.info("persistence", "rdb_last_bgsave_status") == "err"
     )
     on = server.do("CONFIG", "GET", name).split(b"\r\n")[-2]
     replies = [
@@ -231,7 +229,7 @@ def test_whether_writes_are_refused_is_settled_at_once(start: Start, name: str, 
     assert [b"MISCONF" in reply for reply in replies] == [False, True, False]
 
 
-def test_a_shutdown_that_waits_is_joined_and_called_off(start: Start) -> None:
+def test_shutdown_abort_releases_all_waiting_shutdowns(start: Start) -> None:
     server = start("--shutdown-timeout", "60")
     replica = Connection(server.port)
     replica.raw("REPLCONF", "listening-port", 7777)
@@ -239,8 +237,8 @@ def test_a_shutdown_that_waits_is_joined_and_called_off(start: Start) -> None:
     server.wait_for_log("Synchronization with replica 127.0.0.1:7777 succeeded")
     server.ok("SET", "a", "1")
     waiting = [Connection(server.port) for _ in range(2)]
-    for each, words in zip(waiting, (b"SHUTDOWN NOSAVE", b"SHUTDOWN NOW"), strict=True):
-        each._socket.sendall(words + b"\r\nECHO end\r\n")
+    for each, args in zip(waiting, (b"SHUTDOWN NOSAVE", b"SHUTDOWN NOW"), strict=True):
+        each._socket.sendall(args + b"\r\nECHO end\r\n")
         server.until("it to wait", lambda: server.info("clients", "blocked_clients") != "0")
     server.until("both to wait", lambda: server.info("clients", "blocked_clients") == "2")
     assert 0 < int(server.info("server", "shutdown_in_milliseconds")) <= 60_000
@@ -261,7 +259,7 @@ def test_without_rdbchecksum_a_wrong_checksum_is_not_seen(start: Start, appendon
     if appendonly == "yes":
         server.do("BGREWRITEAOF")
         server.wait_for_log("Background AOF rewrite finished successfully")
-        # redis-server removes the base before it in the background.
+        # redis-server deletes the previous base file in the background.
         server.until("one base", lambda: len(list(server.folder.rglob("*.rdb"))) == 1)
     else:
         server.ok("SAVE")
@@ -273,7 +271,7 @@ def test_without_rdbchecksum_a_wrong_checksum_is_not_seen(start: Start, appendon
     assert server.do("GET", "a") == b"$1\r\n1\r\n"
 
 
-def test_what_is_counted_of_rewrites(start: Start) -> None:
+def test_rewrite_counters(start: Start) -> None:
     server = start(*SLOW)
     fill(server)
     for number, failures in ((signal.SIGKILL, "1"), (signal.SIGUSR1, "1"), (signal.SIGKILL, "2")):
@@ -298,11 +296,11 @@ def test_a_rewrite_that_cannot_begin_is_not_counted(start: Start) -> None:
     assert server.info("persistence", "aof_last_bgrewrite_status") == "err"
 
 
-def test_of_both_in_a_transaction_the_rewrite_comes_first(start: Start) -> None:
+def test_in_a_transaction_the_rewrite_starts_before_the_bgsave(start: Start) -> None:
     server = start("--appendonly", "yes")
     server.ok("MULTI")
-    for words in ("BGSAVE", "BGREWRITEAOF", "EXEC"):
-        server.do(words)
+    for args in ("BGSAVE", "BGREWRITEAOF", "EXEC"):
+        server.do(args)
     server.wait_for_log("Background saving terminated with success")
     rewrite, save = map(
         server.log.index, ("Background append only file rewriting started", "Background saving started")
@@ -310,7 +308,7 @@ def test_of_both_in_a_transaction_the_rewrite_comes_first(start: Start) -> None:
     assert rewrite < save
 
 
-def test_what_is_not_there_cannot_be_loaded(start: Start) -> None:
+def test_debug_reload_fails_without_a_file(start: Start) -> None:
     server = start("--enable-debug-command", "yes")
     server.ok("SET", "a", "1")
     assert server.do("DEBUG", "RELOAD", "NOSAVE") == b"-ERR Error trying to load the RDB dump\r\n"

@@ -1,4 +1,4 @@
-"""EVAL, SCRIPT, FUNCTION and FCALL, compared with a real redis-server: replies, and errors to the letter."""
+"""Compares the replies and exact errors of EVAL, SCRIPT, FUNCTION and FCALL with a real redis-server."""
 
 from __future__ import annotations
 
@@ -15,13 +15,13 @@ from tests.support.server_process import ServerProcess
 pytestmark = pytest.mark.parity
 
 SCRIPTS = (Path(__file__).parent / "scripts.txt").read_bytes().splitlines()
-"""One script a line: what scripts can return, call, ask of their environment, and do wrong."""
+"""Test scripts, one per line, covering return values, calls, the sandbox and errors."""
 
 
 def requests(text: str) -> list[Command]:
-    """A request a line; words are parted by ` | `, and `\n` is a line's end."""
+    r"""Parses one request per line. ` | ` separates arguments, and `\n` stands for a newline."""
     lines = [line.strip() for line in text.splitlines() if line.strip()]
-    return [tuple(word.replace(r"\n", "\n").encode() for word in line.split(" | ")) for line in lines]
+    return [tuple(arg.replace(r"\n", "\n").encode() for arg in line.split(" | ")) for line in lines]
 
 
 @pytest.mark.parametrize("protocol", [2, 3])
@@ -30,7 +30,7 @@ def test_scripts(oracle: Oracle, protocol: int) -> None:
 
 
 def same(command: Command, ours: Frame, theirs: Frame) -> bool:
-    """Redis lists the functions of a library in the order of a hash table."""
+    """Compares replies, ignoring the hash table order in which Redis lists a library's functions."""
     return ours == theirs or (command[:2] == (b"FUNCTION", b"LIST") and _sorted(ours) == _sorted(theirs))
 
 
@@ -208,7 +208,7 @@ def test_names_of_functions_ignore_case_and_those_of_libraries_do_not(oracle: Or
     play(oracle, requests(CASES), same=same)
 
 
-def test_libraries_and_what_is_wrong_with_them(oracle: Oracle) -> None:
+def test_invalid_libraries(oracle: Oracle) -> None:
     script: list[Command] = []
     for code in LIBRARIES:
         script += [(b"FUNCTION", b"FLUSH"), (b"FUNCTION", b"LOAD", code.encode()), (b"FUNCTION", b"LIST")]
@@ -217,10 +217,10 @@ def test_libraries_and_what_is_wrong_with_them(oracle: Oracle) -> None:
 
 def test_what_functions_may_do(oracle: Oracle) -> None:
     functions = "\n".join(
-        f"redis.register_function('f{place}', function(k, a) {code} end)" for place, code in enumerate(CALLED)
+        f"redis.register_function('f{index}', function(k, a) {code} end)" for index, code in enumerate(CALLED)
     )
     library = f"#!lua name=ab\nlocal captured = redis\n{functions}"
-    calls = [(b"FCALL", b"f%d" % place, b"1", b"a", b"b") for place in range(len(CALLED))]
+    calls = [(b"FCALL", b"f%d" % index, b"1", b"a", b"b") for index in range(len(CALLED))]
     play(oracle, [(b"FUNCTION", b"FLUSH"), (b"FUNCTION", b"LOAD", library.encode()), *calls])
 
 
@@ -250,7 +250,7 @@ def test_a_dump_of_libraries_is_restored_by_each_policy(oracle: Oracle) -> None:
     )
 
 
-ASKED = requests(
+STATE_REQUESTS = requests(
     r"""
     EVAL | #!lua\nreturn 1 | 0
     EVAL | #!lua flags=no-writes\nreturn redis.call('get', 'a') | 0
@@ -279,7 +279,7 @@ STATES: list[list[tuple[str, ...]]] = [
     [("CONFIG", "SET", "maxmemory", "0"), ("REPLICAOF", "127.0.0.1", "1")],
     [("CONFIG", "SET", "replica-serve-stale-data", "no")],
 ]
-"""Too few replicas; no memory; a replica; one that has lost its primary."""
+"""Server states in sequence: too few replicas, out of memory, a replica, and a stale replica."""
 WRITER = """#!lua name=w
 redis.register_function('w', function() return redis.call('set', 'a', '1') end)
 redis.register_function{
@@ -288,7 +288,7 @@ redis.register_function{
 """
 
 
-def test_what_the_state_of_a_server_forbids(tmp_path: Path) -> None:
+def test_scripts_refused_by_server_state(tmp_path: Path) -> None:
     if SERVER is None:
         pytest.skip(NO_SERVER)
     ours, theirs = (ServerProcess(kind, tmp_path / kind) for kind in ("starling", "redis-server"))
@@ -297,8 +297,8 @@ def test_what_the_state_of_a_server_forbids(tmp_path: Path) -> None:
         for change in ([], *STATES):
             for argv in change:
                 assert ours.do(*argv) == theirs.do(*argv)
-            for asked in ASKED:
-                assert ours.do(*asked) == theirs.do(*asked), (change, asked)
+            for request in STATE_REQUESTS:
+                assert ours.do(*request) == theirs.do(*request), (change, request)
     finally:
         ours.kill()
         theirs.kill()

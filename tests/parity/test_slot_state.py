@@ -88,7 +88,7 @@ def test_redis_server_replicates_and_loads_data_with_open_slots(tmp_path, reques
     until("the stream", lambda: replicas[1].raw("EXISTS", KEY, OTHER) == b":2\r\n")
     assert replicas[0].raw("DBSIZE") == b":1\r\n"
     for name, is_aof in (("from-aof", "yes"), ("from-rdb", "no")):
-        folder = cluster.place(cluster.port).folder
+        folder = cluster.node_dir(cluster.port).folder
         shutil.copytree(folder / "appendonlydir", tmp_path / name / "appendonlydir")
         shutil.copy(folder / "dump.rdb", tmp_path / name)
         server = oracle(name, "--appendonly", is_aof)

@@ -1,4 +1,4 @@
-"""Replicas that do not keep up, and what they cost the others: a node of ours and a redis-server do alike."""
+"""Tests the memory and output limits of replicas that fall behind, on both Starling and redis-server."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def server(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[ServerPro
 
 
 def write(server: ServerProcess, key: bytes, count: int, value_bytes: int) -> None:
-    """So many writes of one key, in one go."""
+    """Sends `count` SETs of one key as a pipeline."""
     replies = server.client.many(encode_command([b"SET", key, b"x" * value_bytes]) * count, count)
     assert replies == [b"+OK\r\n"] * count
 
@@ -39,7 +39,7 @@ def memory(server: ServerProcess, name: str) -> int:
 
 
 @pytest.mark.parametrize("replicas", [1, 3])
-def test_what_waits_for_replicas_has_nothing_evicted(server: ServerProcess, replicas: int) -> None:
+def test_replica_buffers_cause_no_eviction(server: ServerProcess, replicas: int) -> None:
     for number in range(100):
         server.ok("SET", f"key{number}", "x" * 20_000)
     with contextlib.ExitStack() as stack:
@@ -50,7 +50,7 @@ def test_what_waits_for_replicas_has_nothing_evicted(server: ServerProcess, repl
         write(server, b"key1", 1000, 20_000)
         assert server.do("DBSIZE") == b":100\r\n"
         assert server.info("stats", "evicted_keys") == "0"
-        # It is in memory once for all of them.
+        # All replicas share one copy of the pending stream.
         assert 10 * MEGABYTE < memory(server, "mem_not_counted_for_evict") < 21 * MEGABYTE
         assert memory(server, "used_memory") < limit + 21 * MEGABYTE
     server.until("it to be given back", lambda: memory(server, "used_memory") < limit)
@@ -70,7 +70,7 @@ def test_a_replica_that_comes_back_may_be_sent_the_whole_backlog(server: ServerP
     assert "overcoming of output buffer limits" not in server.log
 
 
-def test_a_copy_is_no_output_that_a_limit_counts(server: ServerProcess) -> None:
+def test_the_snapshot_does_not_count_toward_the_output_limit(server: ServerProcess) -> None:
     server.ok("CONFIG", "SET", "repl-backlog-size", MEGABYTE)
     server.ok("CONFIG", "SET", "client-output-buffer-limit", "replica 1mb 512kb 0", "rdbcompression", "no")
     for number in range(20):

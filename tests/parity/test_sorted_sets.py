@@ -33,7 +33,7 @@ lex_bound = st.sampled_from([b"-", b"+", b"[a", b"(a", b"[c", b"(c", b"[", b"(",
 index = st.sampled_from([b"0", b"1", b"2", b"-1", b"-2", b"9", b"-9", b"x", b"9223372036854775807"])
 count = st.sampled_from([b"0", b"1", b"2", b"100", b"-1", b"x"])
 numkeys = st.sampled_from([b"1", b"2", b"3", b"0", b"-1", b"x"])
-flag = st.sampled_from([b"NX", b"xx", b"GT", b"lt", b"CH", b"INCR"]).map(lambda word: (word,))
+flag = st.sampled_from([b"NX", b"xx", b"GT", b"lt", b"CH", b"INCR"]).map(lambda arg: (arg,))
 limit = some(
     b"LIMIT", st.sampled_from([b"0", b"1", b"-1", b"5", b"x"]), st.sampled_from([b"-1", b"0", b"1", b"9"])
 )
@@ -116,24 +116,24 @@ ranges = st.one_of(
     ),
     joined(some(b"ZRANGESTORE", key, key, any_bound, any_bound), st.lists(range_option, max_size=2)),
 )
-sound_algebra_option = st.one_of(
+valid_algebra_option = st.one_of(
     some(b"WEIGHTS", st.sampled_from([b"2", b"0.5"]), st.sampled_from([b"-1", b"3"])),
     some(b"AGGREGATE", st.sampled_from([b"SUM", b"MIN", b"MAX"])),
 )
-sound_algebra = st.one_of(
+valid_algebra = st.one_of(
     joined(
         some(st.sampled_from([b"ZUNION", b"ZINTER"]), b"2", key, key),
-        st.lists(sound_algebra_option, max_size=2),
+        st.lists(valid_algebra_option, max_size=2),
     ),
     joined(
         some(st.sampled_from([b"ZUNIONSTORE", b"ZINTERSTORE"]), key, b"2", key, key),
-        st.lists(sound_algebra_option, max_size=2),
+        st.lists(valid_algebra_option, max_size=2),
     ),
     some(b"ZINTERCARD", b"2", key, key, b"LIMIT", count),
 )
 algebra = st.one_of(
-    sound_algebra,
-    sound_algebra,
+    valid_algebra,
+    valid_algebra,
     joined(
         some(st.sampled_from([b"ZUNION", b"ZINTER", b"ZDIFF", b"ZINTERCARD"]), numkeys, key, key),
         st.lists(algebra_option, max_size=2),
@@ -174,7 +174,8 @@ FAMILY = Family(
         st.one_of(fill, changes, ranges, ranges, reads),
         st.one_of(fill, changes, algebra, algebra, reads),
     ),
-    # A range of members where scores differ: a skiplist's levels, which are drawn by lot, decide what it is.
+    # A lexicographic range over different scores depends on the skiplist's random levels, so keep all scores
+    # equal.
     careful=(same_scores,),
     keys=KEYS,
     options=config(zset_max_listpack_entries=("128", "2"), zset_max_listpack_value=("64", "4")),
@@ -192,11 +193,11 @@ def test_a_sorted_set_that_grows_is_converted_and_stays_so(
     oracle: Oracle, members: int, protocol: int
 ) -> None:
     pairs = [(b"%d" % (number % 40), b"m%d" % (number * 97 % 1009)) for number in range(members)]
-    words = [word for pair in pairs for word in pair]
+    args = [arg for pair in pairs for arg in pair]
     play(
         oracle,
         [
-            (b"ZADD", b"{a}", *words),
+            (b"ZADD", b"{a}", *args),
             (b"OBJECT", b"ENCODING", b"{a}"),
             (b"ZRANGE", b"{a}", b"0", b"-1", b"WITHSCORES"),
             (b"ZREVRANGEBYSCORE", b"{a}", b"(30", b"3", b"WITHSCORES", b"LIMIT", b"5", b"20"),
@@ -212,15 +213,15 @@ def test_a_sorted_set_that_grows_is_converted_and_stays_so(
     )
 
 
-def test_a_range_of_members_where_scores_differ(oracle: Oracle) -> None:
-    """That of a small set: it is gone through from an end, whatever the scores are."""
+def test_lex_ranges_over_different_scores(oracle: Oracle) -> None:
+    """The result is deterministic for a listpack, which Redis scans from one end regardless of scores."""
     random = Random(1)
     bounds = [b"-", b"+", *(sign + name for sign in (b"[", b"(") for name in (b"a", b"b", b"c", b"d", b"e"))]
     requests: list[tuple[bytes, ...]] = []
     for number in range(100):
         key = b"z%d" % number
         pairs = [(b"%d" % random.randrange(5), bytes([97 + random.randrange(6)])) for _ in range(6)]
-        requests.append((b"ZADD", key, *(word for pair in pairs for word in pair)))
+        requests.append((b"ZADD", key, *(arg for pair in pairs for arg in pair)))
         commands = (b"ZRANGEBYLEX", b"ZREVRANGEBYLEX", b"ZLEXCOUNT", b"ZREMRANGEBYLEX")
         requests += [(command, key, *random.choices(bounds, k=2)) for command in commands]
     play(oracle, requests, 2)

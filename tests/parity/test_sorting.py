@@ -20,7 +20,7 @@ collection = st.sampled_from([b"list", b"list", b"set", b"zset", b"none", b"text
 number = st.one_of(
     st.integers(-30, 30).map(lambda value: b"%d" % value), st.sampled_from([b"1.5", b"-0.5", b"inf", b"1e3"])
 )
-word = st.one_of(
+element = st.one_of(
     number,
     number,
     number,
@@ -30,18 +30,18 @@ pattern = st.sampled_from(
     [b"w_*", b"h_*->f", b"h_*->", b"*", b"w_1", b"#", b"no", b"n_*", b"*_*", b"->*", b"h_*->no"]
 )
 numbers = st.lists(st.tuples(number), min_size=1, max_size=6)
-words = st.lists(st.tuples(word), min_size=1, max_size=6)
-scored = st.lists(st.tuples(number, word), min_size=1, max_size=4)
+elements = st.lists(st.tuples(element), min_size=1, max_size=6)
+scored = st.lists(st.tuples(number, element), min_size=1, max_size=4)
 bound = st.sampled_from([b"0", b"1", b"2", b"-1", b"100", b"9223372036854775807", b"-9223372036854775808"])
 key_of_element = st.integers(-30, 30)
 
 fillings = st.one_of(
     joined(some(b"RPUSH", b"list"), numbers),
-    joined(some(b"RPUSH", b"list"), words),
+    joined(some(b"RPUSH", b"list"), elements),
     joined(some(b"SADD", b"set"), numbers),
-    joined(some(b"SADD", b"set"), words),
+    joined(some(b"SADD", b"set"), elements),
     joined(some(b"ZADD", b"zset"), scored),
-    some(b"SET", key_of_element.map(lambda value: b"w_%d" % value), word),
+    some(b"SET", key_of_element.map(lambda value: b"w_%d" % value), element),
     some(b"SET", key_of_element.map(lambda value: b"w_%d" % value), number),
     some(b"HSET", key_of_element.map(lambda value: b"h_%d" % value), b"f", number),
     some(b"SET", b"text", b"text"),
@@ -63,16 +63,16 @@ options = st.lists(
 
 
 def determined(command: Command) -> Command:
-    """The same, but that nothing is kept whose order is left to chance."""
+    """Replaces STORE with GET if the order is unspecified, so that the servers' data cannot diverge."""
     if ties_by_chance(command):
-        return tuple(b"GET" if word == b"STORE" else word for word in command)
+        return tuple(b"GET" if element == b"STORE" else element for element in command)
     return command
 
 
 def ties_by_chance(command: Command) -> bool:
-    """Where the texts to sort by are alike, Redis's sort leaves them as they fall."""
-    words = [word.upper() for word in command]
-    return b"ALPHA" in words and b"BY" in words
+    """Returns whether the command is a SORT BY with ALPHA, whose ties Redis leaves in unspecified order."""
+    args = [arg.upper() for arg in command]
+    return b"ALPHA" in args and b"BY" in args
 
 
 commands = st.one_of(
@@ -85,10 +85,12 @@ commands = st.one_of(
 
 
 def same(command: Command, ours: Frame, theirs: Frame) -> bool:
-    """Where nothing says how to sort a set, Redis has the order of its hash table."""
-    words = [word.upper() for word in command]
-    by_chance = (command[1:2] == (b"set",) and b"BY" in words) or ties_by_chance(command)
-    if words[0].startswith(b"SORT") and by_chance:
+    """Compares replies. An unsorted set comes in hash table order, so only the reply's length is compared
+    then.
+    """
+    elements = [element.upper() for element in command]
+    by_chance = (command[1:2] == (b"set",) and b"BY" in elements) or ties_by_chance(command)
+    if elements[0].startswith(b"SORT") and by_chance:
         return (ours.kind, ours.text) == (theirs.kind, theirs.text)
     return same_reply(command, ours, theirs)
 
@@ -100,7 +102,7 @@ def test_sorting(drive: Drive) -> None:
     drive(FAMILY)
 
 
-def test_what_is_kept_is_sorted(oracle: Oracle) -> None:
+def test_sort_store_orders_a_set(oracle: Oracle) -> None:
     play(
         oracle,
         [
@@ -119,7 +121,7 @@ def test_what_is_kept_is_sorted(oracle: Oracle) -> None:
     )
 
 
-def test_the_keys_of_requests_where_they_vary(oracle: Oracle) -> None:
+def test_getkeys_of_commands_with_movable_keys(oracle: Oracle) -> None:
     play(
         oracle,
         [

@@ -1,4 +1,4 @@
-"""What a server makes of its config file and its data file at the start: the same against both."""
+"""Tests how Starling and redis-server read their config file and RDB file at startup."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def test_all_files_that_a_pattern_names_are_included(server: ServerProcess) -> N
     assert server.do("CONFIG", "GET", "maxmemory").endswith(b"\r\n1048576\r\n")
 
 
-def test_what_follows_the_end_of_a_data_file_is_no_part_of_it(server: ServerProcess) -> None:
+def test_bytes_after_the_end_of_an_rdb_file_are_ignored(server: ServerProcess) -> None:
     server.ok("SET", "key", "value")
     server.ok("SAVE")
     server.kill()
@@ -44,7 +44,7 @@ def test_what_follows_the_end_of_a_data_file_is_no_part_of_it(server: ServerProc
     assert server.do("GET", "key") == b"$5\r\nvalue\r\n"
 
 
-def test_without_a_name_there_is_no_data_file(server: ServerProcess) -> None:
+def test_an_empty_dbfilename_disables_loading_and_fails_saves(server: ServerProcess) -> None:
     server.ok("SAVE")
     server.kill()
     server.start("--dbfilename", "")

@@ -51,7 +51,7 @@ threshold = st.one_of(
 ).map(lambda parts: (parts[0], *parts[1], parts[2]))
 add_option = st.one_of(threshold, threshold, some(b"NOMKSTREAM"), some(b"LIMIT", count), some(b"MAXLEN"))
 pairs = st.lists(st.tuples(field, value), min_size=1, max_size=3).map(
-    lambda found: tuple(word for pair in found for word in pair)
+    lambda found: tuple(arg for pair in found for arg in pair)
 )
 limit = some(b"COUNT", count)
 
@@ -164,25 +164,25 @@ _TIME = re.compile(rb"\d{13}\Z")
 
 
 def same_up_to_time(command: Command, ours: Frame, theirs: Frame) -> bool:
-    """Both tell the time, but not at the same moment."""
+    """Compares replies, ignoring timestamps and idle times."""
     return same(command, ours, theirs) or _without_time(ours) == _without_time(theirs)
 
 
 def _without_time(frame: Frame) -> Frame:
-    """Without the times at which something was delivered or seen, and for how long it has been idle."""
+    """Returns the reply with its delivery times, seen times and idle times masked."""
     children = list(frame.children)
     for at, child in enumerate(children):
         is_idle = at > 0 and children[at - 1].text == b"idle" and int(child.text) < 60_000
         if child.kind == b":" and (_TIME.match(child.text) or is_idle):
             children[at] = Frame(b":", b"some time")
     if frame.kind == b"*" and len(children) == 4 and children[2].kind == b":":
-        # An entry of XPENDING: its idle time stands third.
+        # In an XPENDING entry, the idle time is the third element.
         children[2] = Frame(b":", b"some time")
     return Frame(frame.kind, frame.text, tuple(map(_without_time, children)))
 
 
 def much_to_claim() -> st.Draws[Command]:
-    """One stream full of what others have not acknowledged yet."""
+    """Generates commands that fill a stream with pending entries for several consumers."""
     ids = [b"1-1", b"1-2", b"1-3", b"2-0", b"2-1", b"3-0", b"3-5", b"4-1", b"5-1"]
     before: list[Command] = [(b"XADD", KEYS[0], id_, b"f", b"v") for id_ in ids]
     before += [(b"XGROUP", b"CREATE", KEYS[0], name, b"0") for name in GROUPS]
@@ -220,11 +220,11 @@ def test_streams(drive: Drive) -> None:
 
 @pytest.mark.parametrize("protocol", [2, 3])
 def test_long_streams(oracle: Oracle, protocol: int) -> None:
-    """Nodes fill, are trimmed approximately and exactly, have holes: what DUMP shows stays equal."""
+    """DUMP must stay identical as stream nodes fill up, are trimmed and get deleted entries."""
     script: list[Command] = []
     for at in range(1, 701):
-        word = b"%d" % at
-        fields = (b"n", word, b"text", b"x" * (at % 90)) if at % 7 else (b"other", word)
+        arg = b"%d" % at
+        fields = (b"n", arg, b"text", b"x" * (at % 90)) if at % 7 else (b"other", arg)
         script.append((b"XADD", b"s", b"%d-%d" % (at // 3, at), *fields))
         if at % 50 == 0:
             script += [
@@ -285,8 +285,8 @@ def test_streams_with_groups_travel_both_ways(oracle: Oracle) -> None:
     assert oracle.call("DUMP", "t").text == payload
 
 
-def test_what_newer_commands_do_is_told_in_words_of_redis_7_0(oracle: Oracle) -> None:
-    """As to a redis-server that follows us, reads our append only file, or is given a DUMP payload."""
+def test_newer_commands_are_propagated_as_redis_7_0_commands(oracle: Oracle) -> None:
+    """A redis-server must be able to apply the replication stream or AOF, and to restore the DUMP payload."""
     local = Local()
     oracle.raw("FLUSHALL")
     for at in range(1, 9):

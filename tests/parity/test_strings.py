@@ -33,35 +33,35 @@ text = st.one_of(
     st.sampled_from([b"x" * 44, b"y" * 45, b"hello world", b"long " * 20_000, bytes(range(256)) * 3]),
 )
 letters = st.lists(st.sampled_from([b"a", b"b", b"c"]), max_size=12).map(b"".join)
-place = st.one_of(number, number, st.sampled_from([b"70000", b"100000", b"536870911", b"536870912"]))
+offset = st.one_of(number, number, st.sampled_from([b"70000", b"100000", b"536870911", b"536870912"]))
 time_s = st.sampled_from(
     [b"100", b"4000000000", b"0", b"-1", b"x", b"9223372036854775807", b"9223372036854775"]
 )
 time_ms = st.sampled_from([b"100000", b"4000000000000", b"0", b"-1", b"x", b"9223372036854775807"])
 
 
-def any_case(word: bytes) -> st.Draws[bytes]:
-    return st.sampled_from([word, word.lower(), word.title()])
+def any_case(arg: bytes) -> st.Draws[bytes]:
+    return st.sampled_from([arg, arg.lower(), arg.title()])
 
 
 plain_option = (
     st.sampled_from([b"NX", b"XX", b"GET", b"KEEPTTL", b"PERSIST", b"WHAT"])
     .flatmap(any_case)
-    .map(lambda word: (word,))
+    .map(lambda arg: (arg,))
 )
 timed_option = st.one_of(
     some(b"EX", time_s), some(b"px", time_ms), some(b"EXAT", time_s), some(b"PXAT", time_ms), some(b"EX")
 )
 options = st.lists(st.one_of(plain_option, timed_option), max_size=3)
 
-sound_option = st.one_of(
+valid_option = st.one_of(
     some(st.sampled_from([b"NX", b"XX", b"GET", b"KEEPTTL"])),
     some(st.sampled_from([b"EX", b"PX"]), b"100000"),
     some(b"EXAT", b"4000000000"),
     some(b"PXAT", b"4000000000000"),
 )
 commands = st.one_of(
-    joined(some(b"SET", key, text), sound_option.map(lambda option: [option])),
+    joined(some(b"SET", key, text), valid_option.map(lambda option: [option])),
     some(b"GET", key),
     some(b"SET", key, text),
     joined(some(b"SET", key, text), options),
@@ -78,7 +78,7 @@ commands = st.one_of(
     some(b"STRLEN", key),
     some(b"APPEND", key, text),
     some(b"SETRANGE", key, number, text),
-    some(b"SETRANGE", key, place, st.sampled_from([b"", b"far"])),
+    some(b"SETRANGE", key, offset, st.sampled_from([b"", b"far"])),
     some(st.sampled_from([b"GETRANGE", b"SUBSTR"]), key, number, number),
     some(b"DEL", key),
 )

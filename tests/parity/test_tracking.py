@@ -41,12 +41,12 @@ requests: st.Draws[Request] = st.one_of(
 TRACKING = Talk("", mixes=(requests,), ends=["a", "b"])
 
 
-def test_who_is_told(drive: Drive) -> None:
+def test_random_tracking_commands(drive: Drive) -> None:
     drive(TRACKING)
 
 
 @pytest.mark.parametrize("protocol", [2, 3])
-def test_a_reader_is_told_once(oracle: Oracle, protocol: int) -> None:
+def test_a_read_key_is_invalidated_once(oracle: Oracle, protocol: int) -> None:
     compare_with_redis(
         oracle,
         steps(
@@ -64,7 +64,7 @@ def test_a_reader_is_told_once(oracle: Oracle, protocol: int) -> None:
 
 
 @pytest.mark.parametrize("protocol", [2, 3])
-def test_who_does_not_hear_of_its_own_changes_hears_of_its_scripts(oracle: Oracle, protocol: int) -> None:
+def test_noloop_does_not_suppress_invalidations_from_own_scripts(oracle: Oracle, protocol: int) -> None:
     script = "redis.call('set',KEYS[1],1)"
     compare_with_redis(
         oracle,
@@ -128,9 +128,7 @@ def test_of_the_prefixes_that_overlap_the_first_in_order_is_named(oracle: Oracle
         "PFCOUNT sketch",
     ],
 )
-def test_a_script_that_reads_has_read_all_that_it_was_given(
-    oracle: Oracle, protocol: int, request_: str
-) -> None:
+def test_a_reading_script_tracks_all_its_declared_keys(oracle: Oracle, protocol: int, request_: str) -> None:
     tracked = ("1 SUBSCRIBE __redis__:invalidate", "0 CLIENT TRACKING ON REDIRECT #1")
     changes = ("2 SET a 1", "2 SET b 1", "2 SET c 1", "2 PFADD sketch y")
     transaction = ("0 MULTI", f"0 {request_}", "0 EXEC")
@@ -141,6 +139,6 @@ def test_a_script_that_reads_has_read_all_that_it_was_given(
     )
 
 
-def test_a_count_that_is_noted_in_its_sketch_changes_it(oracle: Oracle) -> None:
+def test_pfcount_invalidates_the_key_when_it_caches_the_count(oracle: Oracle) -> None:
     tracked = ("1 SUBSCRIBE __redis__:invalidate", "0 CLIENT TRACKING ON REDIRECT #1")
     compare_with_redis(oracle, steps("2 PFADD sketch x", *tracked, "0 GET sketch", "2 PFCOUNT sketch"))

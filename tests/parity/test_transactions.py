@@ -1,5 +1,6 @@
-"""Transactions of random commands, compared with a real redis-server: two clients who watch the same keys,
-and one who hears the keyspace events."""
+"""Compares random transactions with redis-server: two clients watch the same keys, and a third receives the
+keyspace events.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +26,7 @@ commands = st.one_of(
     request(st.sampled_from(["GET", "INCR", "DEL", "TYPE", "LPOP", "EXISTS", "PERSIST", "TTL"]), key),
     request("LPUSH", key, "x"),
     request(st.sampled_from(["NOSUCH", "GET", "PING", "SELECT 1", "SELECT 0", "FLUSHALL", "SWAPDB 0 1"])).map(
-        lambda words: tuple(str(words[0]).split())
+        lambda args: tuple(str(args[0]).split())
     ),
     request("BLPOP", key, "0"),
     request("BLMOVE", key, key, "LEFT RIGHT 0"),

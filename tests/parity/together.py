@@ -1,6 +1,6 @@
-"""Several clients' requests, driven at random against both servers: see tests.parity.drive.
+"""The multi-client variant of the differential fuzzer in tests.parity.drive.
 
-FAMILY = Talk("SUBSCRIBE PUBLISH", (st.one_of(a_subscribe, a_publish),))
+FAMILY = MultiClientFamily("SUBSCRIBE PUBLISH", (st.one_of(a_subscribe, a_publish),))
 """
 
 from __future__ import annotations
@@ -22,33 +22,35 @@ STEPS_MAX = 60
 
 
 def request(*each: st.Draws[object] | str) -> st.Draws[Request]:
-    """A request of these words; a text is several."""
+    """Generates a request from fixed and drawn arguments. A string is split at spaces."""
     parts = [
-        st.just(tuple(one.split())) if isinstance(one, str) else one.map(lambda word: (word,)) for one in each
+        st.just(tuple(one.split())) if isinstance(one, str) else one.map(lambda arg: (arg,)) for one in each
     ]
-    return st.tuples(*parts).map(lambda drawn: tuple(word for part in drawn for word in part))
+    return st.tuples(*parts).map(lambda drawn: tuple(arg for part in drawn for arg in part))
 
 
 def steps(*requests: str) -> list[Step]:
-    """Requests as "client command word word"; #2 is the id of client 2."""
+    """Parses steps written as "client command arg arg". The argument #2 stands for the id of client 2."""
     made = []
     for each in requests:
         client, *argv = each.split()
         made.append(
-            Step(int(client), tuple(ClientId(int(word[1:])) if word[0] == "#" else word for word in argv))
+            Step(int(client), tuple(ClientId(int(arg[1:])) if arg[0] == "#" else arg for arg in argv))
         )
     return made
 
 
 def listening(classes: str = "KEAmn") -> list[Step]:
-    """Client 0 hears the keyspace events of these classes."""
+    """Returns steps that subscribe client 0 to the keyspace events of these classes."""
     return steps(f"1 CONFIG SET notify-keyspace-events {classes}", "0 PSUBSCRIBE __key*")
 
 
 @dataclass(frozen=True)
 class Talk:
-    """As Family, for several clients, of whom the first `listeners` say nothing. `before` begins a run; keys
-    in `ends` end on the way, now and then."""
+    """A `Family` for several clients, of which the first `listeners` send no random requests.
+
+    `before` generates the setup steps of a run. In some runs, the keys in `ends` expire halfway.
+    """
 
     covers: str
     mixes: tuple[st.Draws[Request], ...]
@@ -59,7 +61,7 @@ class Talk:
     untaken: frozenset[tuple[str, str]] = frozenset()
 
     def cases(self) -> st.Draws[Case]:
-        """Runs of one of the mixes, in which each step is some client's."""
+        """Returns a generator of runs in which a random client sends each step."""
         client = st.integers(self.listeners, self.clients - 1)
         made = []
         for mix in self.mixes:
@@ -73,9 +75,9 @@ class Talk:
         return st.builds(Case, st.sampled_from([2, 3]), self.before, st.one_of(*made))
 
     def play(self, oracle: Oracle, case: Case, soon_ms: int, tally: Tally | None) -> None:
-        """One run. Raises Differs, or TooSlow."""
-        clock = _Ending(soon_ms)
-        script = [clock.really(step) for step in (*case.options, *case.script)]
+        """Executes a run on both servers. Raises Differs or TooSlow."""
+        clock = _Expiry(soon_ms)
+        script = [clock.translate(step) for step in (*case.options, *case.script)]
         try:
             played = compare_with_redis(
                 oracle, script, clients=self.clients, protocol=case.protocol, before_step=clock.reached
@@ -87,20 +89,22 @@ class Talk:
                 tally.note(tuple(argv), reply)
 
 
-class _Ending:
-    """When the keys end that are to end soon."""
+class _Expiry:
+    """The moment at which the keys marked with SOON expire."""
 
     def __init__(self, soon_ms: int) -> None:
         self._end_ms = time.time_ns() // 1_000_000 + soon_ms
 
-    def really(self, step: Step) -> Step:
-        """The step as the servers understand it."""
+    def translate(self, step: Step) -> Step:
+        """Translates a SOON step to PEXPIREAT, and returns other steps unchanged."""
         if step.argv[0] == SOON.decode():
             return replace(step, argv=("PEXPIREAT", step.argv[1], self._end_ms))
         return step
 
     def reached(self, step: Step) -> bool:
-        """Waits where a step says so; whether that was all that it says. Raises TooSlow."""
+        """On a LATER step, waits until the keys have expired and returns True. Raises TooSlow if they already
+        had.
+        """
         if step.argv[0] != LATER:
             return False
         if time.time_ns() // 1_000_000 >= self._end_ms:
