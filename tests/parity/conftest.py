@@ -30,11 +30,11 @@ def drive(oracle: Oracle, record_property: Callable[[str, object], None]) -> dri
 
     def run(family: driver.Driven) -> None:
         began = time.monotonic()
-        tally = driver.drive(oracle, family)
+        coverage = driver.drive(oracle, family)
         names = len(family.covers.split())
         record_property(
             SUMMARY_PROPERTY,
-            f"{tally.sent} requests of {names} commands, {time.monotonic() - began:.0f} s, no difference",
+            f"{coverage.sent} requests of {names} commands, {time.monotonic() - began:.0f} s, no difference",
         )
 
     return run

@@ -28,7 +28,7 @@ from starling.cluster.spec.command import COMMANDS, CommandSpec
 from starling.cluster.spec.syntax import Argument
 from tests.parity import draws as st
 from tests.parity.compare import Command, Same, difference, same, some
-from tests.parity.ear import Ear
+from tests.parity.event_listener import EventListener
 from tests.support.frames import Frame, frames, parse_frame, parse_reply
 from tests.support.local import Local
 from tests.support.oracle import Oracle
@@ -88,7 +88,7 @@ class Case:
 
 
 class Driven(Protocol):
-    """A source of runs for the fuzzer: `Family` for one client, or tests.parity.together for several."""
+    """A source of runs for the fuzzer: `Family` for one client, or tests.parity.drive_clients for several."""
 
     @property
     def covers(self) -> str: ...
@@ -99,7 +99,7 @@ class Driven(Protocol):
     def cases(self) -> st.Draws[Case]:
         """Returns a generator of runs."""
 
-    def play(self, oracle: Oracle, case: Case, soon_ms: int, tally: Tally | None) -> None:
+    def play(self, oracle: Oracle, case: Case, soon_ms: int, coverage: Coverage | None) -> None:
         """Executes a run on both servers. Raises Differs or TooSlow."""
 
 
@@ -135,13 +135,13 @@ class Family:
             made += [run] * 14 + [ended.map(lambda parts: [each for part in parts for each in part])]
         return st.builds(Case, st.sampled_from([2, 3]), self.options, st.one_of(*made))
 
-    def play(self, oracle: Oracle, case: Case, soon_ms: int, tally: Tally | None) -> None:
+    def play(self, oracle: Oracle, case: Case, soon_ms: int, coverage: Coverage | None) -> None:
         """Executes a run on both servers. Raises Differs or TooSlow."""
-        Run(oracle, self, case, soon_ms, tally).play()
+        Run(oracle, self, case, soon_ms, coverage).play()
 
 
 @dataclass
-class Tally:
+class Coverage:
     """Records how many commands were sent, which options succeeded and which commands returned errors."""
 
     sent: int = 0
@@ -191,7 +191,7 @@ def is_newer(version: str) -> bool:
     return tuple(int(part) for part in version.split(".")[:2]) >= NEWER_THAN_THE_SERVER
 
 
-def newer_words(spec: CommandSpec) -> frozenset[str]:
+def newer_tokens(spec: CommandSpec) -> frozenset[str]:
     """Returns the command's option tokens that, by its declared history, are newer than the oracle."""
     history = " ".join(text for version, text in spec.history if is_newer(version))
     return frozenset(_tokens(spec.arguments)).intersection(re.findall(r"[\w-]+", history))
@@ -201,7 +201,7 @@ def newer_words(spec: CommandSpec) -> frozenset[str]:
 def tokens(name: str) -> frozenset[str]:
     """Returns the literal tokens in a command's syntax that the oracle knows."""
     spec = _spec(name)
-    return frozenset() if spec is None else frozenset(_tokens(spec.arguments)) - newer_words(spec)
+    return frozenset() if spec is None else frozenset(_tokens(spec.arguments)) - newer_tokens(spec)
 
 
 def _spec(name: str) -> CommandSpec | None:
@@ -276,30 +276,30 @@ class Differs(Exception):
 
 def drive(
     oracle: Oracle, family: Driven, commands: int = COMMANDS_WANTED, first_seed: int = FIRST_SEED
-) -> Tally:
+) -> Coverage:
     """Executes random runs in RESP2 and RESP3 until `commands` have been sent and every option is covered.
 
     Raises AssertionError with a minimal run for the first difference, or with the uncovered options.
     """
-    tally = Tally()
+    coverage = Coverage()
     oracle.raw("DEBUG", "SET-ACTIVE-EXPIRE", "0")
     cases, number = family.cases(), first_seed
-    while tally.sent < commands or (tally.sent < commands * LONGER_MAX and tally.gaps(family)):
+    while coverage.sent < commands or (coverage.sent < commands * LONGER_MAX and coverage.gaps(family)):
         case = cases.draw(Random(number))
-        if differs(oracle, family, case, tally):
+        if differs(oracle, family, case, coverage):
             raise AssertionError(f"seed {number}: {shortest(oracle, family, case)}")
         number += 1
     oracle.raw("DEBUG", "SET-ACTIVE-EXPIRE", "1")
-    assert not tally.gaps(family), f"seed {first_seed}: {tally.gaps(family)}"
-    return tally
+    assert not coverage.gaps(family), f"seed {first_seed}: {coverage.gaps(family)}"
+    return coverage
 
 
-def differs(oracle: Oracle, family: Driven, case: Case, tally: Tally | None = None) -> str:
+def differs(oracle: Oracle, family: Driven, case: Case, coverage: Coverage | None = None) -> str:
     """Returns a description of the run's reproducible difference, or "" if there is none."""
     soon_ms, attempt, found = SOON_MS, 0, ""
     while attempt < ATTEMPTS:
         try:
-            family.play(oracle, case, soon_ms, tally)
+            family.play(oracle, case, soon_ms, coverage)
         except TooSlow:
             soon_ms *= 2
             continue
@@ -307,7 +307,7 @@ def differs(oracle: Oracle, family: Driven, case: Case, tally: Tally | None = No
             found = str(difference)
         else:
             return ""
-        tally = None
+        coverage = None
         attempt += 1
     return found
 
@@ -332,14 +332,16 @@ def shortest(oracle: Oracle, family: Driven, case: Case) -> str:
 class Run:
     """Executes one run on both servers, starting from an empty database."""
 
-    def __init__(self, oracle: Oracle, family: Family, case: Case, soon_ms: int, tally: Tally | None) -> None:
+    def __init__(
+        self, oracle: Oracle, family: Family, case: Case, soon_ms: int, coverage: Coverage | None
+    ) -> None:
         self._connection = oracle.connection(case.protocol)
         self._family = family
         self._case = case
         self._local = Local(protocol=case.protocol)
         self._local.options.enable_debug_command = "yes"
-        self._events = Ear(oracle, self._local)
-        self._tally = tally
+        self._events = EventListener(oracle, self._local)
+        self._tally = coverage
         self._soon_ms = soon_ms
         self._end_ms = 0
         self._changes_before = 0
@@ -377,15 +379,15 @@ class Run:
         self._pipeline(commands, self._tally)
         self._done += commands
 
-    def _pipeline(self, commands: Sequence[Command], tally: Tally | None = None) -> list[bytes]:
+    def _pipeline(self, commands: Sequence[Command], coverage: Coverage | None = None) -> list[bytes]:
         """Sends the commands as a pipeline, compares replies and events, and returns Starling's replies."""
         real = [self._really(command) for command in commands]
         self._local.now_ms = _now_ms()
         theirs = self._connection.pipeline(real)
         ours = [self._local.raw(*command) for command in real]
-        if tally is not None:
+        if coverage is not None:
             for command, reply in zip(commands, ours, strict=True):
-                tally.note(command, reply)
+                coverage.note(command, reply)
         if theirs != b"".join(ours):
             end = 0
             for at, (command, mine) in enumerate(zip(commands, ours, strict=True)):
@@ -419,7 +421,7 @@ class Run:
             raise Differs(difference(self._done, self._case.protocol, *history))
 
     def _compare_events(self, commands: Sequence[Command]) -> None:
-        ours, theirs = self._events.heard()
+        ours, theirs = self._events.take_events()
         if ours == theirs:
             return
         names = {command[0].upper() for command in commands}
@@ -458,7 +460,7 @@ class Run:
             self._pipeline([(b"OBJECT", b"ENCODING", key)])
         end_ms, payload = (self._connection.call(arg, key).text for arg in (b"PEXPIRETIME", b"DUMP"))
         self._local.raw(b"PEXPIRETIME", key), self._local.raw(b"DUMP", key)
-        self._events.heard()
+        self._events.take_events()
         if payload not in (b"-1", b""):
             follow = (b"RESTORE", key, end_ms if int(end_ms) > 0 else b"0", payload, b"REPLACE", b"ABSTTL")
             self._pipeline([follow])

@@ -34,7 +34,7 @@ class Recorder:
 
     def __init__(self, plain: Any) -> None:
         self.plain = plain
-        self.told: list[RecordedCall] = []
+        self.calls: list[RecordedCall] = []
         self.direct: set[str] = set()
 
     def __getattr__(self, method: str) -> Callable[..., Any]:
@@ -52,7 +52,7 @@ class Recorder:
     def help_of(self, container: str, key: str) -> None:
         """Records only that HELP returns some text, because Starling's wording differs from Redis's."""
         text = self.plain.execute_command(f"{container} HELP", target_nodes=self.owner(key))
-        self.told.append((f"{container} HELP", len(text) > 2))
+        self.calls.append((f"{container} HELP", len(text) > 2))
 
     def sorted(self, method: str, *args: Any, **options: Any) -> None:
         """Records a call's result in sorted order, for iterators and for replies in unspecified order."""
@@ -63,10 +63,10 @@ class Recorder:
         try:
             result = call(*args, **options)
         except (RedisClusterException, RedisError) as error:
-            self.told.append((name, (type(error).__name__, str(error))))
+            self.calls.append((name, (type(error).__name__, str(error))))
             return None
         method = name.split("(")[0]
-        self.told.append((name, settled(result, about=method in ABOUT)))
+        self.calls.append((name, settled(result, about=method in ABOUT)))
         return result
 
     def owner(self, key: str) -> Any:

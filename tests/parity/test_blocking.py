@@ -8,7 +8,7 @@ import pytest
 
 from tests.parity import draws as st
 from tests.parity.drive import Drive
-from tests.parity.together import Talk, listening, request, steps
+from tests.parity.drive_clients import MultiClientFamily, listening, request, steps
 from tests.support.multi_client import ClientId, compare_with_redis
 from tests.support.oracle import Oracle
 
@@ -77,7 +77,7 @@ others = st.one_of(
     request("CLIENT UNBLOCK", st.sampled_from(CLIENTS).map(ClientId), st.sampled_from(["ERROR", "TIMEOUT"])),
     request("LRANGE", key, "0 -1"),
 )
-FAMILY = Talk(
+FAMILY = MultiClientFamily(
     "blmove blmpop blpop brpop brpoplpush bzmpop bzpopmax bzpopmin wait",
     mixes=(st.one_of(waits, waits, fills, fills, fills, others, refused),),
     clients=CLIENTS.stop,

@@ -7,7 +7,7 @@ import time
 import pytest
 
 from tests.parity.compare import Command
-from tests.parity.together import steps
+from tests.parity.drive_clients import steps
 from tests.support.frames import parse_reply
 from tests.support.local import Local
 from tests.support.multi_client import Step, compare_with_redis

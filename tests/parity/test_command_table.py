@@ -11,7 +11,7 @@ import starling.cluster.commands  # noqa: F401 - fills the table
 from starling.cluster.commands.server.introspection import document
 from starling.cluster.spec.command import COMMANDS, CommandSpec
 from starling.protocol.resp.writer import encode
-from tests.parity.drive import is_newer, newer_words
+from tests.parity.drive import is_newer, newer_tokens
 from tests.support.frames import Frame, parse_reply
 from tests.support.local import Local
 from tests.support.oracle import Oracle
@@ -148,7 +148,7 @@ def ours_as_docs(spec: CommandSpec) -> dict[str, Any]:
         "history": [version for version, _ in spec.history if not is_newer(version)],
         "arguments": compared(
             spec.name,
-            [described for described in our_arguments(spec) if is_known(described, newer_words(spec))],
+            [described for described in our_arguments(spec) if is_known(described, newer_tokens(spec))],
         ),
     }
     return {name: fact for name, fact in facts.items() if fact}

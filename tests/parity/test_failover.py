@@ -23,7 +23,7 @@ def test_failover_there_and_back_needs_no_full_sync(request: pytest.FixtureReque
     primary = both.pop(first)
     (replica,) = both.values()
     assert primary.do("SET", "before", "1") == b"+OK\r\n"
-    replica.follow(primary.port)
+    replica.replicate(primary.port)
     wait("the first full sync", replica.is_online)
     hand_over(primary, replica, b"there")
     assert replica.info("stats", "sync_full") == "0"

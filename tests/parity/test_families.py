@@ -14,8 +14,8 @@ from tests.parity.drive import (
     LATER,
     SOON,
     Case,
+    Coverage,
     Family,
-    Tally,
     differs,
     drawn_key,
     drive,
@@ -57,16 +57,16 @@ def test_every_data_command_is_in_a_family() -> None:
 
 def test_uncovered_commands_and_options_are_reported() -> None:
     family = Family("get set", mixes=(some(b"GET", b"a"),), keys=[b"a"])
-    tally = Tally()
-    tally.note((b"GET", b"a"), b"$1\r\nx\r\n")
-    tally.note((b"GET", b"a", b"b"), b"-ERR wrong number of arguments\r\n")
-    gaps = tally.gaps(family)
+    coverage = Coverage()
+    coverage.note((b"GET", b"a"), b"$1\r\nx\r\n")
+    coverage.note((b"GET", b"a", b"b"), b"-ERR wrong number of arguments\r\n")
+    gaps = coverage.gaps(family)
     assert "set never succeeds" in gaps
     assert "set is never refused" in gaps
     assert "set EX" in gaps
     assert not [gap for gap in gaps if gap.startswith("get")]
-    tally.note((b"set", b"a", b"b", b"ex", b"1"), b"+OK\r\n")
-    assert "set EX" not in tally.gaps(family)
+    coverage.note((b"set", b"a", b"b", b"ex", b"1"), b"+OK\r\n")
+    assert "set EX" not in coverage.gaps(family)
 
 
 def test_the_same_seed_makes_the_same_run() -> None:
@@ -114,11 +114,11 @@ def test_keys_expire_during_a_run(oracle: Oracle) -> None:
     """Both servers see the key before its TTL ends and not after, although active expiry is off."""
     family = Family("", mixes=(some(b"PING"),), keys=[b"a"], state=["EXISTS KEY"])
     script = [(b"SET", b"a", b"1"), (SOON, b"a"), (b"EXISTS", b"a"), (b"DBSIZE",), (LATER,), (b"DBSIZE",)]
-    tally = Tally()
+    coverage = Coverage()
     oracle.raw("DEBUG", "SET-ACTIVE-EXPIRE", "0")
-    assert not differs(oracle, family, Case(3, [], [*script, (b"EXISTS", b"a"), (b"DBSIZE",)]), tally)
+    assert not differs(oracle, family, Case(3, [], [*script, (b"EXISTS", b"a"), (b"DBSIZE",)]), coverage)
     oracle.raw("DEBUG", "SET-ACTIVE-EXPIRE", "1")
-    assert tally.sent >= len(script) + 1
+    assert coverage.sent >= len(script) + 1
 
 
 def test_draws() -> None:

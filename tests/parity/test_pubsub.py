@@ -6,7 +6,7 @@ import pytest
 
 from tests.parity import draws as st
 from tests.parity.drive import Drive
-from tests.parity.together import Talk, listening, request
+from tests.parity.drive_clients import MultiClientFamily, listening, request
 
 pytestmark = pytest.mark.parity
 
@@ -36,7 +36,7 @@ def unrefused(name: str) -> tuple[str, str]:
     return (name, "error")
 
 
-FAMILY = Talk(
+FAMILY = MultiClientFamily(
     """psubscribe publish pubsub|channels pubsub|numpat pubsub|numsub pubsub|shardchannels pubsub|shardnumsub
     punsubscribe spublish ssubscribe subscribe sunsubscribe unsubscribe""",
     mixes=(chatter,),
@@ -80,14 +80,14 @@ changes = st.one_of(
 )
 
 
-EVENTS = Talk(
+EVENTS = MultiClientFamily(
     "",
     mixes=(changes,),
     # A separate listener: for a client's own changes, Redis sends some replies before the event and some
     # after.
     listeners=1,
     before=st.sampled_from(["KEA", "KEAmn", "KEn", "Em", "Kg$", "A", "KElshz"]).map(listening),
-    ends=["k", "l"],
+    expiring_keys=["k", "l"],
 )
 
 

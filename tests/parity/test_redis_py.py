@@ -56,7 +56,7 @@ def recorded(port: int, protocol: int) -> Recorder:
 
 @pytest.mark.parametrize("protocol", [2, 3])
 def test_the_same_results(both: tuple[int, int], protocol: int) -> None:
-    ours, theirs = (recorded(port, protocol).told for port in both)
+    ours, theirs = (recorded(port, protocol).calls for port in both)
     assert [name for name, _ in ours] == [name for name, _ in theirs]
     unequal: list[tuple[RecordedCall, RecordedCall]] = [
         pair for pair in zip(ours, theirs, strict=True) if pair[0] != pair[1]

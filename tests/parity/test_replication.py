@@ -59,7 +59,7 @@ class Side:
         lines = self.do("INFO", section).decode().split("\r\n")
         return next(line.partition(":")[2] for line in lines if line.startswith(f"{name}:"))
 
-    def follow(self, port: int) -> None:
+    def replicate(self, port: int) -> None:
         assert self.do("REPLICAOF", "127.0.0.1", port) == b"+OK\r\n"
 
     def is_online(self) -> bool:
@@ -100,7 +100,7 @@ def test_each_replicates_the_other_through_cuts_and_a_promotion(sides: dict[str,
     primary = sides.pop(first)
     (replica,) = sides.values()
     with closing(Proxy(primary.port)) as link:
-        replica.follow(link.port)
+        replica.replicate(link.port)
         wait("the first full sync", replica.is_online)
         cuts = load_with_cuts(primary, replica, link)
         assert_same(primary, replica)
@@ -110,7 +110,7 @@ def test_each_replicates_the_other_through_cuts_and_a_promotion(sides: dict[str,
 
     assert replica.do("REPLICAOF", "NO", "ONE") == b"+OK\r\n"
     assert replica.do("SET", "promoted", "yes") == b"+OK\r\n"
-    primary.follow(replica.port)
+    primary.replicate(replica.port)
     wait("the old primary to follow", primary.is_online)
     with MixedLoad(replica.port, seed=2) as load:
         load.wait_for(WRITES_BETWEEN_CUTS)

@@ -6,7 +6,7 @@ import pytest
 
 from tests.parity import draws as st
 from tests.parity.drive import Drive
-from tests.parity.together import Request, Talk, request, steps
+from tests.parity.drive_clients import MultiClientFamily, Request, request, steps
 from tests.support.multi_client import ClientId, compare_with_redis
 from tests.support.oracle import Oracle
 
@@ -38,7 +38,7 @@ requests: st.Draws[Request] = st.one_of(
 )
 
 
-TRACKING = Talk("", mixes=(requests,), ends=["a", "b"])
+TRACKING = MultiClientFamily("", mixes=(requests,), expiring_keys=["a", "b"])
 
 
 def test_random_tracking_commands(drive: Drive) -> None:

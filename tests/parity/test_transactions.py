@@ -8,7 +8,7 @@ import pytest
 
 from tests.parity import draws as st
 from tests.parity.drive import Drive
-from tests.parity.together import Talk, listening, request
+from tests.parity.drive_clients import MultiClientFamily, listening, request
 
 pytestmark = pytest.mark.parity
 
@@ -38,13 +38,13 @@ commands = st.one_of(
     request("RENAME", key, key),
     request("PEXPIREAT", key, st.sampled_from(["1", "4000000000000"])),
 )
-FAMILY = Talk(
+FAMILY = MultiClientFamily(
     "discard exec multi unwatch watch",
     mixes=(st.one_of(control, commands),),
     clients=3,
     listeners=1,
     before=st.just(listening()),
-    ends=KEYS,
+    expiring_keys=KEYS,
 )
 
 

@@ -12,7 +12,7 @@ CLASSES = b"EAmn"
 PATTERN = b"__keyevent@*__:*"
 
 
-class Ear:
+class EventListener:
     """Collects the keyspace events of both servers from its creation on."""
 
     def __init__(self, oracle: Oracle, local: Local) -> None:
@@ -26,7 +26,7 @@ class Ear:
         oracle.raw(b"CONFIG", b"SET", b"notify-keyspace-events", CLASSES)
         local.raw(b"CONFIG", b"SET", b"notify-keyspace-events", CLASSES)
 
-    def heard(self) -> tuple[bytes, bytes]:
+    def take_events(self) -> tuple[bytes, bytes]:
         """Returns the encoded events since the last call, from Starling and from redis-server."""
         ours = bytearray()
         for push in self._ours:

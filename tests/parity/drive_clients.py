@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 from tests.parity import draws as st
-from tests.parity.drive import LATER, SOON, Case, Differs, Tally, TooSlow
+from tests.parity.drive import LATER, SOON, Case, Coverage, Differs, TooSlow
 from tests.support.multi_client import Arg, ClientId, Step, compare_with_redis
 from tests.support.oracle import Oracle
 
@@ -46,10 +46,10 @@ def listening(classes: str = "KEAmn") -> list[Step]:
 
 
 @dataclass(frozen=True)
-class Talk:
+class MultiClientFamily:
     """A `Family` for several clients, of which the first `listeners` send no random requests.
 
-    `before` generates the setup steps of a run. In some runs, the keys in `ends` expire halfway.
+    `before` generates the setup steps of a run. In some runs, the keys in `expiring_keys` expire halfway.
     """
 
     covers: str
@@ -57,7 +57,7 @@ class Talk:
     clients: int = 3
     listeners: int = 0
     before: st.Draws[list[Step]] = NOTHING
-    ends: Sequence[str] = ()
+    expiring_keys: Sequence[str] = ()
     untaken: frozenset[tuple[str, str]] = frozenset()
 
     def cases(self) -> st.Draws[Case]:
@@ -67,14 +67,14 @@ class Talk:
         for mix in self.mixes:
             run = st.lists(st.builds(Step, client, mix), min_size=STEPS_MIN, max_size=STEPS_MAX)
             made += [run] * 9
-            if self.ends:
-                soon = st.builds(Step, client, request(SOON.decode(), st.sampled_from(self.ends)))
+            if self.expiring_keys:
+                soon = st.builds(Step, client, request(SOON.decode(), st.sampled_from(self.expiring_keys)))
                 late = st.just([Step(0, (LATER,))])
                 ended = st.tuples(run, st.lists(soon, min_size=1, max_size=2), late, run)
                 made.append(ended.map(lambda parts: [step for part in parts for step in part]))
         return st.builds(Case, st.sampled_from([2, 3]), self.before, st.one_of(*made))
 
-    def play(self, oracle: Oracle, case: Case, soon_ms: int, tally: Tally | None) -> None:
+    def play(self, oracle: Oracle, case: Case, soon_ms: int, coverage: Coverage | None) -> None:
         """Executes a run on both servers. Raises Differs or TooSlow."""
         clock = _Expiry(soon_ms)
         script = [clock.translate(step) for step in (*case.options, *case.script)]
@@ -84,9 +84,9 @@ class Talk:
             )
         except AssertionError as difference:
             raise Differs(str(difference)) from None
-        if tally is not None:
+        if coverage is not None:
             for argv, reply in played:
-                tally.note(tuple(argv), reply)
+                coverage.note(tuple(argv), reply)
 
 
 class _Expiry:
