@@ -13,38 +13,24 @@ from __future__ import annotations
 import random
 from functools import partial
 
-from starling.cluster.core import snapshot
-from starling.cluster.core.addresses import Addresses
-from starling.cluster.core.announce import Announcer
-from starling.cluster.core.antientropy import AntiEntropy
-from starling.cluster.core.capabilities import CapabilityExchange
-from starling.cluster.core.effects import Address, Effect, Event, Persist
-from starling.cluster.core.election import Election
-from starling.cluster.core.epoch_grants import EpochGrants
-from starling.cluster.core.epochs import Epochs
-from starling.cluster.core.gossip import Gossip
-from starling.cluster.core.health import Health
-from starling.cluster.core.in_sync import InSyncSets
-from starling.cluster.core.manual_failover import ManualFailover
-from starling.cluster.core.membership import Membership, make_node_id
-from starling.cluster.core.migration import Migration
-from starling.cluster.core.orders import (
+from starling.cluster.core import nodes_format
+from starling.cluster.core.admin_commands import (
     AddSlots,
+    AdminCommand,
     BumpEpoch,
+    CommandRefused,
     DataLoaded,
     DelSlots,
-    Failover,
+    FailoverCommand,
     FlushSlots,
     Forget,
     HandOver,
+    HostnameResolved,
     KeysLoaded,
-    Located,
     MarksChanged,
     MarksLoaded,
     MarksReplicated,
     Meet,
-    Order,
-    OrderRefused,
     ProposeInSync,
     Publish,
     ReplicaReported,
@@ -58,22 +44,36 @@ from starling.cluster.core.orders import (
     SetSlotNode,
     SetSlotStable,
 )
+from starling.cluster.core.effects import Address, ClusterEvent, Effect, Persist
+from starling.cluster.core.failover.election import Election
+from starling.cluster.core.failover.epoch_grants import EpochGrants
+from starling.cluster.core.failover.epochs import Epochs
+from starling.cluster.core.failover.in_sync import InSyncSets
+from starling.cluster.core.failover.manual import ManualFailover
+from starling.cluster.core.failover.replica_migration import SpareReplicas
+from starling.cluster.core.failover.restart import Restart
+from starling.cluster.core.failover.roles import Roles
+from starling.cluster.core.failover.sync_records import SyncRecords
+from starling.cluster.core.gossip.anti_entropy import AntiEntropy
+from starling.cluster.core.gossip.dissemination import Gossip
+from starling.cluster.core.gossip.round_trip import RoundTrip
+from starling.cluster.core.health import Health
+from starling.cluster.core.member_list import SharedView
+from starling.cluster.core.membership.addresses import Addresses
+from starling.cluster.core.membership.announce import Announcer
+from starling.cluster.core.membership.capabilities import CapabilityExchange
+from starling.cluster.core.membership.members import Membership, make_node_id
+from starling.cluster.core.membership.probe import Prober
+from starling.cluster.core.membership.suspicion import Suspicion
 from starling.cluster.core.peers import Peer
-from starling.cluster.core.probe import Prober
-from starling.cluster.core.publishing import Publishing
-from starling.cluster.core.restart import Restart
-from starling.cluster.core.roles import Roles
-from starling.cluster.core.roster import Base
-from starling.cluster.core.round_trip import RoundTrip
+from starling.cluster.core.pubsub.publishing import Publishing
+from starling.cluster.core.queries import Views
 from starling.cluster.core.settings import Settings
-from starling.cluster.core.slot_claims import SlotClaims
-from starling.cluster.core.slot_failover import SlotFailover
-from starling.cluster.core.slot_marks import SlotMark
-from starling.cluster.core.slots import Slots
-from starling.cluster.core.spare_replicas import SpareReplicas
-from starling.cluster.core.suspicion import Suspicion
-from starling.cluster.core.sync_records import SyncRecords
-from starling.cluster.core.views import Views
+from starling.cluster.core.slots.claims import SlotClaims
+from starling.cluster.core.slots.migration import Migration
+from starling.cluster.core.slots.open_slots import SlotFailover
+from starling.cluster.core.slots.ownership import Slots
+from starling.cluster.core.slots.states import SlotMark
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.capabilities import ALL_CAPABILITIES
@@ -105,7 +105,7 @@ class Core(Views):
     ) -> None:
         """`saved` is the text of nodes.conf. Raises CorruptSnapshot (cluster.core.snapshot) when it does not
         parse; one cut in half does not. `host` may be "" until another node tells us our address."""
-        loaded = snapshot.parse(saved) if saved is not None else None
+        loaded = nodes_format.parse(saved) if saved is not None else None
         if loaded is not None:
             me = loaded.me
             me.host = host or me.host
@@ -118,7 +118,7 @@ class Core(Views):
         me.hostname = settings.announce_hostname
         me.no_failover = settings.replica_no_failover
         self._open(settings, rng, now_ms, me)
-        self.emit(Event("debug", f"Node {me.node_id} has started", "started", me.node_id))
+        self.emit(ClusterEvent("debug", f"Node {me.node_id} has started", "started", me.node_id))
         if loaded is not None:
             self._restore(loaded)
         else:
@@ -127,7 +127,7 @@ class Core(Views):
         self._settle()
 
     @classmethod
-    def formed(cls, settings: Settings, rng: random.Random, now_ms: int, me: Peer, base: Base) -> Core:
+    def formed(cls, settings: Settings, rng: random.Random, now_ms: int, me: Peer, base: SharedView) -> Core:
         """A node in the middle of its life in a formed cluster, whose whole view is the base."""
         core = cls.__new__(cls)
         core._open(settings, rng, now_ms, me, base)
@@ -139,7 +139,7 @@ class Core(Views):
         return core
 
     def _open(
-        self, settings: Settings, rng: random.Random, now_ms: int, me: Peer, base: Base | None = None
+        self, settings: Settings, rng: random.Random, now_ms: int, me: Peer, base: SharedView | None = None
     ) -> None:
         if me.capabilities is None:
             me.capabilities = ALL_CAPABILITIES
@@ -223,14 +223,14 @@ class Core(Views):
         self._manual.in_sync = lambda: self.agreed_in_sync if self.settings.write_acks else None
         self._roles.abandon = self._abandon
 
-    def _restore(self, loaded: snapshot.Snapshot) -> None:
+    def _restore(self, loaded: nodes_format.SavedView) -> None:
         self.current_epoch = loaded.current_epoch
         self.last_vote_epoch = loaded.last_vote_epoch
         self.migrating.update(loaded.migrating)
         self.importing.update(loaded.importing)
-        self.me.incarnation = self.incarnation_kept = loaded.incarnation
+        self.me.incarnation = self.saved_incarnation = loaded.incarnation
         self.sync_records.update(loaded.sync_records)
-        self.sync_kept = loaded.sync_kept
+        self.last_in_sync = loaded.last_in_sync
         for peer in loaded.peers:
             if peer is not self.me:
                 # nodes.conf has no certificates, and a FAIL without one convinces nobody else: those who have
@@ -238,7 +238,7 @@ class Core(Views):
                 peer.failed = peer.suspected = False
                 self.peers[peer.node_id] = peer
                 self.rehash(peer)
-                self.judged(peer)
+                self.failure_flags_changed(peer)
         self.list_members()
         owns = bool(self.me.claims or self.importing)
         self._slots.restore()
@@ -340,16 +340,16 @@ class Core(Views):
             case bus.EpochGrant():
                 self._grants.receive_grant(peer, message)
 
-    def order(self, now_ms: int, order: Order) -> str:
+    def execute(self, now_ms: int, order: AdminCommand) -> str:
         """Carries it out; what the reply's status says (mostly "OK"; BUMPEPOCH has more). Raises
-        OrderRefused."""
+        CommandRefused."""
         self._begin(now_ms)
         try:
             return self._carry_out(order)
         finally:
             self._settle()
 
-    def _carry_out(self, order: Order) -> str:
+    def _carry_out(self, order: AdminCommand) -> str:
         match order:
             case ReplicationStatus():
                 self._take_status(order)
@@ -388,10 +388,10 @@ class Core(Views):
                 self._roles.set_loading(order.data.content is not Content.KEYS)
             case ReplicaReported():
                 self._restart.replica_reported(order)
-            case Failover(mode="TAKEOVER") if self.hollow and not self.me.is_replica:
+            case FailoverCommand(mode="TAKEOVER") if self.is_comparing_data and not self.me.is_replica:
                 self._restart.keep_loaded_data()
-            case Failover():
-                self._manual.order(order.mode)
+            case FailoverCommand():
+                self._manual.start(order.mode)
             case HandOver():
                 self._manual.hand_over(order)
             case BumpEpoch():
@@ -402,7 +402,7 @@ class Core(Views):
                 self.save(durable=True)
             case ProposeInSync():
                 self._in_sync.propose(order.members)
-            case Located():
+            case HostnameResolved():
                 self._addresses.located(order.node_id, order.hosts)
             case Publish():
                 self._publishing.publish(order)
@@ -493,9 +493,9 @@ class Core(Views):
         self.save_due_ms = None
         if self._persist_at is None:
             self._persist_at = self._effects_seen
-            self.effects.insert(self._persist_at, Persist(partial(snapshot.saved_text, self), durable))
+            self.effects.insert(self._persist_at, Persist(partial(nodes_format.saved_text, self), durable))
         elif durable:
-            self.effects[self._persist_at] = Persist(partial(snapshot.saved_text, self), durable)
+            self.effects[self._persist_at] = Persist(partial(nodes_format.saved_text, self), durable)
 
     def _next_deadline_ms(self) -> int:
         deadlines = [due_ms for deadline_ms in self._room_deadlines if (due_ms := deadline_ms()) is not None]
@@ -527,7 +527,7 @@ class Core(Views):
 
     def _merge_rumor(self, fact: bus.Fact, source: Peer) -> bool:
         news = self._merge(fact, source)
-        self.watch.duplicates += not news
+        self.stats.duplicates += not news
         return news
 
     def _member_changed(self, peer: Peer) -> None:
@@ -552,12 +552,12 @@ class Core(Views):
         self._compare(peer, message.view)
 
     def _compare(self, peer: Peer, view: int) -> None:
-        differed = self.watch.differs_long
-        self.watch.compared(self.now_ms, equal=view == self.view_hash)
-        if differed and not self.watch.differs_long:
-            self.emit(Event("verbose", "Views of the cluster agree again", "views-agree"))
-        elif self.watch.differs_long and not differed:
-            self.emit(Event("verbose", "Views of the cluster have differed for long", "views-differ"))
+        differed = self.stats.differs_long
+        self.stats.compared(self.now_ms, equal=view == self.view_hash)
+        if differed and not self.stats.differs_long:
+            self.emit(ClusterEvent("verbose", "Views of the cluster agree again", "views-agree"))
+        elif self.stats.differs_long and not differed:
+            self.emit(ClusterEvent("verbose", "Views of the cluster have differed for long", "views-differ"))
         self._antientropy.compare(peer, view)
 
     def _answered(self, peer: Peer, message: bus.Ack) -> None:
@@ -594,13 +594,13 @@ class Core(Views):
     def _replicate(self, order: Replicate) -> None:
         primary = self.peers.get(order.node_id)
         if primary is None or primary.handshake:
-            raise OrderRefused(f"ERR Unknown node {order.node_id}")
+            raise CommandRefused(f"ERR Unknown node {order.node_id}")
         if primary is self.me:
-            raise OrderRefused("ERR Can't replicate myself")
+            raise CommandRefused("ERR Can't replicate myself")
         if primary.is_replica:
-            raise OrderRefused("ERR I can only replicate a master, not a replica.")
+            raise CommandRefused("ERR I can only replicate a master, not a replica.")
         if not self.me.is_replica and (self.me.owned or order.keys):
-            raise OrderRefused("ERR To set a master the node must be empty and without assigned slots.")
+            raise CommandRefused("ERR To set a master the node must be empty and without assigned slots.")
         self._roles.follow(primary)
 
     def _follow_the_chain(self) -> None:
@@ -649,7 +649,7 @@ class Core(Views):
         return self._in_sync.agreed
 
     @property
-    def asked_in_sync(self) -> tuple[str, ...] | None:
+    def proposed_in_sync(self) -> tuple[str, ...] | None:
         """Those of the record that is being agreed on; the agreed ones when none is."""
         return self._in_sync.asked
 
@@ -659,7 +659,7 @@ class Core(Views):
         return self._manual.pending()
 
     @property
-    def is_bound(self) -> bool:
+    def has_in_sync_record(self) -> bool:
         """Whether the voters hold this primary to a promise."""
         record = self._records.about(self.me)
         return not self.me.is_replica and record is not None and bool(record.members)

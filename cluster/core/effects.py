@@ -110,7 +110,7 @@ EventKind: TypeAlias = Literal[
 
 
 @value
-class Event(Trace):
+class ClusterEvent(Trace):
     """A line for the log that tells what has happened to the cluster. CLUSTER EVENTS has it as well.
 
     `node_id` is whom it is about, "" for the whole cluster. `other_id` is the primary that is followed or to
@@ -148,6 +148,6 @@ Effect: TypeAlias = (
     | InSyncChanged
     | Resolve
     | Trace
-    | Event
+    | ClusterEvent
     | Deliver
 )

@@ -4,16 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
+from starling.cluster.core.member_list import SharedView, with_id, without_id
 from starling.cluster.core.peers import Peer
-from starling.cluster.core.roster import Base, with_id, without_id
 
 
-class Followers:
+class ReplicaIndex:
     """The ids of each primary's replicas, in order. What differs from the base is this node's own."""
 
     __slots__ = ("_base", "_count", "_own")
 
-    def __init__(self, base: Base) -> None:
+    def __init__(self, base: SharedView) -> None:
         self._base = base.follower_ids
         self._own: dict[str, tuple[str, ...]] = {}
         self._count = sum(map(len, self._base.values()))

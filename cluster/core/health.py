@@ -11,7 +11,7 @@ primary, and that one knows of its own vote.
 
 from __future__ import annotations
 
-from starling.cluster.core.effects import Event, ServingChanged
+from starling.cluster.core.effects import ClusterEvent, ServingChanged
 from starling.cluster.core.state import State
 from starling.protocol.gossip import slotset
 
@@ -74,14 +74,14 @@ class Health:
         reaches, leased = self._reaches_majority(), self._has_lease() or state.me.is_replica
         if not reaches or not (leased or self._restarting):
             self._minority_ms = state.now_ms
-        ok = ok and reaches and leased and not state.hollow
+        ok = ok and reaches and leased and not state.is_comparing_data
         if ok and not state.is_ok and not state.me.is_replica and self._must_wait():
             ok = False
         if ok != state.is_ok:
             state.is_ok = ok
             self._restarting = False
             text = f"Cluster state changed: {'ok' if ok else 'fail'}"
-            state.emit(Event("warning", text, "cluster-ok" if ok else "cluster-fail"))
+            state.emit(ClusterEvent("warning", text, "cluster-ok" if ok else "cluster-fail"))
             state.emit(ServingChanged())
         self._mark_serving()
 
@@ -94,7 +94,7 @@ class Health:
         state = self._state
         if self._lease_lost:
             assents = bool(state.me.owned) + sum(
-                state.place_of_primary(node_id) is not None for node_id in self._assents
+                state.primary_index(node_id) is not None for node_id in self._assents
             )
             # With no other primary there is nobody to ask: whoever is alone with its slots is their owner.
             self._lease_lost = assents < state.quorum()
@@ -102,7 +102,7 @@ class Health:
 
     def _reaches_majority(self) -> bool:
         state = self._state
-        reached = len(state.primary_ids) - len(state.troubled_primaries)
+        reached = len(state.primary_ids) - len(state.failing_primaries)
         return not state.primary_ids or reached >= state.quorum()
 
     def _rejoin_delay_ms(self) -> int:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field, fields
 from operator import attrgetter
 
-from starling.cluster.core.viewhash import digest
+from starling.cluster.core.gossip.view_hash import digest
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import REPLICA_LOADING, ClaimFact, FailFact, MemberFact
 
@@ -50,8 +50,8 @@ class Peer:
     failed: bool = False
     failed_since_ms: int = 0
     failed_incarnation: int = 0
-    failed_roster_size: int = 0
-    failed_roster: int = 0
+    failed_primary_count: int = 0
+    failed_members_hash: int = 0
     failed_voters: int = field(default=0, repr=False)
     handshake: bool = False
     handshake_since_ms: int = 0
@@ -122,8 +122,8 @@ class Peer:
         return FailFact(
             self.node_id,
             self.failed_incarnation,
-            self.failed_roster_size,
-            self.failed_roster,
+            self.failed_primary_count,
+            self.failed_members_hash,
             self.failed_voters,
         )
 
@@ -132,7 +132,7 @@ class Peer:
         return self.failed and self.failed_incarnation >= self.incarnation
 
     @property
-    def troubled(self) -> bool:
+    def failing(self) -> bool:
         """Whether the member is suspected or failed."""
         return self.suspected or self.failed
 

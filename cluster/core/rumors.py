@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from starling.cluster.core.delegation import Arc, Duty, Names, covers
+from starling.cluster.core.gossip.delegation import Arc, Duty, Names, covers
 from starling.protocol.gossip.messages import Fact
 
 

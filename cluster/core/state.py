@@ -4,15 +4,23 @@ from __future__ import annotations
 
 import random
 
-from starling.cluster.core.effects import Address, Effect, Event, Send, Trace
-from starling.cluster.core.followers import Followers
-from starling.cluster.core.hearsay import Hearsay
+from starling.cluster.core.effects import Address, ClusterEvent, Effect, Send, Trace
+from starling.cluster.core.followers import ReplicaIndex
+from starling.cluster.core.gossip.rumor_trace import RumorTrace
+from starling.cluster.core.gossip.statistics import GossipStats
+from starling.cluster.core.gossip.view_hash import ViewHash
+from starling.cluster.core.member_list import (
+    Ordered,
+    Owners,
+    PeerTable,
+    SharedView,
+    index_of,
+    with_id,
+    without_id,
+)
 from starling.cluster.core.peers import Peer
-from starling.cluster.core.roster import Base, Ordered, Owners, PeerTable, place_of, with_id, without_id
 from starling.cluster.core.settings import Settings
-from starling.cluster.core.slot_marks import MarkKind, SlotMark
-from starling.cluster.core.viewhash import ViewHash
-from starling.cluster.core.watch import Watch
+from starling.cluster.core.slots.states import MarkKind, SlotMark
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import COUNTER_MAX, EPOCH_STEP_MAX, Message, SyncRecord
 from starling.protocol.gossip.slotset import ALL_SLOTS, SLOTS
@@ -25,49 +33,49 @@ write: slots move by the thousand."""
 class State:
     """One node's view. Rooms change it through their own functions; all of them may read it.
 
-    `now_ms` is the time of the input at hand. `roster` has the ids of all members, this node included, in
+    `now_ms` is the time of the input at hand. `member_ids` has the ids of all members, this node included, in
     order and without handshakes; `primary_ids` those of them that own slots. They are replaced, never
     changed. `members` are the roster's peers but for this node, `primaries` those of `primary_ids`: their
-    length and one by its place are cheap, going through them is not, in a large cluster. `troubled` are the
-    peers that are suspected or failed, `troubled_primaries` those of them that own slots, and
+    length and one by its place are cheap, going through them is not, in a large cluster. `failing` are the
+    peers that are suspected or failed, `failing_primaries` those of them that own slots, and
     `failed_primaries` those of these that are failed; whoever changes that of a peer calls judged().
     `serving` has a 1 for each slot that this primary serves to anyone now, `reading` for each that this
     replica serves to clients that have said READONLY. `uncovered` are the slots without an owner.
-    `followers` has each primary's replicas. `changes` counts what
+    `replica_index` has each primary's replicas. `changes` counts what
     may make a primary an orphan: judgements, new owners, new replicas.
     `by_link` are the ids of members that datagrams do not reach (datagrams.py); `came_by_link` says that
     the message at hand has come by a TCP link.
     `accepted` are the importing slots that were assigned to this node, which has yet to claim them.
     `replicated_marks` are the open slots as of this node's replication offset, whatever its role.
     `waits_for_replicas` is set by a node that reports when its replicas have them (MarksReplicated).
-    `incarnation_kept` is an incarnation that none was given above, as nodes.conf has it.
+    `saved_incarnation` is an incarnation that none was given above, as nodes.conf has it.
     `data_age_ms` is for how long this replica has heard nothing from its primary, beyond the ping period.
     `diverged` says that it could not apply a command from its primary.
     `synced` says that this replica has had a link to a primary since it became one.
-    `sync_records` are what primaries have said of who is in sync, by their ids; `sync_kept` are
-    the last replicas with whom this primary could acknowledge writes; `hollow` says that this
+    `sync_records` are what primaries have said of who is in sync, by their ids; `last_in_sync` are
+    the last replicas with whom this primary could acknowledge writes; `is_comparing_data` says that this
     primary was restarted and a replica may have newer data (restart.py); `primary_is_comparing` says that
     this replica's primary is in that state and has our position.
     """
 
     def __init__(
-        self, settings: Settings, rng: random.Random, now_ms: int, me: Peer, base: Base | None = None
+        self, settings: Settings, rng: random.Random, now_ms: int, me: Peer, base: SharedView | None = None
     ) -> None:
         """`base` is what this node knows when it starts, itself included."""
-        base = base or Base()
+        base = base or SharedView()
         self.settings = settings
         self.rng = rng
         self.now_ms = now_ms
         self.me = me
-        self.incarnation_kept = 0
+        self.saved_incarnation = 0
         self.peers = PeerTable(base)
         self.peers[me.node_id] = me
-        self.troubled: dict[str, Peer] = {}
-        self.troubled_primaries: set[str] = set()
+        self.failing: dict[str, Peer] = {}
+        self.failing_primaries: set[str] = set()
         self.failed_primaries: set[str] = set()
-        self.roster = base.ids
+        self.member_ids = base.ids
         self.primary_ids = base.primary_ids
-        self.followers = Followers(base)
+        self.replica_index = ReplicaIndex(base)
         self.changes = 0
         self.current_epoch = base.current_epoch
         self.last_vote_epoch = 0
@@ -86,8 +94,8 @@ class State:
         self.by_link: set[str] = set()
         self.came_by_link = False
         self.view = ViewHash(base.view)
-        self.watch = Watch()
-        self.hearsay = Hearsay()
+        self.stats = GossipStats()
+        self.rumor_trace = RumorTrace()
         self.offset = 0
         self.link_up = False
         self.data_age_ms = 0
@@ -95,8 +103,8 @@ class State:
         self.syncing = False
         self.synced = False
         self.sync_records: dict[str, SyncRecord] = {}
-        self.sync_kept: tuple[str, ...] = ()
-        self.hollow = False
+        self.last_in_sync: tuple[str, ...] = ()
+        self.is_comparing_data = False
         self.primary_is_comparing = False
         self.status_number = 0
         self.effects: list[Effect] = []
@@ -104,10 +112,10 @@ class State:
         self.save_now = False
         self.save_durable = False
         self.save_due_ms: int | None = None
-        for node_id in base.troubled_ids:
-            self.judged(self.peers[node_id])
+        for node_id in base.failing_ids:
+            self.failure_flags_changed(self.peers[node_id])
         self.rehash(me)
-        self._roster_changed(with_id(self.roster, me.node_id))
+        self._roster_changed(with_id(self.member_ids, me.node_id))
         self._primaries_changed(self.primary_ids)
 
     @property
@@ -154,13 +162,13 @@ class State:
         """With one or two primaries, no majority exists without the primary that an election is about."""
         return len(self.primary_ids) <= 2
 
-    def place(self, node_id: str) -> int | None:
+    def member_index(self, node_id: str) -> int | None:
         """Where a member stands in the roster."""
-        return place_of(self.roster, node_id)
+        return index_of(self.member_ids, node_id)
 
-    def place_of_primary(self, node_id: str) -> int | None:
+    def primary_index(self, node_id: str) -> int | None:
         """Where a member stands among those that own slots."""
-        return place_of(self.primary_ids, node_id)
+        return index_of(self.primary_ids, node_id)
 
     def emit(self, effect: Effect) -> None:
         self.effects.append(effect)
@@ -209,26 +217,26 @@ class State:
         self.peers[peer.node_id] = peer
         self.rehash(peer)
         if not peer.handshake:
-            self._roster_changed(with_id(self.roster, peer.node_id))
+            self._roster_changed(with_id(self.member_ids, peer.node_id))
 
     def remove(self, peer: Peer) -> None:
         del self.peers[peer.node_id]
-        self.follows(peer, None)
-        self.troubled.pop(peer.node_id, None)
-        self.troubled_primaries.discard(peer.node_id)
+        self.set_primary(peer, None)
+        self.failing.pop(peer.node_id, None)
+        self.failing_primaries.discard(peer.node_id)
         self.failed_primaries.discard(peer.node_id)
         if peer.record_hash:
             self.view.change(peer.node_id, peer.record_hash, 0)
         peer.record_hash = 0
-        self._roster_changed(without_id(self.roster, peer.node_id))
+        self._roster_changed(without_id(self.member_ids, peer.node_id))
 
     def list_members(self) -> None:
         """Sees to the roster after many peers have changed at once."""
         self._roster_changed(
             tuple(sorted(peer.node_id for peer in self.peers.values() if not peer.handshake))
         )
-        self.followers.list_all(self.peers.values())
-        for primary_id in self.followers.followed():
+        self.replica_index.list_all(self.peers.values())
+        for primary_id in self.replica_index.followed():
             if primary_id in self.peers:
                 self.peers[primary_id].wants_replicas = True
 
@@ -238,7 +246,7 @@ class State:
         primary = self.peers.get(peer.primary_id or "", peer)
         return primary.shard_id or primary.node_id
 
-    def follows(self, peer: Peer, primary_id: str | None) -> None:
+    def set_primary(self, peer: Peer, primary_id: str | None) -> None:
         """A peer, or this node, is a replica of this member now; of None: a primary, or leaving."""
         before = peer.primary_id
         peer.is_replica, peer.primary_id = primary_id is not None, primary_id
@@ -250,9 +258,9 @@ class State:
             self._tell_role(peer)
         if before is None:
             peer.led_ms = self.now_ms
-        self.followers.move(peer.node_id, before, primary_id)
+        self.replica_index.move(peer.node_id, before, primary_id)
         if before is not None and before in self.peers:
-            self.peers[before].wants_replicas = bool(self.followers.of(before))
+            self.peers[before].wants_replicas = bool(self.replica_index.of(before))
         if primary_id is None:
             peer.wants_replicas = True
         elif primary_id in self.peers:
@@ -261,35 +269,35 @@ class State:
     def _tell_role(self, peer: Peer) -> None:
         node_id, primary_id = peer.node_id, peer.primary_id
         if primary_id is None:
-            self.emit(Event("debug", f"Node {node_id} is a master now", "promoted", node_id))
+            self.emit(ClusterEvent("debug", f"Node {node_id} is a master now", "promoted", node_id))
         else:
             text = f"Node {node_id} is a replica of {primary_id} now"
-            self.emit(Event("debug", text, "follows", node_id, primary_id))
+            self.emit(ClusterEvent("debug", text, "follows", node_id, primary_id))
 
-    def judged(self, peer: Peer) -> None:
+    def failure_flags_changed(self, peer: Peer) -> None:
         """A peer is, or is no longer, suspected or failed."""
         self.changes += 1
-        troubled = peer.troubled
+        troubled = peer.failing
         if troubled:
-            self.troubled[peer.node_id] = peer
+            self.failing[peer.node_id] = peer
         else:
-            self.troubled.pop(peer.node_id, None)
-        _put(self.troubled_primaries, peer.node_id, troubled and peer.owned != 0)
+            self.failing.pop(peer.node_id, None)
+        _put(self.failing_primaries, peer.node_id, troubled and peer.owned != 0)
         _put(self.failed_primaries, peer.node_id, peer.failed and peer.owned != 0)
 
     def owns_changed(self, peer: Peer) -> None:
         """A peer owns other slots than before."""
-        if peer.node_id in self.troubled:
-            self.judged(peer)
+        if peer.node_id in self.failing:
+            self.failure_flags_changed(peer)
         change = with_id if peer.owned else without_id
         ids = change(self.primary_ids, peer.node_id)
         if ids is not self.primary_ids:
             self.changes += 1
-            peer.wants_replicas |= bool(peer.owned and self.followers)
+            peer.wants_replicas |= bool(peer.owned and self.replica_index)
             self._primaries_changed(ids)
 
     def _roster_changed(self, ids: tuple[str, ...]) -> None:
-        self.roster = ids
+        self.member_ids = ids
         self.members = Ordered(self.peers, ids, self.me.node_id)
 
     def _primaries_changed(self, ids: tuple[str, ...]) -> None:

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Final
 
-from starling.cluster.core.routing import DOWN
+from starling.cluster.core.slots.routing import DOWN
 from starling.cluster.engine.command_table import NO_KEYS, SEVERAL_SLOTS, CommandEntry, common_slot
 from starling.cluster.engine.touched import keys_of
 from starling.cluster.engine.write_acks import is_unused
@@ -156,7 +156,7 @@ def verified(server: Server, request: Request) -> Reply:
     Routing stops most requests earlier, but not those without keys, nor reads that
     cluster-allow-reads-when-down lets through. DBSIZE stays available to show what was loaded.
     """
-    if server.core is None or not server.core.hollow or request.entry.name == "dbsize":
+    if server.core is None or not server.core.is_comparing_data or request.entry.name == "dbsize":
         return OPEN
     if request.any("write") or request.any("readonly") or request.any("runs_scripts"):
         return ErrorReply(DOWN.encode())

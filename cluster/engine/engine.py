@@ -211,7 +211,7 @@ class Engine:
             return True
         if session.readonly and entry.only_reads:
             return bool(self._core.reading[slot])
-        return entry.asks and self._core.takes_in(slot)
+        return entry.asks and self._core.accepts_asking(slot)
 
     def run(self, session: Session, argv: list[bytes]) -> Reply:
         """Runs a request that the gates have let through, inside the one being served (EXEC's)."""

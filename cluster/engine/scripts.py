@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, cast
 
-from starling.cluster.core.routing import DOWN, DOWN_FOR_WRITES
+from starling.cluster.core.slots.routing import DOWN, DOWN_FOR_WRITES
 from starling.cluster.engine import checks
 from starling.cluster.engine.checks import Request
 from starling.cluster.engine.command_table import NO_KEYS, SEVERAL_SLOTS, CommandEntry, CommandTable

@@ -27,7 +27,7 @@ from __future__ import annotations
 
 from typing import Protocol
 
-from starling.cluster.core.orders import ProposeInSync
+from starling.cluster.core.admin_commands import ProposeInSync
 from starling.cluster.engine.held_replies import AckRequirement
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import Kind, Session
@@ -167,8 +167,8 @@ class WriteAcks:
             # Who has lost an answer on the way is to be asked again.
             self._asked_for = min(self._asked_for, self.confirmed)
             self.look(now_ms)
-        elif core.is_bound:
-            core.order(now_ms, ProposeInSync(()))
+        elif core.has_in_sync_record:
+            core.execute(now_ms, ProposeInSync(()))
         lacks = self.is_on and self._replication.primary is None and not self._enough()
         # A new primary has its first replica in step after a moment.
         is_new = now_ms - self._term_since_ms < options.cluster_write_acks_timeout_ms
@@ -203,14 +203,14 @@ class WriteAcks:
             return
         self._written = max(self._written, self._server.slot_state.write_offset)
         before = self.acknowledged, self.confirmed
-        agreed, asked = self._agreed(), core.asked_in_sync or ()
+        agreed, asked = self._agreed(), core.proposed_in_sync or ()
         if agreed is not None:
             others = {*agreed, *asked} - {core.me.node_id}
             safe = min((self._acked.get(each, -1) for each in others), default=self._replication.offset)
             self.confirmed = max(self.confirmed, safe)
             if self._enough():
                 self.acknowledged = max(self.acknowledged, safe)
-        if core.asked_in_sync == core.agreed_in_sync:
+        if core.proposed_in_sync == core.agreed_in_sync:
             self._propose(now_ms)
         if before != (self.acknowledged, self.confirmed):
             self.release()
@@ -255,7 +255,7 @@ class WriteAcks:
             return
         chosen = tuple(sorted(members)) or (core.me.node_id,)
         if chosen != agreed:
-            core.order(now_ms, ProposeInSync(chosen))
+            core.execute(now_ms, ProposeInSync(chosen))
 
     def _online(self) -> set[str]:
         return {replica.node_id for replica in self._replication.replicas if replica.node_id}

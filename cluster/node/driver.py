@@ -8,13 +8,14 @@ from dataclasses import replace
 from functools import partial
 from typing import Protocol
 
+from starling.cluster.core.admin_commands import HostnameResolved, ReplicationStatus, SaveConfig
 from starling.cluster.core.core import Core
 from starling.cluster.core.effects import (
     Address,
+    ClusterEvent,
     DataDiscarded,
     Deliver,
     Effect,
-    Event,
     InSyncChanged,
     PauseWrites,
     Persist,
@@ -25,7 +26,6 @@ from starling.cluster.core.effects import (
     SlotsChanged,
     Trace,
 )
-from starling.cluster.core.orders import Located, ReplicationStatus, SaveConfig
 from starling.cluster.core.settings import Settings
 from starling.cluster.node.bus.bus import Bus
 from starling.cluster.node.errors import RESOURCE_ERRORS, error_text, is_shortage, run_guarded
@@ -53,7 +53,7 @@ _MESSAGES_WHILE_BUSY = (Probe, Ack, ProbeRequest, IndirectAck)
 """The failure detector's messages, which are handled even during a slow command. Votes, slot claims and the
 pause request of a manual failover are deferred.
 """
-_EFFECTS_WHILE_BUSY = (Send, Persist, Trace, Event)
+_EFFECTS_WHILE_BUSY = (Send, Persist, Trace, ClusterEvent)
 """The effects that may run during a slow command, because they touch neither the data nor the clients."""
 
 
@@ -81,7 +81,7 @@ class CoreHost(Protocol):
 
     def log(self, level: str, text: str) -> None: ...
 
-    def cluster_event(self, epoch: int, event: Event) -> None: ...
+    def cluster_event(self, epoch: int, event: ClusterEvent) -> None: ...
 
 
 class CoreDriver:
@@ -120,7 +120,7 @@ class CoreDriver:
             InSyncChanged: self._in_sync_changed,
             Resolve: self._resolve,
             Trace: self._trace,
-            Event: self._event,
+            ClusterEvent: self._event,
             Deliver: self._deliver,
         }
 
@@ -186,7 +186,7 @@ class CoreDriver:
         now_ms = self._world.now_ms()
         try:
             # The core ranks election candidates by replication status, so refresh it first.
-            self._core.order(now_ms, self._host.replication_status())
+            self._core.execute(now_ms, self._host.replication_status())
             self._core.tick(now_ms)
         except Exception as error:
             # The work that failed is still due, so following the core's deadline would spin.
@@ -201,7 +201,9 @@ class CoreDriver:
         vote without that request, and the vote must not be sent before it is saved.
         """
         self._world.report_error(where, error)
-        if not run_guarded(self._world, where, lambda: self._core.order(self._world.now_ms(), SaveConfig())):
+        if not run_guarded(
+            self._world, where, lambda: self._core.execute(self._world.now_ms(), SaveConfig())
+        ):
             self._host.fatal("Fatal: can't update cluster config file.")
 
     def settle(self) -> None:
@@ -355,13 +357,13 @@ class CoreDriver:
 
     def _located(self, node_id: str, hosts: tuple[str, ...]) -> None:
         if not self._stopped:
-            self._core.order(self._world.now_ms(), Located(node_id, hosts))
+            self._core.execute(self._world.now_ms(), HostnameResolved(node_id, hosts))
             self.settle()
 
     def _trace(self, effect: Trace) -> None:
         self._host.log(effect.level, effect.text)
 
-    def _event(self, effect: Event) -> None:
+    def _event(self, effect: ClusterEvent) -> None:
         self._trace(effect)
         self._host.cluster_event(self._core.current_epoch, effect)
 

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from starling.cluster.core.core import Core
+from starling.cluster.core.nodes_format import CorruptNodesConf
 from starling.cluster.core.settings import Settings
-from starling.cluster.core.snapshot import CorruptSnapshot
 from starling.cluster.node.clients.ports import StartError
 from starling.cluster.node.log import Log
 from starling.cluster.node.world import SYNCED, World
@@ -34,7 +34,7 @@ def load_core(world: World, log: Log, options: Options, settings: Settings, bus_
             bus_port=options.cluster_announce_bus_port or bus_port,
             saved=text,
         )
-    except (CorruptSnapshot, UnicodeDecodeError) as error:
+    except (CorruptNodesConf, UnicodeDecodeError) as error:
         log("warning", f"{name}: {error}")
         if files.read(name + SYNCED) is not None:
             log("warning", f"After a power cut, copy {name}{SYNCED} (the last fsynced version) to {name}.")

@@ -4,8 +4,8 @@ to CLUSTER SETSLOT until they have them.
 
 from __future__ import annotations
 
+from starling.cluster.core.admin_commands import MarksReplicated
 from starling.cluster.core.core import Core
-from starling.cluster.core.orders import MarksReplicated
 from starling.cluster.engine.write_acks import WriteAcks
 from starling.cluster.node.clients.setslot_batch import Setslot, SetslotBatch
 from starling.cluster.node.world import World
@@ -68,7 +68,7 @@ class OpenSlots:
     def _may_write(self) -> bool:
         core, server = self._core, self._server
         return server.replication.primary is None and not (
-            core.me.is_replica or server.loading or core.hollow
+            core.me.is_replica or server.loading or core.is_comparing_data
         )
 
     def _publish(self) -> None:
@@ -130,7 +130,7 @@ class OpenSlots:
         is_published = core.accepted and self._state.marks == core.slot_marks()
         if is_published and core.accepted != self._reported and self._is_replicated(self._offset):
             self._reported = core.accepted
-            core.order(self._world.now_ms(), MarksReplicated(core.accepted))
+            core.execute(self._world.now_ms(), MarksReplicated(core.accepted))
         for batch in list(self._batches):
             for request in batch.commands:
                 if request.reply is None:

@@ -10,9 +10,15 @@ from collections.abc import Callable, Iterator
 from functools import cached_property, partial
 from typing import TYPE_CHECKING
 
+from starling.cluster.core.admin_commands import (
+    DataLoaded,
+    KeysLoaded,
+    MarksLoaded,
+    ReplicationStatus,
+    SaveConfig,
+)
 from starling.cluster.core.core import Core
-from starling.cluster.core.effects import Address, Event
-from starling.cluster.core.orders import DataLoaded, KeysLoaded, MarksLoaded, ReplicationStatus, SaveConfig
+from starling.cluster.core.effects import Address, ClusterEvent
 from starling.cluster.core.settings import Settings
 from starling.cluster.engine.engine import Engine
 from starling.cluster.engine.write_acks import WriteAcks
@@ -214,9 +220,9 @@ class Node:
         self._data_set.resume_history()
         if self.core is not None and self.driver is not None:
             if self.options.appendonly:
-                self.core.order(self.world.now_ms(), MarksLoaded())
-            self.core.order(self.world.now_ms(), KeysLoaded(self.server.databases[0].filled_slots()))
-            self.core.order(self.world.now_ms(), DataLoaded(describe_data(self.server)))
+                self.core.execute(self.world.now_ms(), MarksLoaded())
+            self.core.execute(self.world.now_ms(), KeysLoaded(self.server.databases[0].filled_slots()))
+            self.core.execute(self.world.now_ms(), DataLoaded(describe_data(self.server)))
             self._loaded_changes = self.server.dirty, self.rdb.last_save_ms
             self.driver.tick()
             self.serving_changed()
@@ -329,7 +335,11 @@ class Node:
         """Re-routes postponed requests and shard channel subscribers after slot ownership or cluster state
         changed.
         """
-        if self.is_loaded and self.core is not None and not (self.core.hollow or self.core.me.is_replica):
+        if (
+            self.is_loaded
+            and self.core is not None
+            and not (self.core.is_comparing_data or self.core.me.is_replica)
+        ):
             self.replication.pinned = None
         self.server.refresh()
         if self.open_slots is not None:
@@ -364,7 +374,7 @@ class Node:
         pubsub = self.server.pubsub
         (pubsub.publish_to_shard if sharded else pubsub.publish)(channel, message)
 
-    def cluster_event(self, epoch: int, event: Event) -> None:
+    def cluster_event(self, epoch: int, event: ClusterEvent) -> None:
         """Records an event for CLUSTER EVENTS."""
         self.server.cluster_events.add(self.world.unix_ms(), epoch, event)
 
@@ -558,7 +568,7 @@ class Node:
         self._stopped = True
         self.replicas.flush()
         if self.core is not None and self.driver is not None and exit_code == 0:
-            self.core.order(self.world.now_ms(), SaveConfig())
+            self.core.execute(self.world.now_ms(), SaveConfig())
             self.driver.settle()
         if self.driver is not None:
             self.driver.stop()

@@ -7,7 +7,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Protocol
 
-from starling.cluster.core.manual_failover import TIMEOUT_MS
+from starling.cluster.core.failover.manual import TIMEOUT_MS
 from starling.cluster.engine.engine import Engine
 from starling.cluster.engine.write_acks import WriteAcks
 from starling.cluster.node.errors import error_text

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from functools import partial
 
-from starling.cluster.core.orders import KeysLoaded
+from starling.cluster.core.admin_commands import KeysLoaded
 from starling.cluster.engine.engine import Engine
 from starling.cluster.node.log import Log
 from starling.cluster.node.world import World
@@ -37,7 +37,7 @@ class StrayKeys:
         core = self._server.core
         if core is not None:
             owned = filter(core.owners.id_of, self._server.databases[0].filled_slots())
-            core.order(self._world.now_ms(), KeysLoaded(tuple(owned)))
+            core.execute(self._world.now_ms(), KeysLoaded(tuple(owned)))
 
     def drop(self, slots: tuple[int, ...]) -> None:
         """Deletes the keys of slots that this node has lost, and propagates the deletion.
@@ -49,7 +49,7 @@ class StrayKeys:
         filled = list(filter(self._server.databases[0].slot_count, slots))
         if core is not None:
             wanted = core.owners.id_of if core.settings.write_acks else core.was_taken_back
-            core.order(self._world.now_ms(), KeysLoaded(tuple(filter(wanted, filled))))
+            core.execute(self._world.now_ms(), KeysLoaded(tuple(filter(wanted, filled))))
         if core is not None and any(map(core.owners.id_of, filled)):
             later = partial(self._engine.when_idle, partial(self._drop_unwanted, filled))
             self._world.call_at(self._world.now_ms() + GRACE_MS, later)

@@ -11,7 +11,7 @@ from collections import deque
 from dataclasses import dataclass
 from typing import Final
 
-from starling.cluster.core.effects import Event
+from starling.cluster.core.effects import ClusterEvent
 
 EVENTS_KEPT: Final = 1000
 """Half a MB, and 2 kB more for each event about slots."""
@@ -27,7 +27,7 @@ class EventRecord:
     at_ms: int
     until_ms: int
     epoch: int
-    event: Event
+    event: ClusterEvent
     slots: int
 
 
@@ -39,7 +39,7 @@ class ClusterEvents:
         self._last_id = started_ms * 1000
         self._told_id = 0
 
-    def add(self, now_ms: int, epoch: int, event: Event) -> None:
+    def add(self, now_ms: int, epoch: int, event: ClusterEvent) -> None:
         """Slots that move one after the other the same way are one event, until somebody has read it: they
         are thousands, and would push out the rest."""
         last = self._entries[-1] if self._entries else None
@@ -65,7 +65,7 @@ class ClusterEvents:
         return found
 
 
-def _goes_on(last: EventRecord, event: Event, now_ms: int) -> bool:
+def _goes_on(last: EventRecord, event: ClusterEvent, now_ms: int) -> bool:
     before = last.event
     is_same_way = (before.node_id, before.other_id) == (event.node_id, event.other_id)
     return bool(before.slots and event.slots) and is_same_way and now_ms - last.until_ms <= TOGETHER_MS

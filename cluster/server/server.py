@@ -365,7 +365,7 @@ class Server:
             self._loading
             or self.scripting.is_suspended
             or self._pauses
-            or (self.core is not None and self.core.hollow)
+            or (self.core is not None and self.core.is_comparing_data)
             or self.save_failed  # PING is refused then
             or self.aof_buffer.error
             or self.tracking.exceeds(options.tracking_table_max_keys)

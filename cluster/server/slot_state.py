@@ -17,9 +17,9 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from dataclasses import replace
 
+from starling.cluster.core.admin_commands import MarksChanged
 from starling.cluster.core.core import Core
-from starling.cluster.core.orders import MarksChanged
-from starling.cluster.core.slot_marks import MarkKind, SlotMark
+from starling.cluster.core.slots.states import MarkKind, SlotMark
 from starling.cluster.replication.replication import Replication
 from starling.cluster.server.aof_buffer import AofBuffer
 from starling.protocol import slot_records
@@ -125,7 +125,7 @@ class SlotState:
         self._change(record)
         if not is_loading:
             self._append_to_file(record)
-            core.order(core.now_ms, MarksChanged(record.claim))
+            core.execute(core.now_ms, MarksChanged(record.claim))
 
     def load(self, aux: dict[bytes, bytes]) -> None:
         """Replaces the state with that of an RDB file. Raises ValueError."""

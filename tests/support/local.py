@@ -6,8 +6,8 @@ import random
 from collections.abc import Callable, Iterator
 from typing import cast
 
+from starling.cluster.core.admin_commands import AddSlots
 from starling.cluster.core.core import Core, Settings
-from starling.cluster.core.orders import AddSlots
 from starling.cluster.engine.engine import Engine
 from starling.cluster.replication.backlog import Backlog
 from starling.cluster.replication.replication import Replication
@@ -185,7 +185,7 @@ class Local:
 
 def _owner_of_every_slot(now_ms: int) -> Core:
     core = Core(Settings(), random.Random(3), now_ms, host="127.0.0.1", port=PORT, bus_port=PORT + 10000)
-    core.order(now_ms, AddSlots(tuple(range(SLOTS))))
+    core.execute(now_ms, AddSlots(tuple(range(SLOTS))))
     step_ms = 100
     while not core.is_ok:
         now_ms += step_ms

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from starling.cluster.commands.helptext import help_of, wrong_subcommand
-from starling.cluster.core.orders import Publish
+from starling.cluster.core.admin_commands import Publish
 from starling.cluster.server.context import Context
 from starling.cluster.session.session import Session
 from starling.cluster.spec.command import command, container
@@ -98,7 +98,7 @@ def publish(ctx: Context, channel: bytes, message: bytes) -> Reply:
     if core is None:
         ctx.propagate_instead([ctx.argv])
     else:
-        core.order(core.now_ms, Publish(channel, message, sharded=False))
+        core.execute(core.now_ms, Publish(channel, message, sharded=False))
     return receivers
 
 

@@ -6,7 +6,7 @@ Source: https://redis.io/docs/latest/develop/interact/pubsub/ (sharded pub/sub)
 from __future__ import annotations
 
 from starling.cluster.commands.clients.pubsub import FLAGS, LOOK, wanted_channels
-from starling.cluster.core.orders import Publish
+from starling.cluster.core.admin_commands import Publish
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import CommandError
@@ -54,7 +54,7 @@ def spublish(ctx: Context, channel: bytes, message: bytes) -> Reply:
     if core is None:
         ctx.propagate_instead([ctx.argv])
     else:
-        core.order(core.now_ms, Publish(channel, message, sharded=True))
+        core.execute(core.now_ms, Publish(channel, message, sharded=True))
     return receivers
 
 

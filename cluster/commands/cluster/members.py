@@ -5,19 +5,19 @@ from __future__ import annotations
 
 from starling.cluster.commands.arguments import integer
 from starling.cluster.commands.helptext import help_of, wrong_subcommand
-from starling.cluster.core.core import Core
-from starling.cluster.core.orders import (
+from starling.cluster.core.admin_commands import (
+    AdminCommand,
     BumpEpoch,
-    Failover,
+    CommandRefused,
+    FailoverCommand,
     Forget,
     Meet,
-    Order,
-    OrderRefused,
     Replicate,
     Reset,
     SaveConfig,
     SetConfigEpoch,
 )
+from starling.cluster.core.core import Core
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import command, container
 from starling.cluster.spec.errors import SYNTAX, CommandError
@@ -36,13 +36,13 @@ def core_of(ctx: Context) -> Core:
     return ctx.server.core
 
 
-def ordered(ctx: Context, order: Order) -> Reply:
+def ordered(ctx: Context, order: AdminCommand) -> Reply:
     """Has the core carry out an order. Raises CommandError with the core's refusal."""
     core = core_of(ctx)
     try:
         # The core's own time goes on with its next tick: the wall clock that commands go by may jump.
-        return Status(core.order(core.now_ms, order).encode())
-    except OrderRefused as refusal:
+        return Status(core.execute(core.now_ms, order).encode())
+    except CommandRefused as refusal:
         raise CommandError(str(refusal)) from None
 
 
@@ -110,7 +110,7 @@ def cluster_failover(ctx: Context, *words: bytes) -> Reply:
     mode = text(words[0]).upper() if words else ""
     if mode not in ("", "FORCE", "TAKEOVER"):
         raise CommandError(SYNTAX)
-    return ordered(ctx, Failover(mode))
+    return ordered(ctx, FailoverCommand(mode))
 
 
 @command(

@@ -121,25 +121,25 @@ def info_fields(core: Core, host: Host) -> dict[str, str | int]:
         for kind, count in counts.items():
             fields[f"cluster_stats_messages_{kind}_{way}"] = count
         fields[f"cluster_stats_messages_{way}"] = sum(counts.values())
-    fields["total_cluster_links_buffer_limit_exceeded"] = core.watch.sendbuf_overflows
+    fields["total_cluster_links_buffer_limit_exceeded"] = core.stats.sendbuf_overflows
     # What follows Redis does not have.
     fields["cluster_nodes_pfail"] = core.members_pfail()
     fields["cluster_nodes_fail"] = core.members_fail()
     fields["cluster_nodes_without_udp"] = len(core.by_link)
     fields["cluster_nodes_without_capabilities"] = sum(
-        not core.peers.look(node_id).supports(ALL_CAPABILITIES) for node_id in core.roster
+        not core.peers.peek(node_id).supports(ALL_CAPABILITIES) for node_id in core.member_ids
     )
-    fields["cluster_stats_rumors_spread"] = core.watch.rumors
+    fields["cluster_stats_rumors_spread"] = core.stats.rumors
     fields["cluster_stats_rumors_open"] = core.open_rumors
-    fields["cluster_stats_duplicates_received"] = core.watch.duplicates
-    fields["cluster_stats_view_mismatch_ms"] = core.watch.mismatch_ms(core.now_ms)
+    fields["cluster_stats_duplicates_received"] = core.stats.duplicates
+    fields["cluster_stats_view_mismatch_ms"] = core.stats.mismatch_ms(core.now_ms)
     fields["cluster_stats_round_trip_ms"] = f"{core.round_trip_ms:.2f}"
-    fields["cluster_stats_publish_dropped"] = core.watch.publish_dropped
-    fields["cluster_stats_publish_gaps"] = core.watch.publish_gaps
+    fields["cluster_stats_publish_dropped"] = core.stats.publish_dropped
+    fields["cluster_stats_publish_gaps"] = core.stats.publish_gaps
     fields |= host.info_fields("cluster")
     if "cluster_stats_frames_dropped" in fields:
         # The bus counts what its links refuse, and the core what overflows before it reaches a link.
-        dropped = int(fields["cluster_stats_frames_dropped"]) + core.watch.overflowed_frames
+        dropped = int(fields["cluster_stats_frames_dropped"]) + core.stats.overflowed_frames
         fields["cluster_stats_frames_dropped"] = dropped
     return fields
 

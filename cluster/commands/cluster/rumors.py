@@ -10,7 +10,7 @@ from typing import Final
 from starling.cluster.commands.arguments import integer
 from starling.cluster.commands.cluster.members import core_of
 from starling.cluster.commands.cluster.nodes import CHANGING
-from starling.cluster.core.hearsay import Heard
+from starling.cluster.core.gossip.rumor_trace import TracedRumor
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import command
 from starling.protocol.gossip.messages import ClaimFact, Fact, FailFact, MemberFact, SuspectFact
@@ -37,10 +37,10 @@ def cluster_rumors(ctx: Context, since: bytes) -> Reply:
     """Tells the rumors that were new to this node after an id, and who told it. They are kept from when this
     is asked first until nobody has asked for a minute."""
     core = core_of(ctx)
-    return [_told(heard) for heard in core.hearsay.read(core.now_ms, integer(since))]
+    return [_told(heard) for heard in core.rumor_trace.read(core.now_ms, integer(since))]
 
 
-def _told(heard: Heard) -> Reply:
+def _told(heard: TracedRumor) -> Reply:
     """`from` is left out where the rumor began here. A claim has `slots`, how many, or whose replica its node
     is."""
     fact = heard.fact
@@ -51,8 +51,8 @@ def _told(heard: Heard) -> Reply:
         b"node": fact.node_id.encode(),
         b"version": fact.version,
     }
-    if heard.teller_id:
-        told[b"from"] = heard.teller_id.encode()
+    if heard.sender_id:
+        told[b"from"] = heard.sender_id.encode()
     if isinstance(fact, ClaimFact) and fact.primary_id:
         told[b"primary"] = fact.primary_id.encode()
     elif isinstance(fact, ClaimFact):

@@ -7,11 +7,11 @@ from itertools import islice
 
 from starling.cluster.commands.arguments import integer, integer_between
 from starling.cluster.commands.cluster.members import ADMIN, core_of, key_count, ordered, text
-from starling.cluster.core.orders import (
+from starling.cluster.core.admin_commands import (
     AddSlots,
+    AdminCommand,
     DelSlots,
     FlushSlots,
-    Order,
     SetSlotImporting,
     SetSlotMigrating,
     SetSlotNode,
@@ -119,7 +119,7 @@ def cluster_setslot(ctx: Context, slot_word: bytes, action: bytes, *words: bytes
     return ctx.server.host.setslot_done(ctx.session, slot)
 
 
-def _setslot_order(ctx: Context, slot: int, name: bytes, words: tuple[bytes, ...]) -> Order:
+def _setslot_order(ctx: Context, slot: int, name: bytes, words: tuple[bytes, ...]) -> AdminCommand:
     if name == b"stable" and not words:
         return SetSlotStable(slot)
     if len(words) != 1:

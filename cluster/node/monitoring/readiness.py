@@ -38,4 +38,4 @@ def _primary_is_gone(server: Server) -> bool:
     if was_in_sync and down_ms <= 2 * server.options.cluster_node_timeout:
         return True
     primary = core.primary()
-    return primary is not None and primary.troubled
+    return primary is not None and primary.failing

@@ -4,8 +4,8 @@ older data than the replica.
 
 from __future__ import annotations
 
+from starling.cluster.core.admin_commands import ReplicaReported
 from starling.cluster.core.core import Core
-from starling.cluster.core.orders import ReplicaReported
 from starling.cluster.node.replication.host import ReplicaHost
 from starling.cluster.replication.primary import Replica
 from starling.cluster.server.server import Server
@@ -42,10 +42,10 @@ def older_data(host: ReplicaHost, replica: Replica, psync_id: str, psync_offset:
     if loaded is not None and replica.node_id and psync_id != host.replication.id:
         data = replica.data or _estimate(psync_id, psync_offset)
         is_suspect = replica.data is not None or data.position.offset > loaded.position.offset
-        if core.hollow or (is_suspect and host.is_unchanged_since_start()):
+        if core.is_comparing_data or (is_suspect and host.is_unchanged_since_start()):
             report = ReplicaReported(replica.node_id, data, is_estimate=replica.data is None)
-            core.order(host.world.now_ms(), report)
-    return COMPARING_DATA if core.hollow else b""
+            core.execute(host.world.now_ms(), report)
+    return COMPARING_DATA if core.is_comparing_data else b""
 
 
 def _estimate(psync_id: str, psync_offset: int) -> DataReport:

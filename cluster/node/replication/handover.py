@@ -14,8 +14,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Protocol
 
+from starling.cluster.core.admin_commands import CommandRefused, HandOver
 from starling.cluster.core.core import Core
-from starling.cluster.core.orders import HandOver, OrderRefused
 from starling.cluster.node.log import Log
 from starling.cluster.node.world import Timer, World
 from starling.cluster.replication.primary import Replica
@@ -97,8 +97,8 @@ class Handover:
         self._next_attempt_ms = now_ms + _RETRY_MS
         ready = sorted(filter(_is_online, replication.replicas), key=_progress, reverse=True)
         try:
-            core.order(now_ms, HandOver(tuple(replica.node_id for replica in ready)))
-        except OrderRefused:
+            core.execute(now_ms, HandOver(tuple(replica.node_id for replica in ready)))
+        except CommandRefused:
             # A replica that is still in a full sync may be ready soon.
             return len(ready) < len(replication.replicas)
         replication.ask_for_acks()

@@ -12,11 +12,19 @@ import random
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
+from starling.cluster.core.admin_commands import (
+    AddSlots,
+    AdminCommand,
+    Meet,
+    Replicate,
+    ReplicationStatus,
+    SetConfigEpoch,
+)
 from starling.cluster.core.core import Core, Settings
 from starling.cluster.core.effects import (
     Address,
+    ClusterEvent,
     Effect,
-    Event,
     PauseWrites,
     Persist,
     RoleChanged,
@@ -25,9 +33,8 @@ from starling.cluster.core.effects import (
     SlotsChanged,
     Trace,
 )
-from starling.cluster.core.orders import AddSlots, Meet, Order, Replicate, ReplicationStatus, SetConfigEpoch
+from starling.cluster.core.member_list import SharedView
 from starling.cluster.core.peers import Peer
-from starling.cluster.core.roster import Base
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.codec import decode, encode
 from starling.protocol.gossip.messages import Message
@@ -47,7 +54,7 @@ class Node:
     offset: int = 0
     lags: bool = False
     log: list[str] = field(default_factory=list)
-    events: list[Event] = field(default_factory=list)
+    events: list[ClusterEvent] = field(default_factory=list)
     roles: list[RoleChanged] = field(default_factory=list)
     slots: list[SlotsChanged] = field(default_factory=list)
     pauses: list[PauseWrites] = field(default_factory=list)
@@ -104,15 +111,15 @@ class Cluster:
         names = [f"n{number}" for number in range(1, primaries * (1 + replicas) + 1)]
         for epoch, name in enumerate(names, 1):
             self.add(name)
-            self.order(name, SetConfigEpoch(epoch))
+            self.execute(name, SetConfigEpoch(epoch))
         for place, name in enumerate(names[:primaries]):
             first, last = 16384 * place // primaries, 16384 * (place + 1) // primaries
-            self.order(name, AddSlots(tuple(range(first, last))))
+            self.execute(name, AddSlots(tuple(range(first, last))))
         for name in names[1:]:
             self.meet(name, names[0])
         self.run_until(lambda: all(len(self.core(name).members) == len(names) - 1 for name in names), 5000)
         for place, name in enumerate(names[primaries:]):
-            self.order(name, Replicate(self.id(names[place % primaries]), 0))
+            self.execute(name, Replicate(self.id(names[place % primaries]), 0))
         self.run_until(lambda: all(self.core(name).is_ok for name in names) and self.agree(), 10_000)
         self.run_until(lambda: all(self.core(name).synced for name in names[primaries:]), 10_000)
 
@@ -133,7 +140,7 @@ class Cluster:
                 peer.config_epoch = place + 1
             else:
                 peer.is_replica, peer.primary_id = True, peers[place % primaries].node_id
-        base = Base(peers, primaries)
+        base = SharedView(peers, primaries)
         for number, peer in enumerate(peers, 1):
             settings = Settings(node_timeout_ms=self.node_timeout_ms)
             rng = random.Random(self.rng.getrandbits(64))
@@ -151,16 +158,16 @@ class Cluster:
     def name_of(self, node_id: str | None) -> str:
         return next((node.name for node in self.nodes.values() if node.core.me.node_id == node_id), "?")
 
-    def order(self, name: str, order: Order) -> str:
+    def execute(self, name: str, order: AdminCommand) -> str:
         node = self.nodes[name]
         try:
-            return node.core.order(self.now_ms, order)
+            return node.core.execute(self.now_ms, order)
         finally:
             self._after(node)
 
     def meet(self, name: str, other: str) -> None:
         address = self.nodes[other].address
-        self.order(name, Meet(address.host, address.port - 10000, address.port))
+        self.execute(name, Meet(address.host, address.port - 10000, address.port))
 
     def kill(self, name: str) -> None:
         self.nodes[name].alive = False
@@ -237,7 +244,7 @@ class Cluster:
         if up and leader is not None and node.offset < leader.offset and not node.lags:
             node.offset = leader.offset
         down_ms = 0 if up or following is None else self.now_ms
-        node.core.order(self.now_ms, ReplicationStatus(node.offset, up, down_ms))
+        node.core.execute(self.now_ms, ReplicationStatus(node.offset, up, down_ms))
 
     def _timer(self, node: Node) -> None:
         wanted_ms = node.core.deadline_ms()
@@ -257,7 +264,7 @@ class Cluster:
                 node.disk = effect.text
             case Trace():
                 node.log.append(effect.text)
-                if isinstance(effect, Event):
+                if isinstance(effect, ClusterEvent):
                     node.events.append(effect)
                 if effect.level in ("notice", "warning"):
                     self.trace.append(f"{node.name} {effect.text}")

@@ -15,8 +15,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from starling.cluster.core.admin_commands import AddSlots, DelSlots, FailoverCommand, Publish
 from starling.cluster.core.effects import Address
-from starling.cluster.core.orders import AddSlots, DelSlots, Failover, Publish
 from starling.protocol.gossip.codec import MalformedFrame, decode, encode
 from starling.protocol.gossip.messages import Meet
 from tests.cluster.core.cluster import Cluster, Node
@@ -36,7 +36,7 @@ class History:
     def __init__(self) -> None:
         self.cluster = cluster = Cluster(seed=3, node_timeout_ms=1000, loss=0.02)
         cluster.form(3, 1)
-        cluster.order("n4", Failover(""))
+        cluster.execute("n4", FailoverCommand(""))
         cluster.run_until(lambda: cluster.agree() and not cluster.core("n4").me.is_replica, 10_000)
         cluster.kill("n2")
         cluster.run_until(lambda: not cluster.core("n5").me.is_replica, 20_000)
@@ -48,11 +48,11 @@ class History:
         cluster.split({"n1", "n6"}, {"n2", "n3", "n4", "n5"})
         cluster.run(3000)
         cluster.heal()
-        cluster.order("n3", DelSlots((16383,)))
-        cluster.order("n3", AddSlots((16383,)))
+        cluster.execute("n3", DelSlots((16383,)))
+        cluster.execute("n3", AddSlots((16383,)))
         for number in range(3):
-            cluster.order("n1", Publish(b"news", b"%d" % number, sharded=False))
-            cluster.order("n1", Publish(b"news", b"%d" % number, sharded=True))
+            cluster.execute("n1", Publish(b"news", b"%d" % number, sharded=False))
+            cluster.execute("n1", Publish(b"news", b"%d" % number, sharded=True))
         cluster.run(20_000)
         self.sent = [
             (target, cluster.nodes[source].address, encode(said)) for _, source, target, said in cluster.sent

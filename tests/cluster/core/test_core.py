@@ -6,15 +6,15 @@ import random
 from hypothesis import assume, given, settings
 from hypothesis import strategies as st
 
+from starling.cluster.core.admin_commands import AddSlots, BumpEpoch, SaveConfig, SetSlotMigrating
 from starling.cluster.core.core import Core, Settings
 from starling.cluster.core.effects import Address, Persist, RoleChanged, Send
-from starling.cluster.core.orders import AddSlots, BumpEpoch, SaveConfig, SetSlotMigrating
+from starling.cluster.core.member_list import SharedView
 from starling.cluster.core.peers import Peer
-from starling.cluster.core.roster import Base
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip.codec import encode
-from tests.cluster.core.alone import introduce, make_core, node_id, sent, tell
 from tests.cluster.core.cluster import Cluster
+from tests.cluster.core.single_core import introduce, make_core, node_id, sent, tell
 from tests.protocol.gossip.strategies import messages
 
 STRANGER = Address("10.9.9.9", 17999)
@@ -37,7 +37,7 @@ def test_a_stranger_who_does_not_ask_to_be_taken_in_changes_nothing(message: bus
 @given(st.lists(messages, max_size=4), st.booleans())
 def test_whatever_a_member_says_the_core_lives_on(said: list[bus.Message], about_us: bool) -> None:
     core = make_core()
-    core.order(core.now_ms, AddSlots(tuple(range(50))))
+    core.execute(core.now_ms, AddSlots(tuple(range(50))))
     introduce(core, 1, slots=range(100, 200), epoch=3)
     introduce(core, 2, of=1)
     for number, message in enumerate(said):
@@ -57,7 +57,7 @@ def test_whatever_a_member_says_the_core_lives_on(said: list[bus.Message], about
 def test_the_disk_has_it_before_anyone_hears_of_it() -> None:
     core = make_core()
     introduce(core, 1)
-    core.order(core.now_ms, AddSlots((1,)))
+    core.execute(core.now_ms, AddSlots((1,)))
     effects = core.take_effects()
     kinds = [type(effect) for effect in effects]
     assert Persist in kinds
@@ -70,9 +70,9 @@ def test_inputs_that_are_carried_out_together_share_a_write() -> None:
     core = make_core()
     introduce(core, 1)
     core.take_effects()
-    core.order(core.now_ms, AddSlots((1,)))
-    core.order(core.now_ms, SetSlotMigrating(1, node_id(1)))
-    core.order(core.now_ms, BumpEpoch())
+    core.execute(core.now_ms, AddSlots((1,)))
+    core.execute(core.now_ms, SetSlotMigrating(1, node_id(1)))
+    core.execute(core.now_ms, BumpEpoch())
     effects = core.take_effects()
     (saved,) = [effect for effect in effects if isinstance(effect, Persist)]
     assert saved.durable
@@ -80,7 +80,7 @@ def test_inputs_that_are_carried_out_together_share_a_write() -> None:
     assert f"[1->-{node_id(1)}]" in saved.text
     kinds = [type(effect) for effect in effects]
     assert kinds.index(Persist) < kinds.index(Send)
-    core.order(core.now_ms, SaveConfig())
+    core.execute(core.now_ms, SaveConfig())
     assert any(isinstance(effect, Persist) for effect in core.take_effects())
 
 
@@ -111,7 +111,7 @@ def test_messages_are_counted_by_kind() -> None:
 def test_a_restarted_node_has_a_higher_incarnation() -> None:
     core = make_core()
     introduce(core, 1)
-    core.order(core.now_ms, SaveConfig())
+    core.execute(core.now_ms, SaveConfig())
     saved = next(effect.text for effect in core.take_effects() if isinstance(effect, Persist))
     again = make_core(saved=saved)
     assert again.me.node_id == core.me.node_id
@@ -135,11 +135,11 @@ def test_new_settings_are_told() -> None:
 def test_only_what_must_outlive_a_power_cut_is_fsynced_at_once() -> None:
     core = make_core()
     introduce(core, 1)
-    core.order(core.now_ms, AddSlots((1,)))
+    core.execute(core.now_ms, AddSlots((1,)))
     core.take_effects()
-    core.order(core.now_ms, SetSlotMigrating(1, node_id(1)))
+    core.execute(core.now_ms, SetSlotMigrating(1, node_id(1)))
     assert [effect.durable for effect in core.take_effects() if isinstance(effect, Persist)] == [False]
-    core.order(core.now_ms, BumpEpoch())
+    core.execute(core.now_ms, BumpEpoch())
     assert [effect.durable for effect in core.take_effects() if isinstance(effect, Persist)] == [True]
 
 
@@ -148,7 +148,7 @@ def test_a_node_can_start_in_the_middle_of_a_formed_cluster() -> None:
     primary.claims = primary.owned = (1 << 16384) - 1
     replica = Peer(node_id(2), "10.0.0.1", 7002, 17002, incarnation=1, claim_version=1, reachable=True)
     replica.is_replica, replica.primary_id = True, primary.node_id
-    base = Base((primary, replica), current_epoch=3)
+    base = SharedView((primary, replica), current_epoch=3)
     cores = [
         Core.formed(Settings(), random.Random(number), 1_000_000, copy.copy(peer), base)
         for number, peer in enumerate((primary, replica))
@@ -167,10 +167,10 @@ def test_a_fail_that_only_nodes_conf_knows_is_found_anew() -> None:
     introduce(core, 1, slots=range(10), epoch=2)
     peer = core.peers[node_id(1)]
     peer.failed, peer.failed_incarnation = True, peer.incarnation
-    core.judged(peer)
-    core.order(core.now_ms, SaveConfig())
+    core.failure_flags_changed(peer)
+    core.execute(core.now_ms, SaveConfig())
     saved = next(effect.text for effect in core.take_effects() if isinstance(effect, Persist))
     assert "fail" in saved
     again = make_core(saved=saved)
     assert not again.peers[node_id(1)].failed
-    assert not again.troubled
+    assert not again.failing

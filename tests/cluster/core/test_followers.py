@@ -1,19 +1,19 @@
 from __future__ import annotations
 
-from starling.cluster.core.followers import Followers
+from starling.cluster.core.followers import ReplicaIndex
+from starling.cluster.core.member_list import SharedView
 from starling.cluster.core.peers import Peer
-from starling.cluster.core.roster import Base
 
 
 def peer(node_id: str, primary_id: str | None = None) -> Peer:
     return Peer(node_id, "10.0.0.1", 1, 2, primary_id=primary_id, is_replica=primary_id is not None)
 
 
-BASE = Base([peer("a"), peer("b"), peer("d", "a"), peer("c", "a")])
+BASE = SharedView([peer("a"), peer("b"), peer("d", "a"), peer("c", "a")])
 
 
 def test_the_base_is_told_in_order_and_stays_as_it_is() -> None:
-    one, other = Followers(BASE), Followers(BASE)
+    one, other = ReplicaIndex(BASE), ReplicaIndex(BASE)
     assert (one.of("a"), one.of("b"), len(one)) == (("c", "d"), (), 2)
     one.move("c", "a", "b")
     assert (one.of("a"), one.of("b"), len(one)) == (("d",), ("c",), 2)
@@ -22,14 +22,14 @@ def test_the_base_is_told_in_order_and_stays_as_it_is() -> None:
 
 
 def test_who_leaves_or_leads_follows_nobody() -> None:
-    followers = Followers(BASE)
+    followers = ReplicaIndex(BASE)
     followers.move("c", "a", None)
     followers.move("d", "a", None)
     assert (followers.of("a"), len(followers), set(followers.followed())) == ((), 0, set())
 
 
 def test_listing_begins_anew() -> None:
-    followers = Followers(BASE)
+    followers = ReplicaIndex(BASE)
     followers.list_all([peer("x"), peer("z", "x"), peer("y", "x")])
     assert (followers.of("x"), followers.of("a"), len(followers)) == (("y", "z"), (), 2)
 

@@ -2,20 +2,26 @@ from __future__ import annotations
 
 from typing import Any
 
+from starling.cluster.core.admin_commands import (
+    AddSlots,
+    Replicate,
+    SaveConfig,
+    SetConfigEpoch,
+    SetSlotMigrating,
+)
 from starling.cluster.core.core import Core
 from starling.cluster.core.effects import Address, Persist
 from starling.cluster.core.health import RESTART_DELAY_MS
-from starling.cluster.core.orders import AddSlots, Replicate, SaveConfig, SetConfigEpoch, SetSlotMigrating
 from starling.protocol.gossip import messages as bus
-from tests.cluster.core.alone import introduce, make_core, node_id, sent, tell
 from tests.cluster.core.cluster import Cluster
+from tests.cluster.core.single_core import introduce, make_core, node_id, sent, tell
 
 
 def three(**settings: Any) -> Core:
     """A primary in a cluster of three that covers all slots."""
     core = make_core(**settings)
-    core.order(core.now_ms, SetConfigEpoch(1))
-    core.order(core.now_ms, AddSlots(tuple(range(6000))))
+    core.execute(core.now_ms, SetConfigEpoch(1))
+    core.execute(core.now_ms, AddSlots(tuple(range(6000))))
     introduce(core, 1, slots=range(6000, 12000), epoch=2)
     introduce(core, 2, slots=range(12000, 16384), epoch=3)
     return core
@@ -29,7 +35,7 @@ def judge(core: Core, number: int, **verdict: bool) -> None:
     peer = core.peers[node_id(number)]
     for name, value in verdict.items():
         setattr(peer, name, value)
-    core.judged(peer)
+    core.failure_flags_changed(peer)
 
 
 def test_it_is_ok_when_all_slots_are_covered_and_a_majority_is_there() -> None:
@@ -42,7 +48,7 @@ def test_a_replica_serves_its_primarys_slots_to_readers_only() -> None:
     core = make_core()
     introduce(core, 1, slots=range(6000), epoch=2)
     introduce(core, 2, slots=range(6000, 16384), epoch=3)
-    core.order(core.now_ms, Replicate(node_id(1), keys=0))
+    core.execute(core.now_ms, Replicate(node_id(1), keys=0))
     assert core.is_ok
     assert not any(core.serving)
     assert core.reading == b"\1" * 6000 + bytes(10384)
@@ -84,7 +90,7 @@ def test_without_a_majority_it_is_down_whatever_the_coverage_and_comes_back_afte
 
 def test_an_open_slot_is_not_served_without_a_question() -> None:
     core = three()
-    core.order(core.now_ms, SetSlotMigrating(7, node_id(1)))
+    core.execute(core.now_ms, SetSlotMigrating(7, node_id(1)))
     assert [slot for slot in range(10) if not core.serving[slot]] == [7]
 
 
@@ -121,7 +127,7 @@ def test_a_message_that_comes_before_the_tick_finds_it_asleep_as_well() -> None:
 
 def test_a_restarted_owner_waits_for_the_others_and_then_a_little() -> None:
     core = three()
-    core.order(core.now_ms, SaveConfig())
+    core.execute(core.now_ms, SaveConfig())
     saved = [effect.text for effect in core.take_effects() if isinstance(effect, Persist)][-1]
     again = make_core(core.now_ms + 100, saved)
     assert again.slots_assigned() == 16384
@@ -139,7 +145,7 @@ def test_a_restarted_owner_waits_for_the_others_and_then_a_little() -> None:
 
 def test_a_restarted_owner_that_nobody_answers_serves_nobody() -> None:
     core = three(require_full_coverage=False)
-    core.order(core.now_ms, SaveConfig())
+    core.execute(core.now_ms, SaveConfig())
     saved = [effect.text for effect in core.take_effects() if isinstance(effect, Persist)][-1]
     again = make_core(core.now_ms + 100, saved, require_full_coverage=False)
     while again.now_ms < 1_010_000:

@@ -1,6 +1,6 @@
 from __future__ import annotations
 
-from starling.cluster.core.delegation import Arc, Names
+from starling.cluster.core.gossip.delegation import Arc, Names
 from starling.cluster.core.rumors import Spreading
 from starling.protocol.gossip.messages import MemberFact
 

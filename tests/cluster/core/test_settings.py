@@ -1,7 +1,7 @@
 from __future__ import annotations
 
 from starling.cluster.core.settings import Settings
-from tests.cluster.core.alone import introduce, make_core, node_id
+from tests.cluster.core.single_core import introduce, make_core, node_id
 
 
 def test_the_defaults_are_redis_s() -> None:

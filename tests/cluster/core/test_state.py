@@ -4,7 +4,7 @@ from starling.cluster.core.effects import Address, Persist
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import SAVE_DELAY_MS
 from starling.protocol.gossip.messages import COUNTER_MAX, EPOCH_STEP_MAX, VERSION_MAX, ViewRequest
-from tests.cluster.core.alone import introduce, make_core, node_id
+from tests.cluster.core.single_core import introduce, make_core, node_id
 
 
 def test_members_are_in_order_of_id_whatever_the_order_of_arrival() -> None:

@@ -22,7 +22,7 @@ class FakeCore:
         self.asked: list[dict[str, object]] = []
         self.answer: str | None = "MOVED 5 127.0.0.1:7001"
 
-    def takes_in(self, slot: int) -> bool:
+    def accepts_asking(self, slot: int) -> bool:
         return slot in self.importing
 
     def route(self, slot: int, **facts: object) -> str | None:

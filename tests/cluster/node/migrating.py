@@ -38,7 +38,7 @@ class Migrating:
             self.target, self.target_replica = everyone[count : count + 2]
             for host in everyone[count:]:
                 assert host.call("CLUSTER", "MEET", self.source.host, str(PORT)) == b"OK"
-            self.until(lambda: all(len(host.node.core.roster) == len(everyone) for host in everyone))
+            self.until(lambda: all(len(host.node.core.member_ids) == len(everyone) for host in everyone))
             for host in everyone[count + 1 :]:
                 assert host.call("CLUSTER", "REPLICATE", node_id(self.target)) == b"OK"
         self.settle()

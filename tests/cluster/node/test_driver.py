@@ -2,12 +2,13 @@ from __future__ import annotations
 
 from typing import cast
 
+from starling.cluster.core.admin_commands import HostnameResolved, ReplicationStatus
 from starling.cluster.core.core import Core
 from starling.cluster.core.effects import (
     Address,
+    ClusterEvent,
     Deliver,
     Effect,
-    Event,
     InSyncChanged,
     PauseWrites,
     Persist,
@@ -18,7 +19,6 @@ from starling.cluster.core.effects import (
     SlotsChanged,
     Trace,
 )
-from starling.cluster.core.orders import Located, ReplicationStatus
 from starling.cluster.node.bus.bus import Bus
 from starling.cluster.node.driver import SYNC_DELAY_MS, CoreDriver
 from starling.protocol.gossip.messages import Message, PauseRequest, Probe
@@ -98,7 +98,7 @@ class Script:
     def log(self, level: str, text: str) -> None:
         self.events.append((level, text))
 
-    def cluster_event(self, epoch: int, event: Event) -> None:
+    def cluster_event(self, epoch: int, event: ClusterEvent) -> None:
         self.events.append((epoch, event))
 
 
@@ -114,7 +114,7 @@ def test_a_tick_tells_replication_first_and_effects_happen_in_order() -> None:
             Deliver(b"news", b"hello", True),
             ServingChanged(),
             InSyncChanged(),
-            Event("notice", "gone", "fail", "b" * 40),
+            ClusterEvent("notice", "gone", "fail", "b" * 40),
         ]
     )
     script.driver.tick()
@@ -130,7 +130,7 @@ def test_a_tick_tells_replication_first_and_effects_happen_in_order() -> None:
         "serving",
         "in sync",
         ("notice", "gone"),
-        (7, Event("notice", "gone", "fail", "b" * 40)),
+        (7, ClusterEvent("notice", "gone", "fail", "b" * 40)),
     ]
 
 
@@ -183,8 +183,8 @@ def test_where_a_name_leads_is_told_to_the_core() -> None:
     script.world.network.names["one.example"] = "10.0.0.7"
     script.driver.tick()
     script.simulation.run_for(10)
-    assert Located("a" * 40, ("10.0.0.7",)) in script.events
-    assert Located("b" * 40, ()) in script.events
+    assert HostnameResolved("a" * 40, ("10.0.0.7",)) in script.events
+    assert HostnameResolved("b" * 40, ()) in script.events
 
 
 def test_what_may_wait_is_fsynced_before_long_and_once() -> None:

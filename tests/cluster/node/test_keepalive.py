@@ -22,7 +22,7 @@ def stack(*modules):
 def test_code_that_uses_the_core_or_the_sockets_is_not_interrupted():
     assert is_interruptible(stack(CONNECTIONS, SORT))
     assert not is_interruptible(stack(CONNECTIONS))
-    assert not is_interruptible(stack(CONNECTIONS, "starling.cluster.core.slots", "heapq"))
+    assert not is_interruptible(stack(CONNECTIONS, "starling.cluster.core.slots.ownership", "heapq"))
     assert not is_interruptible(stack("starling.cluster.node.bus.bus", "starling.protocol.gossip.codec"))
 
 

@@ -1,17 +1,17 @@
 from __future__ import annotations
 
-from starling.cluster.core.effects import Event
+from starling.cluster.core.effects import ClusterEvent
 from starling.cluster.server.cluster_events import EVENTS_KEPT, TOGETHER_MS, ClusterEvents
 
-FAIL = Event("notice", "", "fail", "a" * 40)
+FAIL = ClusterEvent("notice", "", "fail", "a" * 40)
 START_MS = 1_700_000_000_000
 
 
-def moved(slot: int, to: str = "b") -> Event:
-    return Event("debug", "", "slots", to * 40, "a" * 40, slots=1 << slot)
+def moved(slot: int, to: str = "b") -> ClusterEvent:
+    return ClusterEvent("debug", "", "slots", to * 40, "a" * 40, slots=1 << slot)
 
 
-def filled(*events: Event) -> ClusterEvents:
+def filled(*events: ClusterEvent) -> ClusterEvents:
     ring = ClusterEvents(START_MS)
     for number, event in enumerate(events):
         ring.add(START_MS + number, 1, event)
@@ -66,5 +66,5 @@ def test_moves_that_are_far_apart_are_told_apart() -> None:
 
 
 def test_the_epoch_of_an_election_is_its_own() -> None:
-    ring = filled(Event("warning", "", "election", "a" * 40, "b" * 40, 9), FAIL)
+    ring = filled(ClusterEvent("warning", "", "election", "a" * 40, "b" * 40, 9), FAIL)
     assert [entry.epoch for entry in ring.read()] == [9, 1]

@@ -16,6 +16,15 @@ from collections import Counter
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
+from starling.cluster.core.admin_commands import (
+    AddSlots,
+    AdminCommand,
+    HostnameResolved,
+    Meet,
+    Replicate,
+    ReplicationStatus,
+    SetConfigEpoch,
+)
 from starling.cluster.core.core import Core, Settings
 from starling.cluster.core.effects import (
     Address,
@@ -28,18 +37,9 @@ from starling.cluster.core.effects import (
     Send,
     Trace,
 )
-from starling.cluster.core.orders import (
-    AddSlots,
-    Located,
-    Meet,
-    Order,
-    Replicate,
-    ReplicationStatus,
-    SetConfigEpoch,
-)
+from starling.cluster.core.member_list import SharedView
+from starling.cluster.core.nodes_format import saved_text
 from starling.cluster.core.peers import Peer
-from starling.cluster.core.roster import Base
-from starling.cluster.core.snapshot import saved_text
 from starling.protocol.gossip.codec import DATAGRAM_BYTES_MAX, encoded_bytes
 from starling.protocol.gossip.messages import Message
 from starling.tools.sim.clock import Standstill
@@ -174,7 +174,7 @@ class Flock:
         self._load(peers, lambda node_id: bases[node_id in ids[1]])
         return names
 
-    def _load(self, peers: Sequence[Peer], base_of: Callable[[str], Base]) -> None:
+    def _load(self, peers: Sequence[Peer], base_of: Callable[[str], SharedView]) -> None:
         self.keeps_disks = len(peers) < KEEP_DISKS_MAX
         for number, peer in enumerate(peers, 1):
             name, base = f"n{number}", base_of(peer.node_id)
@@ -183,7 +183,7 @@ class Flock:
             begin_ms = self.now_ms + self.rng.randrange(1000)
             me = copy.copy(base.peers[peer.node_id])
             core = Core.formed(copy.copy(self.settings), rng, begin_ms, me, base)
-            core.incarnation_kept = me.incarnation
+            core.saved_incarnation = me.incarnation
             disk = saved_text(core) if self.keeps_disks else None
             self._take(SimNode(name, number, core, Address(me.host, me.bus_port), disk, disk))
 
@@ -265,11 +265,11 @@ class Flock:
 
     # acting
 
-    def order(self, name: str, order: Order) -> str:
+    def order(self, name: str, order: AdminCommand) -> str:
         """Raises OrderRefused."""
         node = self.nodes[name]
         try:
-            return node.core.order(node.now_ms(self.now_us), order)
+            return node.core.execute(node.now_ms(self.now_us), order)
         finally:
             self._after(node)
 
@@ -441,7 +441,7 @@ class Flock:
             node.link_down_since_ms = 0
         else:
             node.link_down_since_ms = node.link_down_since_ms or now_ms
-        node.core.order(now_ms, ReplicationStatus(node.offset, up, node.link_down_since_ms))
+        node.core.execute(now_ms, ReplicationStatus(node.offset, up, node.link_down_since_ms))
 
     def links_changed(self) -> None:
         """Who reaches whom is no longer what it was, or what was written: replicas look anew."""
@@ -472,7 +472,7 @@ class Flock:
         named = (each for each in self.nodes.values() if each.core.settings.announce_hostname == effect.name)
         hosts = tuple(each.address.host for each in named)
         if node.is_running:
-            node.core.order(node.now_ms(self.now_us), Located(effect.node_id, hosts))
+            node.core.execute(node.now_ms(self.now_us), HostnameResolved(effect.node_id, hosts))
             self._after(node)
 
     def _persist(self, node: SimNode, effect: Persist) -> None:

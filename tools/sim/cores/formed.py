@@ -12,9 +12,9 @@ import copy
 import random
 from collections.abc import Collection
 
+from starling.cluster.core.gossip.view_hash import digest
+from starling.cluster.core.member_list import SharedView
 from starling.cluster.core.peers import Peer
-from starling.cluster.core.roster import Base
-from starling.cluster.core.viewhash import digest
 from starling.protocol.gossip import slotset
 
 BUS_PORT = 17000
@@ -45,12 +45,12 @@ def _member(rng: random.Random, number: int, primaries: int) -> Peer:
     return peer
 
 
-def whole(peers: Collection[Peer]) -> Base:
+def whole(peers: Collection[Peer]) -> SharedView:
     """The view of all in a cluster of these."""
-    return Base(peers, current_epoch=max(peer.config_epoch for peer in peers))
+    return SharedView(peers, current_epoch=max(peer.config_epoch for peer in peers))
 
 
-def of_one_side(peers: Collection[Peer], side: Collection[str], cut_ms: int) -> Base:
+def of_one_side(peers: Collection[Peer], side: Collection[str], cut_ms: int) -> SharedView:
     """What the members of one side of a cut know of all, when node-timeout is long over.
 
     A side with a majority of the primaries holds the others for FAIL since `cut_ms`, and has replaced those
@@ -68,7 +68,7 @@ def of_one_side(peers: Collection[Peer], side: Collection[str], cut_ms: int) -> 
             peer.suspected, peer.reachable = True, False
             if has_majority:
                 peer.failed, peer.failed_since_ms, peer.failed_incarnation = True, cut_ms, peer.incarnation
-                peer.failed_roster_size, peer.failed_roster, peer.failed_voters = (
+                peer.failed_primary_count, peer.failed_members_hash, peer.failed_voters = (
                     len(primaries),
                     roster_hash,
                     bitmap,

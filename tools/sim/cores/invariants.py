@@ -66,7 +66,7 @@ class Invariants:
             if me.config_epoch < before:
                 raise InvariantBroken(f"{node.name}'s configEpoch goes from {before} to {me.config_epoch}")
             self._config_epochs[me.node_id] = me.config_epoch
-        if node.core.troubled or self._fails.get(node) != {}:
+        if node.core.failing or self._fails.get(node) != {}:
             self._judge(node)
         if self._next is not None:
             self._next(node)
@@ -81,9 +81,9 @@ class Invariants:
         known = self._fails.get(node)
         if known is None:
             # What it holds at the first look it has from its disk: nodes.conf keeps no certificates.
-            known = {peer.node_id: peer.failed_incarnation for peer in core.troubled.values() if peer.failed}
+            known = {peer.node_id: peer.failed_incarnation for peer in core.failing.values() if peer.failed}
             self._fails[node] = known
-        for peer in core.troubled.values():
+        for peer in core.failing.values():
             if peer.suspected:
                 self._suspicions.add((core.me.node_id, peer.node_id))
             if not peer.failed:
@@ -91,7 +91,7 @@ class Invariants:
             elif known.get(peer.node_id, -1) < peer.failed_incarnation:
                 known[peer.node_id] = peer.failed_incarnation
                 self._check_certificate(node, peer.node_id)
-        for node_id in known.keys() - core.troubled.keys():
+        for node_id in known.keys() - core.failing.keys():
             del known[node_id]
 
     def _check_certificate(self, node: SimNode, node_id: str) -> None:
@@ -99,9 +99,9 @@ class Invariants:
         suspect = self._flock.name_of(node_id)
         voters = node.core.fail_voters(node_id)
         count = peer.failed_voters.bit_count()
-        if count <= peer.failed_roster_size // 2:
+        if count <= peer.failed_primary_count // 2:
             raise InvariantBroken(
-                f"{node.name} holds {suspect} for FAIL by {count} of {peer.failed_roster_size} votes"
+                f"{node.name} holds {suspect} for FAIL by {count} of {peer.failed_primary_count} votes"
             )
         liars = [voter for voter in voters if (voter, node_id) not in self._suspicions]
         if liars:

@@ -176,7 +176,7 @@ def crash(case: Case) -> Outcome:
 
 
 def _fails(node: SimNode, subject: str) -> bool:
-    peer = node.core.troubled.get(subject)
+    peer = node.core.failing.get(subject)
     return peer is not None and peer.failed
 
 
@@ -186,7 +186,7 @@ def false_fails(flock: Flock) -> int:
     return sum(
         peer.failed and peer.node_id in living
         for node in flock.running()
-        for peer in node.core.troubled.values()
+        for peer in node.core.failing.values()
     )
 
 
@@ -248,7 +248,7 @@ def shards(case: Case) -> Outcome:
 
 
 def _all_fail(node: SimNode, dead: set[str]) -> bool:
-    troubled = node.core.troubled
+    troubled = node.core.failing
     if len(troubled) < len(dead):
         return False
     return all(node_id in troubled and troubled[node_id].failed for node_id in dead)
@@ -263,7 +263,7 @@ def pauses(case: Case) -> Outcome:
     wrong: set[tuple[str, str]] = set()
 
     def watch(node: SimNode) -> None:
-        for peer in node.core.troubled.values():
+        for peer in node.core.failing.values():
             if peer.failed:
                 wrong.add((node.name, peer.node_id))
 

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from starling.cluster.core.admin_commands import Publish
 from starling.cluster.core.effects import Deliver
-from starling.cluster.core.orders import Publish
 from starling.tools.sim.cores.cluster import SimNode
 from starling.tools.sim.cores.measure import DEAD_SHARE, Case, Outcome
 

@@ -43,7 +43,7 @@ import re
 from collections.abc import Callable, Iterable, Iterator
 from itertools import groupby, takewhile
 
-from starling.cluster.core import orders, snapshot
+from starling.cluster.core import admin_commands, nodes_format
 from starling.cluster.core.core import Settings
 from starling.cluster.spec.option_kinds import OptionError
 from starling.cluster.spec.options import DIRECTIVES
@@ -80,39 +80,39 @@ def _keys_in(words: list[str]) -> int:
     return sum(map(read.count, words))
 
 
-def order_of(words: list[str], meet: Callable[[str], orders.Meet]) -> orders.Order:
+def order_of(words: list[str], meet: Callable[[str], admin_commands.Meet]) -> admin_commands.AdminCommand:
     """The order in these words of a CLUSTER command, with node ids; `meet` knows where a node is."""
     match words:
         case ["meet", node_id]:
             return meet(node_id)
         case ["forget", node_id]:
-            return orders.Forget(node_id)
+            return admin_commands.Forget(node_id)
         case ["addslots", _, *_]:
-            return orders.AddSlots(slots_in(words[1:]))
+            return admin_commands.AddSlots(slots_in(words[1:]))
         case ["delslots", _, *_]:
-            return orders.DelSlots(slots_in(words[1:]))
+            return admin_commands.DelSlots(slots_in(words[1:]))
         case ["flushslots"]:
-            return orders.FlushSlots()
+            return admin_commands.FlushSlots()
         case ["setslot", slot, "migrating", node_id]:
-            return orders.SetSlotMigrating(read.slot(slot), node_id)
+            return admin_commands.SetSlotMigrating(read.slot(slot), node_id)
         case ["setslot", slot, "importing", node_id]:
-            return orders.SetSlotImporting(read.slot(slot), node_id)
+            return admin_commands.SetSlotImporting(read.slot(slot), node_id)
         case ["setslot", slot, "stable"]:
-            return orders.SetSlotStable(read.slot(slot))
+            return admin_commands.SetSlotStable(read.slot(slot))
         case ["setslot", slot, "node", node_id, *keys]:
-            return orders.SetSlotNode(read.slot(slot), node_id, _keys_in(keys))
+            return admin_commands.SetSlotNode(read.slot(slot), node_id, _keys_in(keys))
         case ["replicate", node_id, *keys]:
-            return orders.Replicate(node_id, _keys_in(keys))
+            return admin_commands.Replicate(node_id, _keys_in(keys))
         case ["failover"]:
-            return orders.Failover("")
+            return admin_commands.FailoverCommand("")
         case ["failover", "force" | "takeover" as mode]:
-            return orders.Failover(mode.upper())
+            return admin_commands.FailoverCommand(mode.upper())
         case ["reset", "hard" | "soft" as kind, *keys]:
-            return orders.Reset(kind == "hard", _keys_in(keys))
+            return admin_commands.Reset(kind == "hard", _keys_in(keys))
         case ["bumpepoch"]:
-            return orders.BumpEpoch()
+            return admin_commands.BumpEpoch()
         case ["set-config-epoch", epoch]:
-            return orders.SetConfigEpoch(read.count(epoch))
+            return admin_commands.SetConfigEpoch(read.count(epoch))
         case _:
             raise ScriptError(f"unknown order: {' '.join(words)}")
 
@@ -316,7 +316,7 @@ class Script:
             return
         try:
             answer = self.cluster.order(name, order)
-        except orders.OrderRefused as refused:
+        except admin_commands.CommandRefused as refused:
             answer = str(refused)
         self._print(f"{name}: {answer}")
 
@@ -327,24 +327,24 @@ class Script:
             return
         source = max(owners, key=lambda node: node.core.me.config_epoch)
         others = [node for node in self.cluster.running() if node not in (target, source)]
-        given = orders.SetSlotNode(slot, self.cluster.id(name), 0)
-        steps: list[tuple[SimNode, orders.Order]] = [
-            (target, orders.SetSlotImporting(slot, self.cluster.id(source.name))),
-            (source, orders.SetSlotMigrating(slot, self.cluster.id(name))),
+        given = admin_commands.SetSlotNode(slot, self.cluster.id(name), 0)
+        steps: list[tuple[SimNode, admin_commands.AdminCommand]] = [
+            (target, admin_commands.SetSlotImporting(slot, self.cluster.id(source.name))),
+            (source, admin_commands.SetSlotMigrating(slot, self.cluster.id(name))),
             *((node, given) for node in (target, source, *others) if not node.core.me.is_replica),
         ]
         for node, order in steps[:count]:
             try:
                 self.cluster.order(node.name, order)
-            except orders.OrderRefused as refused:
+            except admin_commands.CommandRefused as refused:
                 self._print(f"{node.name}: {refused}")
                 return
 
-    def _meet(self, node_id: str) -> orders.Meet:
+    def _meet(self, node_id: str) -> admin_commands.Meet:
         if node_id not in self.cluster.by_id:
             raise ScriptError(f"no such node: {node_id}")
         address = self.cluster.by_id[node_id].address
-        return orders.Meet(address.host, 7000, address.port)
+        return admin_commands.Meet(address.host, 7000, address.port)
 
     # looking
 
@@ -364,7 +364,9 @@ class Script:
         core = self.cluster.core(name)
         seen = {self.cluster.name_of(peer.node_id): peer for peer in core.peers.values()}
         for other, peer in sorted(seen.items()):
-            self._print(f"{other} {snapshot.flags_text(core, peer)} {snapshot.link_state(core, peer)}")
+            self._print(
+                f"{other} {nodes_format.flags_text(core, peer)} {nodes_format.link_state(core, peer)}"
+            )
 
     def do_serve(self, slot: read.Slot) -> None:
         servers = [node.name for node in self.cluster.running() if node.core.serving[slot]]

@@ -6,7 +6,7 @@ import itertools
 from collections.abc import Callable
 from functools import partial
 
-from starling.cluster.core.membership import FORGET_BAN_MS
+from starling.cluster.core.membership.members import FORGET_BAN_MS
 from starling.tools.sim.history.admin import Admin
 from starling.tools.sim.history.clients import CLIENT_HOST, HistoryClient, keys_of
 from starling.tools.sim.history.operator import HOSTS_MAX

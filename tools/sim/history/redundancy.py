@@ -21,7 +21,7 @@ def is_redundant(state: RunState, host: SimHost) -> bool:
     if core.me.owned and not in_sync:
         # Either nothing is promised, or the new primary does not know yet who has what.
         return state.cluster.write_acks == 0
-    if primary is not host and not core.hollow and _is_reliable(state, primary):
+    if primary is not host and not core.is_comparing_data and _is_reliable(state, primary):
         # A primary without slots may have restarted empty without being marked so.
         return bool(core.me.owned) or _is_streaming(host, primary)
     others = [each for each in state.cluster.alive() if each not in (host, primary)]
@@ -41,7 +41,7 @@ def is_replaceable(state: RunState, host: SimHost) -> bool:
     if primary is None or not is_redundant(state, host):
         return False
     core = core_of(primary)
-    return core.asked_in_sync == core.agreed_in_sync and not core.hollow
+    return core.proposed_in_sync == core.agreed_in_sync and not core.is_comparing_data
 
 
 def _primary_of(state: RunState, host: SimHost) -> SimHost | None:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import random
 
+from starling.cluster.core.admin_commands import DelSlots
 from starling.cluster.core.core import Core
-from starling.cluster.core.orders import DelSlots
 from starling.cluster.core.settings import Settings
 from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.types import Push
@@ -42,7 +42,7 @@ def test_who_listens_in_a_slot_that_leaves_is_told() -> None:
     listener.call("SSUBSCRIBE", "foo", "{foo}bar")
     listener.call("SSUBSCRIBE", "bar")
     listener.got.clear()
-    core.order(NOW_MS + 10_000, DelSlots((key_slot(b"foo"),)))
+    core.execute(NOW_MS + 10_000, DelSlots((key_slot(b"foo"),)))
     served.engine.serving_changed()
     assert listener.got == [Push([b"sunsubscribe", b"foo", 2]), Push([b"sunsubscribe", b"{foo}bar", 1])]
     assert list(served.server.pubsub.shard_channels) == [b"bar"]

@@ -4,17 +4,17 @@ from typing import Any
 
 import pytest
 
-from starling.cluster.core.effects import Event
+from starling.cluster.core.effects import ClusterEvent
 from starling.protocol.resp.types import ErrorReply
 from tests.support.local import NOW_MS, Local
 
 A, B = "a" * 40, "b" * 40
 EVENTS = (
-    Event("notice", "", "fail", A, voters=(B,)),
-    Event("warning", "", "election", B, A, 8),
-    Event("debug", "", "slots", B, A, slots=0b1011),
-    Event("notice", "", "address", A, address="10.0.0.1:7000"),
-    Event("warning", "", "cluster-ok"),
+    ClusterEvent("notice", "", "fail", A, voters=(B,)),
+    ClusterEvent("warning", "", "election", B, A, 8),
+    ClusterEvent("debug", "", "slots", B, A, slots=0b1011),
+    ClusterEvent("notice", "", "address", A, address="10.0.0.1:7000"),
+    ClusterEvent("warning", "", "cluster-ok"),
 )
 
 

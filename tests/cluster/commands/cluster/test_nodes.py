@@ -30,7 +30,7 @@ class Pair(Local):
             replication_offset=55,
         )
         self.core.peers[REPLICA_ID] = self.replica
-        self.core.follows(self.replica, self.core.me.node_id)
+        self.core.set_primary(self.replica, self.core.me.node_id)
         self.me = self.core.me.node_id.encode()
 
     def rows(self, *words: str | bytes) -> list[Any]:
@@ -52,7 +52,7 @@ def test_replicas_are_in_the_same_order_on_each_node() -> None:
     pair = Pair()
     for first in "fda":
         peer = pair.core.peers[first * 40] = Peer(first * 40, "10.0.0.3", 7003, 17003)
-        pair.core.follows(peer, pair.core.me.node_id)
+        pair.core.set_primary(peer, pair.core.me.node_id)
     wanted = ["a" * 40, "d" * 40, REPLICA_ID, "f" * 40]
     (row,) = pair.rows("SLOTS")
     assert [node[2].decode() for node in row[3:]] == wanted
@@ -137,7 +137,7 @@ def test_info_has_redis_fields_in_redis_order() -> None:
     pair = Pair()
     pair.core.messages_sent["ping"] = 3
     pair.core.messages_sent["pong"] = 4
-    pair.core.watch.duplicates = 7
+    pair.core.stats.duplicates = 7
     text = pair.call("CLUSTER", "INFO")
     assert isinstance(text, Verbatim)
     pairs = [line.split(b":") for line in text.text.split(b"\r\n")[:-1]]

@@ -25,7 +25,7 @@ def test_each_tells_what_there_is_to_say() -> None:
         SuspectFact(A, 6),
         FailFact(A, 7, 3, 1, 3),
     ):
-        core.hearsay.add(core.now_ms, fact, B if fact.version == 3 else "")
+        core.rumor_trace.add(core.now_ms, fact, B if fact.version == 3 else "")
     told = rumors(node)
     first, about = told[0][b"id"], {b"time": core.now_ms, b"node": A.encode()}
     assert told == [

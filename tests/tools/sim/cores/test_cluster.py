@@ -113,7 +113,7 @@ def test_a_slow_disk_holds_up_what_is_sent_after_it() -> None:
     flock.run(1500)
     node = flock.nodes["n1"]
     node.fsync_us = 300_000
-    node.core.me.incarnation = node.core.incarnation_kept + 1
+    node.core.me.incarnation = node.core.saved_incarnation + 1
     told = flock.core("n2").peers[flock.id("n1")].incarnation
     flock.rename("n1", "slow.one")
     assert node.busy_until_us == flock.now_us + 300_000

@@ -4,13 +4,13 @@ from pathlib import Path
 
 import pytest
 
-from starling.cluster.core.antientropy import AntiEntropy
 from starling.cluster.core.core import Core
-from starling.cluster.core.election import Election
-from starling.cluster.core.gossip import Gossip
+from starling.cluster.core.failover.election import Election
+from starling.cluster.core.gossip.anti_entropy import AntiEntropy
+from starling.cluster.core.gossip.dissemination import Gossip
+from starling.cluster.core.nodes_format import SavedView
 from starling.cluster.core.peers import Peer
-from starling.cluster.core.slots import Slots
-from starling.cluster.core.snapshot import Snapshot
+from starling.cluster.core.slots.ownership import Slots
 from starling.cluster.core.state import State
 from starling.protocol.gossip.messages import Vote
 from starling.tools.sim.cores.cluster import Flock
@@ -47,7 +47,11 @@ def test_a_core_that_votes_twice_is_found_with_a_short_script_that_shows_it_agai
 ) -> None:
     monkeypatch.setattr(Election, "_has_voted", lambda *_: False)
     monkeypatch.setattr(Election, "_is_outdated", lambda *_: False)
-    monkeypatch.setattr(Election, "_why_not", lambda self, source, _: "" if self._seat(source) else "no seat")
+    monkeypatch.setattr(
+        Election,
+        "_denial_reason",
+        lambda self, source, _: "" if self._primary_to_replace(source) else "no seat",
+    )
     broken = next(found for found in map(try_seed, range(100)) if found is not None)
     assert "votes in epoch" in broken.reason or "win epoch" in broken.reason
     assert len(broken.script) < len(Plan(broken.seed).script())
@@ -71,7 +75,7 @@ def test_a_core_that_counts_too_few_votes_is_found(monkeypatch: pytest.MonkeyPat
     assert "FAIL by" in broken.reason or "win epoch" in broken.reason
 
 
-def _begins_at_epoch_0(core: Core, loaded: Snapshot) -> None:
+def _begins_at_epoch_0(core: Core, loaded: SavedView) -> None:
     loaded.me.config_epoch = 0
     _restore(core, loaded)
 

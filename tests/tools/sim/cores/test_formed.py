@@ -42,9 +42,9 @@ def test_a_flock_comes_to_what_is_loaded_as_parted(seed: int) -> None:
             peer and peer.node_id for peer in core.owners[:]
         ]
         # A replica has no vote, and finds out one by one who is silent.
-        assert other.troubled.keys() <= core.troubled.keys()
+        assert other.failing.keys() <= core.failing.keys()
         if not core.me.is_replica:
-            assert other.troubled.keys() == core.troubled.keys()
+            assert other.failing.keys() == core.failing.keys()
             assert other.is_ok == core.is_ok
 
 

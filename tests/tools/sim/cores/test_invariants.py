@@ -71,13 +71,13 @@ def test_a_fail_needs_the_votes_of_a_majority_that_meant_it(voters: list[str], w
     flock, _ = watched()
     peer = flock.core("n1").peers[flock.id("n2")]
     peer.suspected = True
-    flock.core("n1").judged(peer)
+    flock.core("n1").failure_flags_changed(peer)
     look(flock, "n1")
-    peer.failed, peer.failed_incarnation, peer.failed_roster_size = True, peer.incarnation, 3
+    peer.failed, peer.failed_incarnation, peer.failed_primary_count = True, peer.incarnation, 3
     core = flock.core("n1")
-    peer.failed_voters = sum(1 << (core.place(flock.id(name)) or 0) for name in voters)
+    peer.failed_voters = sum(1 << (core.member_index(flock.id(name)) or 0) for name in voters)
     core.fail_voters(peer.node_id)
-    peer.failed_roster = core._suspicion._roster_hash
+    peer.failed_members_hash = core._suspicion._members_hash
     with pytest.raises(InvariantBroken, match=why):
         look(flock, "n1")
 

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from starling.cluster.core.election import Election
+from starling.cluster.core.failover.election import Election
 from starling.tools.sim.cores import scenario
 from starling.tools.sim.cores.cluster import Flock
 from starling.tools.sim.cores.invariants import InvariantBroken

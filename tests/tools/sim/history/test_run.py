@@ -9,8 +9,8 @@ import sys
 
 import pytest
 
-from starling.cluster.core.restart import Restart
-from starling.cluster.core.slot_failover import SlotFailover
+from starling.cluster.core.failover.restart import Restart
+from starling.cluster.core.slots.open_slots import SlotFailover
 from starling.tools.sim.history import operator
 from starling.tools.sim.history.kinds import DEFAULT, select
 from starling.tools.sim.history.run import Outcome, try_history

@@ -1,0 +1,123 @@
+"""A primary gets a greater config epoch from a majority, to claim an imported slot or to resolve an epoch
+collision (cluster-write-acks).
+
+The danger is a failover that the primary has not heard of: its new epoch must not beat its successor's. The
+majority that grants the epoch shares a voter with the majority that elects a successor. If that voter voted
+first, it refuses the grant. If it granted first, it votes only in a greater epoch.
+
+Unlike an election, a grant replaces nobody. The primary counts itself, and a request that gets no majority
+leaves nothing behind that could block the cluster.
+"""
+
+from __future__ import annotations
+
+from starling.cluster.core.failover import shards
+from starling.cluster.core.failover.epochs import Epochs
+from starling.cluster.core.failover.in_sync import InSyncSets
+from starling.cluster.core.failover.sync_records import SyncRecords, sound
+from starling.cluster.core.membership.announce import Announcer
+from starling.cluster.core.peers import Peer
+from starling.cluster.core.state import State
+from starling.protocol.gossip.capabilities import Capability
+from starling.protocol.gossip.messages import EpochGrant, EpochRequest
+
+REPEAT_MS = 100
+
+
+class EpochGrants:
+    """Both sides: requesting an epoch and granting it."""
+
+    def __init__(
+        self, state: State, records: SyncRecords, announcer: Announcer, epochs: Epochs, in_sync: InSyncSets
+    ) -> None:
+        self._state = state
+        self._records = records
+        self._announcer = announcer
+        self._epochs = epochs
+        self._in_sync = in_sync
+        self._epoch = 0
+        self._grants: dict[str, tuple[str, ...]] = {}
+        self._next_ms = 0
+        self._expires_ms = 0
+
+    def deadline_ms(self) -> int | None:
+        return self._next_ms if self._epoch else None
+
+    def cancel(self) -> None:
+        """No slot waits for a new epoch any more."""
+        if self._epochs.collided_epoch is None:
+            self._epoch = 0
+
+    def settle_collision(self) -> None:
+        """Called after each input: leaves a config epoch that another primary has too."""
+        state, epochs = self._state, self._epochs
+        if epochs.collided_epoch is None:
+            return
+        if epochs.collided_epoch != state.me.config_epoch or not state.me.claims:
+            epochs.collided_epoch = None
+        elif not state.claims_need_consent():
+            # Older voters know only elections.
+            epochs.collided_epoch = None
+            self._in_sync.renew_soon()
+        elif self.request():
+            epochs.collided_epoch = None
+
+    def request(self) -> bool:
+        """Starts or continues a request; whether this node has the new config epoch now. Call it after each
+        input until then."""
+        state = self._state
+        if self._epoch and self._is_granted():
+            self._take()
+            return True
+        if self._epoch and state.now_ms < self._next_ms:
+            return False
+        if self._epoch and state.now_ms >= self._expires_ms and state.is_ok:
+            # Reachable voters refuse only if they voted in a later epoch about our slots. An election ends
+            # that.
+            self._in_sync.renew_soon()
+        # Start over if the epoch is no longer the greatest, or if the grants are too old to count.
+        if not self._epoch or self._epoch < state.current_epoch or state.now_ms >= self._expires_ms:
+            state.current_epoch += 1
+            self._epoch = state.current_epoch
+            self._grants = {state.me.node_id: ()}
+            self._expires_ms = state.now_ms + state.settings.election_ms
+            state.save(durable=True)
+        self._next_ms = state.now_ms + REPEAT_MS
+        message = EpochRequest(state.me.node_id, state.current_epoch, self._epoch, state.me.claim_fact())
+        for voter in state.primaries:
+            if voter is not state.me and voter.supports(Capability.SLOT_FAILOVER):
+                state.send(voter, message)
+        return self._is_granted() and self.request()
+
+    def _is_granted(self) -> bool:
+        state = self._state
+        grants = {voter: self._grants[voter] for voter in self._grants.keys() & {*state.primary_ids}}
+        is_current = self._epoch > state.me.config_epoch and state.now_ms < self._expires_ms
+        return is_current and (not state.primary_ids or sound(grants) >= state.quorum())
+
+    def _take(self) -> None:
+        state = self._state
+        state.me.config_epoch, self._epoch = self._epoch, 0
+        state.trace("warning", f"configEpoch updated to {state.me.config_epoch}, granted by a majority")
+        state.save(durable=True)
+        self._announcer.claim()
+
+    def receive_grant(self, source: Peer, message: EpochGrant) -> None:
+        if message.config_epoch == self._epoch:
+            self._grants[source.node_id] = message.doubted
+
+    def receive_request(self, source: Peer, message: EpochRequest) -> None:
+        """Grants the epoch unless the sender has been replaced, or this node has voted to replace it."""
+        state, epoch = self._state, message.config_epoch
+        if not state.me.owned or source.is_replica or epoch > state.current_epoch:
+            return
+        if self._records.has_voted_against(source) or shards.successor(state, source) is not None:
+            return
+        if epoch > source.granted_epoch:
+            source.granted_epoch = epoch
+            # After a restart this node votes only above lastVoteEpoch.
+            state.last_vote_epoch = max(state.last_vote_epoch, epoch)
+            state.save(durable=True)
+        state.answer(
+            source, EpochGrant(state.me.node_id, state.current_epoch, epoch, self._records.doubted())
+        )

@@ -1,0 +1,273 @@
+"""What a restarted primary does before it serves: it finds out whether a replica has newer data.
+
+Its files may be old, truncated or missing, whatever its settings say. So it serves no client and no sync
+(`State.is_comparing_data`) until it has compared the position that it loaded with the positions that its replicas report
+in their replication handshakes. If one is newer, the primary sends that replica a Hollow message, which
+starts a forced failover. Otherwise it serves.
+
+With cluster-write-acks, the replicas named in the primary's in-sync record hold every acknowledged write. One
+of them that has not restarted settles the question alone. If all have restarted, all must report, however
+long that takes. Without write acks the primary waits for one node timeout.
+
+A replica that reports only after the primary began to serve still takes over, as long as no client has
+written since the restart.
+"""
+
+from __future__ import annotations
+
+from starling.cluster.core.admin_commands import CommandRefused, ReplicaReported
+from starling.cluster.core.effects import ServingChanged
+from starling.cluster.core.failover import shards
+from starling.cluster.core.failover.in_sync import InSyncSets
+from starling.cluster.core.failover.manual import ManualFailover
+from starling.cluster.core.failover.sync_records import SyncRecords
+from starling.cluster.core.peers import Peer
+from starling.cluster.core.state import State
+from starling.protocol.gossip.messages import RestartedWithoutData, RestartedWithoutDataAck
+from starling.protocol.position import Content, DataReport, Position, Relation, is_newer, relation
+
+RECONNECT_MS = 2000
+"""A running replica reconnects within this time: it tries once a second."""
+STUCK_CONNECT_MS = 7000
+"""A replica may need this much longer if its last connection attempt has to time out first."""
+CHECK_MS = 100
+REPEAT_MS = 500
+
+NO_DATA = DataReport(Position(), Content.NOTHING)
+
+
+class Restart:
+    """Both sides: the restarted primary's decision, and the replica that is told to take over."""
+
+    def __init__(
+        self, state: State, records: SyncRecords, in_sync: InSyncSets, manual: ManualFailover
+    ) -> None:
+        self._state = state
+        self._records = records
+        self._in_sync = in_sync
+        self._manual = manual
+        self.loaded: DataReport | None = None
+        """What this primary loaded at its start. None once no replica's report can matter any more."""
+        self._started_ms = 0
+        self._reports: dict[str, tuple[int, ReplicaReported]] = {}
+        self._declined: set[str] = set()
+        self._next_check_ms = 0
+        self._next_request_ms = 0
+        self._logged = ""
+
+    # the primary
+
+    def data_loaded(self, loaded: DataReport) -> None:
+        state = self._state
+        if state.me.is_replica or not self._has_slots():
+            return
+        self.loaded, self._started_ms = loaded, state.now_ms
+        self._hold(bool(self._replica_ids()))
+        if state.is_comparing_data:
+            self._log("notice", "Restarted as a primary: checking whether a replica has newer data.")
+
+    def _hold(self, hollow: bool) -> None:
+        if hollow != self._state.is_comparing_data:
+            self._state.is_comparing_data = hollow
+            self._state.emit(ServingChanged())
+
+    def _has_slots(self) -> bool:
+        me = self._state.me
+        return bool(me.claims) or self._state.can_be_failed_over()
+
+    def _replica_ids(self) -> set[str]:
+        return {*self._state.replica_index.of(self._state.me.node_id), *self._in_sync_ids()}
+
+    def _in_sync_ids(self) -> set[str]:
+        members = (self._state.member(each) for each in self._in_sync.holders())
+        return {peer.node_id for peer in members if peer is not None and not self._has_left(peer)}
+
+    def _has_left(self, peer: Peer) -> bool:
+        """Whether an in-sync replica was reset or moved to another shard, and so will never report. Our view
+        of its role may be old, so it must be up and have had the time to reconnect."""
+        state = self._state
+        is_up = peer.pong_received_ms > self._started_ms and not peer.failing
+        had_time = state.now_ms - self._started_ms > self._timeout_ms() + STUCK_CONNECT_MS
+        return is_up and had_time and not shards.same_shard(state, peer, state.me)
+
+    def replica_reported(self, report: ReplicaReported) -> None:
+        state = self._state
+        if self.loaded is None or state.me.is_replica or state.member(report.node_id) is None:
+            return
+        if not state.is_comparing_data and report.node_id in self._reports:
+            return  # its data has been compared, and it has synced from us since
+        self._reports[report.node_id] = state.now_ms, report
+        self._hold(state.is_comparing_data or bool(self._newer_replicas(self.loaded)))
+        if state.is_comparing_data:
+            self._decide(self.loaded)
+
+    def keep_loaded_data(self) -> None:
+        """CLUSTER FAILOVER TAKEOVER on the waiting primary: the operator prefers its data."""
+        self._state.trace("warning", "Serving the data loaded from disk (user request).")
+        self._end()
+
+    def _end(self) -> None:
+        self._hold(False)
+        self.loaded = None
+        self._reports.clear()
+
+    def deadline_ms(self) -> int | None:
+        return max(self._next_check_ms, self._state.now_ms) if self._state.is_comparing_data else None
+
+    def tick(self) -> None:
+        state = self._state
+        if self.loaded is None:
+            return
+        if state.me.is_replica or not self._has_slots():
+            self._end()
+        elif state.is_comparing_data and state.now_ms >= self._next_check_ms:
+            self._next_check_ms = state.now_ms + CHECK_MS
+            self._decide(self.loaded)
+
+    def _decide(self, loaded: DataReport) -> None:
+        self._forget_silent(loaded)
+        newer = self._newer_replicas(loaded)
+        if self._must_wait(newer):
+            return
+        if not newer:
+            self._hold(False)
+            self._log("notice", "No replica has reported newer data: serving the data loaded from disk.")
+            if self._is_strict() and self._witnesses():
+                self._end()  # no other replica can have an acknowledged write that we lack
+            return
+        eligible = [each for each in newer if not self._objection(each)]
+        # An in-sync replica that has restarted may lack acknowledged writes that a newer one has.
+        if not eligible or (
+            self._is_strict() and not self._witnesses() and self._best(newer) not in eligible
+        ):
+            best = self._best(newer)
+            self._log(
+                "warning",
+                f"Replica {best} has newer data but {self._objection(best)}. Not "
+                "serving until CLUSTER FAILOVER TAKEOVER is run on the node whose data is to be kept.",
+            )
+            return
+        self._hand_over(self._state.peers[self._best(eligible)])
+
+    def _objection(self, node_id: str) -> str:
+        """Why this replica must not be promoted automatically; empty if it may."""
+        if self._state.peers[node_id].no_failover:
+            return "cluster-replica-no-failover is set"
+        return "could not apply all of it" if self._data(node_id).is_diverged else ""
+
+    def _forget_silent(self, loaded: DataReport) -> None:
+        """A refused replica reports again every second. If it has stopped, it will not take over either."""
+        state = self._state
+        since_ms = state.now_ms - self._timeout_ms() - RECONNECT_MS
+        for node_id, (at_ms, _) in list(self._reports.items()):
+            if state.member(node_id) is None or (at_ms < since_ms and self._is_newer(node_id, loaded)):
+                del self._reports[node_id]
+
+    def _timeout_ms(self) -> int:
+        return max(self._state.settings.node_timeout_ms, RECONNECT_MS)
+
+    def _data(self, node_id: str) -> DataReport:
+        return NO_DATA if node_id in self._declined else self._reports[node_id][1].data
+
+    def _is_strict(self) -> bool:
+        return bool(self._state.settings.write_acks and self._in_sync_ids())
+
+    def _witnesses(self) -> set[str]:
+        """The reporting replicas that are certain to have every acknowledged write."""
+        return {
+            each
+            for each in self._in_sync_ids() & self._reports.keys()
+            if self._data(each).is_live and not self._reports[each][1].is_estimate
+        }
+
+    def _is_newer(self, node_id: str, loaded: DataReport) -> bool:
+        data = self._data(node_id)
+        if node_id in self._witnesses():
+            both_empty = data.content is loaded.content is Content.NOTHING
+            return not both_empty and relation(loaded.position, data.position) is not Relation.INCLUDES
+        if self._is_strict() and node_id not in self._in_sync_ids():
+            # Being live says little about a replica that had dropped out of the in-sync set.
+            data = DataReport(data.position, data.content)
+        return is_newer(data, loaded)
+
+    def _newer_replicas(self, loaded: DataReport) -> list[str]:
+        known = (each for each in self._witnesses() or self._reports if self._state.member(each) is not None)
+        return sorted(each for each in known if self._is_newer(each, loaded))
+
+    def _best(self, node_ids: list[str]) -> str:
+        best = node_ids[0]
+        for each in node_ids[1:]:
+            if is_newer(self._data(each), self._data(best)):
+                best = each
+        return best
+
+    def _must_wait(self, newer: list[str]) -> bool:
+        """Whether a replica that has not reported yet could change the decision."""
+        state = self._state
+        missing = self._replica_ids() - self._reports.keys()
+        waited_ms = state.now_ms - self._started_ms
+        witnesses = self._witnesses()
+        # If we voted for a successor before, it may have won without our hearing of it.
+        is_settled = bool(witnesses) and not self._records.voted_against_myself()
+        if self._is_strict() and not is_settled and (needed := missing & self._in_sync_ids()):
+            if waited_ms > self._timeout_ms():
+                self._log(
+                    "warning",
+                    f"Not serving until in-sync replica {', '.join(sorted(needed))} is back: it may have "
+                    "acknowledged writes that this node lacks. CLUSTER FAILOVER TAKEOVER here gives them up.",
+                )
+            return True
+        if witnesses and not newer:
+            return False
+        if any(self._data(each).is_live for each in newer):
+            return bool(missing) and waited_ms < RECONNECT_MS
+        return any(waited_ms < self._patience_ms(state.peers[each]) for each in missing)
+
+    def _patience_ms(self, replica: Peer) -> int:
+        """How long after the start we wait for this replica's report."""
+        if replica.pong_received_ms > self._started_ms and not replica.failing:
+            return self._timeout_ms() + STUCK_CONNECT_MS
+        return RECONNECT_MS if replica.fail_holds() else self._timeout_ms()
+
+    def _hand_over(self, successor: Peer) -> None:
+        state = self._state
+        self._log("warning", f"Replica {successor.node_id} has newer data: asking it to take over.")
+        if state.now_ms >= self._next_request_ms:
+            self._next_request_ms = state.now_ms + REPEAT_MS
+            self._in_sync.allow_election_of(successor.node_id)
+            state.send(successor, RestartedWithoutData(state.me.node_id, state.current_epoch))
+
+    def _log(self, level: str, text: str) -> None:
+        if text != self._logged:
+            self._logged = text
+            self._state.trace(level, text)
+
+    def receive_answer(self, source: Peer, message: RestartedWithoutDataAck) -> None:
+        """Older releases do not say whether they have restarted. If they have, they decline to take over."""
+        entry = self._reports.get(source.node_id)
+        if entry is not None and entry[1].is_estimate and not message.has_data:
+            self._declined.add(source.node_id)
+
+    # the replica
+
+    def receive_hollow(self, source: Peer) -> None:
+        """Our primary has restarted and asks us to take over."""
+        state = self._state
+        follows = state.me.is_replica and state.me.primary_id == source.node_id
+        if state.can_be_failed_over() or not (source.owned or (follows and state.primary_imports())):
+            # If it leads and we have not heard of it yet, we may have its data all the same. It asks again.
+            return
+        if state.diverged:
+            return  # We may not take over, but neither may the primary conclude that we have nothing.
+        if follows and state.synced and state.syncing:
+            # A sync begun before its restart will not finish. Our old data is still here when the link ends.
+            return
+        # Older releases ask every in-sync replica without comparing data, so only a live one may accept.
+        was_chosen = follows and state.primary_is_comparing
+        has = was_chosen or (follows and state.synced)
+        state.answer(source, RestartedWithoutDataAck(state.me.node_id, state.current_epoch, has))
+        if has:
+            try:
+                self._manual.replace_restarted_primary()
+            except CommandRefused as refusal:
+                state.trace("warning", f"Can't take over: {refusal}")

@@ -1,0 +1,156 @@
+"""Finds out which optional bus features each member supports (`Peer.capabilities`).
+
+Release 41037ec rejects any frame that it cannot parse in full, so the query is a message that it accepts but
+never sends: Rumors without a rumor. Every release answers that with an empty Receipts. Later releases append
+their capabilities to the answer, which is safe because only they send the query. So an answer without
+capabilities identifies 41037ec, and no answer leaves them unknown.
+
+Nodes ask each other directly because an old node would not relay the information. A node asks:
+- every member after its own start, and each member that joins;
+- a member whose query says that it has just started: it may have been upgraded;
+- a member whose incarnation passes the `valid_until` of its last answer. That bound is stored in the member's
+  nodes.conf, and every release starts above it, so this detects a restart with another release;
+- a member that numbers its probes as 41037ec does: it was downgraded, with an older copy of nodes.conf.
+The previous answer stays in force until the new one arrives. A cluster at rest sends no queries.
+"""
+
+from __future__ import annotations
+
+import heapq
+from dataclasses import dataclass
+
+from starling.cluster.core.peers import Peer
+from starling.cluster.core.state import State
+from starling.protocol.gossip.capabilities import Capability
+from starling.protocol.gossip.messages import FIRST_PROBE_NUMBER, Probe, RumorAcks, Rumors
+
+BATCH = 32
+BATCH_PERIOD_MS = 50
+"""A node sends, and is sent, about BATCH queries per period, however large the cluster is."""
+RETRY_MS = 50
+"""Doubles with each try."""
+TRIES_MAX = 6
+"""After that a member is asked again only when there is a sign of life from it."""
+DATAGRAM_TRIES = 3
+"""Later tries use TCP, in case a firewall drops UDP."""
+AFTER_START = 1 << 31
+"""Set in the number of the queries that a node sends when it starts."""
+
+
+@dataclass(slots=True)
+class _Query:
+    """An unanswered query. `due_ms` is None once its tries are used up."""
+
+    number: int
+    due_ms: int | None
+    tries: int = 0
+
+
+class CapabilityExchange:
+    """Sends and answers capability queries."""
+
+    def __init__(self, state: State) -> None:
+        self._state = state
+        self._queries: dict[str, _Query] = {}
+        self._due: list[tuple[int, str]] = []
+        """A heap that may hold outdated entries."""
+        self._number = 0
+        self._batch_ms = state.now_ms
+        self._batch_size = 0
+
+    def ask_all(self) -> None:
+        """Asks every member: capabilities are not stored in nodes.conf."""
+        for peer in self._state.members:
+            self._ask(peer, self._state.now_ms)
+            self._queries[peer.node_id].number |= AFTER_START
+
+    def member_changed(self, peer: Peer) -> None:
+        """A member has joined or raised its incarnation."""
+        is_outdated = bool(peer.capabilities) and peer.incarnation > peer.capabilities_valid_until
+        if peer.capabilities is None or is_outdated or peer.node_id in self._queries:
+            # All members get this news at once. They take turns, so as not to flood its subject.
+            turn = (self._state.member_index(self._state.me.node_id) or 0) // BATCH
+            self._ask(peer, self._state.now_ms + turn * BATCH_PERIOD_MS)
+
+    def probed_by(self, peer: Peer, probe: Probe) -> None:
+        if peer.capabilities and probe.number < FIRST_PROBE_NUMBER:
+            self._ask(peer, self._state.now_ms)
+        else:
+            self.heard_from(peer)
+
+    def heard_from(self, peer: Peer) -> None:
+        """Resumes a query that the member did not answer while it was unreachable."""
+        if peer.node_id in self._queries:
+            self._ask(peer, self._state.now_ms)
+
+    def forget(self, node_id: str) -> None:
+        self._queries.pop(node_id, None)
+
+    def receive_query(self, source: Peer, message: Rumors) -> None:
+        state, me = self._state, self._state.me
+        valid_until = max(state.saved_incarnation, me.incarnation)
+        flags = int(me.capabilities or 0)
+        state.answer(
+            source, RumorAcks(me.node_id, state.current_epoch, message.number, 0, (), flags, valid_until)
+        )
+        if source.lacks(Capability.EXTENSIBLE):
+            source.capabilities = None
+            # An answer that is still on its way may be from before the upgrade.
+            self.forget(source.node_id)
+        if source.capabilities is None or message.number & AFTER_START:
+            self._ask(source, state.now_ms, is_urgent=True)
+
+    def receive_answer(self, source: Peer, message: RumorAcks) -> None:
+        query = self._queries.get(source.node_id)
+        if query is None or query.number != message.number:
+            return
+        if message.capabilities and message.valid_until < source.incarnation:
+            return  # Sent before the member's latest restart. The query is repeated.
+        del self._queries[source.node_id]
+        source.capabilities = Capability(message.capabilities)
+        source.capabilities_valid_until = message.valid_until
+
+    def deadline_ms(self) -> int | None:
+        while self._due:
+            due_ms, node_id = self._due[0]
+            query = self._queries.get(node_id)
+            if query is not None and query.due_ms == due_ms:
+                return due_ms
+            heapq.heappop(self._due)
+        return None
+
+    def tick(self) -> None:
+        state = self._state
+        while (due_ms := self.deadline_ms()) is not None and due_ms <= state.now_ms:
+            _, node_id = heapq.heappop(self._due)
+            query = self._queries[node_id]
+            message = Rumors(state.me.node_id, state.current_epoch, query.number, ())
+            state.send(state.peers[node_id], message, reliable=query.tries >= DATAGRAM_TRIES)
+            query.due_ms = None
+            if query.tries + 1 < TRIES_MAX:
+                query.due_ms = state.now_ms + (RETRY_MS << query.tries)
+                heapq.heappush(self._due, (query.due_ms, node_id))
+            query.tries += 1
+
+    def _ask(self, peer: Peer, earliest_ms: int, *, is_urgent: bool = False) -> None:
+        """Schedules a query unless one is scheduled. Members of our own shard do not wait for their turn."""
+        query = self._queries.get(peer.node_id)
+        state = self._state
+        if query is not None and query.due_ms is not None and not is_urgent:
+            return
+        if is_urgent or state.shard_id(peer) == state.shard_id(state.me):
+            due_ms = state.now_ms
+        else:
+            due_ms = max(earliest_ms, self._next_batch_ms())
+        self._number = self._number % (AFTER_START - 1) + 1
+        # An answer to the last try may still come.
+        self._queries[peer.node_id] = _Query(self._number if query is None else query.number, due_ms)
+        heapq.heappush(self._due, (due_ms, peer.node_id))
+
+    def _next_batch_ms(self) -> int:
+        now_ms = self._state.now_ms
+        if self._batch_size >= BATCH or now_ms >= self._batch_ms + BATCH_PERIOD_MS:
+            self._batch_ms = max(now_ms, self._batch_ms + BATCH_PERIOD_MS)
+            self._batch_size = 0
+        self._batch_size += 1
+        return max(now_ms, self._batch_ms)

@@ -1,0 +1,143 @@
+"""Delivers other nodes' published messages once, in their publisher's order, and reassembles large ones.
+
+A publisher numbers its messages, with one sequence for PUBLISH and one for SPUBLISH in each run of its
+process. Messages after a gap are held until the gap is filled, a sender reports that it will not be
+(`Published.floor`), or the wait ends.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from starling.cluster.core.effects import Deliver
+from starling.cluster.core.peers import Peer
+from starling.cluster.core.pubsub.outbox import WINDOW_BYTES, memory_bytes
+from starling.cluster.core.state import State
+from starling.protocol.gossip.capabilities import Capability
+from starling.protocol.gossip.messages import Publication, Published, ShardBatch
+
+GAP_MS = 3_000
+"""The wait for messages that nobody is known to retransmit: those from before our start, and those of release
+41037ec. Otherwise the wait is the node timeout, because a paused node may still hold them."""
+
+LATE_MS = 100
+"""A wait that ends this much late starts again: this node was paused, and the messages may be in a socket."""
+
+HELD_BYTES_MIN = 3 * WINDOW_BYTES
+"""Retransmission alone can put this much behind a gap, however low cluster-link-sendbuf-limit is."""
+
+
+class _Item(NamedTuple):
+    publication: Publication
+    part: int
+    parts: int
+
+
+@dataclass(slots=True)
+class _Stream:
+    """One sequence of one publisher. `fragments` are the parts so far of a large message."""
+
+    life: int
+    sharded: bool
+    next: int = 1
+    has_begun: bool = False
+    held: dict[int, _Item] = field(default_factory=dict)
+    held_bytes: int = 0
+    fragments: list[Publication] = field(default_factory=list)
+    wait_ms: int = GAP_MS
+    wait_ends_ms: int = 0
+
+
+class Inbox:
+    def __init__(self, state: State) -> None:
+        self._state = state
+        self._streams: dict[tuple[str, bool], _Stream] = {}
+        self._waiting: dict[tuple[str, bool], _Stream] = {}
+
+    def take(self, source: Peer, message: Published) -> None:
+        """Delivers what is next in order and holds the rest."""
+        settings = self._state.settings
+        key = message.origin, isinstance(message, ShardBatch)
+        stream = self._streams.get(key)
+        if stream is None or stream.life < message.life:
+            stream = self._streams[key] = _Stream(message.life, sharded=key[1])
+            self._waiting.pop(key, None)
+        elif stream.life > message.life:
+            return
+        before = stream.next
+        self._skip_to(stream, min(message.floor, message.first))
+        for number, publication in enumerate(message.publications, message.first):
+            item = _Item(publication, message.part, message.parts)
+            if number < stream.next or number in stream.held:
+                self._state.stats.duplicates += 1
+            elif number == stream.next:
+                self._deliver(stream, item)
+            else:
+                stream.held[number] = item
+                stream.held_bytes += memory_bytes(publication)
+        self._deliver_held(stream)
+        limit = settings.link_sendbuf_limit
+        while limit and stream.held_bytes > max(limit, HELD_BYTES_MIN):
+            self._skip_to(stream, min(stream.held))
+        is_retransmitted = stream.has_begun and source.supports(Capability.RELIABLE_PUBLISH)
+        stream.wait_ms = max(GAP_MS, settings.node_timeout_ms) if is_retransmitted else GAP_MS
+        self._update_wait(key, stream, has_advanced=stream.next != before)
+
+    def deadline_ms(self) -> int | None:
+        return min((stream.wait_ends_ms for stream in self._waiting.values()), default=None)
+
+    def tick(self) -> None:
+        now_ms = self._state.now_ms
+        for key, stream in list(self._waiting.items()):
+            if now_ms - stream.wait_ends_ms > LATE_MS:
+                stream.wait_ends_ms = now_ms + GAP_MS
+            elif now_ms >= stream.wait_ends_ms:
+                if stream.held:
+                    self._skip_to(stream, min(stream.held))
+                else:
+                    # The rest of a large message has not come.
+                    self._state.stats.publish_gaps += 1
+                    stream.fragments.clear()
+                self._update_wait(key, stream, has_advanced=True)
+
+    def forget(self, node_id: str) -> None:
+        for sharded in (False, True):
+            self._streams.pop((node_id, sharded), None)
+            self._waiting.pop((node_id, sharded), None)
+
+    def _update_wait(self, key: tuple[str, bool], stream: _Stream, *, has_advanced: bool) -> None:
+        if not stream.held and not stream.fragments:
+            self._waiting.pop(key, None)
+        elif has_advanced or key not in self._waiting:
+            stream.wait_ends_ms = self._state.now_ms + stream.wait_ms
+            self._waiting[key] = stream
+
+    def _skip_to(self, stream: _Stream, number: int) -> None:
+        """Gives up on the missing messages below a number, and delivers the held ones between them."""
+        while stream.next < number:
+            self._state.stats.publish_gaps += stream.has_begun
+            stream.fragments.clear()
+            stream.next = min(number, min(stream.held, default=number))
+            self._deliver_held(stream)
+
+    def _deliver_held(self, stream: _Stream) -> None:
+        while (item := stream.held.pop(stream.next, None)) is not None:
+            stream.held_bytes -= memory_bytes(item.publication)
+            self._deliver(stream, item)
+
+    def _deliver(self, stream: _Stream, item: _Item) -> None:
+        stream.next += 1
+        stream.has_begun = True
+        publication = item.publication
+        if item.parts:
+            if item.part != len(stream.fragments):
+                return  # The beginning of this message was skipped.
+            stream.fragments.append(publication)
+            if len(stream.fragments) < item.parts:
+                return
+            fragments, stream.fragments = stream.fragments, []
+            publication = Publication(
+                b"".join(each.channel for each in fragments), b"".join(each.message for each in fragments)
+            )
+        self._state.emit(Deliver(publication.channel, publication.message, sharded=stream.sharded))

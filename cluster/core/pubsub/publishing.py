@@ -1,0 +1,373 @@
+"""Carries PUBLISH to all nodes, and SPUBLISH to the nodes of the publisher's shard.
+
+In a small cluster the publisher sends to every member. In a larger one PUBLISH follows the tree that rumors
+use (delegation.py): the ring of ids after the publisher is split among cluster-gossip-fanout relays, each of
+which splits its range again. All trees have the same shape, so a node keeps links to the same few others.
+Either way a message costs one frame per node, and a frame holds all that was published in one loop iteration.
+
+Every hop keeps a frame until it is acknowledged (publish_outbox.py), and the receiver restores the
+publisher's order (publish_inbox.py). After two timeouts the range of a silent relay goes to the next ones,
+so that a paused or dead node delays only its own subscribers.
+
+Messages for a member are dropped, and counted, when:
+- it is marked FAIL, or acknowledges nothing for twice the node timeout;
+- its backlog exceeds cluster-link-sendbuf-limit;
+- it runs release 41037ec and the message needs more than one frame.
+A relay that dies loses what it had acknowledged but not forwarded. The receivers count that as a gap.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, field, replace
+
+from starling.cluster.core.admin_commands import Publish
+from starling.cluster.core.effects import Deliver
+from starling.cluster.core.gossip.delegation import Arc, split
+from starling.cluster.core.gossip.round_trip import RoundTrip
+from starling.cluster.core.peers import Peer
+from starling.cluster.core.pubsub.inbox import Inbox
+from starling.cluster.core.pubsub.outbox import WINDOW_BYTES, Frame, Outbox
+from starling.cluster.core.state import State
+from starling.protocol.gossip import messages as bus
+from starling.protocol.gossip.capabilities import Capability
+from starling.protocol.gossip.codec import FRAME_BYTES_MAX, PUBLICATIONS_MAX
+
+DIRECT_NODES_MAX = 10
+"""Clusters up to this size use no relays."""
+
+RECEIPT_MS = 20
+"""How long an acknowledgement waits for more frames to cover."""
+
+WAIT_MIN_MS = 300
+"""The shortest retransmission timeout. TCP has resent a lost segment by then."""
+
+ROUND_TRIPS = 4
+TIMEOUTS_BEFORE_BYPASS = 2
+LOG_PERIOD_MS = 5000
+
+FRAME_BYTES = 64 << 10
+"""A frame of several messages ends at this size."""
+
+MESSAGE_BYTES_MAX = FRAME_BYTES_MAX - FRAME_BYTES
+"""Larger messages are sent in fragments, which release 41037ec cannot receive."""
+
+FRAGMENT_BYTES = 1 << 20
+
+
+@dataclass(slots=True)
+class _Receiver:
+    """A member that we send to. `dropped` has, by publisher, the life and the number up to which messages for
+    it were dropped. `last_dropped` identifies the last of those, so that a fragmented one counts once."""
+
+    outbox: Outbox
+    dropped: dict[str, tuple[int, int]] = field(default_factory=dict)
+    last_dropped: tuple[object, ...] = ()
+
+
+class Publishing:
+    """Sends our clients' messages, relays those of other nodes, and delivers them to our subscribers."""
+
+    def __init__(self, state: State) -> None:
+        self._state = state
+        # Separate from the probes' estimate, because these acknowledgements are delayed on purpose.
+        self._round_trip = RoundTrip()
+        self._inbox = Inbox(state)
+        self._life = 0
+        self._next = {False: 1, True: 1}
+        """By whether it is the sequence of SPUBLISH; so is `_written`."""
+        self._written: dict[bool, list[bus.Publication]] = {}
+        self._receivers: dict[str, _Receiver] = {}
+        self._waiting: dict[str, Outbox] = {}
+        self._runs: dict[str, tuple[int, int]] = {}
+        self._receipts_due: dict[str, int] = {}
+        self._next_log_ms = 0
+
+    # our clients' messages
+
+    def publish(self, order: Publish) -> None:
+        self._written.setdefault(order.sharded, []).append(bus.Publication(order.channel, order.message))
+
+    def flush(self) -> int | None:
+        """Sends what was published in this loop iteration. Returns when tick() is due, if that changed."""
+        if not self._written:
+            return None
+        written, self._written = self._written, {}
+        state, me = self._state, self._state.me.node_id
+        # Every run of the process has incarnations of its own.
+        self._life = self._life or state.me.incarnation
+        for sharded, publications in written.items():
+            direct_ids = self._direct_ids(sharded=sharded)
+            if direct_ids == []:
+                continue
+            kind = bus.ShardBatch if sharded else bus.Published
+            for batch, part, parts in _frames(publications):
+                first = self._next[sharded]
+                self._next[sharded] += len(batch)
+                message = kind(me, 0, me, self._life, first, batch, 0, me, 0, part, parts)
+                if direct_ids is None:
+                    self._relay(message, Arc(me, state.member_ids[(state.member_index(me) or 0) - 1]))
+                for node_id in direct_ids or ():
+                    self._send_to_leaf(state.peers[node_id], message)
+        return self.deadline_ms()
+
+    def _direct_ids(self, *, sharded: bool) -> list[str] | None:
+        """All receivers of our own messages, or None where they are reached through relays."""
+        state = self._state
+        ids: Iterable[str] = state.member_ids
+        if sharded:
+            primary_id = state.me.primary_id or state.me.node_id
+            ids = (primary_id, *state.replica_index.of(primary_id))
+        elif len(state.member_ids) > DIRECT_NODES_MAX:
+            return None
+        return [node_id for node_id in ids if state.member(node_id) is not None]
+
+    # sending
+
+    def _relay(self, message: bus.Published, duty: Arc) -> None:
+        """Splits a range of members among relays."""
+        state = self._state
+        leaves: list[Peer] = []
+
+        def can_relay(node_id: str) -> bool:
+            peer = state.member(node_id)
+            if peer is None:
+                return False
+            if peer.failing or self._is_silent(node_id) or not _can_receive(peer, message):
+                leaves.append(peer)
+                return False
+            return True
+
+        for node_id, part in split(duty, state.settings.gossip_fanout, state.member_ids, can_relay):
+            assert isinstance(part, Arc)
+            self._enqueue(state.peers[node_id], message, part.until)
+        for peer in leaves:
+            self._send_to_leaf(peer, message)
+
+    def _is_silent(self, node_id: str) -> bool:
+        receiver = self._receivers.get(node_id)
+        return receiver is not None and receiver.outbox.timeouts >= TIMEOUTS_BEFORE_BYPASS
+
+    def _send_to_leaf(self, peer: Peer, message: bus.Published) -> None:
+        state = self._state
+        if peer.fail_holds():
+            self._count_dropped(peer.node_id, message)
+        elif _can_receive(peer, message):
+            self._enqueue(peer, message, peer.node_id)
+        elif message.parts:
+            self._count_dropped(peer.node_id, message)
+            self._warn(
+                f"A published message of 8 MB or more is not sent to {peer.node_id}: upgrade that node."
+            )
+        else:
+            for each in message.publications:
+                plain = bus.ShardPublished(state.me.node_id, state.current_epoch, each.channel, each.message)
+                state.send(peer, plain, reliable=True)
+
+    def _receiver(self, node_id: str) -> _Receiver:
+        receiver = self._receivers.get(node_id)
+        if receiver is None:
+            # A random start, so that a restarted sender does not reuse numbers.
+            receiver = self._receivers[node_id] = _Receiver(Outbox(self._state.rng.getrandbits(48)))
+        return receiver
+
+    def _enqueue(self, peer: Peer, message: bus.Published, until: str) -> None:
+        state = self._state
+        outbox = self._receiver(peer.node_id).outbox
+        numbered = type(message)(
+            state.me.node_id, state.current_epoch, message.origin, message.life, message.first,
+            message.publications, outbox.next_number, until, 0, message.part, message.parts,
+        )  # fmt: skip
+        outbox.add(numbered)
+        self._fill_window(peer, outbox)
+        if 0 < state.settings.link_sendbuf_limit < outbox.backlog_bytes:
+            self._warn(
+                f"Dropping published messages for {peer.node_id}: cluster-link-sendbuf-limit is exceeded."
+            )
+            state.stats.sendbuf_overflows += 1
+            state.stats.overflowed_frames += len(outbox.in_flight) + len(outbox.backlog)
+            self._give_up(peer.node_id, outbox)
+
+    def _fill_window(self, peer: Peer, outbox: Outbox) -> None:
+        window_bytes = min(WINDOW_BYTES, self._state.settings.link_sendbuf_limit or WINDOW_BYTES)
+        frames = outbox.fill_window(self._state.now_ms, window_bytes)
+        if outbox.in_flight:
+            self._waiting[peer.node_id] = outbox
+        else:
+            self._waiting.pop(peer.node_id, None)
+        self._transmit(peer, frames)
+
+    def _transmit(self, peer: Peer, frames: list[Frame]) -> None:
+        for frame in frames:
+            message = frame.message
+            if peer.supports(Capability.RELIABLE_PUBLISH):
+                message = replace(message, floor=self._floor(peer.node_id, message))
+            # After a downgrade this fails for what was queued before. _time_out() then drops it.
+            if _can_receive(peer, message):
+                self._state.send(peer, message, reliable=True)
+
+    def _floor(self, node_id: str, message: bus.Published) -> int:
+        """The number below which the receiver need not wait for this publisher's messages."""
+        state, receiver = self._state, self._receivers[node_id]
+        kind, origin = type(message), message.origin
+        if origin == state.me.node_id and (
+            kind is bus.ShardBatch or len(state.member_ids) <= DIRECT_NODES_MAX
+        ):
+            # There is no other path, so only what is still in flight can come.
+            in_flight = (frame.message for frame in receiver.outbox.in_flight.values())
+            return next(each.first for each in in_flight if type(each) is kind and each.origin == origin)
+        life, end = receiver.dropped.get(origin, (0, 0))
+        return end if life == message.life else 0
+
+    def receive_receipt(self, source: Peer, message: bus.PublishAck) -> None:
+        receiver = self._receivers.get(source.node_id)
+        if receiver is None:
+            return
+        outbox, now_ms = receiver.outbox, self._state.now_ms
+        last = outbox.in_flight.get(message.last)
+        if last is not None and not last.is_retransmitted and not outbox.timeouts:
+            self._round_trip.sample(now_ms - last.sent_ms)
+        self._transmit(source, outbox.acknowledge(now_ms, message))
+        self._fill_window(source, outbox)
+
+    def _time_out(self, peer: Peer, outbox: Outbox) -> None:
+        state = self._state
+        oldest = next(iter(outbox.in_flight.values()))
+        is_lost = outbox.timeouts and state.now_ms - outbox.progress_ms > 2 * state.settings.node_timeout_ms
+        if is_lost or peer.fail_holds() or not _can_receive(peer, oldest.message):
+            self._give_up(peer.node_id, outbox)
+            return
+        frames = outbox.time_out(state.now_ms)
+        if outbox.timeouts == TIMEOUTS_BEFORE_BYPASS:
+            self._bypass(peer.node_id, outbox.frames())
+        self._transmit(peer, frames)
+
+    def _bypass(self, node_id: str, frames: list[Frame]) -> None:
+        """Hands the ring ranges that a member was to serve with these frames to other relays."""
+        for frame in frames:
+            message = frame.message
+            if message.until != node_id:
+                frame.message = replace(message, until=node_id)
+                self._relay(message, Arc(node_id, message.until))
+
+    def _give_up(self, node_id: str, outbox: Outbox) -> None:
+        self._waiting.pop(node_id, None)
+        frames = outbox.clear()
+        for frame in frames:
+            self._count_dropped(node_id, frame.message)
+        self._bypass(node_id, frames)
+
+    def _count_dropped(self, node_id: str, message: bus.Published) -> None:
+        receiver = self._receiver(node_id)
+        identity = type(message), message.origin, message.life, message.first - message.part
+        if identity != receiver.last_dropped:
+            receiver.last_dropped = identity
+            self._state.stats.publish_dropped += len(message.publications)
+        if type(message) is bus.Published:
+            end = message.life, message.first + len(message.publications)
+            receiver.dropped[message.origin] = max(end, receiver.dropped.get(message.origin, end))
+
+    def _warn(self, text: str) -> None:
+        if self._state.now_ms >= self._next_log_ms:
+            self._next_log_ms = self._state.now_ms + LOG_PERIOD_MS
+            self._state.trace("warning", text)
+
+    # receiving
+
+    def receive_sharded(self, message: bus.ShardPublished) -> None:
+        """SPUBLISH from a node that runs 41037ec, or does not know our capabilities yet."""
+        self._state.emit(Deliver(message.channel, message.message, sharded=True))
+
+    def receive(self, source: Peer, message: bus.Published) -> None:
+        state = self._state
+        if not self._is_news(source, message.number):
+            state.stats.duplicates += len(message.publications)
+            return
+        if message.origin == state.me.node_id:
+            return
+        if message.until != state.me.node_id and type(message) is bus.Published:
+            self._relay(message, Arc(state.me.node_id, message.until))
+        if state.member(message.origin) is not None and message.life <= bus.COUNTER_MAX:
+            self._inbox.take(source, message)
+        else:
+            state.stats.publish_dropped += len(message.publications)
+
+    def _is_news(self, source: Peer, number: int) -> bool:
+        """Schedules the acknowledgement of a frame. False if it is in the current run of received frames."""
+        first, last = self._runs.get(source.node_id, (number, number - 1))
+        is_news = not first <= number <= last
+        if is_news and number != last + 1:
+            # An acknowledgement names one unbroken run, so the previous run needs its own.
+            if source.node_id in self._receipts_due:
+                self._send_receipt(source.node_id)
+            first = number
+        self._runs[source.node_id] = (first, number if is_news else last)
+        self._receipts_due.setdefault(source.node_id, self._state.now_ms + RECEIPT_MS)
+        return is_news
+
+    def _send_receipt(self, node_id: str) -> None:
+        state = self._state
+        del self._receipts_due[node_id]
+        peer = state.member(node_id)
+        if peer is not None:
+            state.send(peer, bus.PublishAck(state.me.node_id, state.current_epoch, *self._runs[node_id]))
+
+    # time
+
+    def deadline_ms(self) -> int | None:
+        inbox_ms = self._inbox.deadline_ms()
+        if not self._receipts_due and not self._waiting:
+            return inbox_ms
+        timeout_ms = self._timeout_ms()
+        deadlines = [outbox.deadline_ms(timeout_ms) for outbox in self._waiting.values()]
+        deadlines += self._receipts_due.values()
+        return min(deadlines if inbox_ms is None else [inbox_ms, *deadlines])
+
+    def _timeout_ms(self) -> int:
+        return max(WAIT_MIN_MS, ROUND_TRIPS * self._round_trip.timeout_ms(1))
+
+    def tick(self) -> None:
+        now_ms = self._state.now_ms
+        for node_id in [node_id for node_id, due_ms in self._receipts_due.items() if due_ms <= now_ms]:
+            self._send_receipt(node_id)
+        for node_id, outbox in list(self._waiting.items()):
+            if outbox.in_flight and outbox.deadline_ms(self._timeout_ms()) <= now_ms:
+                self._time_out(self._state.peers[node_id], outbox)
+        self._inbox.tick()
+
+    def forget(self, node_id: str) -> None:
+        if node_id in self._waiting:
+            self._give_up(node_id, self._waiting[node_id])
+        self._inbox.forget(node_id)
+        for table in (self._receivers, self._runs, self._receipts_due):
+            table.pop(node_id, None)
+
+
+def _can_receive(peer: Peer, message: bus.Published) -> bool:
+    is_understood_by_all = type(message) is bus.Published and not message.parts
+    return is_understood_by_all or peer.supports(Capability.RELIABLE_PUBLISH)
+
+
+def _frames(publications: list[bus.Publication]) -> Iterator[tuple[tuple[bus.Publication, ...], int, int]]:
+    """The publications of each frame, with its `part` and `parts`."""
+    batch: list[bus.Publication] = []
+    batch_bytes = 0
+    for publication in publications:
+        size = len(publication.channel) + len(publication.message)
+        if batch and (batch_bytes + size > FRAME_BYTES or len(batch) == PUBLICATIONS_MAX):
+            yield tuple(batch), 0, 0
+            batch, batch_bytes = [], 0
+        if size <= MESSAGE_BYTES_MAX:
+            batch.append(publication)
+            batch_bytes += size
+            continue
+        starts = range(0, max(len(publication.channel), len(publication.message)), FRAGMENT_BYTES)
+        for part, start in enumerate(starts):
+            piece = slice(start, start + FRAGMENT_BYTES)
+            yield (
+                (bus.Publication(publication.channel[piece], publication.message[piece]),),
+                part,
+                len(starts),
+            )
+    if batch:
+        yield tuple(batch), 0, 0

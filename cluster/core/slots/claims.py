@@ -1,0 +1,73 @@
+"""The target's last step of a slot migration: claiming a slot that it has accepted.
+
+Without cluster-write-acks the target takes a new config epoch and claims the slot at once, as in Redis. That
+can lose acknowledged writes in two ways, so with cluster-write-acks the claim waits:
+
+- Until the in-sync replicas know of it. Otherwise a successor would not claim a slot that the source has
+  already released.
+- Until a majority has granted the config epoch (epoch_grants.py). A primary that was replaced without knowing
+  it would otherwise win all its old slots back.
+
+The slot stays in the importing state meanwhile, so its keys are served through ASK.
+"""
+
+from __future__ import annotations
+
+from starling.cluster.core.effects import ServingChanged
+from starling.cluster.core.failover import shards
+from starling.cluster.core.failover.epoch_grants import EpochGrants
+from starling.cluster.core.failover.epochs import Epochs
+from starling.cluster.core.slots.ownership import Slots
+from starling.cluster.core.state import State
+from starling.protocol.gossip import slotset
+
+
+class SlotClaims:
+    """Works off `State.accepted`."""
+
+    def __init__(self, state: State, slots: Slots, epochs: Epochs, grants: EpochGrants) -> None:
+        self._state = state
+        self._slots = slots
+        self._epochs = epochs
+        self._grants = grants
+        self._replicated = 0
+
+    def replicated(self, slots: int) -> None:
+        """The in-sync replicas have the ACCEPTED marks of these slots."""
+        self._replicated |= slots
+
+    def update(self) -> None:
+        """Called after each input: claims what may be claimed now."""
+        state = self._state
+        if state.accepted:
+            self._drop_outdated()
+        self._replicated &= state.accepted
+        if not state.accepted:
+            self._grants.cancel()
+        elif state.claims_need_consent():
+            self._claim_with_consent()
+        else:
+            self._grants.cancel()
+            self._epochs.take_greatest()
+            self._slots.claim(state.accepted, imported=True)
+
+    def _drop_outdated(self) -> None:
+        """Gives up on a slot that was closed, or that a third shard has taken since it was accepted."""
+        state = self._state
+        for slot in slotset.to_slots(state.accepted):
+            source, owner = state.peers.get(state.importing.get(slot, "")), state.owners[slot]
+            sides = (source, state.me) if source is not None else ()
+            if not any(owner is None or shards.same_shard(state, owner, side) for side in sides):
+                state.accepted = slotset.without(state.accepted, 1 << slot)
+                state.emit(ServingChanged())
+
+    def _claim_with_consent(self) -> None:
+        state = self._state
+        ready = self._replicated if state.waits_for_replicas else state.accepted
+        owners = (state.peers[node_id] for node_id in state.owners.among(ready))
+        rival_epoch = max((owner.config_epoch for owner in owners), default=0)
+        if not ready:
+            self._grants.cancel()
+        elif state.current_epoch == state.me.config_epoch > rival_epoch or self._grants.request():
+            self._grants.cancel()
+            self._slots.claim(ready, imported=True)

@@ -1,0 +1,135 @@
+"""Open slots follow a failover of either side of a slot migration.
+
+A primary sends its slot marks through the replication stream (cluster.server.slot_state), so a replica's
+marks match its data exactly. This component acts on a failover:
+
+- The promoted replica inherits the marks.
+- The other side of the migration points its marks at the new primary.
+- The old primary steps down even if it had no slot to lose. Its successor adopts any that it still owns.
+"""
+
+from __future__ import annotations
+
+from starling.cluster.core.effects import ServingChanged
+from starling.cluster.core.failover import shards
+from starling.cluster.core.failover.roles import Roles
+from starling.cluster.core.peers import Peer
+from starling.cluster.core.slots.ownership import Slots
+from starling.cluster.core.slots.states import MarkKind, SlotMark
+from starling.cluster.core.state import State
+from starling.protocol.gossip import slotset
+from starling.protocol.gossip.capabilities import Capability
+from starling.protocol.gossip.messages import StillMigrating
+
+
+class SlotFailover:
+    def __init__(self, state: State, slots: Slots, roles: Roles) -> None:
+        self._state = state
+        self._slots = slots
+        self._roles = roles
+        self._was_replica = state.me.is_replica
+        self._predecessor_id = state.me.primary_id
+
+    def marks(self) -> dict[int, SlotMark]:
+        """The marks that this primary's replicas must have."""
+        state = self._state
+        # A successor may take over a slot that was handed over a moment ago. It must redirect, not serve.
+        migrating = self._slots.handed_over() | state.migrating
+        marks = {slot: SlotMark(MarkKind.MIGRATING, node_id) for slot, node_id in migrating.items()}
+        for slot, node_id in state.importing.items():
+            is_accepted = slotset.contains(state.accepted, slot)
+            marks[slot] = SlotMark(MarkKind.ACCEPTED if is_accepted else MarkKind.IMPORTING, node_id)
+        return marks
+
+    def update(self) -> None:
+        """Called after each input, to notice a promotion before its effects are carried out."""
+        me = self._state.me
+        if me.is_replica:
+            self._predecessor_id = me.primary_id
+        elif self._was_replica:
+            self._inherit()
+        self._was_replica = me.is_replica
+
+    def _inherit(self) -> None:
+        state = self._state
+        if count := self._open_marked_slots():
+            state.trace("notice", f"Took over {count} open slots from the previous primary")
+
+    def marks_loaded(self) -> None:
+        """A restarted primary's AOF may have marks that did not reach nodes.conf before a crash."""
+        state = self._state
+        if not state.me.is_replica and (count := self._open_marked_slots()):
+            state.trace("notice", f"Reopened {count} slots that are open in the append only file")
+        # The data may be old. The source will repeat that it has handed a slot over.
+        state.accepted = 0
+
+    def _open_marked_slots(self) -> int:
+        """Opens the slots of the replicated marks; how many were closed before."""
+        state = self._state
+        before = len(state.migrating) + len(state.importing)
+        for slot, mark in state.replicated_marks.items():
+            if state.member(mark.node_id) is None or slot in state.migrating or slot in state.importing:
+                continue
+            is_mine = slotset.contains(state.me.owned, slot)
+            if mark.kind is MarkKind.MIGRATING and is_mine:
+                state.migrating[slot] = mark.node_id
+            elif mark.kind is not MarkKind.MIGRATING and not is_mine:
+                state.importing[slot] = mark.node_id
+                state.accepted |= (mark.kind is MarkKind.ACCEPTED) << slot
+        if count := len(state.migrating) + len(state.importing) - before:
+            self._redirect_marks()
+            state.save(durable=True)
+        return count
+
+    def claim_changed(self, peer: Peer) -> None:
+        """A member has announced a new role, config epoch or slots."""
+        state = self._state
+        primary = state.primary() or state.me
+        if not primary.owned and shards.supersedes(state, peer, primary):
+            self._roles.follow_successor(peer)
+        if state.me.is_replica:
+            return
+        if peer.node_id == self._predecessor_id:
+            self._adopt(peer)
+        self._redirect_marks()
+
+    def _adopt(self, predecessor: Peer) -> None:
+        """Claims slots that the previous primary got too late for this node to hear of before the failover.
+        An older release does not step down when it has no slots, so it may be a working primary again."""
+        state = self._state
+        if predecessor.is_replica or predecessor.lacks(Capability.SLOT_FAILOVER):
+            self._predecessor_id = None
+            return
+        is_replaced = predecessor.config_epoch < state.me.config_epoch
+        if predecessor.owned and is_replaced and shards.same_shard(state, predecessor, state.me):
+            state.trace("notice", f"Claiming {predecessor.owned.bit_count()} slots of the previous primary")
+            self._slots.claim(predecessor.owned)
+
+    def _redirect_marks(self) -> None:
+        state = self._state
+        for node_id in sorted({*state.migrating.values(), *state.importing.values()}):
+            before = state.member(node_id)
+            primary = shards.current_primary(state, before) if before is not None else None
+            if primary is None or primary is before or primary is state.me or primary.is_replica:
+                continue
+            migrating = [slot for slot, target_id in state.migrating.items() if target_id == node_id]
+            importing = [slot for slot, source_id in state.importing.items() if source_id == node_id]
+            state.migrating.update(dict.fromkeys(migrating, primary.node_id))
+            state.importing.update(dict.fromkeys(importing, primary.node_id))
+            state.trace("notice", f"Slots open with {node_id} are now open with {primary.node_id}")
+            state.save(now=True)
+            state.emit(ServingChanged())
+            if migrating and primary.supports(Capability.SLOT_FAILOVER):
+                notice = StillMigrating(state.me.node_id, state.current_epoch, slotset.from_slots(migrating))
+                state.send(primary, notice, reliable=True)
+
+    def receive_still_migrating(self, source: Peer, message: StillMigrating) -> None:
+        """Opens slots whose marks asynchronous replication did not deliver before the failover. Otherwise
+        clients would be redirected in a circle."""
+        state = self._state
+        slots = slotset.to_slots(message.slots & source.owned)
+        missing = [slot for slot in slots if slot not in state.importing]
+        if missing and not state.me.is_replica:
+            state.importing.update(dict.fromkeys(missing, source.node_id))
+            state.save(now=True)
+            state.emit(ServingChanged())

@@ -1,0 +1,127 @@
+from __future__ import annotations
+
+import pytest
+
+from starling.cluster.core.admin_commands import (
+    AddSlots,
+    CommandRefused,
+    FailoverCommand,
+    Replicate,
+    Reset,
+    SaveConfig,
+)
+from starling.cluster.core.effects import DataDiscarded, Persist, RoleChanged, SlotsChanged
+from starling.protocol.gossip import messages as bus
+from tests.cluster.core.single_core import introduce, make_core, node_id, rumor, tell
+
+
+def test_a_replica_is_told_whom_to_follow_and_claims_nothing() -> None:
+    core = make_core()
+    introduce(core, 1)
+    core.execute(core.now_ms, Replicate(node_id(1), 0))
+    effects = core.take_effects()
+    assert [effect for effect in effects if isinstance(effect, RoleChanged)] == [
+        RoleChanged(node_id(1), "10.0.0.1", 7101)
+    ]
+    assert core.me.claims == 0
+    core.execute(core.now_ms, Replicate(node_id(1), 0))
+    assert not [effect for effect in core.take_effects() if isinstance(effect, RoleChanged)]
+
+
+def test_a_replica_follows_at_the_port_that_replication_is_to_use() -> None:
+    core = make_core()
+    introduce(core, 1)
+    core.peers[node_id(1)].tls_port = 7201
+    core.execute(core.now_ms, Replicate(node_id(1), 0))
+    core.take_effects()
+    core.settings.replicates_by_tls = True
+    core.settings_changed(core.now_ms)
+    assert RoleChanged(node_id(1), "10.0.0.1", 7201) in core.take_effects()
+
+
+@pytest.mark.parametrize(
+    ("order", "text"),
+    [
+        (Replicate(node_id(9), 0), f"ERR Unknown node {node_id(9)}"),
+        (Replicate(node_id(2), 0), "ERR I can only replicate a master, not a replica."),
+        (Replicate(node_id(1), 5), "ERR To set a master the node must be empty and without assigned slots."),
+    ],
+)
+def test_what_is_refused(order: Replicate, text: str) -> None:
+    core = make_core()
+    introduce(core, 1)
+    introduce(core, 2, of=1)
+    with pytest.raises(CommandRefused) as refused:
+        core.execute(core.now_ms, order)
+    assert str(refused.value) == text
+    core.execute(core.now_ms, AddSlots((1,)))
+    with pytest.raises(CommandRefused):
+        core.execute(core.now_ms, Replicate(node_id(1), 0))
+    with pytest.raises(CommandRefused, match=r"^ERR Can't replicate myself$"):
+        core.execute(core.now_ms, Replicate(core.me.node_id, 0))
+
+
+def test_a_new_node_is_a_primary_and_a_saved_replica_follows_at_once() -> None:
+    core = make_core()
+    assert not [effect for effect in core.take_effects() if isinstance(effect, RoleChanged)]
+    introduce(core, 1)
+    core.execute(core.now_ms, Replicate(node_id(1), 0))
+    core.execute(core.now_ms, SaveConfig())
+    saved = [effect.text for effect in core.take_effects() if isinstance(effect, Persist)][-1]
+    again = make_core(saved=saved)
+    assert RoleChanged(node_id(1), "10.0.0.1", 7101) in again.take_effects()
+
+
+def test_the_winner_follows_nobody() -> None:
+    core = make_core()
+    introduce(core, 1, slots=range(3), epoch=1)
+    core.execute(core.now_ms, Replicate(node_id(1), 0))
+    core.take_effects()
+    core.execute(core.now_ms, FailoverCommand("TAKEOVER"))
+    effects = core.take_effects()
+    assert RoleChanged(None, None, None) in effects
+    assert SlotsChanged((0, 1, 2), ()) in effects
+
+
+def test_a_replica_that_is_reset_keeps_no_data() -> None:
+    core = make_core()
+    introduce(core, 1)
+    core.execute(core.now_ms, Replicate(node_id(1), 0))
+    core.take_effects()
+    core.execute(core.now_ms, Reset(False, 9))
+    effects = core.take_effects()
+    assert RoleChanged(None, None, None) in effects
+    assert DataDiscarded() in effects
+
+
+def test_a_replica_of_a_replica_follows_that_ones_primary() -> None:
+    core = make_core()
+    introduce(core, 1)
+    introduce(core, 2)
+    core.execute(core.now_ms, Replicate(node_id(1), 0))
+    tell(core, 1, rumor(1, bus.ClaimFact(node_id(1), 2, 0, node_id(2), 0)))
+    core.tick(core.now_ms + 1)
+    assert core.me.primary_id == node_id(2)
+
+
+def test_a_shard_keeps_its_id_when_a_replica_takes_over() -> None:
+    core = make_core()
+    introduce(core, 1, slots=range(3), epoch=1)
+    core.execute(core.now_ms, Replicate(node_id(1), 0))
+    assert core.shard_id(core.me) == core.shard_id(core.peers[node_id(1)]) == node_id(1)
+    core.execute(core.now_ms, FailoverCommand("TAKEOVER"))
+    assert not core.me.is_replica
+    assert core.me.claim_fact().shard_id == core.shard_id(core.me) == node_id(1)
+
+    core.take_effects()
+    core.execute(core.now_ms, SaveConfig())
+    saved = [effect.text for effect in core.take_effects() if isinstance(effect, Persist)][-1]
+    assert make_core(saved=saved).me.shard_id == node_id(1)
+    assert "shard-id" not in core.nodes_text()
+
+    # The old primary comes back and follows; alone again, it does not have the shard's id.
+    follower = bus.ClaimFact(node_id(1), 9, 9, core.me.node_id, 0)
+    tell(core, 1, rumor(1, follower))
+    assert core.shard_id(core.peers[node_id(1)]) == node_id(1)
+    core.execute(core.now_ms, Reset(False, 0))
+    assert core.shard_id(core.me) not in (node_id(1), core.me.node_id)

@@ -1,0 +1,150 @@
+from __future__ import annotations
+
+import pytest
+
+from starling.cluster.core.core import Core
+from starling.cluster.core.effects import Address, Effect
+from starling.cluster.core.gossip.round_trip import FIRST_MS, LATE_MS_MAX, MAX_MS, MIN_MS, RoundTrip
+from starling.cluster.core.peers import Peer
+from starling.protocol.gossip import messages as bus
+from tests.cluster.core.single_core import introduce, make_core, node_id, sent
+
+
+def test_the_wait_follows_the_answers() -> None:
+    trip = RoundTrip()
+    first = trip.timeout_ms(1)
+    assert trip.smoothed_ms == 0
+    for _ in range(100):
+        trip.sample(2)
+    assert trip.timeout_ms(1) == MIN_MS + 1 < first
+    for _ in range(100):
+        trip.sample(80)
+    assert 80 < trip.timeout_ms(1) < 100
+    assert trip.smoothed_ms == pytest.approx(80, abs=1)
+
+
+def test_each_try_waits_twice_as_long_up_to_a_bound() -> None:
+    trip = RoundTrip()
+    for _ in range(100):
+        trip.sample(20)
+    waits = [trip.timeout_ms(tries) for tries in range(1, 10)]
+    assert waits == sorted(waits)
+    assert abs(waits[1] - 2 * waits[0]) <= 1
+    assert waits[-1] == MAX_MS + 1
+
+
+def test_answers_that_vary_are_waited_for_longer() -> None:
+    steady, uneven = RoundTrip(), RoundTrip()
+    for number in range(100):
+        steady.sample(20)
+        uneven.sample(5 if number % 2 else 35)
+    assert uneven.timeout_ms(1) > steady.timeout_ms(1) + 20
+
+
+def test_a_node_that_is_late_itself_waits_longer_for_a_while() -> None:
+    trip = RoundTrip()
+    usual = trip.timeout_ms(1)
+    trip.woke(10_000, 300)
+    trip.woke(10_001, 0)
+    assert trip.timeout_ms(1) == usual + 600
+    trip.woke(11_500, 20)
+    assert trip.timeout_ms(1) == usual + 600
+    trip.woke(12_600, 0)
+    assert trip.timeout_ms(1) == usual + 40
+    trip.woke(13_700, 0)
+    trip.woke(14_800, 0)
+    assert trip.timeout_ms(1) == usual
+
+
+def test_a_node_that_was_stopped_does_not_wait_for_as_long() -> None:
+    trip = RoundTrip()
+    trip.woke(100_000, 90_000)
+    assert trip.timeout_ms(1) <= FIRST_MS * 2 + 2 * LATE_MS_MAX
+
+
+def test_answers_that_take_longer_than_the_longest_wait_are_waited_for() -> None:
+    trip = RoundTrip()
+    for _ in range(100):
+        trip.sample(3 * MAX_MS)
+    assert 3 * MAX_MS < trip.timeout_ms(1) <= trip.timeout_ms(5) < 4 * MAX_MS
+
+
+def flock_of_five(node_timeout_ms: int = 5000) -> tuple[Core, Peer]:
+    """A core that has measured how long answers take, and a member that it may wait for."""
+    core = make_core(node_timeout_ms=node_timeout_ms)
+    for number in range(1, 6):
+        introduce(core, number)
+    doubted(core, None, 10_000)
+    return core, core.members[0]
+
+
+def answer(core: Core, effects: list[Effect], silent: Peer | None) -> None:
+    """All but one member answer their probes."""
+    for send in sent(effects, bus.Probe):
+        other = node_id(send.to.port - 17100)
+        if (silent is None or other != silent.node_id) and isinstance(send.message, bus.Probe):
+            core.receive(
+                core.now_ms, send.to, bus.Ack(other, 0, send.message.number, core.view_hash, 0, 0, False)
+            )
+
+
+def doubted(core: Core, silent: Peer | None, duration_ms: int) -> int | None:
+    """After how long this node tells others of a doubt. All but one member answer at once."""
+    begin_ms = core.now_ms
+    while core.now_ms - begin_ms < duration_ms:
+        effects = core.take_effects()
+        for send in sent(effects, bus.Rumors):
+            assert isinstance(send.message, bus.Rumors)
+            if any(isinstance(told.fact, bus.SuspectFact) for told in send.message.rumors):
+                return core.now_ms - begin_ms
+        answer(core, effects, silent)
+        core.tick(core.deadline_ms() or 0)
+    return None
+
+
+def doubt_after_ms(core: Core, silent: Peer) -> int:
+    core._prober.probe(silent, helped=True)
+    took_ms = doubted(core, silent, 5000)
+    assert took_ms is not None
+    return took_ms
+
+
+def be_late(core: Core) -> None:
+    core.tick((core.deadline_ms() or 0) + 600)
+    answer(core, core.take_effects(), None)
+
+
+def test_who_was_late_is_slow_to_doubt_others_for_a_while() -> None:
+    healthy_ms = doubt_after_ms(*flock_of_five())
+    for quiet_ms, is_slow in ((1, True), (20_000, False)):
+        core, silent = flock_of_five()
+        be_late(core)
+        doubted(core, None, quiet_ms)
+        assert (doubt_after_ms(core, silent) > 3 * healthy_ms) is is_slow
+
+
+def test_node_timeout_is_the_same_for_a_late_node() -> None:
+    """By it a primary that is cut off stops to serve."""
+    core, silent = flock_of_five(1000)
+    be_late(core)
+    core._prober.probe(silent, helped=True)
+    begin_ms = core.now_ms
+    while not silent.suspected:
+        core.tick(core.deadline_ms() or 0)
+    assert core.now_ms - begin_ms == 1000
+
+
+def test_late_answers_to_what_was_sent_again_count() -> None:
+    core, silent = flock_of_five()
+    usual_ms = core.round_trip_ms
+    core._prober.probe(silent, helped=True)
+    probes = [one.message for one in sent(core.take_effects(), bus.Probe) if one.to.port == silent.bus_port]
+    first = probes[0]
+    assert isinstance(first, bus.Probe)
+    begin_ms = core.now_ms
+    while core.now_ms < begin_ms + 400:
+        core.tick(core.deadline_ms() or 0)
+        answer(core, core.take_effects(), silent)
+    ack = bus.Ack(silent.node_id, 0, first.number, core.view_hash, 0, 0, False)
+    core.receive(core.now_ms, Address(silent.host, silent.bus_port), ack)
+    assert core.round_trip_ms > usual_ms + 40

@@ -1,0 +1,42 @@
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+
+from starling.cluster.core.admin_commands import SaveConfig
+from starling.cluster.core.effects import Persist, Send
+from tests.cluster.core.single_core import introduce, make_core
+
+
+def test_each_announcement_has_a_new_incarnation_above_which_a_restart_begins() -> None:
+    core = make_core()
+    introduce(core, 1)
+    core.execute(core.now_ms, SaveConfig())
+    kept = next(effect.text for effect in core.take_effects() if isinstance(effect, Persist))
+    seen = [core.me.incarnation]
+    announcements: list[Callable[[], None]] = [
+        core._announcer.member,
+        core._announcer.claim,
+        partial(core._announcer.member, above=50),
+    ]
+    for announce in announcements:
+        announce()
+        core._settle()
+        seen.append(core.me.incarnation)
+        effects = core.take_effects()
+        kinds = [type(effect) for effect in effects]
+        if Persist in kinds:
+            assert kinds.index(Persist) < kinds.index(Send)
+            kept = next(effect.text for effect in effects if isinstance(effect, Persist))
+        assert make_core(saved=kept).me.incarnation > seen[-1]
+    assert seen == sorted(set(seen))
+    assert seen[-1] == 51
+
+
+def test_a_claim_shows_us_alive_as_well() -> None:
+    core = make_core()
+    introduce(core, 1)
+    core._announcer.claim()
+    kinds = {type(spreading.fact).__name__ for spreading in core._gossip._spreading.values()}
+    assert kinds == {"ClaimFact", "MemberFact"}
+    assert core.me.claim_version == core.me.incarnation

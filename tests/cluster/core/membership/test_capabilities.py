@@ -1,0 +1,156 @@
+"""Nodes learn each other's capabilities. tests/e2e/test_upgrade.py runs the real release 41037ec."""
+
+from __future__ import annotations
+
+from collections import Counter
+from dataclasses import replace
+from itertools import count
+from unittest.mock import Mock
+
+import pytest
+
+from starling.cluster.core.membership.capabilities import BATCH, BATCH_PERIOD_MS
+from starling.cluster.core.peers import Peer
+from starling.protocol.gossip import messages as bus
+from starling.protocol.gossip.capabilities import ALL_CAPABILITIES, NO_CAPABILITIES, Capability
+from tests.cluster.core.cluster import Cluster
+from tests.cluster.core.single_core import introduce, make_core, node_id, rumor, sent, tell
+
+
+def restart_as_41037ec(cluster, name):
+    """Such a node sends no queries, answers them like any other rumors, and numbers its probes from 1."""
+    core = cluster.restart(name).core
+    for peer in core.members:
+        core._capabilities.forget(peer.node_id)
+    core._capabilities = Mock(receive_query=core._gossip.receive_rumors)
+    core._membership.member_changed = Mock()
+    numbers, make_probe = count(1), core._prober._message
+    core._prober._message = lambda peer: replace(make_probe(peer), number=next(numbers))
+
+
+def seen(cluster, name):
+    """The capabilities that the other nodes hold for one node."""
+    others = (node for node in cluster.running() if node.name != name)
+    return {getattr(node.core.peers.get(cluster.id(name)), "capabilities", None) for node in others}
+
+
+def all_known(cluster):
+    return all(seen(cluster, name) == {ALL_CAPABILITIES} for name in cluster.nodes)
+
+
+def queries(cluster):
+    return [each for each in cluster.sent if isinstance(each[3], bus.Rumors) and not each[3].rumors]
+
+
+@pytest.mark.parametrize(
+    ("capabilities", "supports", "lacks"),
+    [
+        (None, False, False),
+        (NO_CAPABILITIES, False, True),
+        (Capability.EXTENSIBLE, False, True),
+        (Capability(ALL_CAPABILITIES | 1 << 63), True, False),
+    ],
+)
+def test_unknown_is_neither_supported_nor_lacking(capabilities, supports, lacks):
+    peer = Peer(node_id(1), "", 0, 0, capabilities=capabilities)
+    assert (peer.supports(Capability.SLOT_FAILOVER), peer.lacks(Capability.SLOT_FAILOVER)) == (
+        supports,
+        lacks,
+    )
+
+
+@pytest.mark.parametrize(("loss", "limit_ms"), [(0, 20), (0.2, 2000)])
+def test_capabilities_are_known_soon_after_a_meet_and_a_restart(loss, limit_ms):
+    cluster = Cluster(loss=loss)
+    cluster.form(3, 1)
+    cluster.run_until(lambda: all_known(cluster), limit_ms)
+    cluster.run(100)
+    cluster.restart("n2")
+    cluster.run_until(lambda: all_known(cluster), limit_ms)
+
+
+def test_a_formed_cluster_knows_them_and_sends_no_queries():
+    cluster = Cluster()
+    cluster.load(3, 1)
+    assert all_known(cluster)
+    cluster.run(5000)
+    assert not queries(cluster)
+
+
+def test_a_restart_in_a_large_cluster_is_paced_and_begins_with_the_own_shard():
+    cluster = Cluster()
+    cluster.load(100, 1)
+    cluster.run(1000)
+    cluster.core("n1").save(now=True)
+    cluster.run(1000)
+    core = cluster.restart("n1").core
+    cluster.run_until(lambda: core.peers[cluster.id("n101")].capabilities is not None, 10)
+    cluster.run_until(lambda: all(peer.capabilities for peer in core.members), 400)
+    by_period = Counter(
+        at_ms // BATCH_PERIOD_MS for at_ms, source, _, _ in queries(cluster) if source == "n1"
+    )
+    assert max(by_period.values()) <= 2 * BATCH + 1
+    assert len(queries(cluster)) <= 3 * 199
+
+
+@pytest.mark.parametrize(("restores_backup", "limit_ms"), [(False, 50), (True, 3000)])
+def test_a_downgrade_and_an_upgrade_are_noticed(restores_backup, limit_ms):
+    cluster = Cluster()
+    cluster.form(3, 1)
+    backup = cluster.nodes["n4"].disk
+    cluster.restart("n4")
+    cluster.run(1000)
+    if restores_backup:
+        cluster.nodes["n4"].disk = backup
+    restart_as_41037ec(cluster, "n4")
+    cluster.run_until(lambda: seen(cluster, "n4") == {NO_CAPABILITIES}, limit_ms)
+    cluster.run(1000)
+    cluster.sent.clear()
+    cluster.run(3000)
+    assert not queries(cluster)
+    cluster.restart("n4")
+    cluster.run_until(lambda: all_known(cluster), 20)
+
+
+def test_a_restart_with_other_capabilities_is_noticed():
+    cluster = Cluster()
+    cluster.form(3, 1)
+    cluster.restart("n4").core.me.capabilities = Capability.EXTENSIBLE
+    cluster.run_until(lambda: seen(cluster, "n4") == {Capability.EXTENSIBLE}, 20)
+
+
+def test_capabilities_stay_known_while_a_node_raises_its_incarnation():
+    cluster = Cluster()
+    cluster.form(3)
+    cluster.run(100)
+    for _ in range(3):
+        core = cluster.core("n1")
+        core._announcer.member(above=core.saved_incarnation)
+        for _ in range(300):
+            cluster.run(1)
+            assert all_known(cluster)
+
+
+def test_an_unreachable_member_is_asked_a_few_times_and_again_when_it_returns():
+    cluster = Cluster()
+    cluster.form(3, 1)
+    cluster.split({"n6"})
+    cluster.restart("n5")
+    cluster.run(5000)
+    assert cluster.core("n5").peers[cluster.id("n6")].capabilities is None
+    cluster.sent.clear()
+    cluster.run(5000)
+    assert not queries(cluster)
+    cluster.heal()
+    cluster.run_until(lambda: all_known(cluster), 3000)
+
+
+def test_an_unknown_fact_is_acknowledged_and_the_known_ones_beside_it_are_taken():
+    core = make_core()
+    introduce(core, 1)
+    unknown = bus.UnknownFact(99, b"later")
+    members = [bus.MemberFact(node_id(number), 1, "10.0.0.1", 7000, 17000) for number in (2, 3)]
+    (answer,) = sent(tell(core, 1, rumor(1, unknown, members[0])), bus.RumorAcks)
+    assert answer.message.acks[0] == bus.RumorAck(True, 0)
+    tell(core, 1, bus.View(node_id(1), 0, (unknown, members[1]), 1, (0,), False, False))
+    assert len(core.members) == 3
