@@ -1,1 +1,1 @@
-"""Bytes to values and back: nothing here knows of clusters, clients or clocks."""
+"""Encoders and decoders for RESP, RDB, AOF, PSYNC and the cluster bus. They do no I/O and read no clock."""

@@ -1,4 +1,4 @@
-"""The append only file: commands as a client would send them, and remarks with the time in between.
+"""The append-only file (AOF) format: RESP commands, interleaved with `#` annotation lines.
 
 Source: https://redis.io/docs/latest/operate/oss_and_stack/management/persistence/
 """
@@ -12,8 +12,8 @@ from starling.protocol.resp.primitives import encode_command
 from starling.protocol.values import value
 
 HEADER_BYTES_MAX: Final = 32
-"""A count with its mark and line end is shorter."""
-REMARK_BYTES_MAX: Final = 1024
+"""An upper bound on a `*<count>` or `$<length>` line, including its CRLF."""
+ANNOTATION_BYTES_MAX: Final = 1024
 ARGUMENTS_MAX: Final = 2**31 - 1
 ARGUMENT_BYTES_MAX: Final = 2**40
 _TIMESTAMP: Final = b"#TS:"
@@ -22,7 +22,7 @@ _END: Final = b"\r\n"
 
 
 class CorruptAof(Exception):
-    """Bytes that cannot be a record's: what is wrong, and at which byte."""
+    """The file contains bytes that are not a valid record. It carries the reason and the byte offset."""
 
     def __init__(self, offset: int, reason: str) -> None:
         super().__init__(f"{reason} at offset {offset}")
@@ -32,75 +32,82 @@ class CorruptAof(Exception):
 
 @value
 class Annotation:
-    """A line that is no command. `unix_s` is the time that it states, None where it states none. `position`
-    is the text of a position_line()."""
+    """An AOF line that starts with `#` instead of holding a command.
+
+    `unix_s` is the time of a timestamp annotation, and otherwise None. `position` is the text of a
+    replication position annotation (see position_line()).
+    """
 
     unix_s: int | None
     position: bytes = b""
 
 
 AofRecord = list[bytes] | Annotation
-"""A command with its arguments, or a remark."""
+"""One item of an AOF: a command's argument list, or an annotation."""
 
 
 def timestamp_line(unix_s: int) -> bytes:
-    """The remark that what follows was written at that time, or later."""
+    """Returns the annotation that says the following commands were written at `unix_s` or later."""
     return b"#TS:%d\r\n" % unix_s
 
 
 def position_line(text: bytes) -> bytes:
-    """The annotation that the file is complete up to a replication position: an encoded Position, or just an
-    offset in the history that was last named. Redis skips annotations when it loads a file."""
+    """Returns the annotation that says the file is complete up to a replication position.
+
+    `text` is an encoded Position, or only an offset under the replication id that was last written. Redis
+    skips annotations when it loads a file.
+    """
     return b"%s%s\r\n" % (_POSITION, text)
 
 
 class AofReader:
-    """Bytes of a file to records. `position` is the offset behind the last whole record."""
+    """An incremental AOF parser. `position` is the file offset just after the last complete record."""
 
     def __init__(self, position: int = 0) -> None:
-        """`position` is the offset of the first byte that will be fed."""
+        """`position` is the file offset of the first byte that will be fed."""
         self.position = position
         self._buffer = bytearray()
         self._at = 0
         self._wanted_bytes = 0
-        self._ahead: list[list[bytes]] = []
-        self._words: list[bytes] = []
-        self._words_bytes = 0
-        """What has been read of a command whose end has not come, and up to where: it is not read again."""
+        self._parsed: list[list[bytes]] = []
+        self._args: list[bytes] = []
+        self._args_bytes = 0
+        """The byte length of the arguments already parsed from an incomplete command, so they are parsed
+        once.
+        """
 
     @property
     def rest_bytes(self) -> int:
-        """How much of what was fed lies behind `position`: the beginning of a record, when next() gives
-        none."""
+        """The number of unparsed bytes. After next() returns None, they are an incomplete record."""
         return len(self._buffer) - self._at
 
     def feed(self, data: bytes) -> None:
-        """Takes the file's next bytes."""
+        """Appends the next bytes of the file."""
         del self._buffer[: self._at]
         self._at = 0
         self._buffer += data
-        self._ahead = read_ahead(self._buffer, len(data))
-        if self._ahead:
-            self._words, self._wanted_bytes = [], 0
+        self._parsed = read_ahead(self._buffer, len(data))
+        if self._parsed:
+            self._args, self._wanted_bytes = [], 0
 
     def next(self) -> AofRecord | None:
-        """The next record; None when its end has not been fed. Raises CorruptAof."""
-        if self._ahead:
-            size = len(encode_command(self._ahead[-1]))
+        """Returns the next record, or None if it is incomplete. Raises CorruptAof."""
+        if self._parsed:
+            size = len(encode_command(self._parsed[-1]))
             self._at += size
             self.position += size
-            return self._ahead.pop()
+            return self._parsed.pop()
         buffer, start = self._buffer, self._at
         if len(buffer) - start < max(1, self._wanted_bytes):
             return None
         self._wanted_bytes = 0
-        record = self._remark() if buffer[start] == 0x23 else self._command()
+        record = self._annotation() if buffer[start] == 0x23 else self._command()
         if record is not None:
             self.position += self._at - start
         return record
 
-    def _remark(self) -> Annotation | None:
-        line = self._line(self._at, REMARK_BYTES_MAX)
+    def _annotation(self) -> Annotation | None:
+        line = self._line(self._at, ANNOTATION_BYTES_MAX)
         if line is None:
             return None
         self._at += len(line) + 2
@@ -117,9 +124,9 @@ class AofReader:
         count, at = header
         if not count:
             raise self._corrupt(start, "A command without a name")
-        argv = self._words
+        argv = self._args
         if argv:
-            at = start + self._words_bytes
+            at = start + self._args_bytes
         for _ in range(len(argv), count):
             header = self._count(at, b"$", "Expected an argument's length", ARGUMENT_BYTES_MAX)
             if header is None:
@@ -135,12 +142,12 @@ class AofReader:
                 raise self._corrupt(end, "Expected a line end behind an argument")
             argv.append(bytes(buffer[begin:end]))
             at = end + 2
-            self._words_bytes = at - start
-        self._at, self._words = at, []
+            self._args_bytes = at - start
+        self._at, self._args = at, []
         return argv
 
     def _line(self, at: int, bytes_max: int) -> bytes | None:
-        """What stands before the next line end; None when that may still come."""
+        """Returns the line that starts at `at`, without its CRLF, or None if it is incomplete."""
         end = self._buffer.find(_END, at, at + bytes_max)
         if end >= 0:
             return bytes(self._buffer[at:end])
@@ -149,18 +156,19 @@ class AofReader:
         return None
 
     def _count(self, at: int, mark: bytes, expected: str, limit: int) -> tuple[int, int] | None:
-        """The number in the line that begins there, and the place behind that; None when its end may still
-        come."""
+        """Parses a `*` or `$` header. Returns its number and the offset after it, or None if incomplete."""
         line = self._line(at, HEADER_BYTES_MAX)
-        # The beginning of a line must fit as well: else any bytes at a file's end would pass for half a
-        # command, and be cut away.
-        begun = line if line is not None else bytes(self._buffer[at:]).removesuffix(b"\r")
-        digits = begun[1:]
-        if line is None and (not begun or begun == mark or (begun[:1] == mark and digits.isdigit())):
+        # Validate an incomplete line too. Otherwise any garbage at the end of a file would look like a
+        # truncated command and be cut off.
+        header_text = line if line is not None else bytes(self._buffer[at:]).removesuffix(b"\r")
+        digits = header_text[1:]
+        if line is None and (
+            not header_text or header_text == mark or (header_text[:1] == mark and digits.isdigit())
+        ):
             return None
-        if begun[:1] != mark or not digits.isdigit() or int(digits) > limit:
+        if header_text[:1] != mark or not digits.isdigit() or int(digits) > limit:
             raise self._corrupt(at, expected)
-        return int(digits), at + len(begun) + 2
+        return int(digits), at + len(header_text) + 2
 
     def _corrupt(self, at: int, reason: str) -> CorruptAof:
         return CorruptAof(self.position + at - self._at, reason)

@@ -1,4 +1,4 @@
-"""The manifest of an append only file's folder: which files there are, in which order, and what for.
+"""The manifest of a multi-part AOF, which lists the files in the AOF directory with their order and role.
 
 Source: https://redis.io/docs/latest/operate/oss_and_stack/management/persistence/
 """
@@ -20,8 +20,10 @@ LINE_BYTES_MAX: Final = 1024
 
 
 class CorruptManifest(Exception):
-    """A manifest that does not hold together: `line` of them, counted from 1, 0 for the whole; the line's
-    text; the reason in Redis's words."""
+    """The manifest is invalid. `reason` is Redis's error message.
+
+    `line` is the one-based line number, or 0 if the error is about the whole file, and `text` is that line.
+    """
 
     def __init__(self, reason: str, line: int = 0, text: bytes = b"") -> None:
         super().__init__(reason)
@@ -32,7 +34,7 @@ class CorruptManifest(Exception):
 
 @value
 class AofFile:
-    """One file of the folder: its name, its place in its own sequence, and BASE, INCREMENT or HISTORY."""
+    """One file in the manifest: its name, its sequence number, and its kind (BASE, INCREMENT or HISTORY)."""
 
     name: str
     sequence: int
@@ -41,8 +43,10 @@ class AofFile:
 
 @dataclass(slots=True)
 class Manifest:
-    """All data is the base's, if there is one, and then the increments' in their order. History files are of
-    no more use and wait to be deleted."""
+    """The files of an AOF. The data is the optional base file followed by the incremental files in order.
+
+    History files are obsolete and are waiting to be deleted.
+    """
 
     base: AofFile | None = None
     increments: list[AofFile] = field(default_factory=list)
@@ -52,17 +56,17 @@ class Manifest:
 
     @property
     def files(self) -> list[AofFile]:
-        """What is to be loaded, in order."""
+        """The files to load, in order."""
         return [*([self.base] if self.base is not None else []), *self.increments]
 
     def copy(self) -> Manifest:
-        """Another one that can be changed while this one holds."""
+        """Returns a copy that can be modified while this manifest is still in effect."""
         return Manifest(
             self.base, [*self.increments], [*self.history], self.base_sequence, self.increment_sequence
         )
 
     def set_base(self, prefix: str, *, is_rdb: bool) -> AofFile:
-        """Names the next base; the present one becomes history."""
+        """Adds and returns the next base file. The current base moves to the history."""
         if self.base is not None:
             self.history.insert(0, AofFile(self.base.name, self.base.sequence, HISTORY))
         self.base_sequence += 1
@@ -71,21 +75,21 @@ class Manifest:
         return self.base
 
     def add_increment(self, prefix: str) -> AofFile:
-        """Names the next increment."""
+        """Adds and returns the next incremental file."""
         self.increment_sequence += 1
         added = AofFile(f"{prefix}.{self.increment_sequence}.incr.aof", self.increment_sequence, INCREMENT)
         self.increments.append(added)
         return added
 
     def retire_increments(self, *, keep_last: bool) -> None:
-        """Makes history of the increments that a new base holds."""
+        """Moves the incremental files to the history once a new base contains their data."""
         kept = self.increments[-1:] if keep_last else []
         for each in self.increments[: len(self.increments) - len(kept)]:
             self.history.insert(0, AofFile(each.name, each.sequence, HISTORY))
         self.increments = kept
 
     def encode(self) -> bytes:
-        """The manifest as text."""
+        """Serializes the manifest in Redis's text format."""
         base = [self.base] if self.base is not None else []
         lines = [
             f"file {_quoted(each.name)} seq {each.sequence} type {each.kind}\n"
@@ -95,7 +99,7 @@ class Manifest:
 
 
 def parse_manifest(data: bytes) -> Manifest:
-    """The manifest in a file. Raises CorruptManifest."""
+    """Parses the content of a manifest file. Raises CorruptManifest."""
     if not data:
         raise CorruptManifest("Found an empty AOF manifest")
     manifest = Manifest()
@@ -113,10 +117,10 @@ def parse_manifest(data: bytes) -> Manifest:
 
 
 def _file(text: bytes) -> AofFile:
-    words = split_args(text)
-    if words is None or len(words) < 6 or len(words) % 2:
+    tokens = split_args(text)
+    if tokens is None or len(tokens) < 6 or len(tokens) % 2:
         raise CorruptManifest("Invalid AOF manifest file format")
-    fields = {name.lower(): value for name, value in zip(words[::2], words[1::2], strict=True)}
+    fields = {name.lower(): value for name, value in zip(tokens[::2], tokens[1::2], strict=True)}
     name = fields.get(b"file", b"").decode("utf-8", "surrogateescape")
     sequence = parse_integer(fields.get(b"seq", b"")) or 0
     kind = fields.get(b"type", b"")[:1].decode("latin-1")

@@ -1,5 +1,5 @@
-"""The checksum at the end of RDB files and DUMP payloads: CRC-64 with the Jones polynomial, reflected, from
-zero.
+"""The checksum of RDB files and DUMP payloads: CRC-64 with the Jones polynomial, reflected, initial
+value 0.
 """
 
 from __future__ import annotations
@@ -15,5 +15,5 @@ _crc64: Final[Callable[[bytes, int], int]] = crcmod.mkCrcFun(
 
 
 def crc64(data: bytes, so_far: int = 0) -> int:
-    """The checksum of `data`, continuing from that of what came before it."""
+    """Returns the checksum of `data`, continuing from the checksum `so_far` of the preceding bytes."""
     return _crc64(data, so_far)

@@ -1,9 +1,9 @@
 # cython: boundscheck=False, wraparound=False
-"""The twin of checksum.py, which says what this function does."""
+"""Cython version of checksum.py."""
 
 from cpython.buffer cimport PyBUF_SIMPLE, PyBuffer_Release, PyObject_GetBuffer
 
-cdef unsigned long long[8][256] CRC  # of a byte, and of one with 1 to 7 zeros behind it
+cdef unsigned long long[8][256] CRC  # slicing-by-8: CRC[n][b] is the CRC of byte b followed by n zero bytes
 
 
 cdef void fill() noexcept:
@@ -22,19 +22,19 @@ fill()
 
 def crc64(data, unsigned long long so_far=0):
     cdef Py_buffer view
-    cdef Py_ssize_t place = 0
+    cdef Py_ssize_t offset = 0
     cdef unsigned long long before
     cdef int within
     cdef const unsigned char* at
     PyObject_GetBuffer(data, &view, PyBUF_SIMPLE)
     at = <const unsigned char*>view.buf
-    while view.len - place >= 8:  # eight look-ups that need not wait for each other
+    while view.len - offset >= 8:  # the eight lookups are independent, so the CPU overlaps them
         before, so_far = so_far, 0
         for within in range(8):
-            so_far ^= CRC[7 - within][(before >> 8 * within ^ at[place + within]) & 0xFF]
-        place += 8
-    while place < view.len:
-        so_far = so_far >> 8 ^ CRC[0][(so_far ^ at[place]) & 0xFF]
-        place += 1
+            so_far ^= CRC[7 - within][(before >> 8 * within ^ at[offset + within]) & 0xFF]
+        offset += 8
+    while offset < view.len:
+        so_far = so_far >> 8 ^ CRC[0][(so_far ^ at[offset]) & 0xFF]
+        offset += 1
     PyBuffer_Release(&view)
     return so_far

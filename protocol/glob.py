@@ -1,13 +1,12 @@
-"""Redis's glob patterns: `*`, `?`, `[a-z]`, `[^x]` and a backslash before a byte to be taken as it is.
+"""Redis's glob patterns: `*`, `?`, `[a-z]`, `[^x]` and backslash escapes.
 
-A pattern is cut at its stars into pieces of fixed length. The first must stand at the beginning, the last at
-the end, and each one between is taken where it first occurs after the one before: taking it later could never
-let the rest match where taking it early does not. So nothing is ever tried again, and a pattern such as
-a*a*a*a*b costs no more than its length times the text's; a matcher that goes back for each star needs years
-for it.
+A pattern is split at its stars into fixed-length segments. The first must match at the start of the text and
+the last at its end. Each one in between is matched at its earliest position, because a later position can
+never help the rest to match. There is no backtracking, so a pattern such as a*a*a*a*b costs at most O(pattern
+length * text length), where a backtracking matcher takes exponential time.
 
-Source: https://redis.io/docs/latest/commands/keys/; odd forms (`[a`, `[]`, ranges of bytes above 127, which
-are signed) as redis-server 7.0 answers them.
+Source: https://redis.io/docs/latest/commands/keys/. Edge cases (`[a`, `[]`, and ranges of bytes above 127,
+which compare as signed) behave as in redis-server 7.0.
 """
 
 from __future__ import annotations
@@ -20,7 +19,7 @@ from functools import lru_cache
 _ANY = b"[\\x00-\\xff]"
 _NONE = b"(?!)"
 _SINGLE = re.compile(rb"\[\^?(?:\\.|[^\]\\]-.|[^\]])*\]?|\\.", re.DOTALL)
-"""What matches one byte and is written with more: a class, or a byte behind a backslash."""
+"""Finds the multi-byte constructs that match a single byte: character classes and escapes."""
 _MARKS = re.compile(rb"\?+")
 _ESCAPE = re.compile(rb"\\(.)", re.DOTALL)
 _SPECIAL = frozenset(b"*?[\\")
@@ -28,8 +27,8 @@ _LITERALS = re.compile(rb"(?:[^*?\[\\]|\\.|\\$)+", re.DOTALL)
 
 
 @dataclass(eq=False, slots=True)
-class _Piece:
-    """What stands between two stars, as regular expressions, and how many bytes it matches."""
+class _Segment:
+    """The part of a pattern between two stars, as regular expressions, and the number of bytes it matches."""
 
     expressions: list[bytes] = field(default_factory=list)
     length: int = 0
@@ -40,8 +39,10 @@ class _Piece:
 
 
 class Glob:
-    """A pattern, ready to be matched. What it needs for that is made when a text comes that is long enough: a
-    client may send a pattern of a megabyte, which takes seconds to compile."""
+    """A glob pattern, compiled lazily when it first meets a text that is long enough to match.
+
+    A client may send a one-megabyte pattern, which takes seconds to compile.
+    """
 
     __slots__ = ("_compiled", "_empty", "_last_length", "_length", "_pattern", "_prefix")
 
@@ -55,7 +56,7 @@ class Glob:
         self._last_length = 0
 
     def matches(self, text: bytes) -> bool:
-        """Whether the whole text matches. As in Redis, a star does not match the empty text."""
+        """Returns whether the whole text matches. As in Redis, `*` does not match the empty text."""
         prefix = self._prefix
         if prefix is not None:
             return text.startswith(prefix)
@@ -67,67 +68,69 @@ class Glob:
         if len(compiled) == 1:
             return compiled[0].fullmatch(text) is not None
         found = compiled[0].match(text)
-        for piece in compiled[1:-1]:
+        for segment in compiled[1:-1]:
             if found is None:
                 return False
-            found = piece.search(text, found.end())
+            found = segment.search(text, found.end())
         start = len(text) - self._last_length
         return found is not None and start >= found.end() and compiled[-1].match(text, start) is not None
 
     def _compile(self) -> list[re.Pattern[bytes]]:
-        pieces = _pieces(self._pattern)
-        ends = (pieces[0], pieces[-1])
-        self._last_length = pieces[-1].length
+        segments = _segments(self._pattern)
+        ends = (segments[0], segments[-1])
+        self._last_length = segments[-1].length
         self._compiled = [
-            re.compile(b"".join(piece.expressions)) for piece in pieces if piece.length or piece in ends
+            re.compile(b"".join(segment.expressions))
+            for segment in segments
+            if segment.length or segment in ends
         ]
         return self._compiled
 
 
 @lru_cache(maxsize=64)
 def matcher(pattern: bytes) -> Callable[[bytes], bool]:
-    """The test whether a text matches a pattern."""
+    """Returns a cached predicate that tests a text against the pattern."""
     return Glob(pattern).matches
 
 
 def is_plain(pattern: bytes) -> bool:
-    """Whether a pattern matches itself alone."""
+    """Returns whether a pattern has no special characters and so matches only itself."""
     return _SPECIAL.isdisjoint(pattern)
 
 
 def _prefix_of(pattern: bytes) -> bytes | None:
-    """Most patterns are a prefix and a star, which takes no regular expression."""
+    """Returns the prefix of a `prefix*` pattern, or None. This common form needs no regular expression."""
     prefix = pattern[:-1]
     return prefix if prefix and pattern.endswith(b"*") and _SPECIAL.isdisjoint(prefix) else None
 
 
-def _pieces(pattern: bytes) -> list[_Piece]:
-    """The pattern cut at its stars."""
-    pieces = [_Piece()]
+def _segments(pattern: bytes) -> list[_Segment]:
+    """Splits a pattern at its stars."""
+    segments = [_Segment()]
     at = 0
     while at < len(pattern):
         if pattern[at] == ord("*"):
-            pieces.append(_Piece())
+            segments.append(_Segment())
             at += 1
         elif pattern[at] == ord("?"):
             marks = _MARKS.match(pattern, at)
             assert marks is not None
             at = marks.end()
-            pieces[-1].add(b"%b{%d}" % (_ANY, len(marks[0])), len(marks[0]))
+            segments[-1].add(b"%b{%d}" % (_ANY, len(marks[0])), len(marks[0]))
         elif pattern[at] == ord("["):
             expression, at = _class(pattern, at + 1)
-            pieces[-1].add(expression, 1)
+            segments[-1].add(expression, 1)
         else:
             literals = _LITERALS.match(pattern, at)
             assert literals is not None
             at = literals.end()
             text = _ESCAPE.sub(b"\\1", literals[0])
-            pieces[-1].add(re.escape(text), len(text))
-    return pieces
+            segments[-1].add(re.escape(text), len(text))
+    return segments
 
 
 def _class(pattern: bytes, at: int) -> tuple[bytes, int]:
-    """What stands between brackets, from after the opening one; and where it ends."""
+    """Parses a character class from just after its `[`. Returns its regex and the offset after it."""
     negated = pattern[at : at + 1] == b"^"
     at += negated
     members: set[int] = set()

@@ -1,4 +1,4 @@
-"""Integers as Redis reads them out of strings."""
+"""Strict integer parsing, equivalent to Redis's string2ll()."""
 
 from __future__ import annotations
 
@@ -9,9 +9,9 @@ _CANONICAL: Final = re.compile(rb"0|-?[1-9][0-9]{0,18}").fullmatch
 
 
 def parse_integer(text: bytes) -> int | None:
-    """A signed 64-bit integer in the one way of writing it that Redis takes: no plus, leading zero or blank.
+    """Parses a signed 64-bit integer in canonical form: no plus sign, leading zeros or spaces.
 
-    None for anything else, so that the text can always be had back from the integer.
+    Returns None for any other text, so formatting the integer always reproduces the input.
     """
     if not _CANONICAL(text):
         return None

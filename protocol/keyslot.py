@@ -1,7 +1,7 @@
-"""Which of the 16384 hash slots a key belongs to.
+"""Maps a key to one of the 16384 hash slots.
 
-The slot is CRC-16/XMODEM of the key, or of its hash tag, modulo 16384. crcmod's `xmodem` defines it;
-`binascii.crc_hqx` is the same function, made in C and faster to call, and a test holds the two equal.
+The slot is the CRC-16/XMODEM of the key, or of its hash tag, modulo 16384. `binascii.crc_hqx` computes that
+CRC and is faster to call than crcmod's `xmodem`. A test checks that the two agree.
 
 Source: https://redis.io/docs/latest/operate/oss_and_stack/reference/cluster-spec/#key-distribution-model
 """
@@ -12,12 +12,12 @@ from binascii import crc_hqx
 
 SLOTS = 16384
 _BRACE = ord("{")
-"""`in` finds a number in bytes several times as fast as it finds bytes."""
+"""The brace as an integer, because `int in bytes` is several times faster than `bytes in bytes`."""
 
 
 def hash_tag(key: bytes) -> bytes:
-    """The part of a key that is hashed: what stands between its first `{` and the next `}`, if anything
-    does.
+    """Returns the text between the first `{` and the next `}`, or the whole key if that is empty or
+    absent.
     """
     start = key.find(b"{")
     if start < 0:

@@ -1,12 +1,12 @@
 # cython: boundscheck=False, wraparound=False
-"""The twin of keyslot.py, which says what these functions do."""
+"""Cython version of keyslot.py."""
 
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_GET_SIZE
 from libc.string cimport memchr
 
 SLOTS = 16384
 
-cdef unsigned short[4][256] CRC  # of a byte, and of one with 1 to 3 zeros behind it: four bytes are taken at a time
+cdef unsigned short[4][256] CRC  # slicing-by-4: CRC[n][b] is the CRC of byte b followed by n zero bytes
 
 
 cdef void fill() noexcept:
@@ -43,14 +43,14 @@ cpdef bytes hash_tag(bytes key):
 
 cpdef int key_slot(bytes key) except -1:
     cdef const unsigned char* at = <const unsigned char*>PyBytes_AS_STRING(key)
-    cdef Py_ssize_t place, end
+    cdef Py_ssize_t offset, end
     cdef unsigned int crc = 0
-    place, end = tag_bounds(key)
-    while end - place >= 4:
-        crc = CRC[3][crc >> 8 ^ at[place]] ^ CRC[2][crc & 0xFF ^ at[place + 1]] \
-            ^ CRC[1][at[place + 2]] ^ CRC[0][at[place + 3]]
-        place += 4
-    while place < end:
-        crc = (crc << 8 & 0xFFFF) ^ CRC[0][crc >> 8 ^ at[place]]
-        place += 1
+    offset, end = tag_bounds(key)
+    while end - offset >= 4:
+        crc = CRC[3][crc >> 8 ^ at[offset]] ^ CRC[2][crc & 0xFF ^ at[offset + 1]] \
+            ^ CRC[1][at[offset + 2]] ^ CRC[0][at[offset + 3]]
+        offset += 4
+    while offset < end:
+        crc = (crc << 8 & 0xFFFF) ^ CRC[0][crc >> 8 ^ at[offset]]
+        offset += 1
     return crc & 0x3FFF

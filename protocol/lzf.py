@@ -1,8 +1,9 @@
-"""LZF, as RDB files and DUMP payloads use it for strings.
+"""LZF compression, which RDB files and DUMP payloads use for strings.
 
-The format: a byte below 32 announces so many literal bytes and one more; any other byte holds a length
-(three bits, 7: one more byte adds to it) and, with the byte after that, a distance back. The compressor
-finds the same matches as liblzf in the form that Redis builds in, so that payloads are equal byte for byte.
+A control byte n below 32 is followed by n + 1 literal bytes. Any other control byte starts a back reference:
+its top three bits are a length (7 means that an extra byte is added), and its low bits and the next byte are
+the distance. The compressor finds the same matches as Redis's build of liblzf, so payloads are identical byte
+for byte.
 
 Source: http://oldhome.schmorp.de/marc/liblzf.html
 """
@@ -17,42 +18,44 @@ _DISTANCE_MAX: Final = 8192
 _MATCH_MAX: Final = 264
 _HASH_MASK: Final = 0xFFFF
 _EXPANSION_MAX: Final = _MATCH_MAX
-"""No input byte yields more output than a whole match."""
+"""An upper bound on the output bytes per input byte, used to reject impossible sizes early."""
 _FEW_BYTES: Final = 2048
-"""Below this a text is put together quicker as bytes, copied with each addition, than in a bytearray."""
+"""Below this output size, concatenating bytes objects is faster than appending to a bytearray."""
 _PRECHECK_BYTES_MIN: Final = 4096
 _PRECHECK_STEP_BYTES: Final = 1 << 20
 
 
 class CorruptLzf(ValueError):
-    """The compressed bytes do not make a text of the promised size."""
+    """The compressed data is invalid or does not decompress to the declared size."""
 
 
 def compress(data: bytes, size_max: int) -> bytes | None:
-    """The compressed form of `data`; None when that would take more than `size_max` bytes."""
+    """Returns the compressed data, or None if it would be larger than `size_max` bytes."""
     if size_max <= 0 or _has_no_repeats(data) or (size_max < len(data) and _is_incompressible(data)):
         return None
     return _Compressor(data, size_max).run()
 
 
 def _has_no_repeats(data: bytes) -> bool:
-    """Whether no three bytes in a row come twice: then there is nothing to gain. Much cheaper than trying."""
+    """Returns True if no three-byte sequence repeats, in which case LZF cannot help. This check is cheap."""
     if len(data) >= 4096 or data.find(data[-3:]) < len(data) - 3:
         return False
     return len(set(zip(data, data[1:], data[2:], strict=False))) >= len(data) - 2
 
 
 def _is_incompressible(data: bytes) -> bool:
-    """Whether deflate gains nothing on a large value, such as an image. LZF is weaker and would fail too, but
-    in Python it needs 30 times as long to find out."""
+    """Returns whether deflate fails to shrink a large value, such as an image.
+
+    LZF is weaker and would fail too, but in Python it takes 30 times as long to find out.
+    """
     if len(data) < _PRECHECK_BYTES_MIN:
         return False
-    pieces = (data[at : at + _PRECHECK_STEP_BYTES] for at in range(0, len(data), _PRECHECK_STEP_BYTES))
-    return all(len(zlib.compress(piece, 1)) >= len(piece) for piece in pieces)
+    chunks = (data[at : at + _PRECHECK_STEP_BYTES] for at in range(0, len(data), _PRECHECK_STEP_BYTES))
+    return all(len(zlib.compress(chunk, 1)) >= len(chunk) for chunk in chunks)
 
 
 class _Compressor:
-    """One run. The bytes from `flushed` on are literals that are not in `out` yet."""
+    """The state of one compress() call. Input from `flushed` on is literals not yet written to `out`."""
 
     __slots__ = ("data", "flushed", "out", "size_max")
 
@@ -90,16 +93,16 @@ class _Compressor:
         return self._finish(position)
 
     def _size(self, literals: int) -> int:
-        """The size with so many literals more: each 32 have their length before them, and so has the open
-        run.
+        """Returns the output size after `literals` more literals, including one control byte per run of
+        32.
         """
         return len(self.out) + literals + literals // _LITERALS_MAX + 1
 
     def _add_match(self, position: int, distance: int, length: int) -> bool:
-        """Whether there is room for the literals up to `position` and for the match."""
+        """Writes the pending literals and a back reference. Returns False if they exceed `size_max`."""
         literals = position - self.flushed
         is_run_empty = literals % _LITERALS_MAX == 0
-        if not self._has_room(literals) or self._size(literals) - is_run_empty + 4 >= self.size_max:
+        if not self._fits(literals) or self._size(literals) - is_run_empty + 4 >= self.size_max:
             return False
         self._flush(position)
         coded = length - 2
@@ -111,7 +114,7 @@ class _Compressor:
         self.flushed = position + length
         return True
 
-    def _has_room(self, literals: int) -> bool:
+    def _fits(self, literals: int) -> bool:
         return literals == 0 or self._size(literals - 1) < self.size_max
 
     def _flush(self, end: int) -> None:
@@ -123,21 +126,23 @@ class _Compressor:
 
     def _finish(self, position: int) -> bytes | None:
         literals = max(position - self.flushed, 0)
-        if not self._has_room(literals) or self._size(literals) + 3 > self.size_max:
+        if not self._fits(literals) or self._size(literals) + 3 > self.size_max:
             return None
         self._flush(len(self.data))
         return bytes(self.out)
 
 
 def _match_length(data: bytes, earlier: int, position: int) -> int:
-    """How far the match goes. liblzf compares sixteen bytes without looking at the end, if it is that far
-    away, and so gets two bytes further than otherwise.
+    """Returns the length of the match.
+
+    When more than 16 bytes remain, liblzf compares 16 without a bounds check and so can match two bytes
+    further. This does the same.
     """
     limit = min(len(data) - position - 2, _MATCH_MAX)
     end = max(limit, 19) if limit > 16 else limit
     length = 3
     step = end - length
-    # By halves: a long match, which is what pays, is found equal in few comparisons.
+    # Compare in halving steps, so that a long match is confirmed with few comparisons.
     while step > 0 and length < end:
         here, there = earlier + length, position + length
         if data[here : here + step] == data[there : there + step]:
@@ -149,7 +154,7 @@ def _match_length(data: bytes, earlier: int, position: int) -> int:
 
 
 def decompress(data: bytes, size: int) -> bytes:
-    """The text of `size` bytes that `data` was made of. Raises CorruptLzf; never makes more than that."""
+    """Decompresses `data` to exactly `size` bytes, or raises CorruptLzf as soon as it would exceed that."""
     if size > len(data) * _EXPANSION_MAX:
         raise CorruptLzf("LZF: promises more than it can hold")
     out: bytes | bytearray = b"" if size < _FEW_BYTES else bytearray()
@@ -173,7 +178,7 @@ def decompress(data: bytes, size: int) -> bytes:
                 raise CorruptLzf("LZF: reference before the start")
             if distance >= length:
                 out += out[start : start + length]
-            else:  # it reaches into what it makes itself, and so repeats
+            else:  # the source overlaps the output, so the pattern repeats
                 out += (out[start:] * (length // distance + 1))[:length]
             if len(out) > size:
                 raise CorruptLzf("LZF: longer than promised")

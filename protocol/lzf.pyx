@@ -1,5 +1,5 @@
 # cython: boundscheck=False, wraparound=False, cdivision=True
-"""The twin of lzf.py, which has the format: it finds the same matches, and the same faults."""
+"""Cython version of lzf.py, which describes the format. It produces the same output and the same errors."""
 
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
 from cpython.mem cimport PyMem_Free, PyMem_Malloc
@@ -14,8 +14,8 @@ cdef enum:
     SLOTS = 1 << 16
 
 cdef unsigned int[SLOTS] seen
-cdef unsigned int begun = 0
-"""Positions are noted from here on, so that those of the texts before need not be wiped out."""
+cdef unsigned int position_base = 0
+"""The base added to positions in `seen`, so that the table need not be cleared between calls."""
 
 
 class CorruptLzf(ValueError):
@@ -26,31 +26,31 @@ cdef inline unsigned int slot_of(unsigned int value) noexcept:
     return (value >> 8) - value * 5 & SLOTS - 1
 
 
-cdef inline Py_ssize_t size_with(Py_ssize_t made, Py_ssize_t literals) noexcept:
-    return made + literals + literals // LITERALS_MAX + 1
+cdef inline Py_ssize_t size_with(Py_ssize_t written, Py_ssize_t literals) noexcept:
+    return written + literals + literals // LITERALS_MAX + 1
 
 
-cdef Py_ssize_t flush(const byte* data, Py_ssize_t start, Py_ssize_t end, byte* out, Py_ssize_t made) noexcept:
-    """Writes literals; how much there is then."""
+cdef Py_ssize_t flush(const byte* data, Py_ssize_t start, Py_ssize_t end, byte* out, Py_ssize_t written) noexcept:
+    """Writes data[start:end] as literal runs and returns the new output size."""
     cdef Py_ssize_t size
     while start < end:
         size = min(LITERALS_MAX, end - start)
-        out[made] = size - 1
-        memcpy(out + made + 1, data + start, size)
-        made += size + 1
+        out[written] = size - 1
+        memcpy(out + written + 1, data + start, size)
+        written += size + 1
         start += size
-    return made
+    return written
 
 
 cdef Py_ssize_t pack(const byte* data, Py_ssize_t length, Py_ssize_t size_max, byte* out) noexcept:
-    """What lzf._Compressor does; 0 when there is no room for it."""
-    cdef Py_ssize_t position = 0, last = length - 2, flushed = 0, made = 0, earlier, match, end, literals, passed
+    """Compresses like lzf._Compressor. Returns the output size, or 0 if it would exceed `size_max`."""
+    cdef Py_ssize_t position = 0, last = length - 2, flushed = 0, written = 0, earlier, match, end, literals, passed
     cdef unsigned int value = data[0] << 8 | data[1], slot
     while position < last:
         value = (value << 8 | data[position + 2]) & 0xFFFFFF
         slot = slot_of(value)
-        earlier = seen[slot] - <Py_ssize_t>begun
-        seen[slot] = begun + position
+        earlier = seen[slot] - <Py_ssize_t>position_base
+        seen[slot] = position_base + position
         if (
             earlier <= 0
             or position - earlier > DISTANCE_MAX
@@ -67,56 +67,56 @@ cdef Py_ssize_t pack(const byte* data, Py_ssize_t length, Py_ssize_t size_max, b
         while match < end and data[earlier + match] == data[position + match]:
             match += 1
         literals = position - flushed
-        if literals and size_with(made, literals - 1) >= size_max:
+        if literals and size_with(written, literals - 1) >= size_max:
             return 0
-        if size_with(made, literals) - (literals % LITERALS_MAX == 0) + 4 >= size_max:
+        if size_with(written, literals) - (literals % LITERALS_MAX == 0) + 4 >= size_max:
             return 0
-        made = flush(data, flushed, position, out, made)
+        written = flush(data, flushed, position, out, written)
         earlier = position - earlier - 1
         if match - 2 < 7:
-            out[made] = earlier >> 8 | match - 2 << 5
+            out[written] = earlier >> 8 | match - 2 << 5
         else:
-            out[made] = earlier >> 8 | 7 << 5
-            made += 1
-            out[made] = match - 9
-        out[made + 1] = earlier & 0xFF
-        made += 2
+            out[written] = earlier >> 8 | 7 << 5
+            written += 1
+            out[written] = match - 9
+        out[written + 1] = earlier & 0xFF
+        written += 2
         position += match
         flushed = position
         if position < last:
             for passed in range(position - 2, position):
                 value = data[passed] << 16 | data[passed + 1] << 8 | data[passed + 2]
-                seen[slot_of(value)] = begun + passed
+                seen[slot_of(value)] = position_base + passed
     literals = max(position - flushed, 0)
-    if (literals and size_with(made, literals - 1) >= size_max) or size_with(made, literals) + 3 > size_max:
+    if (literals and size_with(written, literals - 1) >= size_max) or size_with(written, literals) + 3 > size_max:
         return 0
-    return flush(data, flushed, length, out, made)
+    return flush(data, flushed, length, out, written)
 
 
 def compress(bytes data, size_max):
-    global begun
-    cdef Py_ssize_t length = PyBytes_GET_SIZE(data), made
+    global position_base
+    cdef Py_ssize_t length = PyBytes_GET_SIZE(data), written
     cdef byte* out
     if size_max <= 0 or length < 3:
         return None
-    if begun + <unsigned long long>length >= 0xFFFFFFFF:
+    if position_base + <unsigned long long>length >= 0xFFFFFFFF:
         memset(seen, 0, sizeof(seen))
-        begun = 0
+        position_base = 0
     out = <byte*>PyMem_Malloc(length + length // LITERALS_MAX + LITERALS_MAX)
     if out == NULL:
         raise MemoryError
     try:
-        made = pack(<const byte*>PyBytes_AS_STRING(data), length, size_max, out)
-        return PyBytes_FromStringAndSize(<char*>out, made) if made else None
+        written = pack(<const byte*>PyBytes_AS_STRING(data), length, size_max, out)
+        return PyBytes_FromStringAndSize(<char*>out, written) if written else None
     finally:
-        begun += length
+        position_base += length
         PyMem_Free(out)
 
 
 def decompress(data, size):
     cdef bytes source = bytes(data), out
     cdef const byte* packed = <const byte*>PyBytes_AS_STRING(source)
-    cdef Py_ssize_t position = 0, end = PyBytes_GET_SIZE(source), made = 0, length, distance, promised, step
+    cdef Py_ssize_t position = 0, end = PyBytes_GET_SIZE(source), written = 0, length, distance, promised, step
     cdef byte* text
     if size > end * MATCH_MAX:
         raise CorruptLzf("LZF: promises more than it can hold")
@@ -128,9 +128,9 @@ def decompress(data, size):
         position += 1
         if length < LITERALS_MAX:
             length += 1
-            if position + length <= end and made + length <= promised:
-                memcpy(text + made, packed + position, length)
-            made += min(length, end - position)
+            if position + length <= end and written + length <= promised:
+                memcpy(text + written, packed + position, length)
+            written += min(length, end - position)
             position += length
             continue
         distance = (length & 0x1F) << 8
@@ -144,16 +144,16 @@ def decompress(data, size):
             raise CorruptLzf("LZF: reference cut short")
         distance += packed[position] + 1
         position += 1
-        if distance > made:
+        if distance > written:
             raise CorruptLzf("LZF: reference before the start")
-        if made + length > promised:
+        if written + length > promised:
             raise CorruptLzf("LZF: longer than promised")
-        while length:  # what overlaps its own source repeats it, so twice as much can be copied each time
+        while length:  # an overlapping match repeats its source, so each copy can be twice as long
             step = min(length, distance)
-            memcpy(text + made, text + made - distance, step)
-            made, length, distance = made + step, length - step, distance + step
+            memcpy(text + written, text + written - distance, step)
+            written, length, distance = written + step, length - step, distance + step
     if position > end:
         raise CorruptLzf("LZF: literal cut short")
-    if made != promised:
-        raise CorruptLzf(f"LZF: {'longer' if made > promised else 'shorter'} than promised")
+    if written != promised:
+        raise CorruptLzf(f"LZF: {'longer' if written > promised else 'shorter'} than promised")
     return out

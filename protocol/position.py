@@ -1,6 +1,6 @@
-"""Replication positions: which of two copies of a shard's data is the newer one.
+"""Replication positions, which decide which of two copies of a shard's data is newer.
 
-A position is a replication id and an offset, as in PSYNC, plus the ids that the history had before. It is
+A position is a replication id and an offset, as in PSYNC, plus the earlier ids of the same history. It is
 stored in RDB and AOF files and sent in the replication handshake, as `id:offset,id:offset,...`, newest first.
 """
 
@@ -14,7 +14,7 @@ from starling.protocol.values import value
 
 ANCESTORS_MAX = 8
 UNCOUNTED = -1
-"""The offset of an ancestor that had no backlog: its offset did not count its writes."""
+"""The offset recorded for an ancestor that had no backlog, and whose offset therefore ignored its writes."""
 AUX_FIELD = b"repl-position"
 """The RDB auxiliary field that holds a position. Redis ignores fields that it does not know."""
 
@@ -42,7 +42,7 @@ class Position:
 
 
 def parse_position(text: bytes) -> Position:
-    """The inverse of Position.encode(). Malformed text gives the unknown position."""
+    """Parses the output of Position.encode(). Malformed text gives the unknown position."""
     parts = []
     for part in text.split(b",")[: 1 + ANCESTORS_MAX]:
         match = _PART.fullmatch(part)
@@ -54,7 +54,7 @@ def parse_position(text: bytes) -> Position:
 
 
 class Content(IntEnum):
-    """What a copy holds. It decides between copies whose positions cannot be compared."""
+    """The kind of data that a copy holds. It breaks ties between copies with unrelated positions."""
 
     NOTHING = 0
     FUNCTIONS = 1
@@ -63,9 +63,12 @@ class Content(IntEnum):
 
 @value
 class DataReport:
-    """One node's copy of a shard. `is_live`: a replica that has been in sync with the shard and has not
-    restarted since, as opposed to a node that only has what it loaded from disk.
-    `is_diverged`: it could not apply some of the writes up to its position."""
+    """Describes one node's copy of a shard's data.
+
+    `is_live` is True for a replica that has been in sync and has not restarted since, and False for a node
+    that has only what it loaded from disk. `is_diverged` is True if the node failed to apply some writes
+    before its position.
+    """
 
     position: Position
     content: Content
@@ -77,7 +80,9 @@ class DataReport:
 
 
 def parse_report(text: bytes) -> DataReport | None:
-    """The inverse of DataReport.encode(). Further fields are ignored, so that later releases can add some."""
+    """Parses the output of DataReport.encode(). Extra fields are ignored so that later releases can add
+    some.
+    """
     fields = text.split(b" ")
     if len(fields) < 4 or fields[1] not in (b"0", b"1", b"2"):
         return None
@@ -113,23 +118,23 @@ def _aliases(position: Position) -> Ancestors:
 
 
 def _shared(one: Ancestors, other: Ancestors) -> list[tuple[int, int]]:
-    """For each id in both, the two offsets."""
+    """Returns the pair of offsets for each replication id that occurs in both lists."""
     offsets = dict(other)
     return [(offset, offsets[name]) for name, offset in one if name in offsets]
 
 
 def is_newer(one: DataReport, other: DataReport) -> bool:
-    """Whether `one` is the better copy to keep."""
+    """Returns whether `one` is strictly preferable to `other` as the copy to keep."""
     if one.content is other.content is Content.NOTHING:
         return False
     forward = relation(one.position, other.position)
     if forward is Relation.UNRELATED:
-        return _weight(one) > _weight(other)
+        return _preference(one) > _preference(other)
     if forward is Relation.INCLUDES:
         return relation(other.position, one.position) is not Relation.INCLUDES
     return forward is Relation.SUPERSEDES
 
 
-def _weight(report: DataReport) -> tuple[int, bool, int]:
-    # Offsets carry on across promotions and restarts, so they are a fair guess even between unrelated ids.
+def _preference(report: DataReport) -> tuple[int, bool, int]:
+    # Offsets continue across promotions and restarts, so they are a fair guess even between unrelated ids.
     return report.content, report.is_live, report.position.offset

@@ -6,7 +6,7 @@ from starling.protocol.resp.primitives cimport encode_command
 @cython.final
 cdef class CommandStream:
     cdef bytearray _data
-    cdef list _ahead, _words
-    cdef Py_ssize_t _at, _words_bytes
+    cdef list _parsed, _args
+    cdef Py_ssize_t _at, _args_bytes
 
     cpdef tuple next(self)

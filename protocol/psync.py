@@ -1,9 +1,9 @@
-"""The replication handshake's lines, the payload behind them and the stream that follows, as bytes.
+"""The wire format of replication: the PSYNC reply, the snapshot transfer and the command stream.
 
-A replica asks `PSYNC <id> <offset>`; the primary says `+FULLRESYNC <id> <offset>` and sends a snapshot, or
-`+CONTINUE [<id>]` and goes on with the stream. The snapshot is `$<length>\\r\\n<bytes>` or, where the primary
-does not know its length beforehand, `$EOF:<40 bytes>\\r\\n<bytes><the same 40 bytes>`; neither has a line end
-behind it.
+A replica sends `PSYNC <id> <offset>`. The primary replies `+FULLRESYNC <id> <offset>` and sends a snapshot,
+or replies `+CONTINUE [<id>]` and resumes the stream. The snapshot is a `$<length>` line followed by the
+bytes. If the primary does not know the length in advance, it is a `$EOF:<40-byte marker>` line followed by
+the bytes and the marker. Neither form ends with CRLF.
 
 Source: https://redis.io/docs/latest/operate/oss_and_stack/management/replication/
 """
@@ -19,21 +19,21 @@ MARKER_BYTES = 40
 LINE_BYTES_MAX = 64 * 1024
 BULK_BYTES_MAX = 4 * 1024**3
 FIELD_EXPIRY_CAPABILITY = b"field-ends"
-"""Our own capability, which redis-server passes over: to read hashes whose fields expire."""
+"""A Starling-only REPLCONF capability: the replica can load hashes with field TTLs. Redis ignores it."""
 COMPARING_DATA = b"NOMASTERLINK Can't SYNC: I have restarted, and a replica may have newer data"
-"""The reply to PSYNC of a restarted cluster primary that has not decided yet whose data to keep."""
+"""The error reply to PSYNC from a restarted cluster primary that has not yet decided whose data to keep."""
 
 
 class PsyncError(Exception):
-    """The other side sent what the protocol does not have; str() says what."""
+    """The peer violated the replication protocol. The message describes how."""
 
 
 @value
 class FullResync:
-    """The snapshot that follows is that of history `id` at `offset`.
+    """The +FULLRESYNC reply: a snapshot of replication id `id` at `offset` follows.
 
-    `diverged_at` is up to where what the replica holds was this history as well, where that is known, else -1.
-    It is our own third word, said to nodes of our own kind only.
+    `diverged_at` is the offset up to which the replica's data shared this history, or -1 if unknown. It is an
+    extra field that is sent only to Starling replicas.
     """
 
     id: str
@@ -41,16 +41,16 @@ class FullResync:
     diverged_at: int = -1
 
     def line(self) -> bytes:
-        parted = b" %d" % self.diverged_at if self.diverged_at >= 0 else b""
-        return b"+FULLRESYNC %s %d%s\r\n" % (self.id.encode(), self.offset, parted)
+        diverged = b" %d" % self.diverged_at if self.diverged_at >= 0 else b""
+        return b"+FULLRESYNC %s %d%s\r\n" % (self.id.encode(), self.offset, diverged)
 
 
 @value
 class Continue:
-    """The stream goes on where it was asked for; `id` is "" when the history's name has not changed.
+    """The +CONTINUE reply: the stream resumes at the requested offset. `id` is "" if it is unchanged.
 
-    `primary_offset` is how far the stream goes by now, where that is known, else -1. It is our own third word, said
-    to nodes of our own kind only.
+    `primary_offset` is the primary's current offset, or -1 if unknown. It is an extra field that is sent only
+    to Starling replicas.
     """
 
     id: str = ""
@@ -63,23 +63,23 @@ class Continue:
 
 @value
 class TryLater:
-    """The primary can't serve replicas now, but may soon (it loads, or has lost its own primary)."""
+    """A temporary PSYNC error: the primary is loading or has lost the link to its own primary."""
 
     text: str
 
 
 def parse_psync_reply(line: bytes) -> FullResync | Continue | TryLater:
-    """What the primary said to PSYNC, from its line without the line end. Raises PsyncError."""
-    words = line.decode("latin-1").split()
-    if words[:1] == ["+FULLRESYNC"]:
-        numbers = words[2:]
-        if 1 <= len(numbers) <= 2 and len(words[1]) == MARKER_BYTES and all(map(str.isdecimal, numbers)):
-            return FullResync(words[1], *map(int, numbers))
+    """Parses the primary's reply to PSYNC, given without its CRLF. Raises PsyncError."""
+    fields = line.decode("latin-1").split()
+    if fields[:1] == ["+FULLRESYNC"]:
+        numbers = fields[2:]
+        if 1 <= len(numbers) <= 2 and len(fields[1]) == MARKER_BYTES and all(map(str.isdecimal, numbers)):
+            return FullResync(fields[1], *map(int, numbers))
         raise PsyncError("Master replied with wrong +FULLRESYNC syntax.")
-    if words[:1] == ["+CONTINUE"]:
-        if len(words) < 2 or len(words[1]) != MARKER_BYTES:
+    if fields[:1] == ["+CONTINUE"]:
+        if len(fields) < 2 or len(fields[1]) != MARKER_BYTES:
             return Continue()
-        return Continue(words[1], int(words[2]) if len(words) > 2 and words[2].isdecimal() else -1)
+        return Continue(fields[1], int(fields[2]) if len(fields) > 2 and fields[2].isdecimal() else -1)
     text = line.decode("latin-1")
     if line.startswith((b"-NOMASTERLINK", b"-LOADING")):
         return TryLater(text)
@@ -89,13 +89,13 @@ def parse_psync_reply(line: bytes) -> FullResync | Continue | TryLater:
 
 
 class Payload:
-    """Takes a snapshot out of the bytes that arrive: hands on what belongs to it, and keeps what follows it.
+    """Separates the snapshot of a full sync from the replication stream that follows it.
 
-    `length` is None for the form that ends with a marker.
+    `length` is the snapshot's size, or None if it is terminated by an EOF marker.
     """
 
     def __init__(self, header: bytes) -> None:
-        """`header` is the payload's first line without its line end. Raises PsyncError."""
+        """`header` is the `$...` line that announces the snapshot, without its CRLF. Raises PsyncError."""
         self.done = False
         self.length: int | None = None
         self._marker = b""
@@ -106,14 +106,14 @@ class Payload:
             self.length = self._left = int(header[1:])
             self.done = not self._left
         else:
-            shown = header[:80].decode("latin-1")
+            printable = header[:80].decode("latin-1")
             raise PsyncError(
-                f"Bad protocol from MASTER, the first byte is not '$' (we received '{shown}'), "
+                f"Bad protocol from MASTER, the first byte is not '$' (we received '{printable}'), "
                 "are you sure the host and port are right?"
             )
 
     def take(self, data: bytes) -> tuple[bytes, bytes]:
-        """The part of `data` (and of bytes held back) that is payload, and what lies behind its end."""
+        """Splits received data into (snapshot bytes, bytes after the end of the snapshot)."""
         return self._take_marked(data) if self._marker else self._take_counted(data)
 
     def _take_counted(self, data: bytes) -> tuple[bytes, bytes]:
@@ -128,37 +128,39 @@ class Payload:
         if end >= 0:
             self.done = True
             return data[:end], data[end + MARKER_BYTES :]
-        # The marker may have begun in the last bytes: they are held back until the next ones tell.
+        # The last bytes may be the start of the marker, so hold them back until more data arrives.
         keep = min(len(data), MARKER_BYTES - 1)
         self._held = data[len(data) - keep :]
         return data[: len(data) - keep], b""
 
 
 class CommandStream:
-    """Splits the stream into commands and tells how many bytes each one took, which is what offsets count."""
+    """Splits the replication stream into commands, with their raw bytes, which replication offsets count."""
 
     def __init__(self) -> None:
         self._data = bytearray()
         self._at = 0
-        self._ahead: list[list[bytes]] = []
-        self._words: list[bytes] = []
-        self._words_bytes = 0
-        """What has been read of a command whose end has not come, and up to where: it is not read again."""
+        self._parsed: list[list[bytes]] = []
+        self._args: list[bytes] = []
+        self._args_bytes = 0
+        """The byte length of the arguments already parsed from an incomplete command, so they are parsed
+        once.
+        """
 
     def feed(self, data: bytes) -> None:
-        """Appends what has arrived."""
+        """Appends received bytes."""
         if self._at:
             del self._data[: self._at]
             self._at = 0
         self._data += data
-        self._ahead = read_ahead(self._data, len(data))
-        if self._ahead:
-            self._words = []
+        self._parsed = read_ahead(self._data, len(data))
+        if self._parsed:
+            self._args = []
 
     def next(self) -> tuple[list[bytes], bytes] | None:
-        """The next whole command and its very bytes; None until more arrives. Raises PsyncError."""
-        if self._ahead:
-            argv = self._ahead.pop()
+        """Returns the next command and its raw bytes, or None if it is incomplete. Raises PsyncError."""
+        if self._parsed:
+            argv = self._parsed.pop()
             raw = encode_command(argv)
             self._at += len(raw)
             return argv, raw
@@ -169,9 +171,9 @@ class CommandStream:
         line, position = found
         if not line.startswith(b"*"):
             return self._taken(line.split(), position)
-        argv = self._words
+        argv = self._args
         if argv:
-            position = start + self._words_bytes
+            position = start + self._args_bytes
         for _ in range(len(argv), _number(line[1:], MULTIBULK_MAX)):
             found = self._line(position)
             if found is None:
@@ -184,8 +186,8 @@ class CommandStream:
                 return None
             argv.append(bytes(self._data[position:end]))
             position = end + 2
-            self._words_bytes = position - start
-        self._words = []
+            self._args_bytes = position - start
+        self._args = []
         return self._taken(argv, position)
 
     def _taken(self, argv: list[bytes], end: int) -> tuple[list[bytes], bytes]:
@@ -202,7 +204,7 @@ class CommandStream:
         return None
 
 
-def _number(digits: bytes, most: int) -> int:
-    if not digits.isdigit() or len(digits) > 20 or int(digits) > most:
+def _number(digits: bytes, maximum: int) -> int:
+    if not digits.isdigit() or len(digits) > 20 or int(digits) > maximum:
         raise PsyncError(f"Protocol error: invalid length '{digits[:32].decode('latin-1')}'")
     return int(digits)

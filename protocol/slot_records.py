@@ -1,4 +1,4 @@
-"""Records about open slots, as they appear in the replication stream, the AOF and RDB files.
+"""Records about migrating and importing slots, for the replication stream, the AOF and RDB files.
 
 A record travels as `REPLCONF capa slot-state:<JSON>`. Redis, Valkey and older releases of Starling ignore a
 capability that they do not know, so they can still replicate from this node and load its files. An RDB file
@@ -8,9 +8,9 @@ The JSON object may have these members; unknown ones are ignored:
 
     marks      {slot: [kind, node id]}; null closes the slot
     doubt      {slot: [key, ...]}: the target may have a stale copy of these keys (bytes as Latin-1)
-    resolved   {slot: [key, ...]}: it no longer has
+    resolved   {slot: [key, ...]}: the target no longer has a stale copy of these keys
     fences     {slot: token}: the newest fencing token that the source has sent
-    claim      [node id, version, config epoch, shard id, slots]: the primary's; slots as ranges or in hex
+    claim      [node id, version, config epoch, shard id, slots]: the primary's claim; slots as ranges or hex
 """
 
 from __future__ import annotations
@@ -28,7 +28,9 @@ RDB_FIELD: Final = b"slot-state"
 
 @dataclass(slots=True)
 class SlotRecord:
-    """One change, or the whole state as a change from nothing."""
+    """A change to the slot migration state. Applied to an empty state, one record can give the whole
+    state.
+    """
 
     marks: dict[int, tuple[str, str] | None] = field(default_factory=dict)
     doubt: dict[int, list[bytes]] = field(default_factory=dict)
@@ -38,7 +40,7 @@ class SlotRecord:
 
 
 def is_record(argv: list[bytes]) -> bool:
-    """Whether this REPLCONF command carries a record."""
+    """Returns whether this REPLCONF command carries a slot record."""
     return len(argv) == 3 and argv[2].startswith(PREFIX)
 
 
@@ -59,7 +61,7 @@ def encode(record: SlotRecord) -> bytes:
 
 
 def decode(data: bytes) -> SlotRecord:
-    """Raises ValueError."""
+    """Parses the output of encode(). Raises ValueError if it is malformed."""
     try:
         members = json.loads(data.removeprefix(PREFIX))
         marks = members.get("marks", {}).items()

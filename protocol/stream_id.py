@@ -1,6 +1,6 @@
-"""The ids of a stream's entries: 128-bit integers, unix milliseconds in the upper half, a sequence below.
+"""Stream entry ids as 128-bit integers: unix milliseconds in the upper half and a sequence in the lower.
 
-As integers they compare as Redis compares them, and the one after an id is that plus one.
+As integers they sort as they do in Redis, and the successor of an id is id + 1.
 """
 
 from __future__ import annotations
@@ -18,24 +18,24 @@ _CANONICAL_NEGATIVE = re.compile(rb"-[1-9]\d*\Z")
 
 
 def make_id(ms: int, seq: int) -> int:
-    """The id of these two halves."""
+    """Combines milliseconds and a sequence number into an id."""
     return ms << HALF_BITS | seq
 
 
 def next_id(top_id: int, now_ms: int) -> int:
-    """The id that an entry gets by itself: the time, or the one after the top where that is not below it."""
+    """Returns the id that `XADD *` generates: the current time, or `top_id` + 1 if time has not passed it."""
     return top_id + 1 if top_id >> HALF_BITS >= now_ms else make_id(now_ms, 0)
 
 
 def format_id(id_: int) -> bytes:
-    """An id as clients see it: b"1526919030474-55"."""
+    """Formats an id as clients see it, such as b"1526919030474-55"."""
     return b"%d-%d" % (id_ >> HALF_BITS, id_ & HALF_MAX)
 
 
 def parse_id(text: bytes, missing_seq: int = 0, strict: bool = True) -> int:
-    """The id that a text stands for; `missing_seq` is for one that is only milliseconds. Raises ValueError.
+    """Parses an id, using `missing_seq` if it has no sequence part. Raises ValueError.
 
-    Where it is not `strict`, "-" and "+" are the lowest and the highest id.
+    Unless `strict` is set, "-" and "+" stand for the lowest and the highest id.
     """
     if len(text) > _LONGEST:
         raise ValueError(text)
@@ -47,7 +47,9 @@ def parse_id(text: bytes, missing_seq: int = 0, strict: bool = True) -> int:
 
 
 def _unsigned(text: bytes) -> int:
-    """As C's strtoull reads it, which takes blanks, signs and leading zeros; a plain negative is refused."""
+    """Parses like C's strtoull, which allows spaces, signs and leading zeros, but rejects a plain
+    negative.
+    """
     match = _C_UNSIGNED.match(text)
     if match is None or _CANONICAL_NEGATIVE.match(text):
         raise ValueError(text)

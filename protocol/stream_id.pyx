@@ -1,5 +1,5 @@
 # cython: boundscheck=False, wraparound=False, cdivision=True
-"""The twin of stream_id.py, which says what these functions do."""
+"""Cython version of stream_id.py."""
 
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
 from libc.string cimport memchr
@@ -22,7 +22,7 @@ cpdef Id next_id(Id top_id, unsigned long long now_ms) noexcept:
 
 
 cdef inline char* digits(char* end, unsigned long long value) noexcept:
-    """Writes a number so that it ends before `end`; where it begins."""
+    """Writes a decimal integer that ends at `end`, and returns its start."""
     while True:
         end -= 1
         end[0] = c"0" + <char>(value % 10)
@@ -41,7 +41,9 @@ cpdef bytes format_id(Id id_):
 
 
 cdef bint reads_as_unsigned(const char* text, Py_ssize_t size, unsigned long long* value) noexcept:
-    """As C's strtoull, which takes blanks, signs and leading zeros; a plain negative is refused."""
+    """Parses like C's strtoull, which allows spaces, signs and leading zeros, but rejects a plain
+    negative.
+    """
     cdef Py_ssize_t at = 0
     cdef unsigned long long found = 0
     cdef int digit

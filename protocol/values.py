@@ -1,4 +1,4 @@
-"""Plain values: dataclasses that nobody changes, made by the thousand."""
+"""The `@value` decorator, for immutable dataclasses that are cheap to create."""
 
 from __future__ import annotations
 
@@ -10,6 +10,8 @@ T = TypeVar("T")
 
 @dataclass_transform(frozen_default=True, field_specifiers=(field,))
 def value(cls: type[T]) -> type[T]:
-    """As `dataclass(frozen=True, slots=True)`, but only the type checker forbids changes. So a value takes a
-    quarter of the time to make, and its class half."""
+    """Like `dataclass(frozen=True, slots=True)`, but only the type checker enforces immutability.
+
+    Instances are created four times as fast, and the class twice as fast.
+    """
     return dataclass(slots=True, unsafe_hash=True)(cls)

@@ -1,1 +1,1 @@
-"""The keys and their values."""
+"""The in-memory data store: keys, values, expiry, eviction and serialization."""

@@ -1,4 +1,4 @@
-"""The time as the engine and what is below it see it."""
+"""The clock that the engine and the layers below it use instead of the system time."""
 
 from __future__ import annotations
 
@@ -6,10 +6,9 @@ from collections.abc import Callable
 
 
 class Clock:
-    """Holds the unix time in milliseconds, as it was at the last look(): the node has one for each read of a
-    socket.
+    """Caches the unix time in milliseconds. The node calls refresh() once per socket read.
 
-    `stopwatch_ns()` gives nanoseconds since some moment or other, for durations only: it never goes back.
+    `stopwatch_ns()` is a monotonic nanosecond counter, to be used only for measuring durations.
     """
 
     __slots__ = ("_unix_ms", "now_ms", "stopwatch_ns")
@@ -25,6 +24,6 @@ class Clock:
         self._unix_ms = unix_ms
 
     def refresh(self) -> int:
-        """What time it is."""
+        """Updates `now_ms` from the time source and returns it."""
         self.now_ms = self._unix_ms()
         return self.now_ms

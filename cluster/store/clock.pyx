@@ -1,4 +1,4 @@
-"""The twin of clock.py, which says what a Clock is. The system's own clocks are read here without a call of Python."""
+"""Cython version of clock.py. It reads the system clocks directly, without a Python call."""
 
 from posix.time cimport CLOCK_MONOTONIC, CLOCK_REALTIME, clock_gettime, clockid_t, timespec
 

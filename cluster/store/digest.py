@@ -1,7 +1,8 @@
-"""Digests of values and of all data: equal where two nodes hold the same, whatever the order or the encoding.
+"""DEBUG DIGEST: checksums that match when two nodes hold the same data, in any encoding.
 
-A digest is 20 bytes, and Redis's own (DEBUG DIGEST), so that the data of a Redis can be compared with ours.
-What has an order is mixed in, one piece after the other; what has none is hashed by itself and joined by xor.
+A digest is 20 bytes and uses Redis's algorithm, so a Starling node can be compared with a Redis server.
+Ordered elements are mixed in one after another. Unordered elements are hashed separately and combined with
+XOR.
 """
 
 from __future__ import annotations
@@ -20,54 +21,54 @@ from starling.protocol.stream_id import ID_MAX, format_id
 
 _DIGEST_BYTES = 20
 _TYPE_CODES: Final = {b"string": 0, b"list": 1, b"set": 2, b"zset": 3, b"hash": 4, b"stream": 6}
-_MORTAL = b"!!expire!!"
+_EXPIRY_MARKER = b"!!expire!!"
 
 
 def dataset_digest(databases: Iterable[Keyspace]) -> bytes:
-    """The digest of all databases, in hexadecimal. As in Redis, keys that are over but not removed count."""
-    made = 0
+    """Returns the hex digest of all databases. As in Redis, it includes expired keys not yet deleted."""
+    digest = 0
     for database in databases:
         slots = [slot for slot in database.slots if slot]
         if slots:
-            made = _mixed(made, database.index.to_bytes(4, "big"))
+            digest = _mixed(digest, database.index.to_bytes(4, "big"))
         for slot in slots:
             for key, entry in slot.items():
-                made ^= _hashed(_as_bytes(_with_value(_mixed(0, key), entry)))
-    return _as_bytes(made).hex().encode()
+                digest ^= _hashed(_as_bytes(_with_value(_mixed(0, key), entry)))
+    return _as_bytes(digest).hex().encode()
 
 
 def value_digest(entry: KeyEntry | None) -> bytes:
-    """The digest of one value, in hexadecimal; zeros for none."""
+    """Returns the hex digest of one value, or all zeros for a missing key."""
     return _as_bytes(0 if entry is None else _with_value(0, entry)).hex().encode()
 
 
-def _with_value(made: int, entry: KeyEntry) -> int:
+def _with_value(digest: int, entry: KeyEntry) -> int:
     value = entry.value
-    made = _mixed(made, _TYPE_CODES[type_name(value)].to_bytes(4, "big"))
+    digest = _mixed(digest, _TYPE_CODES[type_name(value)].to_bytes(4, "big"))
     if isinstance(value, (bytes, bytearray)):
-        made = _mixed(made, value)
+        digest = _mixed(digest, value)
     elif isinstance(value, List):
-        made = _mixed(made, *value)
+        digest = _mixed(digest, *value)
     elif isinstance(value, Set):
         for member in value:
-            made ^= _hashed(member)
+            digest ^= _hashed(member)
     elif isinstance(value, SortedSet):
         for member, score in value:
-            made ^= _hashed(_as_bytes(_mixed(0, member, b"%.17g" % score)))
+            digest ^= _hashed(_as_bytes(_mixed(0, member, b"%.17g" % score)))
     elif isinstance(value, Hash):
         for field, content in value.items():
-            made ^= _hashed(_as_bytes(_mixed(0, field, content)))
+            digest ^= _hashed(_as_bytes(_mixed(0, field, content)))
     else:
         for id_, items in value.range(0, ID_MAX):
-            made = _mixed(made, format_id(id_).replace(b"-", b"."), *items)
-    return made ^ _hashed(_MORTAL) if entry.expire_ms else made
+            digest = _mixed(digest, format_id(id_).replace(b"-", b"."), *items)
+    return digest ^ _hashed(_EXPIRY_MARKER) if entry.expire_ms else digest
 
 
-def _mixed(made: int, *pieces: bytes | bytearray) -> int:
-    """A digest that tells in which order the pieces came."""
-    for piece in pieces:
-        made = _hashed(_as_bytes(made ^ _hashed(piece)))
-    return made
+def _mixed(digest: int, *parts: bytes | bytearray) -> int:
+    """Mixes byte strings into a digest so that their order affects the result."""
+    for part in parts:
+        digest = _hashed(_as_bytes(digest ^ _hashed(part)))
+    return digest
 
 
 def _hashed(data: bytes | bytearray) -> int:

@@ -1,4 +1,4 @@
-"""Values, and whole databases, as the bytes that Redis keeps them in: DUMP payloads and RDB files."""
+"""Converts values to and from DUMP payloads, and databases to and from RDB files."""
 
 from __future__ import annotations
 
@@ -33,14 +33,17 @@ from starling.protocol.rdb.records import (
     StreamRecord,
 )
 
-KEYS_A_STEP = 32
+KEYS_PER_STEP = 32
 
 Uses = Callable[[KeyEntry], tuple[int | None, int | None]]
-"""What a file says of a key's use: for how many seconds it has been idle, or its frequency."""
+"""Returns a key's eviction metadata for an RDB file: (idle seconds, LFU counter), each possibly None."""
 
 
 def dump(value: Value, *, compress: bool = True, plain_bytes: int = PLAIN_BYTES) -> bytes:
-    """What DUMP returns for a value. `compress` is rdbcompression; for `plain_bytes` see ListRecord."""
+    """Returns the DUMP payload of a value.
+
+    `compress` is rdbcompression. List elements of at least `plain_bytes` get a quicklist node of their own.
+    """
     record = _record(value)
     if isinstance(record, ListRecord):
         record.plain_bytes = plain_bytes
@@ -48,9 +51,9 @@ def dump(value: Value, *, compress: bool = True, plain_bytes: int = PLAIN_BYTES)
 
 
 def restore(payload: bytes, limits: Limits = DEFAULT_LIMITS, *, checksum: bool = True) -> Value:
-    """The value in a DUMP payload.
+    """Returns the value that a DUMP payload encodes.
 
-    Raises protocol.rdb.records.BadFooter (version or checksum) or another CorruptPayload (content).
+    Raises BadFooter for a wrong version or checksum, and another CorruptPayload for invalid content.
     """
     return _value(parse_payload(payload, checksum=checksum), limits)
 
@@ -65,18 +68,20 @@ def snapshot(
     checksum: bool = True,
     count: Callable[[int], None] = lambda _: None,
 ) -> Iterator[bytes]:
-    """The databases as an RDB file, in chunks of 64 kB or one value more.
+    """Yields the databases as an RDB file, in chunks of 64 kB plus at most one value.
 
-    `libraries` is the code of libraries of functions. `compress` and `checksum` are rdbcompression and
-    rdbchecksum; `count` is told now and then how many keys more have been written. The databases must not
-    change meanwhile.
+    `libraries` is the source code of the function libraries. `compress` and `checksum` are rdbcompression and
+    rdbchecksum. `count` is called periodically with the number of keys written since its last call. The
+    databases must not change during the iteration.
     """
     records = (_database(database, uses, count) for database in databases)
     return encode_file(records, aux, libraries, compress=compress, checksum=checksum)
 
 
 def uses_under(policy: str, now_ms: int, lfu_decay_minutes: int) -> Uses | None:
-    """What the file says under a maxmemory-policy: how long a key has been idle, or how often it was used."""
+    """Returns the function that gives each key's saved LRU or LFU data, or None if the policy uses
+    neither.
+    """
     if counts_uses(policy):
         return lambda entry: (None, frequency(entry, now_ms, lfu_decay_minutes))
     if policy.endswith("-lru"):
@@ -91,9 +96,9 @@ def load(
     limits: Limits = DEFAULT_LIMITS,
     alive_at_ms: int = 0,
 ) -> dict[bytes, bytes]:
-    """Puts the keys of a whole RDB file into the databases; returns the file's auxiliary fields.
+    """Loads a complete RDB file into the databases and returns its auxiliary fields.
 
-    Raises CorruptFile; the databases then hold part of the file and are to be cleared.
+    Raises CorruptFile. The databases then hold part of the file, and the caller must clear them.
     """
     loader = Loader(databases, [], limits=limits, alive_at_ms=alive_at_ms)
     loader.feed(data)
@@ -105,13 +110,16 @@ def load(
 
 
 class Loader:
-    """Puts the keys of an RDB file into databases as it comes: feed() the pieces and go through the steps()
-    after each; end() when nothing more comes. `is_done` says that the file has ended well.
+    """Loads an RDB file into databases incrementally.
 
-    Keys whose expiry lies before `alive_at_ms` (unix time) are left out and added to `expired`, with their
-    database: a primary drops them, a replica (0) keeps them until its primary's DEL. `libraries` is the code
-    of the libraries of functions that are in the file. A key that is there already is replaced; where there
-    was none to begin with, it came twice, and the file is refused. `checksum` is rdbchecksum.
+    Call feed() with each chunk and then iterate steps(). Call end() after the last chunk. `is_done` becomes
+    True once the file has ended correctly.
+
+    Keys that expire before `alive_at_ms` (unix time) are skipped and appended to `expired` as (database
+    index, key). A primary drops such keys; a replica passes 0 and keeps them until its primary sends DEL.
+    `libraries` collects the source code of the file's function libraries. An existing key is replaced, unless
+    the databases started empty: then the file contains the key twice and is rejected. `checksum` is
+    rdbchecksum.
     """
 
     def __init__(
@@ -130,7 +138,7 @@ class Loader:
         self._databases = databases
         self._limits = limits
         self._alive_at_ms = alive_at_ms
-        self._is_alone = not any(map(len, databases))
+        self._started_empty = not any(map(len, databases))
         self._reader = FileReader(len(databases), checksum=checksum)
         self.feed = self._reader.feed
         self.end = self._reader.end
@@ -142,17 +150,19 @@ class Loader:
 
     @property
     def offset(self) -> int:
-        """How far in the file this is."""
+        """The number of bytes of the file that have been parsed."""
         return self._reader.offset
 
     def check_end(self) -> None:
-        """Raises BytesLeftOver when something has been fed that does not belong to the file."""
+        """Raises BytesLeftOver if more bytes were fed after the end of the file."""
         if self.rest():
             raise BytesLeftOver(self.offset)
 
     def steps(self) -> Iterator[None]:
-        """Loads what is here, some keys at each step and one step at least: a piece may hold fewer, and large
-        ones. Raises CorruptFile; the databases then hold part of the file and are to be cleared.
+        """Loads the data fed so far, yielding after every KEYS_PER_STEP keys.
+
+        It always yields at least once, because a chunk may hold only a few keys that are large. Raises
+        CorruptFile. The databases then hold part of the file, and the caller must clear them.
         """
         alive_at_ms = self._alive_at_ms
         for count, part in enumerate(self._reader.parts(), 1):
@@ -166,7 +176,7 @@ class Loader:
                 self.aux[part.name] = part.value
             elif isinstance(part, FunctionLibrary):
                 self.libraries.append(part.code)
-            if not count % KEYS_A_STEP:
+            if not count % KEYS_PER_STEP:
                 yield
         yield
 
@@ -178,9 +188,9 @@ class Loader:
             value = _value(record, self._limits)
             is_new = database.load(key, value, part.expire_ms)
             database.track_field_expiry(key, value, is_new=True)
-        if not is_new and self._is_alone:
-            shown = key[:128].decode(errors="replace")
-            raise CorruptFile(self.offset, f"RDB has duplicated key '{shown}' in DB {part.database}")
+        if not is_new and self._started_empty:
+            printable = key[:128].decode(errors="replace")
+            raise CorruptFile(self.offset, f"RDB has duplicated key '{printable}' in DB {part.database}")
         if part.idle_s is not None:
             database.set_access(key, database.clock.now_ms - part.idle_s * 1000)
         if part.frequency is not None:
@@ -192,13 +202,13 @@ def _database(database: Keyspace, uses: Uses | None, count: Callable[[int], None
 
 
 def _keys(database: Keyspace, uses: Uses | None, count: Callable[[int], None]) -> Iterator[KeyRecord]:
-    """All keys, expired ones that are still there among them: their DEL has not been propagated yet."""
+    """Yields all keys, including expired ones still stored, because their DEL has not been propagated yet."""
     for slot in filter(None, database.slots):
         for key, entry in slot.read_items():
-            made = KeyRecord(database.index, key, _record(entry.value), entry.expire_ms)
+            result = KeyRecord(database.index, key, _record(entry.value), entry.expire_ms)
             if uses is not None:
-                made.idle_s, made.frequency = uses(entry)
-            yield made
+                result.idle_s, result.frequency = uses(entry)
+            yield result
         count(len(slot))
 
 
@@ -218,14 +228,16 @@ def _record(value: Value) -> Record:
 
 
 def _value(record: Record, limits: Limits) -> Value:
-    """As Redis does on loading, a collection takes the encoding that its content calls for; what comes packed
-    is unpacked for the number of its members only."""
+    """Builds a value from its RDB record, choosing the encoding from the content as Redis does on loading.
+
+    A collection that was saved as a listpack stays one unless it has too many elements.
+    """
     match record:
         case bytes():
             return record
         case HashRecord(fields, encoding, expiries):
-            made = Hash.from_items(fields.items(), limits, packed=encoding != "hashtable")
-            return ExpiringHash.of(made, expiries) if expiries else made
+            result = Hash.from_items(fields.items(), limits, packed=encoding != "hashtable")
+            return ExpiringHash.of(result, expiries) if expiries else result
         case ListRecord(items=items):
             return List.from_items(items)
         case SetRecord(members):

@@ -8,7 +8,7 @@ from starling.cluster.store.table cimport KeyEntry
 cdef class Evictor:
     cdef object _databases, _options, _random
     cdef str _policy, _order
-    cdef bint _spares_lasting
+    cdef bint _volatile_only
     cdef list _pool
     cdef Py_ssize_t _next_database, _choices_left
     cdef long long _now_ms
@@ -17,7 +17,7 @@ cdef class Evictor:
     @cython.locals(database=Keyspace, entry=KeyEntry, score=cython.double)
     cpdef tuple choose(self)
     @cython.locals(database=Keyspace)
-    cdef tuple _any(self)
+    cdef tuple _random_victim(self)
     @cython.locals(database=Keyspace, entry=KeyEntry, score=cython.double, lowest=cython.double)
     cdef bint _add_candidates(self) except -1
     cdef double _score(self, KeyEntry entry)

@@ -3,11 +3,11 @@ cimport cython
 
 @cython.final
 cdef class Part:
-    cdef readonly dict owners
+    cdef readonly dict entries
     cdef readonly list heap
 
-    cpdef note(self, bytes key, object owner)
-    cpdef forget(self, bytes key)
+    cpdef add(self, bytes key, object entry)
+    cpdef remove(self, bytes key)
     @cython.locals(at_ms="long long")
     cpdef Py_ssize_t due(self, long long now_ms, Py_ssize_t budget, list found) except -1
 
@@ -19,7 +19,7 @@ cdef class ExpiryIndex:
     cdef Py_ssize_t _next
 
     @cython.locals(part=Part)
-    cpdef note(self, bytes key, object owner)
+    cpdef add(self, bytes key, object entry)
     @cython.locals(part=Part)
-    cpdef forget(self, bytes key)
+    cpdef remove(self, bytes key)
     cdef Part _part(self, bytes key)

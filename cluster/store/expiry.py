@@ -1,4 +1,4 @@
-"""Which keys of a database have a time to live, and which of them are due."""
+"""An index of the keys that have a TTL, ordered by expiry time, for active expiry."""
 
 from __future__ import annotations
 
@@ -12,18 +12,19 @@ from zlib import crc32
 from starling.cluster.store.tightening import tighten
 
 SLACK = 4
-"""Outdated notes that a part tolerates beyond as many as it has keys."""
+"""How many stale heap items a partition tolerates in addition to one per key."""
 
 PARTS = 256
 PART_KEYS_MAX = 1024
-"""With more keys than that, the index has `PARTS` parts: one of a million takes a second to make anew,
-and 4096 keys took 10 ms to deal out."""
+"""Above this many keys the index is split into `PARTS` partitions. Rebuilding a single heap of a million keys
+takes a second, and splitting as late as 4096 keys took 10 ms.
+"""
 
-DISMANTLED_KEYS = 200
-"""So many go in a step of dismantled(): a request may have to wait for several."""
+FREED_KEYS_PER_STEP = 200
+"""Keys freed per step of free_in_steps(). It is small because a request may wait for several steps."""
 
 SAMPLE_TRIES = 4
-"""Draws for each key that is wanted: about half of the notes may be outdated."""
+"""Random draws per requested key, because about half of the heap items may be stale."""
 
 
 class HasExpiry(Protocol):
@@ -31,53 +32,54 @@ class HasExpiry(Protocol):
 
 
 class Part:
-    """Keys in the order in which they end.
+    """One partition of the index: a min-heap of keys by expiry time.
 
-    The heap has a note (when, key) for each key's present expiry and possibly outdated ones, which are
-    recognised when their time comes; it is built anew when most of it is outdated, so it stays O(keys).
+    The heap has an item (expiry, key) for each key's current expiry. It may also hold stale items, which are
+    skipped when they reach the top. The heap is rebuilt when most items are stale, so its size stays O(keys).
     """
 
-    __slots__ = ("heap", "owners")
+    __slots__ = ("entries", "heap")
 
     def __init__(self) -> None:
-        self.owners: dict[bytes, HasExpiry] = {}
+        self.entries: dict[bytes, HasExpiry] = {}
         self.heap: list[tuple[int, bytes]] = []
 
-    def note(self, key: bytes, owner: HasExpiry) -> None:
-        self.owners[key] = owner
-        heappush(self.heap, (owner.expire_ms, key))
-        if len(self.heap) > 2 * len(self.owners) + SLACK:
-            self._tidy()
+    def add(self, key: bytes, entry: HasExpiry) -> None:
+        self.entries[key] = entry
+        heappush(self.heap, (entry.expire_ms, key))
+        if len(self.heap) > 2 * len(self.entries) + SLACK:
+            self._rebuild()
 
-    def forget(self, key: bytes) -> None:
-        self.owners.pop(key, None)
-        if not len(self.owners) & (len(self.owners) - 1):
-            tighten(self.owners)
-        if len(self.heap) > 2 * len(self.owners) + SLACK:
-            self._tidy()
+    def remove(self, key: bytes) -> None:
+        self.entries.pop(key, None)
+        if not len(self.entries) & (len(self.entries) - 1):
+            tighten(self.entries)
+        if len(self.heap) > 2 * len(self.entries) + SLACK:
+            self._rebuild()
 
-    def _tidy(self) -> None:
-        """Makes both anew, so that they take no more room than they need."""
-        self.owners = dict(self.owners)
-        self.heap = [(owner.expire_ms, key) for key, owner in self.owners.items()]
+    def _rebuild(self) -> None:
+        """Rebuilds the dict and the heap to drop stale items and release unused memory."""
+        self.entries = dict(self.entries)
+        self.heap = [(entry.expire_ms, key) for key, entry in self.entries.items()]
         heapify(self.heap)
 
     def due(self, now_ms: int, budget: int, found: list[bytes]) -> int:
-        """Adds those whose time is over to what is `found`; what is left of the budget."""
-        heap, owners = self.heap, self.owners
+        """Appends expired keys to `found`, popping at most `budget` items. Returns the unused budget."""
+        heap, entries = self.heap, self.entries
         while heap and heap[0][0] < now_ms and budget > 0:
             at_ms, key = heappop(heap)
-            owner = owners.get(key)
-            if owner is not None and owner.expire_ms == at_ms:
+            entry = entries.get(key)
+            if entry is not None and entry.expire_ms == at_ms:
                 found.append(key)
             budget -= 1
         return budget
 
 
 class ExpiryIndex:
-    """Keys with a time to live, in parts by their names: one, or `PARTS` when there are many keys.
+    """The keys that have a TTL, in one partition, or hashed into `PARTS` partitions when there are many.
 
-    `local` are those of the keys whose end nobody else will tell of, where there are such: see Keyspace.
+    `local` is a second index, of the keys whose TTL was set by a client of a writable replica. The primary
+    never sends a DEL for those. It is None until there is such a key.
     """
 
     __slots__ = ("_next", "local", "parts")
@@ -88,59 +90,62 @@ class ExpiryIndex:
         self._next = 0
 
     def __len__(self) -> int:
-        return sum(len(part.owners) for part in self.parts)
+        return sum(len(part.entries) for part in self.parts)
 
     def __iter__(self) -> Iterator[bytes]:
-        return chain.from_iterable(part.owners for part in self.parts)
+        return chain.from_iterable(part.entries for part in self.parts)
 
     def _part(self, key: bytes) -> Part:
         parts = self.parts
         return parts[0] if len(parts) == 1 else parts[crc32(key) % PARTS]
 
-    def note(self, key: bytes, owner: HasExpiry) -> None:
-        """Says that the key's owner has this expiry now; also when it has changed."""
+    def add(self, key: bytes, entry: HasExpiry) -> None:
+        """Records the key's current expiry. Call it again whenever the expiry changes."""
         part = self._part(key)
-        part.note(key, owner)
-        if len(part.owners) > PART_KEYS_MAX and len(self.parts) == 1:
+        part.add(key, entry)
+        if len(part.entries) > PART_KEYS_MAX and len(self.parts) == 1:
             self.parts = [Part() for _ in range(PARTS)]
-            for each, its_owner in part.owners.items():
-                self._part(each).note(each, its_owner)
+            for each, its_entry in part.entries.items():
+                self._part(each).add(each, its_entry)
 
-    def note_own(self, key: bytes, owner: HasExpiry) -> None:
-        """As note(), for one of `local`."""
-        self.note(key, owner)
+    def add_local(self, key: bytes, entry: HasExpiry) -> None:
+        """Like add(), and also records the key in the `local` index."""
+        self.add(key, entry)
         if self.local is None:
             self.local = ExpiryIndex()
-        self.local.note(key, owner)
+        self.local.add(key, entry)
 
-    def forget(self, key: bytes) -> None:
-        """Says that the key is gone, or has no expiry any more."""
+    def remove(self, key: bytes) -> None:
+        """Removes a key that was deleted or no longer has a TTL."""
         part = self._part(key)
-        part.forget(key)
+        part.remove(key)
         if self.local is not None:
-            self.local.forget(key)
+            self.local.remove(key)
 
     def clear(self) -> None:
         self.local = None
         self.parts = [Part()]
 
-    def dismantled(self) -> Iterator[bool]:
-        """Lets go of all, a few at a time."""
+    def free_in_steps(self) -> Iterator[bool]:
+        """Empties the index, yielding after every few keys so that clients can be served."""
         for part in self.parts:
-            while part.heap or part.owners:
-                del part.heap[-DISMANTLED_KEYS:]
-                for _ in range(min(DISMANTLED_KEYS, len(part.owners))):
-                    part.owners.popitem()
+            while part.heap or part.entries:
+                del part.heap[-FREED_KEYS_PER_STEP:]
+                for _ in range(min(FREED_KEYS_PER_STEP, len(part.entries))):
+                    part.entries.popitem()
                 yield True
-            part.owners.clear()
+            part.entries.clear()
 
     def is_due(self, now_ms: int) -> bool:
-        """Whether due() would look at any."""
+        """Returns whether due() has any heap item to examine, even a stale one."""
         return any(part.heap and part.heap[0][0] < now_ms for part in self.parts)
 
     def due(self, now_ms: int, budget: int) -> list[bytes]:
-        """Up to `budget` keys whose time is over, the earliest of a part first. They stay in the index until
-        they are forgotten, but are not told of again: the caller removes them."""
+        """Returns up to `budget` expired keys, earliest first within each partition.
+
+        The keys stay in the index until remove() is called, but are not returned again. The caller must
+        delete them.
+        """
         found: list[bytes] = []
         for _ in self.parts:
             budget = self.parts[self._next % len(self.parts)].due(now_ms, budget, found)
@@ -150,16 +155,18 @@ class ExpiryIndex:
         return found
 
     def sample(self, random: Random, count: int) -> list[bytes]:
-        """Up to `count` of the keys, each about as likely as any other but for those whose expiry has just
-        been changed. A heap is a list, so that a place in it is found at once."""
+        """Returns up to `count` random keys, picked from the heaps because lists can be indexed in O(1).
+
+        The choice is nearly uniform, except for keys whose expiry has just changed.
+        """
         if len(self.parts) == 1 and len(self) <= count:
             return list(self)
         found: list[bytes] = []
         for _ in range(SAMPLE_TRIES * count):
             part = self.parts[random.randrange(len(self.parts))]
             at_ms, key = part.heap[random.randrange(len(part.heap))] if part.heap else (0, b"")
-            owner = part.owners.get(key)
-            if owner is not None and owner.expire_ms == at_ms:
+            entry = part.entries.get(key)
+            if entry is not None and entry.expire_ms == at_ms:
                 found.append(key)
                 if len(found) == count:
                     return found

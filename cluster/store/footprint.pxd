@@ -10,10 +10,10 @@ cdef class Footprint:
     cdef set _seen
     cdef public double small_blocks, small_bytes, large_bytes
 
-    cpdef add(self, object thing, Py_ssize_t samples, double weight=*, int depth=*)
-    cpdef _inside(self, object thing, Py_ssize_t samples, double weight, int depth)
+    cpdef add(self, object obj, Py_ssize_t samples, double weight=*, int depth=*)
+    cpdef _add_contents(self, object obj, Py_ssize_t samples, double weight, int depth)
     @cython.locals(size=Py_ssize_t, head=Py_ssize_t)
-    cpdef whole(self, object thing, double weight)
+    cpdef add_shallow(self, object obj, double weight)
     @cython.locals(each=cython.double)
     cpdef count(self, Py_ssize_t size, double weight=*)
 
@@ -22,4 +22,4 @@ cpdef Footprint footprint(bytes key, KeyEntry entry, Py_ssize_t samples)
 cpdef Py_ssize_t estimated_bytes(bytes key, KeyEntry entry, Py_ssize_t samples) except -1
 cpdef Footprint footprint_in(Slot slot, bytes key, Py_ssize_t samples)
 @cython.locals(found=Footprint)
-cdef Footprint _without_place(bytes key, KeyEntry entry, Py_ssize_t samples)
+cdef Footprint _without_table_share(bytes key, KeyEntry entry, Py_ssize_t samples)

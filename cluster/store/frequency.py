@@ -1,12 +1,11 @@
-"""How often keys are used, for the LFU policies: Redis's logarithmic counter of 8 bits, which time lowers
-again.
+"""Access counters for the LFU eviction policies: Redis's 8-bit logarithmic counter with decay.
 
-A use raises a counter with the probability 1 / ((counter - 5) * lfu-log-factor + 1), so 255 stands for
-millions of uses; each lfu-decay-time minutes without one take 1 off. The counter lies in the key's entry
-beside the time of its last access, from which the decay follows whenever it is asked for.
+An access increments the counter with probability 1 / ((counter - 5) * lfu-log-factor + 1), so 255 stands for
+millions of accesses. Every lfu-decay-time idle minutes subtract 1. The counter is stored in the key's entry
+next to the last access time, from which the decay is computed on demand.
 
-Counting costs each access a random number. Under the other policies nobody pays for it: a database is given
-something to call at each use only while the policy is an LFU one.
+Counting costs one random number per access, so a database gets its `on_use` callback only while an LFU policy
+is set.
 
 Source: https://redis.io/docs/latest/develop/reference/eviction/ ("The new LFU mode")
 """
@@ -18,35 +17,37 @@ from random import Random
 
 from starling.cluster.spec.options import Options
 from starling.cluster.store.keyspace import Keyspace
-from starling.cluster.store.table import START, KeyEntry
+from starling.cluster.store.table import INITIAL_FREQUENCY, KeyEntry
 
-MOST = 255
+FREQUENCY_MAX = 255
 MINUTE_MS = 60_000
 
 
 def frequency(entry: KeyEntry, now_ms: int, decay_minutes: int) -> int:
-    """The counter as it is now, the decay since the last access taken off. A decay time of 0 is none."""
+    """Returns the key's LFU counter after the decay since its last access. A decay time of 0 disables
+    decay.
+    """
     if not decay_minutes:
         return entry.frequency
     idle_minutes = max(0, now_ms // MINUTE_MS - entry.access_ms // MINUTE_MS)
     return max(0, entry.frequency - idle_minutes // decay_minutes)
 
 
-def raised(counter: int, log_factor: int, random: Random) -> int:
-    """The counter after one more use."""
-    if counter >= MOST:
-        return MOST
-    odds = max(0, counter - START) * log_factor + 1
+def incremented(counter: int, log_factor: int, random: Random) -> int:
+    """Returns the LFU counter after one more access."""
+    if counter >= FREQUENCY_MAX:
+        return FREQUENCY_MAX
+    odds = max(0, counter - INITIAL_FREQUENCY) * log_factor + 1
     return counter + 1 if odds == 1 or random.random() * odds < 1 else counter
 
 
 def counts_uses(policy: str) -> bool:
-    """Whether a maxmemory-policy goes by frequency."""
+    """Returns whether a maxmemory-policy is an LFU policy."""
     return policy.endswith("-lfu")
 
 
 def count_uses(database: Keyspace, options: Options, random: Random) -> None:
-    """Has a database count uses, or no longer count them, as the policy wants it."""
+    """Turns a database's LFU counting on or off to match maxmemory-policy."""
     if not counts_uses(options.maxmemory_policy):
         database.on_use = None
     elif database.on_use is None:
@@ -55,4 +56,4 @@ def count_uses(database: Keyspace, options: Options, random: Random) -> None:
 
 def _count(database: Keyspace, options: Options, random: Random, entry: KeyEntry) -> None:
     counter = frequency(entry, database.clock.now_ms, options.lfu_decay_time)
-    entry.frequency = raised(counter, options.lfu_log_factor, random)
+    entry.frequency = incremented(counter, options.lfu_log_factor, random)

@@ -28,7 +28,7 @@ _READS: Final = frozenset(
     ("at", "copy", "draw", "encoding", "entry", "flat", "get", "items", "last_live_id", "lex_bounds",
      "lowest_id", "names", "range", "rank", "scan", "score", "score_bounds", "range_reply", "slice")
 )  # fmt: skip
-"""Methods of collections that change nothing and return nothing through which they could be changed."""
+"""Collection methods that neither modify the value nor return anything through which it can be modified."""
 
 _ENTRY_METADATA: Final = frozenset(("expire_ms", "access_ms", "frequency"))
 
@@ -44,12 +44,15 @@ _WRITES: Final[dict[tuple[bytes, str], Callable[..., list[bytes]]]] = {
     (b"list", "replace"): lambda place, element: [b"LSET", b"%d" % place, element],
     (b"stream", "append"): lambda id_, items, limits: [b"XADD", format_id(id_), *items],
 }
-"""For a type and a method, the equivalent command without its key."""
+"""Maps (type, method) to a function that builds the equivalent command, without its key argument."""
 
 
 class KeyEffects:
-    """One key that a command has looked up or written. `refusal()` is the error for a write to it, if this
-    node must not take one now."""
+    """Tracks the changes to one key that a library command has looked up or written.
+
+    `refusal()` returns the error to raise if this node must not accept a write to the key now, and otherwise
+    None.
+    """
 
     def __init__(self, database: Keyspace, key: bytes, refusal: Callable[[], Exception | None]) -> None:
         self.database = database
@@ -59,7 +62,7 @@ class KeyEffects:
         self.reset()
 
     def reset(self) -> None:
-        """Takes the key's present state as the one that replicas have."""
+        """Makes the key's current state the baseline, which replicas are assumed to have."""
         entry = self.database.stored(self.key)
         self._expire_ms = 0 if entry is None else entry.expire_ms
         self._log: list[list[bytes]] = []
@@ -84,22 +87,22 @@ class KeyEffects:
         return type(stored) is type(value) and stored == value  # collections compare by identity
 
     def check_writable(self) -> None:
-        """Raises the refusal, if there is one."""
+        """Raises the write error if this node must not accept a write to the key."""
         if (error := self._refusal()) is not None:
             raise error
 
     def replaced(self) -> None:
-        """The key was set or deleted as a whole."""
+        """Records that the key was overwritten or deleted as a whole."""
         self._is_replaced = self._is_exposed = True
 
     def expose(self) -> None:
-        """The handler is about to get the value itself, and may change it unseen."""
+        """Takes a snapshot because the handler is about to get the real value and may change it untracked."""
         if not self._is_exposed:
             self._is_exposed = True
             self._take_snapshot()
 
-    def hand_out(self, found: Value | KeyEntry) -> Any:
-        """What the handler gets for the result of a lookup."""
+    def wrap(self, found: Value | KeyEntry) -> Any:
+        """Returns the lookup result for the handler: a proxy for a large collection, otherwise the object."""
         value = found.value if isinstance(found, KeyEntry) else found
         is_large = not isinstance(value, (bytes, bytearray)) and len(value) > SNAPSHOT_ELEMENTS_MAX
         if self._is_exposed or not is_large:
@@ -108,7 +111,7 @@ class KeyEffects:
         return EntryProxy(found, self) if isinstance(found, KeyEntry) else CollectionProxy(found, self)
 
     def write(self, value: Any, method: str, *args: Any, **kwargs: Any) -> Any:
-        """Calls a method from _WRITES and logs its command."""
+        """Calls one of the mutating methods in _WRITES and logs the equivalent command."""
         name, *arguments = _WRITES[type_name(value), method](*args, **kwargs)
         if not all(isinstance(each, bytes) for each in arguments):
             raise TypeError("the elements of a collection must be bytes")
@@ -123,8 +126,10 @@ class KeyEffects:
         return result
 
     def effects(self) -> list[tuple[bytes, list[bytes]]]:
-        """The commands that make the changes since reset(), each with its keyspace event. Where writes are
-        refused, it undoes the changes and raises the refusal."""
+        """Returns (keyspace event, command) pairs that reproduce the changes since reset().
+
+        If the key is not writable on this node, it undoes the changes and raises the write error instead.
+        """
         entry = self.database.stored(self.key)
         value, expire_ms = (None, 0) if entry is None else (entry.value, entry.expire_ms)
         is_whole = self._is_replaced or (
@@ -137,11 +142,11 @@ class KeyEffects:
             raise error
         if value is None or _is_empty(value):
             return [(b"del", [b"DEL", self.key])]
-        # The handler may have assigned to the entry, or given hash fields a TTL: active expiry must know.
+        # The handler may have assigned to the entry or given hash fields a TTL, so update the expiry indexes.
         self.database.set_expire(self.key, expire_ms)
         self.database.track_field_expiry(self.key, value, is_new=is_whole)
         if is_whole:
-            return [_whole(self.key, value, expire_ms)]
+            return [_replacement_command(self.key, value, expire_ms)]
         effects = [(command[0].lower(), command) for command in self._log]
         if expire_ms == self._expire_ms:
             return effects
@@ -158,8 +163,11 @@ class KeyEffects:
             self.database.set_expire(self.key, self._expire_ms)
 
     def finish(self, seen: dict[int, Value]) -> None:
-        """Restores two invariants when the command is over: no collection is empty, and no two keys share a
-        mutable value. `seen` has the values of the command's other keys, by id."""
+        """Restores two invariants after the command: no collection is empty, and no keys share a mutable
+        value.
+
+        `seen` holds the values of the command's other keys, by id().
+        """
         entry = self.database.stored(self.key)
         if entry is None or isinstance(value := entry.value, bytes):
             return
@@ -172,7 +180,9 @@ class KeyEffects:
 
 
 class CollectionProxy:
-    """Stands in for a large collection; isinstance() takes it for one."""
+    """A proxy that logs the changes to a large collection. It passes isinstance() checks for the real
+    type.
+    """
 
     def __init__(self, value: Any, effects: KeyEffects) -> None:
         vars(self).update(_value=value, _effects=effects)
@@ -208,14 +218,14 @@ class CollectionProxy:
 
 
 class EntryProxy:
-    """Stands in for the entry of a large collection."""
+    """A proxy for the KeyEntry of a large collection, which wraps the value in a CollectionProxy."""
 
     def __init__(self, entry: KeyEntry, effects: KeyEffects) -> None:
         vars(self).update(_entry=entry, _effects=effects)
 
     def __getattr__(self, name: str) -> Any:
         if name == "value":
-            return self._effects.hand_out(self._entry.value)
+            return self._effects.wrap(self._entry.value)
         if name not in _ENTRY_METADATA:
             self._effects.expose()
         return getattr(self._entry, name)
@@ -227,17 +237,17 @@ class EntryProxy:
 
 
 def unwrapped(value: Any) -> Any:
-    """The collection itself in place of a proxy."""
+    """Returns the real collection if `value` is a proxy, and otherwise `value` itself."""
     return value.unwrap() if type(value) is CollectionProxy else value
 
 
 def _is_empty(value: Value) -> bool:
-    """Whether Redis would not keep such a key."""
+    """Returns whether the value is an empty collection, which Redis deletes. Empty streams are kept."""
     return not isinstance(value, (bytes, bytearray, Stream)) and not len(value)
 
 
 def _content(value: Value | None) -> object:
-    """Something that compares equal for equal values, and that later changes do not reach."""
+    """Returns a snapshot of the value that can be compared with == and is unaffected by later changes."""
     if value is None or _is_empty(value):
         return None
     if isinstance(value, (bytes, bytearray)):
@@ -249,7 +259,7 @@ def _content(value: Value | None) -> object:
     return type(value), [*value]
 
 
-def _whole(key: bytes, value: Value, expire_ms: int) -> tuple[bytes, list[bytes]]:
+def _replacement_command(key: bytes, value: Value, expire_ms: int) -> tuple[bytes, list[bytes]]:
     if isinstance(value, (bytes, bytearray)):
         return b"set", [b"SET", key, bytes(value), *((b"PXAT", b"%d" % expire_ms) if expire_ms else ())]
     payload = dump(value, compress=False)

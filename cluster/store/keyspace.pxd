@@ -42,15 +42,15 @@ cdef class Keyspace:
     cpdef bint load(self, bytes key, object value, long long expire_ms=*) except -1
     @cython.locals(slot=Slot, entry=KeyEntry)
     cpdef bint delete(self, bytes key) except -1
-    cdef Slot _begin_slot(self, bytes key)
+    cdef Slot _create_slot(self, bytes key)
     @cython.locals(keys=Slot)
-    cpdef tighten(self, int slot)
+    cpdef shrink_slot(self, int slot)
     @cython.locals(slot=Slot, entry=KeyEntry, count=Py_ssize_t)
     cpdef KeyEntry delete_stored(self, bytes key)
     cpdef bint may_have_keys(self) except -1
     cpdef list sample(self, object random, Py_ssize_t count, long long before_ms=*)
-    cdef _let_go(self, object value)
+    cdef _free_lazily(self, object value)
     cpdef swap(self, Keyspace other)
     cpdef record_miss(self, bytes key)
-    cdef bint _is_over(self, bytes key) except -1
+    cdef bint _expire_if_needed(self, bytes key) except -1
     cpdef _remove_expired(self, bytes key)

@@ -1,6 +1,6 @@
-"""The keys of one database: a table for each hash slot.
+"""One database, stored as a separate table for each hash slot.
 
-So a slot is counted, listed, moved and dropped in O(its keys).
+Counting, listing, migrating or dropping a slot therefore costs O(keys in that slot).
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from starling.cluster.spec.errors import WRONG_TYPE, CommandError
 from starling.cluster.store.clock import Clock
 from starling.cluster.store.expiry import ExpiryIndex
 from starling.cluster.store.field_expiry import FieldExpiry
-from starling.cluster.store.lazy_free import LazyFreeQueue, Members
+from starling.cluster.store.lazy_free import Freeable, LazyFreeQueue
 from starling.cluster.store.random_keys import RANDOM_POOL, RandomKeys
 from starling.cluster.store.scan import CURSOR_BITS, scan_members
 from starling.cluster.store.table import KeyEntry, Slot, collection_in, put_in, value_in
@@ -32,7 +32,7 @@ from starling.protocol.keyslot import key_slot
 
 Collection: TypeAlias = Hash | List | Set | SortedSet | Stream
 Value: TypeAlias = bytes | bytearray | Collection
-"""A string is bytes, or a bytearray (encoding "raw") once APPEND or SETRANGE has changed it in place."""
+"""A stored value. A string is bytes, or a bytearray (encoding "raw") after APPEND or SETRANGE."""
 
 _TYPE_NAMES: dict[type, bytes] = {
     bytes: b"string",
@@ -53,53 +53,56 @@ _V = TypeVar("_V", Hash, List, Set, SortedSet, Stream)
 
 SLOTS = 16384
 SLOT_BITS = 14
-SLOT_WHOLE = 16
-"""A slot with so few keys is returned in one piece by SCAN."""
+SCAN_WHOLE_SLOT_MAX = 16
+"""SCAN returns a slot with at most this many keys in a single call."""
 SLOT_BIG = 4096
-"""A slot with more keys is not sorted for SCAN: they are listed once, and the list is kept up to date."""
+"""SCAN does not sort a slot with more keys than this. It lists them once and keeps the list up to date."""
 LISTED = 1 << CURSOR_BITS
-"""Marks a place in such a list."""
+"""A cursor flag: the position within the slot is an index into a big slot's key list, not a hash value."""
 END_OF_TIME_MS = (1 << 63) - 1
 
 
 def type_name(value: Value) -> bytes:
-    """The value's type as TYPE tells it."""
+    """Returns the value's type name as the TYPE command reports it."""
     return _TYPE_NAMES[value.__class__]  # not type(): a library command may have a proxy
 
 
-_NOTHING = Slot()
-"""A slot that has no keys: one dict for each would take a megabyte."""
-_EMPTY = [_NOTHING] * SLOTS
-"""The slots of every database that has no keys."""
+_EMPTY_SLOT = Slot()
+"""The table shared by all empty slots. A separate dict for each would take a megabyte."""
+_EMPTY_SLOTS = [_EMPTY_SLOT] * SLOTS
+"""The slot list shared by all empty databases."""
 _NONE_FILLED = bytearray(SLOTS)
 
 
 class Keyspace:
-    """One database. Each slot has a table as long as it has keys.
+    """One database. A slot has its own table only while it has keys.
 
-    `on_expired(key)` is called for each key that expiry removes, so that the engine can propagate its DEL;
-    `on_fields_expired(key, fields, emptied)` for fields of a hash, and whether the key went with its last.
-    `deletes_expired` is False on a replica: there an expired key reads as absent but waits for the primary's
-    DEL. For a key to which a client of a writable replica has given its end no DEL will come: while
-    `owns_expiry` says that we are one, those are noted, and expire_local() removes them.
-    `hides_expired` is False while the primary's stream is applied: the primary's clock decides what was alive
-    when it wrote. Were a replica to judge by its own, an INCR sent just before a key's end would find nothing
-    here and begin anew without an expiry, and the copies would differ for ever.
+    Expiry flags:
+    - `deletes_expired` is False on a replica, where an expired key reads as missing but stays until the
+      primary sends DEL.
+    - `owns_expiry` is True on a writable replica. The primary sends no DEL for a key whose TTL a client of
+      the replica has set, so such keys are indexed separately and expire_local() deletes them.
+    - `hides_expired` is False while the replication stream is applied, because the primary's clock decides
+      which keys were alive. If a replica used its own clock, an INCR sent just before a key expired would
+      find no key, create one without a TTL, and the nodes would diverge permanently.
 
-    `on_new(key)`, `on_miss(key)` and `on_use(entry)`, where set, are called for each key that is added, for
-    each that a reader looks for in vain, and for each that is read or about to be changed.
+    Callbacks:
+    - `on_expired(key)` runs for each key deleted by expiry, so that the engine can propagate a DEL.
+    - `on_fields_expired(key, fields, emptied)` runs for expired hash fields. `emptied` is True if the key was
+      deleted with its last field.
+    - `on_new(key)`, `on_miss(key)` and `on_use(entry)` are optional. They run for each added key, each read
+      of a missing key, and each lookup for reading or writing.
 
-    `lazy_free`, where set, gets the collections that no key has any more.
-
-    `hits`, `misses` and `expired` count since the start (or since they were set to 0).
+    `lazy_free`, if set, receives deleted and overwritten collections. `hits`, `misses` and `expired` are
+    counters since startup or their last reset.
     """
 
     def __init__(self, clock: Clock, index: int = 0) -> None:
         self.clock = clock
         self.index = index
-        self.slots = _EMPTY
+        self.slots = _EMPTY_SLOTS
         self._filled = _NONE_FILLED
-        """A byte for each slot, not 0 where it has keys: quicker to search than the tables."""
+        """One byte per slot, nonzero if the slot has keys. It is faster to search than the tables."""
         self._count = 0
         self.expiry = ExpiryIndex()
         self.deletes_expired = True
@@ -107,7 +110,9 @@ class Keyspace:
         self.hides_expired = True
         self.on_expired: Callable[[bytes], None] = lambda _key: None
         self.field_expiry = FieldExpiry()
-        self.on_fields_expired: Callable[[bytes, list[bytes], bool], None] = lambda _key, _fields, _gone: None
+        self.on_fields_expired: Callable[[bytes, list[bytes], bool], None] = lambda _key, _fields, _emptied: (
+            None
+        )
         self.on_new: Callable[[bytes], None] | None = None
         self.on_miss: Callable[[bytes], None] | None = None
         self.on_use: Callable[[KeyEntry], None] | None = None
@@ -121,10 +126,10 @@ class Keyspace:
     # Reading
 
     def get(self, key: bytes) -> Value | None:
-        """The live value, or None. Sets the access time; counts a hit or a miss."""
+        """Returns the value, or None if missing or expired. Sets the access time and counts a hit or miss."""
         slot = self.slots[key_slot(key)]
         entry = slot.get(key)
-        if entry is None or (0 < entry.expire_ms < self.clock.now_ms and self._is_over(key)):
+        if entry is None or (0 < entry.expire_ms < self.clock.now_ms and self._expire_if_needed(key)):
             self.record_miss(key)
             return None
         self.hits += 1
@@ -134,10 +139,10 @@ class Keyspace:
         return value_in(entry)
 
     def entry(self, key: bytes) -> KeyEntry | None:
-        """As get(), with expiry and access time."""
+        """Like get(), but returns the entry, which also has the expiry and access time."""
         slot = self.slots[key_slot(key)]
         entry = slot.get(key)
-        if entry is None or (0 < entry.expire_ms < self.clock.now_ms and self._is_over(key)):
+        if entry is None or (0 < entry.expire_ms < self.clock.now_ms and self._expire_if_needed(key)):
             self.record_miss(key)
             return None
         self.hits += 1
@@ -147,10 +152,10 @@ class Keyspace:
         return entry
 
     def lookup_for_write(self, key: bytes) -> KeyEntry | None:
-        """As entry(), for a command that is going to write: counts neither hit nor miss."""
+        """Like entry(), but counts neither a hit nor a miss, as in Redis's lookupKeyWrite()."""
         slot = self.slots[key_slot(key)]
         entry = slot.get(key)
-        if entry is None or (0 < entry.expire_ms < self.clock.now_ms and self._is_over(key)):
+        if entry is None or (0 < entry.expire_ms < self.clock.now_ms and self._expire_if_needed(key)):
             return None
         if self.on_use is not None:
             self.on_use(entry)
@@ -158,45 +163,47 @@ class Keyspace:
         return entry
 
     def peek(self, key: bytes) -> KeyEntry | None:
-        """The live entry, or None. Touches no access time and counts nothing."""
+        """Returns the entry, or None if missing or expired, without updating access time or statistics."""
         slot = self.slots[key_slot(key)]
         entry = slot.get(key)
-        if entry is None or (0 < entry.expire_ms < self.clock.now_ms and self._is_over(key)):
+        if entry is None or (0 < entry.expire_ms < self.clock.now_ms and self._expire_if_needed(key)):
             return None
         return entry
 
     def stored(self, key: bytes) -> KeyEntry | None:
-        """The entry, whether it is expired or not."""
+        """Returns the entry even if the key has expired, or None if the key is not stored."""
         slot = self.slots[key_slot(key)]
         return slot.get(key)
 
     def exists(self, key: bytes) -> bool:
-        """Whether there is a live key. Removes nothing."""
+        """Returns whether the key exists and has not expired. It never deletes an expired key."""
         entry = self.stored(key)
         return entry is not None and not (self.hides_expired and 0 < entry.expire_ms < self.clock.now_ms)
 
     def typed(self, key: bytes, kind: type[_V]) -> _V | None:
-        """The live value when it is of that type. Raises CommandError(WRONG_TYPE)."""
+        """Like get(), but raises a WRONGTYPE CommandError unless the value is of type `kind`."""
         value = self.get(key)
         if value is None or type(value) is kind:
             return value
         return self._narrowed(key, value, kind, writes=False)
 
     def string(self, key: bytes) -> bytes | bytearray | None:
-        """The live string. Raises CommandError(WRONG_TYPE)."""
+        """Like get(), but raises a WRONGTYPE CommandError unless the value is a string."""
         value = self.get(key)
         if value is None or isinstance(value, (bytes, bytearray)):
             return value
         raise CommandError(WRONG_TYPE)
 
     def typed_or_new(self, key: bytes, kind: type[_V]) -> _V:
-        """The live value of that type; an empty one is added where the key is absent. Raises
-        CommandError(WRONG_TYPE)."""
+        """Returns the collection for writing, and creates an empty one if the key is missing.
+
+        Raises a WRONGTYPE CommandError unless the value is of type `kind`.
+        """
         entry = self.lookup_for_write(key)
         if entry is None:
-            made = kind()
-            self.put(key, made)
-            return made
+            created = kind()
+            self.put(key, created)
+            return created
         value = value_in(entry)
         if type(value) is kind:
             return value
@@ -207,7 +214,7 @@ class Keyspace:
         return narrowed
 
     def typed_for_write(self, key: bytes, kind: type[_V]) -> _V | None:
-        """As typed(), for a command that is going to write: counts neither hit nor miss."""
+        """Like typed(), but counts neither a hit nor a miss, for commands that write."""
         entry = self.lookup_for_write(key)
         if entry is None:
             return None
@@ -217,16 +224,18 @@ class Keyspace:
         return self._narrowed(key, value, kind, writes=True)
 
     def _narrowed(self, key: bytes, value: Value, kind: type[_V], *, writes: bool) -> _V | None:
-        """What is left when the type is not the very one: a hash with expiring fields, or an error."""
+        """Handles a value whose type is not exactly `kind`: it is either an ExpiringHash or a WRONGTYPE
+        error.
+        """
         if isinstance(value, ExpiringHash) and isinstance(value, kind):
-            return self._alive(key, value, writes=writes)
+            return self._without_expired_fields(key, value, writes=writes)
         raise CommandError(WRONG_TYPE)
 
-    def _alive(self, key: bytes, value: ExpiringHash, *, writes: bool) -> Hash | None:
-        """The hash without the fields whose time is over; None when none are left.
+    def _without_expired_fields(self, key: bytes, value: ExpiringHash, *, writes: bool) -> Hash | None:
+        """Returns the hash without its expired fields, or None if no fields remain.
 
-        As with whole keys, a replica does not remove them, but its clients do not see them; and while the
-        primary's stream is applied, what the primary had not removed yet is there.
+        As with keys, a replica hides expired fields from its clients but does not delete them. While the
+        replication stream is applied, every field that the primary has not deleted is visible.
         """
         now_ms = self.clock.now_ms
         if not self.hides_expired or not value.is_due(now_ms):
@@ -236,31 +245,31 @@ class Keyspace:
             return value if len(value) else None
         if writes:
             return value
-        left = value.copy()
-        left.purge(now_ms)
-        return left if len(left) else None
+        remaining = value.copy()
+        remaining.purge(now_ms)
+        return remaining if len(remaining) else None
 
     def _purge(self, key: bytes, value: ExpiringHash) -> None:
-        gone = value.purge(self.clock.now_ms)
+        expired_fields = value.purge(self.clock.now_ms)
         emptied = not len(value) and self.delete(key)
         self.track_field_expiry(key, value)
-        self.on_fields_expired(key, gone, emptied)
+        self.on_fields_expired(key, expired_fields, emptied)
 
     # Writing
 
     def put(self, key: bytes, value: Value, expire_ms: int = 0) -> None:
-        """Sets or replaces, with that expiry (unix milliseconds, 0 for none). To replace is a use."""
+        """Sets the value and expiry (unix milliseconds, 0 for none). Overwriting counts as an access."""
         slot = self.slots[key_slot(key)]
         entry = slot.get(key)
         if entry is not None and entry.expire_ms:
-            if entry.expire_ms < self.clock.now_ms and self._is_over(key):
+            if entry.expire_ms < self.clock.now_ms and self._expire_if_needed(key):
                 slot = self.slots[key_slot(key)]
                 entry = slot.get(key)
             if entry is not None:
-                self.expiry.forget(key)
+                self.expiry.remove(key)
         if entry is None:
-            if slot is _NOTHING:
-                slot = self._begin_slot(key)
+            if slot is _EMPTY_SLOT:
+                slot = self._create_slot(key)
             entry = slot.add(key, value, expire_ms, self.clock.now_ms)
             self._count += 1
             if self._lists and (listed := self._lists.get(key_slot(key))) is not None:
@@ -271,130 +280,137 @@ class Keyspace:
             if self.on_use is not None:
                 self.on_use(entry)
             if (old := put_in(entry, value)) is not None:
-                self._let_go(old)
+                self._free_lazily(old)
             entry.expire_ms = expire_ms
             entry.access_ms = self.clock.now_ms
         if expire_ms:
-            self._note_expiry(key, entry)
+            self._index_expiry(key, entry)
 
     def load(self, key: bytes, value: Value, expire_ms: int = 0) -> bool:
-        """put() for a snapshot's keys, in one look, and nobody is told. Whether the key was new."""
+        """A faster put() for loading snapshots, which skips callbacks where it can.
+
+        Returns whether the key was new.
+        """
         slot = self.slots[key_slot(key)]
         is_new = slot.get(key) is None
-        if slot is _NOTHING or self._lists or not is_new:
+        if slot is _EMPTY_SLOT or self._lists or not is_new:
             self.put(key, value, expire_ms)
             if self.expiry.local is not None:
-                self.expiry.local.forget(key)
+                self.expiry.local.remove(key)
             return is_new
         entry = slot.add(key, value, expire_ms, self.clock.now_ms)
         self._count += 1
         if expire_ms:
-            self.expiry.note(key, entry)
+            self.expiry.add(key, entry)
         return True
 
     def replace_value(self, key: bytes, value: Value) -> None:
-        """Sets or replaces; an expiry stays. For a caller that has used the key already."""
+        """Sets the value but keeps the TTL. It does not count an access, since the caller has looked it
+        up.
+        """
         entry = self.peek(key)
         if entry is None:
             self.put(key, value)
         elif (old := put_in(entry, value)) is not None:
-            self._let_go(old)
+            self._free_lazily(old)
 
     def delete(self, key: bytes) -> bool:
-        """Removes a key; whether it was there, alive."""
+        """Deletes a key. Returns whether it existed and had not expired."""
         slot = self.slots[key_slot(key)]
         entry = slot.get(key)
-        if entry is None or (0 < entry.expire_ms < self.clock.now_ms and self._is_over(key)):
+        if entry is None or (0 < entry.expire_ms < self.clock.now_ms and self._expire_if_needed(key)):
             return False
         self.delete_stored(key)
         return True
 
     def discard(self, key: bytes) -> bool:
-        """Removes a key, expired or not: to nobody it has expired. Whether it was stored."""
+        """Deletes a key even if it has expired, without reporting an expiry. Returns whether it was
+        stored.
+        """
         if self.stored(key) is None:
             return False
         self.delete_stored(key)
         return True
 
     def delete_stored(self, key: bytes) -> KeyEntry:
-        """Removes a key that is stored, expired or not."""
+        """Deletes a key that must be stored, expired or not, and returns its entry."""
         number = key_slot(key)
         slot = self.slots[number]
         entry = slot.pop(key)
         self._count -= 1
         count = len(slot)
-        if not count & (count - 1):  # none, or a power of two: seldom enough to look, and to copy
-            self.tighten(number)
+        if not count & (count - 1):  # zero or a power of two, so the cost of shrinking is amortized
+            self.shrink_slot(number)
         if entry.expire_ms:
-            self.expiry.forget(key)
+            self.expiry.remove(key)
         if self._lists:
             self._unlist(key)
         if (old := collection_in(entry)) is not None:
-            self._let_go(old)
+            self._free_lazily(old)
         return entry
 
-    def _let_go(self, value: Members) -> None:
-        """A key has this value no longer."""
+    def _free_lazily(self, value: Freeable) -> None:
+        """Hands a deleted or overwritten collection to the lazy-free queue."""
         if self.lazy_free is not None:
             self.lazy_free.add(value)
 
-    def _begin_slot(self, key: bytes) -> Slot:
-        if self.slots is _EMPTY:
-            self.slots = _EMPTY.copy()
+    def _create_slot(self, key: bytes) -> Slot:
+        if self.slots is _EMPTY_SLOTS:
+            self.slots = _EMPTY_SLOTS.copy()
             self._filled = bytearray(SLOTS)
         number = key_slot(key)
         self._filled[number] = 1
-        made = self.slots[number] = Slot()
-        return made
+        created = self.slots[number] = Slot()
+        return created
 
-    def tighten(self, slot: int) -> None:
-        """Gives up the room that keys have left in a slot."""
+    def shrink_slot(self, slot: int) -> None:
+        """Releases the unused memory of a slot's table, or the whole table if the slot is empty."""
         keys = self.slots[slot]
         if not keys:
-            self.slots[slot] = _NOTHING
+            self.slots[slot] = _EMPTY_SLOT
             self._filled[slot] = 0
         else:
-            keys.tighten()
+            keys.shrink()
 
     def set_expire(self, key: bytes, at_ms: int) -> None:
-        """Sets the expiry of a key that is there; 0 removes it."""
+        """Sets the expiry of an existing key in unix milliseconds. 0 removes the TTL."""
         entry = self.slots[key_slot(key)][key]
         entry.expire_ms = at_ms
         if at_ms:
-            self._note_expiry(key, entry)
+            self._index_expiry(key, entry)
         else:
-            self.expiry.forget(key)
+            self.expiry.remove(key)
 
-    def _note_expiry(self, key: bytes, entry: KeyEntry) -> None:
+    def _index_expiry(self, key: bytes, entry: KeyEntry) -> None:
         if self.owns_expiry and self.hides_expired:
-            self.expiry.note_own(key, entry)
+            self.expiry.add_local(key, entry)
         else:
-            self.expiry.note(key, entry)
+            self.expiry.add(key, entry)
 
     def set_access(self, key: bytes, at_ms: int) -> None:
-        """Sets when a key that is there was last used."""
+        """Sets the last access time of an existing key."""
         self.slots[key_slot(key)][key].access_ms = at_ms
 
     def set_frequency(self, key: bytes, counter: int) -> None:
-        """Sets how often a key that is there has been used: see cluster.store.frequency."""
+        """Sets the LFU counter of an existing key."""
         self.slots[key_slot(key)][key].frequency = counter
 
-    # Whole
+    # The whole database
 
     def __len__(self) -> int:
         return self._count
 
     def may_have_keys(self) -> bool:
-        """False where there have been none since it was last emptied."""
-        return self.slots is not _EMPTY
+        """Returns False only if no key has been added since the database was created or cleared."""
+        return self.slots is not _EMPTY_SLOTS
 
     def fixed_bytes(self) -> int:
-        """The memory that it takes however few keys it has: its tables over all slots."""
+        """Returns the memory of the per-slot arrays, which does not depend on the number of keys."""
         tables = getsizeof(self.slots) + getsizeof(self._filled) if self.may_have_keys() else 0
         return tables + self._random.fixed_bytes()
 
     def keys(self) -> Iterator[bytes]:
-        """The live keys, slot by slot. Removes nothing; the database must not change meanwhile."""
+        """Yields the unexpired keys, slot by slot. The database must not change during the iteration."""
         now_ms = self.clock.now_ms
         for slot in filter(None, self.slots):
             for key, entry in slot.items():
@@ -402,22 +418,22 @@ class Keyspace:
                     yield key
 
     def slot_count(self, slot: int) -> int:
-        """How many keys a slot has, expired ones that are still there among them."""
+        """Returns the number of keys in a slot, including expired keys that are still stored."""
         return len(self.slots[slot])
 
     def filled_slots(self) -> tuple[int, ...]:
-        """The slots that have keys."""
+        """Returns the numbers of the slots that have keys."""
         return tuple(compress(range(SLOTS), self._filled))
 
     def slot_keys(self, slot: int, count: int) -> list[bytes]:
-        """Up to `count` of a slot's keys."""
+        """Returns up to `count` keys of a slot."""
         return list(islice(self.slots[slot], count))
 
     def random_key(self, random: Random) -> bytes | None:
-        """A live key, each as likely as any other that was here when the pool was last filled; None when
-        there is none.
+        """Returns a random unexpired key, or None if there is none.
 
-        A replica may not remove what has expired: where it finds nothing else it names an expired key.
+        The choice is uniform among the keys that existed when the pool of random keys was last filled. A
+        replica cannot delete expired keys, so it returns one if it finds nothing else.
         """
         tries = 0
         while (key := self._random.one(self.slots, self._filled, self._count, random)) is not None:
@@ -429,41 +445,46 @@ class Keyspace:
     def sample(
         self, random: Random, count: int, before_ms: int = END_OF_TIME_MS
     ) -> list[tuple[bytes, KeyEntry]]:
-        """Up to `count` keys, expired ones among them: see RandomKeys."""
+        """Returns up to `count` random (key, entry) pairs for eviction. Expired keys may be among them.
+
+        Keys accessed at or after `before_ms` may be left out.
+        """
         return self._random.sample(self.slots, self._filled, self._count, random, count, before_ms)
 
     def scan(self, cursor: int, count: int, end: int = SLOTS) -> tuple[int, list[bytes]]:
-        """The next piece of a scan over all keys, or those of the slots below `end`: the cursor to go on with
-        (0 at the end of all slots) and about `count` keys.
+        """Performs one SCAN step over the slots below `end`. Returns the next cursor and about `count` keys.
 
-        The cursor is a slot and a place within that slot, so slots that others fill or empty meanwhile do no
-        harm.
+        The cursor is 0 after the last of all slots. It encodes a slot and a position within it, so filling or
+        emptying other slots does not disturb the scan.
         """
-        place, slot = cursor >> SLOT_BITS, cursor & (SLOTS - 1)
+        position, slot = cursor >> SLOT_BITS, cursor & (SLOTS - 1)
         found: list[bytes] = []
         while slot < end and len(found) < count:
             filled = self._filled.find(1, slot, end)
             if filled != slot:
-                slot, place = filled if filled >= 0 else end, 0
+                slot, position = filled if filled >= 0 else end, 0
                 continue
-            place, piece = self._scan_slot(slot, place, max(count - len(found), SLOT_WHOLE))
-            found += piece
-            if place:
-                return place << SLOT_BITS | slot, found
+            position, batch = self._scan_slot(slot, position, max(count - len(found), SCAN_WHOLE_SLOT_MAX))
+            found += batch
+            if position:
+                return position << SLOT_BITS | slot, found
             slot += 1
         return (slot if slot < SLOTS else 0), found
 
-    def _scan_slot(self, slot: int, place: int, count: int) -> tuple[int, list[bytes]]:
-        """The next piece of a slot that has keys. Its place is a hash or, with LISTED, one in the list of a
-        big slot: how a scan has begun a slot it goes on."""
+    def _scan_slot(self, slot: int, position: int, count: int) -> tuple[int, list[bytes]]:
+        """Performs one SCAN step within a non-empty slot.
+
+        `position` is a hash value or, with the LISTED flag, an index into a big slot's key list. A scan
+        finishes a slot in the mode in which it started it.
+        """
         keys, listed = self.slots[slot], self._lists.get(slot)
-        if place & LISTED == 0 and (place or (listed is None and len(keys) <= SLOT_BIG)):
-            return scan_members(keys, place, count)
-        if listed is None:  # it is the first, or the list has gone with all keys and begins anew
-            listed, place = Sampler(keys), 0
+        if position & LISTED == 0 and (position or (listed is None and len(keys) <= SLOT_BIG)):
+            return scan_members(keys, position, count)
+        if listed is None:  # first scan of this slot, or the slot was emptied and its list dropped
+            listed, position = Sampler(keys), 0
             self._lists[slot] = listed
-        following, piece = listed.scan(place & (LISTED - 1), count)
-        return (following | LISTED if following else 0), piece
+        next_position, batch = listed.scan(position & (LISTED - 1), count)
+        return (next_position | LISTED if next_position else 0), batch
 
     def _unlist(self, key: bytes) -> None:
         listed = self._lists.get(key_slot(key))
@@ -471,21 +492,23 @@ class Keyspace:
             listed.remove(key)
 
     def clear(self) -> None:
-        """Removes all keys."""
-        self.slots, self._filled, self._count = _EMPTY, _NONE_FILLED, 0
+        """Deletes all keys."""
+        self.slots, self._filled, self._count = _EMPTY_SLOTS, _NONE_FILLED, 0
         self._lists.clear()
         self.expiry.clear()
         self.field_expiry.clear()
-        self._random.forget()
+        self._random.reset()
 
     def detach_all(self) -> Keyspace:
-        """All keys, as a database that no client sees; this one is empty."""
+        """Moves all keys into a new database that no client can see, and returns it. This one is left
+        empty.
+        """
         taken = Keyspace(self.clock, self.index)
         self.swap(taken)
         return taken
 
     def swap(self, other: Keyspace) -> None:
-        """Exchanges the keys of two databases; what they count stays where it is."""
+        """Exchanges the keys of two databases. Statistics and callbacks are not exchanged."""
         self.slots, other.slots = other.slots, self.slots
         self._filled, other._filled = other._filled, self._filled
         self._count, other._count = other._count, self._count
@@ -493,25 +516,24 @@ class Keyspace:
         self.expiry, other.expiry = other.expiry, self.expiry
         self.field_expiry.swap(other.field_expiry)
         for each in (self, other):
-            each._random.forget()
+            each._random.reset()
 
     def clear_slot(self, slot: int) -> int:
-        """Removes a slot's keys; how many there were."""
+        """Deletes all keys of a slot and returns how many there were."""
         dropped = self.slots[slot]
         if not dropped:
             return 0
-        self.slots[slot] = _NOTHING
+        self.slots[slot] = _EMPTY_SLOT
         self._filled[slot] = 0
         self._count -= len(dropped)
         self._lists.pop(slot, None)
         for key, entry in dropped.items():
             if entry.expire_ms:
-                self.expiry.forget(key)
+                self.expiry.remove(key)
         return len(dropped)
 
     def expire_some(self, budget: int) -> int:
-        """The active cycle: looks at up to `budget` expiries that are over; returns how many keys it
-        removed."""
+        """Runs active expiry on up to `budget` index items. Returns the number of keys deleted."""
         if not self.deletes_expired:
             return 0
         removed = 0
@@ -523,44 +545,47 @@ class Keyspace:
         return removed
 
     def has_expired(self) -> bool:
-        """Whether the active cycle, ours or a replica's own, has more to look at."""
+        """Returns whether active expiry has more work. On a replica only locally set TTLs count."""
         now_ms = self.clock.now_ms
         if not self.deletes_expired:
             return self.expiry.local is not None and self.expiry.local.is_due(now_ms)
         return self.expiry.is_due(now_ms) or self.field_expiry.is_due(now_ms)
 
     def expire_local(self, budget: int) -> None:
-        """The active cycle of a replica, for what its own clients have given an end."""
+        """Runs active expiry on a writable replica, for the keys whose TTL its own clients have set."""
         if self.expiry.local is not None:
             for key in self.expiry.local.due(self.clock.now_ms, budget):
                 self._remove_expired(key)
 
     def record_miss(self, key: bytes) -> None:
-        """A reader has looked for this key in vain."""
+        """Counts a keyspace miss and calls `on_miss`."""
         self.misses += 1
         if self.on_miss is not None:
             self.on_miss(key)
 
     def expire_fields(self, budget: int) -> None:
-        """The same for fields of hashes: looks at up to `budget` hashes."""
+        """Runs active expiry of hash fields on up to `budget` hashes."""
         if self.deletes_expired and self.field_expiry:
             for key, value in self.field_expiry.due(self._stored_value, self.clock.now_ms, budget):
                 self._purge(key, value)
 
     def track_field_expiry(self, key: bytes, value: object, *, is_new: bool = False) -> None:
-        """The fields of a key's value have other ends now, or (`is_new`) the value has come to this key."""
-        self.field_expiry.note(self._stored_value, key, value, is_new=is_new)
+        """Updates the field expiry index after a hash's field TTLs changed.
+
+        Pass `is_new` when the value has just been stored at this key.
+        """
+        self.field_expiry.add(self._stored_value, key, value, is_new=is_new)
 
     def has_expiring_fields(self) -> bool:
-        """Whether there is a hash with a field that has an end."""
-        return self.field_expiry.has_ends(self._stored_value)
+        """Returns whether any hash has a field with a TTL."""
+        return self.field_expiry.has_expiring_fields(self._stored_value)
 
     def _stored_value(self, key: bytes) -> Value | None:
         entry = self.stored(key)
         return None if entry is None else entry.value
 
-    def _is_over(self, key: bytes) -> bool:
-        """Whether an expired key must not be seen; removes it where that is ours to do."""
+    def _expire_if_needed(self, key: bytes) -> bool:
+        """Returns whether a key past its TTL must be hidden. On a primary it also deletes the key."""
         if not self.hides_expired:
             return False
         if self.deletes_expired:

@@ -1,5 +1,6 @@
-"""What no key has any more and is too large to be let go of at once: a million members take 100 ms. So it
-goes a piece at a time, while clients are served.
+"""Frees large deleted values and flushed databases in small steps, between client requests.
+
+Freeing a million elements at once would block the node for 100 ms.
 """
 
 from __future__ import annotations
@@ -15,55 +16,61 @@ if TYPE_CHECKING:
     from starling.cluster.store.keyspace import Keyspace
 
 STEP_ELEMENTS = 500
-"""So many keys or members go in one step; a collection with no more than that goes as a whole."""
-LEFT_SHARE = 32
-"""No more than this share of the keys that are left goes in a step."""
+"""Keys or elements freed per step. A collection no larger than this is freed immediately."""
+REMAINING_DIVISOR = 32
+"""One step frees at most 1/REMAINING_DIVISOR of a database's remaining keys."""
 
 
-class Members(Protocol):
-    """What a large collection keeps its members in: a Large, a Stream or an ExpiringHash."""
+class Freeable(Protocol):
+    """The storage of a large collection: a LargeCollection, a Stream or an ExpiringHash."""
 
     def __len__(self) -> int: ...
 
-    def shed(self, count: int) -> None:
-        """Lets go of up to so many members, of which nobody will hear any more."""
+    def free_some(self, count: int) -> None:
+        """Frees up to `count` elements. The collection must not be read afterwards."""
 
 
 class LazyFreeQueue:
-    """Of one node. `begin(steps)` is called when there is something to do again; its steps are to be gone
-    through, sooner or later."""
+    """A node's queue of values to free.
+
+    `begin(steps)` is called when the queue gets work after being idle. The callee must eventually exhaust the
+    `steps` iterator.
+    """
 
     def __init__(self, begin: Callable[[Iterator[bool]], None]) -> None:
         self._begin = begin
-        self._waiting: deque[Iterator[bool]] = deque()
-        self._is_begun = False
+        self._queue: deque[Iterator[bool]] = deque()
+        self._is_running = False
 
     def __bool__(self) -> bool:
-        return bool(self._waiting)
+        return bool(self._queue)
 
-    def add(self, value: Members) -> None:
-        """What a key had."""
+    def add(self, value: Freeable) -> None:
+        """Queues a deleted or overwritten collection if it is too large to free at once."""
         if len(value) > STEP_ELEMENTS:
-            self._wait(_dismantled(value))
+            self._enqueue(_free_if_unshared(value))
 
     def add_databases(self, databases: Iterable[Keyspace]) -> None:
-        """Databases that no client sees any more. A small one goes at once: a thousand flushes in a row must
-        not keep a thousand databases."""
+        """Queues databases that no client can see any more.
+
+        Small databases are freed immediately, so that a thousand flushes in a row do not keep a thousand
+        databases alive.
+        """
         for each in databases:
             if len(each) > STEP_ELEMENTS:
-                self._wait(free_database(each))
+                self._enqueue(free_database(each))
                 continue
             for slot in each.filled_slots() if len(each) else ():
-                for entry in each.slots[slot].shed(STEP_ELEMENTS):
+                for entry in each.slots[slot].free_some(STEP_ELEMENTS):
                     value = collection_in(entry)
                     if value is not None:
                         self.add(value)
             each.clear()
 
-    def _wait(self, steps: Iterator[bool]) -> None:
-        self._waiting.append(steps)
-        if not self._is_begun:
-            self._is_begun = True
+    def _enqueue(self, steps: Iterator[bool]) -> None:
+        self._queue.append(steps)
+        if not self._is_running:
+            self._is_running = True
             self._begin(self._steps())
 
     def _steps(self) -> Iterator[bool]:
@@ -71,56 +78,60 @@ class LazyFreeQueue:
             while self.step():
                 yield True
         finally:
-            self._is_begun = False
+            self._is_running = False
 
     def step(self) -> bool:
-        """Lets go of the next piece; False when there is none."""
-        while self._waiting:
-            if next(self._waiting[0], False):
+        """Frees the next batch. Returns False if the queue is empty."""
+        while self._queue:
+            if next(self._queue[0], False):
                 return True
-            self._waiting.popleft()
+            self._queue.popleft()
         return False
 
 
 def free_database(database: Keyspace) -> Iterator[bool]:
-    """Lets go of a database that no client sees."""
-    yield from database.expiry.dismantled()  # first, or it would keep the entries
-    left = len(database)
+    """Frees a detached database, yielding after each batch."""
+    yield from database.expiry.free_in_steps()  # first, because the index refers to the entries
+    remaining = len(database)
     for number in database.filled_slots():
         while database.slot_count(number):
-            entries = database.slots[number].shed(_piece(left))
-            left -= len(entries)
+            entries = database.slots[number].free_some(_batch_size(remaining))
+            remaining -= len(entries)
             for entry in entries:
                 value = collection_in(entry)
                 if value is not None and len(value) > STEP_ELEMENTS:
-                    yield from _shed(value)
+                    yield from _free_elements(value)
             yield True
-        database.tighten(number)
+        database.shrink_slot(number)
     database.clear()
 
 
-def _piece(left: int) -> int:
-    """How many keys go in the next step, of those left. Memory goes back to the system by the megabyte,
-    when the last object in one has gone; so nearly all of it goes with the last few, at 0.2 ms each."""
-    return min(STEP_ELEMENTS, left // LEFT_SHARE + 1)
+def _batch_size(remaining: int) -> int:
+    """Returns how many of the remaining keys to free in the next step.
+
+    Python returns a one-megabyte arena to the system only when its last object is freed. Nearly all arenas
+    are therefore released with the last few keys, at 0.2 ms each, so the steps shrink toward the end.
+    """
+    return min(STEP_ELEMENTS, remaining // REMAINING_DIVISOR + 1)
 
 
 def _references(value: object) -> Iterator[int]:
     yield getrefcount(value)
 
 
-_ALONE: Final = next(_references(object()))
-"""References to what nobody but a generator has: Python versions count differently."""
+_UNSHARED_REFERENCES: Final = next(_references(object()))
+"""The reference count of an object held only by a generator. It differs between Python versions."""
 
 
-def _dismantled(value: Members) -> Iterator[bool]:
-    """Lets go of a collection, unless somebody has it still, or again: RENAME removes a key and gives its
-    value to another one."""
-    if getrefcount(value) == _ALONE:
-        yield from _shed(value)
+def _free_if_unshared(value: Freeable) -> Iterator[bool]:
+    """Frees a collection in steps unless it is still referenced, as after RENAME stores it under a new
+    key.
+    """
+    if getrefcount(value) == _UNSHARED_REFERENCES:
+        yield from _free_elements(value)
 
 
-def _shed(value: Members) -> Iterator[bool]:
+def _free_elements(value: Freeable) -> Iterator[bool]:
     while len(value):
-        value.shed(STEP_ELEMENTS)
+        value.free_some(STEP_ELEMENTS)
         yield True

@@ -1,7 +1,7 @@
-"""Has the processor fetch what a pipeline's requests are going to look at, all at once.
+"""Prefetches the memory that a pipeline's requests will read into the CPU cache.
 
-To find a key, or a member of a large collection, is to wait for memory three times, one after the other: a
-third of a simple request's time. For sixteen requests together it takes hardly longer than for one.
+Finding a key, or a member of a large collection, takes three dependent cache misses: a third of a simple
+request's time. Overlapped, the misses of sixteen requests take barely longer than those of one.
 
 Source: https://valkey.io/blog/unlock-one-million-rps-part2/
 """
@@ -12,5 +12,7 @@ from starling.cluster.store.table import Slot
 
 
 def prefetch(slots: list[Slot], requests: list[list[bytes]]) -> None:
-    """Takes each request's second word for a key and its third for a member; changes nothing, whatever they
-    are. Only the compiled form can ask for memory without waiting for it."""
+    """Prefetches each request's argv[1] as a key and argv[2] as a member. A wrong guess is harmless.
+
+    It does nothing in the pure-Python build, which cannot issue prefetch instructions.
+    """

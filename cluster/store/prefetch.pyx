@@ -1,19 +1,22 @@
 # cython: boundscheck=False, wraparound=False
-"""The twin of prefetch.py, which says what this is for. Each loop takes one step for all requests of a batch, and
-reads only what the loop before it has asked for."""
+"""Cython version of prefetch.py.
+
+Each loop performs one lookup step for all requests of a batch, and reads only memory that the previous loop
+has prefetched.
+"""
 
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_GET_SIZE
 from libc.string cimport memcmp
 
 from starling.cluster.store.table cimport AN_OBJECT, CACHE_LINE_BYTES, KeyEntry, Slot, fetch, held_in
-from starling.cluster.store.values.large cimport Large
+from starling.cluster.store.values.large cimport LargeCollection
 from starling.protocol.keyslot cimport key_slot
 
 cdef extern from *:
     """
-    /* Python has no interface for this. The layout is that of Include/internal/pycore_dict.h; other versions than
-       these go without. Only the first two places that a hash leads to are looked at, and only indexes of two bytes
-       (256 to 32768 places) or four. */
+    /* Python has no API for this. The layout is from Include/internal/pycore_dict.h; on other versions the function
+       does nothing. Only the first two probe positions are prefetched, and only for dicts with two-byte indexes
+       (256 to 32768 buckets) or four-byte indexes. */
     static inline __attribute__((always_inline)) void fetch_in_dict(void* dict, size_t hash, int step) {
     #if PY_VERSION_HEX < 0x03100000 && !defined(Py_GIL_DISABLED) && !defined(PYPY_VERSION)
         struct {
@@ -25,11 +28,11 @@ cdef extern from *:
         }* keys = (void*)((PyDictObject*)dict)->ma_keys;
         struct { Py_hash_t hash; char *key, *value; }* entries;
         int width_log2 = keys->index_bytes_log2 - keys->size_log2, at;
-        size_t place = hash, mask = ((size_t)1 << keys->size_log2) - 1;
+        size_t bucket = hash, mask = ((size_t)1 << keys->size_log2) - 1;
         if (keys->kind || (width_log2 != 1 && width_log2 != 2)) return;
         entries = (void*)(keys->index + ((size_t)1 << keys->index_bytes_log2));
-        for (int probe = 0; probe < 2; probe++, place = place * 5 + (hash >> 5) + 1) {
-            char* number = keys->index + ((place & mask) << width_log2);
+        for (int probe = 0; probe < 2; probe++, bucket = bucket * 5 + (hash >> 5) + 1) {
+            char* number = keys->index + ((bucket & mask) << width_log2);
             if (step == 0) { __builtin_prefetch(number); continue; }
             at = width_log2 == 1 ? *(int16_t*)number : *(int32_t*)number;
             if (at < 0 || at >= keys->used) return;
@@ -49,11 +52,11 @@ cdef extern from *:
     void fetch_in_dict(void* members, size_t hash, int step)
 
 cdef extern from "Python.h":
-    void* list_item "PyList_GET_ITEM" (list items, Py_ssize_t place)
+    void* list_item "PyList_GET_ITEM" (list items, Py_ssize_t index)
 
 cdef enum:
     BATCH = 32
-    WORD_BYTES_MAX = 128  # a longer word is hardly a key
+    ARGUMENT_BYTES_MAX = 128  # a longer argument is unlikely to be a key
     DICT_STEPS = 3
 
 
@@ -67,26 +70,26 @@ cpdef prefetch(list slots, list requests):
         start += count
 
 
-cdef inline bytes word_of(list argv, int place):
-    if len(argv) > place and PyBytes_GET_SIZE(<bytes>argv[place]) <= WORD_BYTES_MAX:
-        return <bytes>argv[place]
+cdef inline bytes argument_at(list argv, int index):
+    if len(argv) > index and PyBytes_GET_SIZE(<bytes>argv[index]) <= ARGUMENT_BYTES_MAX:
+        return <bytes>argv[index]
     return None
 
 
 cdef fetch_keys(list slots, list requests, Py_ssize_t start, int count, void** entries):
-    """Gives for each request the entry that is likely to be its key's, or NULL."""
+    """Sets `entries[i]` to the likely entry of request i's key, or to NULL."""
     cdef void* tables[BATCH]
     cdef unsigned int hashes[BATCH]
-    cdef bytes key, before = None
+    cdef bytes key, previous_key = None
     cdef int at
     for at in range(count):
-        key = word_of(<list>requests[start + at], 1)
+        key = argument_at(<list>requests[start + at], 1)
         if key is None:
             tables[at] = NULL
         elif (
-            before is not None
-            and PyBytes_GET_SIZE(key) == PyBytes_GET_SIZE(before)
-            and not memcmp(PyBytes_AS_STRING(key), PyBytes_AS_STRING(before), PyBytes_GET_SIZE(key))
+            previous_key is not None
+            and PyBytes_GET_SIZE(key) == PyBytes_GET_SIZE(previous_key)
+            and not memcmp(PyBytes_AS_STRING(key), PyBytes_AS_STRING(previous_key), PyBytes_GET_SIZE(key))
         ):
             tables[at], hashes[at] = tables[at - 1], hashes[at - 1]
         else:
@@ -94,10 +97,10 @@ cdef fetch_keys(list slots, list requests, Py_ssize_t start, int count, void** e
             fetch(tables[at])
             fetch(&(<Slot>tables[at])._parts)
             hashes[at] = <unsigned int>hash(key)
-        before = key
+        previous_key = key
     for at in range(count):
         if tables[at] != NULL:
-            (<Slot>tables[at]).fetch_place(hashes[at])
+            (<Slot>tables[at]).fetch_cell(hashes[at])
     for at in range(count):
         entries[at] = NULL if tables[at] == NULL else (<Slot>tables[at]).likely_entry(hashes[at])
         if entries[at] != NULL:
@@ -111,12 +114,12 @@ cdef fetch_members(list requests, Py_ssize_t start, int count, void** entries):
     cdef bytes member
     cdef int at, step, found = 0
     for at in range(count):
-        member = word_of(<list>requests[start + at], 2)
+        member = argument_at(<list>requests[start + at], 2)
         if member is None or entries[at] == NULL or (<KeyEntry>entries[at])._text_bytes != AN_OBJECT:
             continue
         value = <object>held_in(<KeyEntry>entries[at])
-        if type(value) is Large and (<Large>value).count:
-            members = (<Large>value).part_of(member)
+        if type(value) is LargeCollection and (<LargeCollection>value).count:
+            members = (<LargeCollection>value).part_of(member)
             dicts[found], hashes[found] = <void*>members, hash(member)
             found += 1
     for step in range(DICT_STEPS):

@@ -1,4 +1,4 @@
-"""Random keys of one database, whose keys are in a table for each hash slot."""
+"""Picks random keys from a database whose keys are spread over one table per hash slot."""
 
 from __future__ import annotations
 
@@ -13,42 +13,47 @@ from starling.cluster.store.table import DRAWN_SLOT_MAX, KeyEntry, Slot, gather
 from starling.protocol.keyslot import key_slot
 
 RANDOM_POOL = 256
-"""How many random keys are drawn at once."""
+"""How many random keys are drawn at once to refill the pool."""
 SIZES_KEYS = 64 * RANDOM_POOL
-"""While so many keys are drawn the sizes of the slots are taken to be as they were: to ask all takes
-milliseconds."""
+"""The cached slot sizes are reused for this many draws, because reading them all takes milliseconds."""
 NEIGHBOURS = 4
-"""So many keys of a sample from neighbouring slots count as one drawn: the sizes only say where it begins."""
+"""This many keys sampled from adjacent slots count as one draw, since the sizes only pick the start slot."""
 CROWDED_KEYS, CROWDED_TIMES = 64, 8
-"""A slot with so many keys more than so many times the average has them by a hash tag. Such keys tend to be
-used alike, so they are no sample of all."""
+"""A slot is crowded if it has more than CROWDED_KEYS + CROWDED_TIMES * the average number of keys.
+
+Such keys share a hash tag and tend to have similar access patterns, so they are not a representative sample.
+"""
 
 
 class RandomKeys:
-    """Draws keys from the `slots` of a database, which has `size` keys; `filled` is not 0 for the slots that
-    have some. What has been drawn and not been asked for is kept: the database says forget() when its keys
-    are others."""
+    """Draws random keys from a database.
 
-    __slots__ = ("_ends", "_has_crowds", "_keys_left", "_pool")
+    The methods take the database's `slots`, its `filled` array (nonzero for slots with keys) and its key
+    count `size`. Unused draws are pooled, so the database must call reset() when its keys are replaced.
+    """
+
+    __slots__ = ("_cumulative", "_has_crowded_slots", "_keys_left", "_pool")
 
     def __init__(self) -> None:
         self._pool: list[bytes] = []
-        self._ends: Sequence[int] = ()
-        self._has_crowds = False
+        self._cumulative: Sequence[int] = ()
+        self._has_crowded_slots = False
         self._keys_left = 0
 
-    def forget(self) -> None:
-        """The database has other keys now."""
-        self._pool, self._ends = [], ()
+    def reset(self) -> None:
+        """Drops the pool and the cached slot sizes after the database was cleared or swapped."""
+        self._pool, self._cumulative = [], ()
         self._keys_left = 0
 
     def fixed_bytes(self) -> int:
-        """The memory that the sizes of all slots take."""
-        return getsizeof(self._ends) if self._ends else 0
+        """Returns the memory used by the cached slot sizes."""
+        return getsizeof(self._cumulative) if self._cumulative else 0
 
     def one(self, slots: list[Slot], filled: bytearray, size: int, random: Random) -> bytes | None:
-        """A key, which may have expired, each as likely as any other that was here when the pool was last
-        filled; None when there is none."""
+        """Returns a random key, which may have expired, or None if the database is empty.
+
+        The choice is uniform among the keys that existed when the pool was last filled.
+        """
         while self._pool or self._fill_pool(slots, filled, size, random):
             key = self._pool.pop()
             if key in slots[key_slot(key)]:
@@ -58,15 +63,19 @@ class RandomKeys:
     def sample(
         self, slots: list[Slot], filled: bytearray, size: int, random: Random, count: int, before_ms: int
     ) -> list[tuple[bytes, KeyEntry]]:
-        """Up to `count` keys with their entries, none only where there are none, each about as likely as any
-        other. Unless some slots are crowded they come from neighbouring ones: to go elsewhere in memory for
-        each takes longer than all else here. Of those used since `before_ms` any may be left out."""
+        """Returns up to `count` roughly uniform (key, entry) pairs, and at least one if there are any keys.
+
+        Unless some slots are crowded, the keys come from adjacent slots, because a cache miss per key would
+        dominate the cost. Keys accessed at or after `before_ms` may be left out.
+        """
         found: list[tuple[bytes, KeyEntry]] = []
         if size > RANDOM_POOL:
-            ends = self._slot_ends(slots, count // NEIGHBOURS + 1)
-            if not self._has_crowds:
-                start = int(random.random() * ends[-1])
-                near = slots[bisect_right(ends, start) : bisect_right(ends, start + count + count // 4) + 1]
+            cumulative = self._cumulative_sizes(slots, count // NEIGHBOURS + 1)
+            if not self._has_crowded_slots:
+                start = int(random.random() * cumulative[-1])
+                near = slots[
+                    bisect_right(cumulative, start) : bisect_right(cumulative, start + count + count // 4) + 1
+                ]
                 found = gather(near, random, count, before_ms)
         if not found and size:
             drawn = [self.one(slots, filled, size, random) for _ in range(count)]
@@ -74,10 +83,10 @@ class RandomKeys:
         return found
 
     def _fill_pool(self, slots: list[Slot], filled: bytearray, size: int, random: Random) -> bool:
-        """False when there are no keys."""
+        """Refills the pool of random keys. Returns False if the database is empty."""
         if size > RANDOM_POOL:
             while not self._draw(slots, random):
-                self._keys_left = 0  # where there were keys are none now
+                self._keys_left = 0  # the cached slot sizes are stale, so recompute them
             return True
         self._pool = []
         slot = filled.find(1)
@@ -88,31 +97,34 @@ class RandomKeys:
         return bool(self._pool)
 
     def _draw(self, slots: list[Slot], random: Random) -> bool:
-        """Some of the keys, of which some may come twice; False when there are none where there were some."""
-        ends = self._slot_ends(slots, RANDOM_POOL)
+        """Fills the pool with random keys, possibly repeated. Returns False if all chosen slots are now
+        empty.
+        """
+        cumulative = self._cumulative_sizes(slots, RANDOM_POOL)
         drawn: dict[int, int] = {}
         for _ in range(RANDOM_POOL):
-            slot = bisect_right(ends, int(random.random() * ends[-1]))
+            slot = bisect_right(cumulative, int(random.random() * cumulative[-1]))
             drawn[slot] = drawn.get(slot, 0) + 1
         keys = (slots[slot].draw(random, count) for slot, count in drawn.items() if slots[slot])
         self._pool = list(chain.from_iterable(keys))
-        if self._has_crowds:
+        if self._has_crowded_slots:
             random.shuffle(self._pool)
         return bool(self._pool)
 
-    def _slot_ends(self, slots: list[Slot], count: int) -> Sequence[int]:
-        """How many keys there are up to the end of each slot, or were until lately; for one who draws `count`
-        keys by it."""
+    def _cumulative_sizes(self, slots: list[Slot], count: int) -> Sequence[int]:
+        """Returns the cached cumulative key counts by slot, and charges `count` draws against the cache."""
         self._keys_left -= count
         if self._keys_left < 0:
-            self._ends = ends = array("q", bytes(8 * len(slots)))
-            total = most = 0
+            self._cumulative = cumulative = array("q", bytes(8 * len(slots)))
+            total = largest = 0
             for slot, keys in enumerate(slots):
                 size = len(keys)
                 total += size
-                ends[slot] = total
-                if size > most:
-                    most = size
-            self._has_crowds = most > min(DRAWN_SLOT_MAX, CROWDED_KEYS + CROWDED_TIMES * total // len(slots))
+                cumulative[slot] = total
+                if size > largest:
+                    largest = size
+            self._has_crowded_slots = largest > min(
+                DRAWN_SLOT_MAX, CROWDED_KEYS + CROWDED_TIMES * total // len(slots)
+            )
             self._keys_left = SIZES_KEYS
-        return self._ends
+        return self._cumulative

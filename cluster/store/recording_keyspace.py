@@ -1,4 +1,4 @@
-"""The `ctx.db` of a library command: forwards to the real database and notes which keys were used.
+"""The `ctx.db` of a library command, which forwards to the real database and records the keys used.
 
 Built-in commands get the real database, so they pay nothing for this.
 """
@@ -16,7 +16,10 @@ from starling.cluster.store.values.stream import Stream
 
 
 class RecordingKeyspace(Keyspace):
-    """A subclass only because compiled code requires `ctx.db` to be a Keyspace. Its own tables stay empty."""
+    """A proxy for a Keyspace. It is a subclass only because compiled code requires that type for `ctx.db`.
+
+    Its own tables stay empty.
+    """
 
     def __init__(self, recorder: Recorder) -> None:
         super().__init__(recorder.database.clock, recorder.database.index)
@@ -27,7 +30,8 @@ class RecordingKeyspace(Keyspace):
         found = getattr(recorder.database, name)
         if name in _INTERCEPTED:
             return partial(_INTERCEPTED[name], recorder, found)
-        # Compiled callers would take the bare method for their own, and run it on the empty tables.
+        # Given a bare method, compiled callers would assume it is not overridden and run it on the empty
+        # tables.
         return partial(found) if callable(found) else found
 
     def __len__(self) -> int:
@@ -35,7 +39,10 @@ class RecordingKeyspace(Keyspace):
 
 
 class Recorder:
-    """The keys that one command has used in one database. `refusal(key)` is the error for a write, if any."""
+    """Records the keys that one command uses in one database.
+
+    `refusal(key)` returns the error to raise for a write to the key, or None if the write is allowed.
+    """
 
     def __init__(self, database: Keyspace, refusal: Callable[[bytes], Exception | None]) -> None:
         self.database = database
@@ -54,9 +61,9 @@ class Recorder:
             raise error
 
     def _look_up(self, method: Callable[..., Any], key: bytes, *args: Any, **kwargs: Any) -> Any:
-        # Tracked after the lookup: what that finds expired is not the handler's change.
+        # Track the key after the lookup, so that a deletion by expiry is not taken for the handler's change.
         found = method(key, *args, **kwargs)
-        return None if found is None else self.track(key).hand_out(found)
+        return None if found is None else self.track(key).wrap(found)
 
     def _look_up_or_create(self, method: Callable[..., Any], key: bytes, kind: type[Any]) -> Any:
         found = self._look_up(self.database.typed_for_write, key, kind)
@@ -68,7 +75,7 @@ class Recorder:
         return found
 
     def _sample(self, method: Callable[..., list[tuple[bytes, KeyEntry]]], *args: Any, **kwargs: Any) -> Any:
-        return [(key, self.track(key).hand_out(entry)) for key, entry in method(*args, **kwargs)]
+        return [(key, self.track(key).wrap(entry)) for key, entry in method(*args, **kwargs)]
 
     def _put(self, method: Callable[..., Any], key: bytes, value: Any, *args: Any, **kwargs: Any) -> Any:
         value = unwrapped(value)

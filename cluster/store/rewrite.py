@@ -1,4 +1,4 @@
-"""Whole databases as the commands that make them: the base of an append only file that is no RDB file."""
+"""Serializes databases as commands, for the AOF base file when aof-use-rdb-preamble is off."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from starling.cluster.store.values.set import Set
 from starling.cluster.store.values.sorted_set import SortedSet
 from starling.protocol.resp.primitives import encode_command
 
-ITEMS_A_COMMAND = 64
+ITEMS_PER_COMMAND = 64
 _CHUNK_BYTES = 64 * 1024
 
 
@@ -23,9 +23,10 @@ def rewrite(
     libraries: Iterable[bytes] = (),
     count: Callable[[int], None] = lambda _: None,
 ) -> Iterator[bytes]:
-    """Commands (RESP) in chunks of 64 kB or one command more. The databases must not change meanwhile.
-    `libraries` is the code of libraries of functions; `count` is told now and then how many keys more have
-    been written.
+    """Yields RESP commands that recreate the databases, in chunks of 64 kB plus at most one command.
+
+    `libraries` is the source code of the function libraries. `count` is called periodically with the number
+    of keys written since its last call. The databases must not change during the iteration.
     """
     out = bytearray()
     for argv in chain(([b"FUNCTION", b"LOAD", code] for code in libraries), _commands(databases, count)):
@@ -42,14 +43,14 @@ def _commands(databases: Iterable[Keyspace], count: Callable[[int], None]) -> It
             yield [b"SELECT", b"%d" % database.index]
         for slot in database.slots:
             for key, entry in slot.read_items():
-                yield from _of(key, entry.value)
+                yield from _commands_for(key, entry.value)
                 if entry.expire_ms:
                     yield [b"PEXPIREAT", key, b"%d" % entry.expire_ms]
             if slot:
                 count(len(slot))
 
 
-def _of(key: bytes, value: Value) -> Iterator[list[bytes]]:
+def _commands_for(key: bytes, value: Value) -> Iterator[list[bytes]]:
     if isinstance(value, (bytes, bytearray)):
         yield [b"SET", key, bytes(value)]
     elif isinstance(value, List):
@@ -64,11 +65,11 @@ def _of(key: bytes, value: Value) -> Iterator[list[bytes]]:
             for field, at_ms in value.expiries.items():
                 yield [b"HPEXPIREAT", key, b"%d" % at_ms, b"FIELDS", b"1", field]
     else:
-        # No commands bring back all of a stream: its groups' counters and its deleted entries' ids.
+        # Only RESTORE can recreate a stream's group counters and the ids of its deleted entries.
         yield [b"RESTORE", key, b"0", dump.dump(value)]
 
 
 def _batches(head: list[bytes], items: Iterable[Sequence[bytes]]) -> Iterator[list[bytes]]:
     rest = iter(items)
-    while batch := list(islice(rest, ITEMS_A_COMMAND)):
-        yield [*head, *(word for item in batch for word in item)]
+    while batch := list(islice(rest, ITEMS_PER_COMMAND)):
+        yield [*head, *(arg for item in batch for arg in item)]

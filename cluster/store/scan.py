@@ -1,11 +1,9 @@
-"""Going through the keys of a slot in bounded pieces while they change, as SCAN does. (The pieces of one
-collection come from its sampler.)
+"""Cursor-based iteration over a slot's keys for SCAN. (Collections are scanned through their Sampler.)
 
-The guarantee is Redis's: a member that is there from the first call to the last is returned at least once.
-Members are visited in the order of a hash of their own bytes, which no insertion or removal elsewhere
-changes, and the cursor is the hash to go on from. So any sorted view of the collection taken after the scan
-began will do for each of its calls, and one view can serve many calls and several scans at once: a scan that
-begins (cursor 0) takes a new one.
+It gives Redis's guarantee: a member present from the first call to the last is returned at least once.
+Members are visited in the order of their CRC-32, which other insertions and removals do not change, and the
+cursor is the CRC to continue from. Any sorted snapshot taken after a scan began is therefore valid for all
+its calls, and one snapshot can serve several scans. A new scan (cursor 0) takes a new snapshot.
 
 Source: https://redis.io/docs/latest/commands/scan/ ("Scan guarantees")
 """
@@ -19,13 +17,13 @@ from collections.abc import Collection
 from zlib import crc32
 
 VIEWS_MAX = 8
-"""How many sorted views are kept: that many big collections can be scanned side by side at full speed."""
+"""How many sorted snapshots are cached, and so how many slots can be scanned concurrently at full speed."""
 
 CURSOR_BITS = 32
 
 
 class _View:
-    """A collection's members at one moment, in the order of their hashes."""
+    """A snapshot of a collection's members, sorted by CRC-32."""
 
     __slots__ = ("hashes", "members")
 
@@ -33,8 +31,8 @@ class _View:
         self.members = sorted(members, key=crc32)
         self.hashes = array("L", map(crc32, self.members))
 
-    def piece(self, cursor: int, count: int) -> tuple[int, list[bytes]]:
-        """At least `count` members from the cursor on: all that share the last one's hash come with it."""
+    def batch(self, cursor: int, count: int) -> tuple[int, list[bytes]]:
+        """Returns the next cursor and `count` members, plus any that have the same CRC as the last one."""
         hashes = self.hashes
         start = bisect_left(hashes, cursor)
         end = start + count
@@ -43,26 +41,26 @@ class _View:
         return (hashes[end] if end < len(hashes) else 0), self.members[start:end]
 
 
-# By id() and without a reference to the collection, so that a dropped one is not kept alive. That an id may
-# be used again does no harm: whoever scans the newcomer begins with cursor 0, which replaces the view.
+# Keyed by id() so that a dropped collection is not kept alive. Reuse of an id is harmless, because a scan of
+# the new collection starts with cursor 0, which replaces the snapshot.
 _views: OrderedDict[int, _View] = OrderedDict()
 
 
 def scan_members(members: Collection[bytes], cursor: int, count: int) -> tuple[int, list[bytes]]:
-    """The next piece of a scan: the cursor to go on with (0 at the end, below 2**32) and members.
+    """Performs one scan step. Returns the next cursor (below 2**32, 0 at the end) and a batch of members.
 
-    Takes a dict or set (its `in` must be quick); begins with cursor 0. Costs O(count) a call, and O(N log N)
-    for the first call of a scan of more than `count` members.
+    `members` must support a fast `in`, as a dict or set does. A call costs O(count), except that the first
+    call costs O(N log N) if there are more than `count` members.
     """
     if cursor == 0 and len(members) <= count:
         return 0, list(members)
     if cursor >> CURSOR_BITS:
         return 0, []
     view = _view(members, cursor)
-    following, found = view.piece(cursor, max(1, count))
-    if following == 0:
+    next_cursor, found = view.batch(cursor, max(1, count))
+    if next_cursor == 0:
         del _views[id(members)]
-    return following, [member for member in found if member in members]
+    return next_cursor, [member for member in found if member in members]
 
 
 def _view(members: Collection[bytes], cursor: int) -> _View:

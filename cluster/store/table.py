@@ -1,7 +1,7 @@
-"""A slot's keys, each with its entry: a dict.
+"""The hash table of one slot, which maps keys to entries. Here it is a dict.
 
-The compiled form has a table of its own behind the same interface (table.pyx), in which an entry holds its
-key, and a short string as well, in one piece of memory.
+The compiled build has a custom table with the same interface (table.pyx), in which one allocation holds an
+entry, its key and a short string value.
 """
 
 from __future__ import annotations
@@ -11,56 +11,56 @@ from random import Random
 from typing import TYPE_CHECKING, Any, Final
 
 from starling.cluster.store.tightening import tighten
-from starling.cluster.store.values.large import Large
+from starling.cluster.store.values.large import LargeCollection
 
 if TYPE_CHECKING:
     from starling.cluster.store.keyspace import Value
-    from starling.cluster.store.lazy_free import Members
+    from starling.cluster.store.lazy_free import Freeable
     from starling.cluster.store.values.hash import Hash
     from starling.cluster.store.values.list import List
     from starling.cluster.store.values.set import Set
     from starling.cluster.store.values.sorted_set import SortedSet
 
-START = 5
-"""The frequency of a new key, so that it is not evicted before it had its chance."""
+INITIAL_FREQUENCY = 5
+"""The LFU counter of a new key. It is above 0 so that the key is not evicted before it can be accessed."""
 
 IS_PACKED = False
-"""Whether key and times lie in the entry, and are no objects of their own."""
+"""Whether the key and timestamps are stored inside the entry (compiled build) or as separate objects."""
 
 DRAWN_SLOT_MAX = 4096
-"""Of a slot with more keys none are drawn for one sample alone: where the table is a dict, that takes a look
-at all."""
+"""gather() does not draw from a slot with more keys than this, because drawing from a dict is O(N)."""
 
 KIND_MASK: Final = 0x7F
 
 _SHARED_BYTES_MAX: Final = 3
 _SHARED_MAX: Final = 1024
 _shared: Final[dict[bytes, bytes]] = {}
-"""Very short strings that were stored lately. Flags and small counters are the same in many keys, and as an
-object each would take 48 bytes. Redis shares the numbers below 10,000 for the same reason."""
+"""A cache of very short strings, shared between keys. Flags and small counters repeat in many keys, and each
+separate object would take 48 bytes. Redis shares the integers below 10,000 for the same reason.
+"""
 
-_KINDS: Final[list[type[View]]] = []
+_KINDS: Final[list[type[CollectionView]]] = []
 _new: Final = object.__new__
 
 
-def admit(kind: type[View]) -> None:
-    """From now on collections of this kind lie in entries."""
+def register_packed_type(kind: type[CollectionView]) -> None:
+    """Registers a collection class so that its small instances are stored packed in their entry."""
     kind.kind_number = len(_KINDS)
     _KINDS.append(kind)
 
 
-class Words(bytes):
-    """The words of a small collection; the first byte has the number of its kind, and a bit of its own."""
+class PackedData(bytes):
+    """The serialized elements of a small collection. The first byte has its type number and a flag bit."""
 
     __slots__ = ()
 
 
-class View:
-    """What an entry gives out for a collection: this has nothing but the entry where the collection lies.
+class CollectionView:
+    """A handle to a collection that is stored in a KeyEntry. Its only state is a reference to that entry.
 
-    A small one lies there as its words, which spares an object for each key. So there may be several views of
-    one, and one that is put into another entry takes the collection with it. A view of an entry that has got
-    another value is empty.
+    A small collection is stored as packed bytes, which saves one object per key. Several views may therefore
+    refer to one collection, and storing a view in another entry moves the collection there. A view reads as
+    empty once its entry holds another value.
     """
 
     __slots__ = ("_home",)
@@ -68,28 +68,27 @@ class View:
     kind_number = 0
 
     def __init__(self) -> None:
-        """An empty one, in an entry of its own."""
+        """Creates an empty collection in a private entry."""
         self._home = KeyEntry(None, 0, 0)
-        self._home.held = Words((self.kind_number, 0))
+        self._home.held = PackedData((self.kind_number, 0))
 
     def __eq__(self, other: object) -> bool:
-        """Whether both show the same collection, not merely equal ones."""
-        return isinstance(other, View) and other._home is self._home
+        """Returns whether both views refer to the same stored collection. Contents are not compared."""
+        return isinstance(other, CollectionView) and other._home is self._home
 
     __hash__ = None  # type: ignore[assignment]
 
     def move_to(self, home: KeyEntry) -> None:
         if self._home is not home:
             home.held = self._home.held
-            self._home.held = Words((self.kind_number, 0))
+            self._home.held = PackedData((self.kind_number, 0))
             self._home = home
 
 
 class KeyEntry:
-    """A key's value, its expiry (unix milliseconds, 0 for none) and its last access (unix milliseconds).
+    """A key's value, expiry (0 for none) and last access time, both in unix milliseconds.
 
-    `frequency` says how often it is used, where uses are counted: see cluster.store.frequency. Slot.add()
-    makes entries.
+    `frequency` is the LFU counter (see frequency.py). Create entries with Slot.add().
     """
 
     __slots__ = ("access_ms", "expire_ms", "frequency", "held")
@@ -99,7 +98,7 @@ class KeyEntry:
         put_in(self, value)
         self.expire_ms = expire_ms
         self.access_ms = access_ms
-        self.frequency = START
+        self.frequency = INITIAL_FREQUENCY
 
     @property
     def value(self) -> Value:
@@ -111,12 +110,12 @@ class KeyEntry:
 
 
 def value_in(entry: KeyEntry) -> Value:
-    """As `entry.value`: a property takes longer than a function."""
+    """Returns `entry.value`. A function call is faster than the property."""
     held = entry.held
     value: Value = held
-    if type(held) is Large:
+    if type(held) is LargeCollection:
         kind = held.kind
-    elif type(held) is Words:
+    elif type(held) is PackedData:
         kind = _KINDS[held[0] & KIND_MASK]
     else:
         return value
@@ -125,12 +124,12 @@ def value_in(entry: KeyEntry) -> Value:
     return view
 
 
-def put_in(entry: KeyEntry, value: Value | None) -> Members | None:
-    """Sets `entry.value`; what collection_in() has given before."""
+def put_in(entry: KeyEntry, value: Value | None) -> Freeable | None:
+    """Sets `entry.value`. Returns the replaced value if it is a large collection, for lazy freeing."""
     old = None if type(entry.held) is bytes else collection_in(entry)
     if type(value) is bytes:
         entry.held = value if len(value) > _SHARED_BYTES_MAX else _shared.get(value) or _share(value)
-    elif isinstance(value, View) and _KINDS[value.kind_number] is type(value):
+    elif isinstance(value, CollectionView) and _KINDS[value.kind_number] is type(value):
         value.move_to(entry)
     else:
         entry.held = value
@@ -144,43 +143,51 @@ def _share(value: bytes) -> bytes:
     return value
 
 
-def collection_in(entry: KeyEntry) -> Members | None:
-    """What an entry has that may have many members: no string, and no words."""
+def collection_in(entry: KeyEntry) -> Freeable | None:
+    """Returns the entry's collection storage, or None for a string or a packed collection."""
     return None if isinstance(entry.held, (bytes, bytearray)) else entry.held
 
 
 class Slot(dict[bytes, KeyEntry]):
-    """The keys of one slot, in the order in which they have come."""
+    """The keys of one hash slot, in insertion order."""
 
     __slots__ = ()
 
     def add(self, key: bytes, value: Value, expire_ms: int, access_ms: int) -> KeyEntry:
-        """Adds a key that is not there."""
+        """Adds a key that must not exist yet, and returns its entry."""
         entry = self[key] = KeyEntry(value, expire_ms, access_ms)
         return entry
 
     def read_items(self) -> Iterable[tuple[bytes, KeyEntry]]:
-        """As items(), for a forked child that changes nothing. The compiled form gives copies: to count a
-        reference to an entry is to write to its page, which the child then no longer shares."""
+        """Like items(), but for a forked child that only reads.
+
+        The compiled build yields copies. Changing an entry's reference count would write to its page and
+        force a copy-on-write.
+        """
         return self.items()
 
     def draw(self, random: Random, count: int) -> list[bytes]:
-        """So many times one of the keys, each as likely as any other; there are some."""
+        """Returns `count` uniformly random keys, with repeats. The slot must not be empty."""
         return random.choices(list(self), k=count)
 
-    def shed(self, count: int) -> list[KeyEntry]:
-        """Takes out up to so many entries; the slot is not asked for any of the others then."""
+    def free_some(self, count: int) -> list[KeyEntry]:
+        """Removes and returns up to `count` entries. Keys must not be looked up in the slot afterwards."""
         return [self.popitem()[1] for _ in range(min(count, len(self)))]
 
-    def tighten(self) -> None:
-        """Gives up the room that keys have left, where that is much: a dict does not shrink by itself, and
-        eviction would find no end while the memory of keys that have gone stays."""
+    def shrink(self) -> None:
+        """Releases unused table memory if there is a lot of it.
+
+        A dict never shrinks by itself, and eviction would not stop while the memory of deleted keys stayed in
+        use.
+        """
         tighten(self, 0)
 
 
 def gather(slots: list[Slot], random: Random, count: int, before_ms: int) -> list[tuple[bytes, KeyEntry]]:
-    """Looks at up to `count` keys: all of one slot after the other, and drawn ones of the slot that has too
-    many for that. Returns, with their entries, the first of them and those last used before that unix time.
+    """Samples up to `count` keys from consecutive slots, for eviction.
+
+    It takes whole slots until one has too many keys, and draws randomly from that one. Returns (key, entry)
+    for the first key and for each key last accessed before `before_ms`.
     """
     found: list[tuple[bytes, KeyEntry]] = []
     for slot in filter(None, slots):

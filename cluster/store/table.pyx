@@ -1,11 +1,13 @@
 # cython: boundscheck=False, wraparound=False, cdivision=True
-"""The twin of table.py: a slot's keys in half of a dict's memory, and found with fewer looks at it.
+"""Cython version of table.py. It needs half the memory of a dict and has fewer cache misses.
 
-An entry is one piece of memory: its numbers, the key, and then the value: a short string as it is, anything else
-as a pointer. That may be one to the words of a small collection: then there is no object, and who asks for the value
-gets a view. A slot lists its entries in the order in which they have come, as a dict does, with the hash of each
-key beside it. A short list is gone through, which is a single wait for memory; a longer one has an index by hash. A
-large slot is made of parts that are slots themselves: to grow as one it would need 40 ms at 700,000 keys.
+An entry is a single allocation: its numeric fields, the key, and then the value. A short string is stored
+inline and anything else as a pointer. For a small collection the pointer leads to packed elements; no Python
+object exists, and readers get a view.
+
+Like a dict, a slot keeps an array of cells (entry and key hash) in insertion order. A short array is searched
+linearly, which costs one cache miss, and a longer one has a hash index. A large slot is split into
+sub-tables, because resizing a single table takes 40 ms at 700,000 keys.
 """
 
 cimport cython
@@ -16,58 +18,59 @@ from cpython.object cimport PyObject, PyObject_Hash, PyTypeObject
 from cpython.ref cimport Py_DECREF, Py_INCREF
 from libc.string cimport memcmp, memcpy
 
-from starling.cluster.store.values.large cimport Large
+from starling.cluster.store.values.large cimport LargeCollection
 
 cdef extern from "Python.h":
     void* PyObject_Malloc(size_t size)
     PyObject* PyObject_Init(void* memory, PyTypeObject* kind)
 
-START = 5
+INITIAL_FREQUENCY = 5
 IS_PACKED = True
 DRAWN_SLOT_MAX = 4096
 
 cdef enum:
     STEP_BYTES = 4
-    TEXT_BYTES_MAX = 255 * STEP_BYTES  # a longer string stays an object
-    COPIED_BYTES_MAX = 1 << 16  # of a longer string, the page with its count of references is a small part
-    ROOM_MIN = 4
-    LISTED_MAX = 24  # a slot with room for more keys has an index
-    GONE = 1
+    TEXT_BYTES_MAX = 255 * STEP_BYTES  # a longer string is kept as an object
+    COPIED_BYTES_MAX = 1 << 16  # above this, copying costs more than dirtying one page
+    CAPACITY_MIN = 4
+    LISTED_MAX = 24  # a table with a larger capacity has a hash index
+    TOMBSTONE = 1
     FIRST = 2
-    SHORT_MAX = 0xFFF0  # up to this room the numbers in the index have two bytes, and four above
+    SHORT_MAX = 0xFFF0  # index buckets have two bytes up to this capacity, and four above
     WHOLE_MAX = 1 << 15  # a slot with more keys is split
     PARTS = 1 << 8
     PART_SHIFT = 24
-    AHEAD = 3  # who goes through the entries asks for the memory of each so many before it
+    AHEAD = 3  # iteration prefetches this many entries ahead
 
 
 cdef list kinds = []
 cdef tuple NO_ARGUMENTS = ()
 
 
-def admit(kind):
+def register_packed_type(kind):
     kinds.append(kind)
 
 
 cdef short code_of(kind) noexcept:
-    """What stands in Entry._text_bytes for the words of such a collection; AN_OBJECT where it is to be one."""
+    """Returns the KeyEntry._text_bytes code of a packed collection type, or AN_OBJECT if not registered."""
     cdef short at
     for at in range(PyList_GET_SIZE(kinds)):
         if PyList_GET_ITEM(kinds, at) == <PyObject*>kind:
-            return WORDS - at
+            return PACKED - at
     return AN_OBJECT
 
 
 @cython.freelist(16)
 @cython.no_gc
-cdef class View:
+cdef class CollectionView:
     def __init__(self):
         self._home = new_entry(b"", b"", 0, 0)
-        self._code = min(code_of(type(self)), <short>WORDS)  # one that has none lies in no entry but its own
+        # an unregistered type is packed only in its private entry
+        self._code = min(code_of(type(self)), <short>PACKED)
         empty(self._home, self._code)
 
     def __eq__(self, other):
-        return isinstance(other, View) and (<View>other)._home is self._home
+        return isinstance(other, CollectionView) and (<CollectionView>other)._home is self._home
 
     cdef int move_to(self, KeyEntry home) except -1:
         cdef KeyEntry old = self._home
@@ -81,27 +84,27 @@ cdef class View:
         return 0
 
 
-cdef View view_of(KeyEntry entry, kind, short code):
-    cdef View made = <View>(<PyTypeObject*>kind).tp_new(kind, <PyObject*>NO_ARGUMENTS, NULL)
-    made._home, made._code = entry, code
-    return made
+cdef CollectionView view_of(KeyEntry entry, kind, short code):
+    cdef CollectionView created = <CollectionView>(<PyTypeObject*>kind).tp_new(kind, <PyObject*>NO_ARGUMENTS, NULL)
+    created._home, created._code = entry, code
+    return created
 
 
 cdef void empty(KeyEntry entry, short code) noexcept:
-    """An empty collection, whatever was there."""
+    """Stores an empty packed collection, without releasing the previous value."""
     cdef void* nothing = NULL
     entry._text_bytes = code
     memcpy(value_of(entry), &nothing, POINTER_BYTES)
 
 
 cdef int keep(KeyEntry entry, value) except -1:
-    """Puts a value in, whatever was there."""
+    """Stores a value in the entry, without releasing the previous value."""
     cdef void* kept = <void*>value
-    if type(value) is bytes and PyBytes_GET_SIZE(value) <= entry._room * STEP_BYTES:
+    if type(value) is bytes and PyBytes_GET_SIZE(value) <= entry._capacity * STEP_BYTES:
         entry._text_bytes = PyBytes_GET_SIZE(value)
         memcpy(value_of(entry), PyBytes_AS_STRING(value), entry._text_bytes)
-    elif isinstance(value, View) and code_of(type(value)) != AN_OBJECT:
-        (<View>value).move_to(entry)
+    elif isinstance(value, CollectionView) and code_of(type(value)) != AN_OBJECT:
+        (<CollectionView>value).move_to(entry)
     else:
         Py_INCREF(value)
         entry._text_bytes = AN_OBJECT
@@ -110,7 +113,7 @@ cdef int keep(KeyEntry entry, value) except -1:
 
 
 cdef void release(short code, void* held) noexcept:
-    """Gives up what an entry had."""
+    """Releases the object or packed buffer that an entry pointed to."""
     if code == AN_OBJECT:
         Py_DECREF(<object>held)
     elif code < 0:
@@ -129,7 +132,7 @@ cdef class KeyEntry:
         put_in(self, value)
 
     def __sizeof__(self):
-        return value_of(self) - <char*><void*>self + self._room * STEP_BYTES
+        return value_of(self) - <char*><void*>self + self._capacity * STEP_BYTES
 
     def __dealloc__(self):
         release(self._text_bytes, held_in(self))
@@ -138,19 +141,19 @@ cdef class KeyEntry:
 cpdef object value_in(KeyEntry entry):
     if entry._text_bytes >= 0:
         return PyBytes_FromStringAndSize(value_of(entry), entry._text_bytes)
-    if entry._text_bytes <= WORDS:
-        return view_of(entry, kinds[WORDS - entry._text_bytes], entry._text_bytes)
+    if entry._text_bytes <= PACKED:
+        return view_of(entry, kinds[PACKED - entry._text_bytes], entry._text_bytes)
     value = <object>held_in(entry)
-    if type(value) is not Large:
+    if type(value) is not LargeCollection:
         return value
-    return view_of(entry, (<Large>value).kind, code_of((<Large>value).kind))
+    return view_of(entry, (<LargeCollection>value).kind, code_of((<LargeCollection>value).kind))
 
 
 cpdef put_in(KeyEntry entry, object value):
     cdef short code = entry._text_bytes
     cdef void* held = held_in(entry)
     old = collection_in(entry)
-    if not isinstance(value, View) or (<View>value)._home is not entry:
+    if not isinstance(value, CollectionView) or (<CollectionView>value)._home is not entry:
         keep(entry, value)
         release(code, held)
     return old
@@ -164,79 +167,79 @@ cpdef object collection_in(KeyEntry entry):
 
 
 cdef KeyEntry new_entry(bytes key, value, long long expire_ms, long long access_ms):
-    cdef Py_ssize_t key_bytes = PyBytes_GET_SIZE(key), room = POINTER_BYTES
+    cdef Py_ssize_t key_bytes = PyBytes_GET_SIZE(key), capacity = POINTER_BYTES
     cdef void* memory
     cdef KeyEntry entry
     if type(value) is bytes and POINTER_BYTES < PyBytes_GET_SIZE(value) <= TEXT_BYTES_MAX:
-        room = (PyBytes_GET_SIZE(value) + STEP_BYTES - 1) // STEP_BYTES * STEP_BYTES
-    memory = PyObject_Malloc(<size_t>key_of(<KeyEntry>NULL) + key_bytes + room)
+        capacity = (PyBytes_GET_SIZE(value) + STEP_BYTES - 1) // STEP_BYTES * STEP_BYTES
+    memory = PyObject_Malloc(<size_t>key_of(<KeyEntry>NULL) + key_bytes + capacity)
     if memory == NULL:
         raise MemoryError
     entry = <KeyEntry>PyObject_Init(memory, <PyTypeObject*>KeyEntry)
-    Py_DECREF(entry)  # it is counted for PyObject_Init() and for the cast
-    entry._key_bytes, entry._room = key_bytes, room // STEP_BYTES
-    entry.expire_ms, entry.access_ms, entry.frequency = expire_ms, access_ms, START
+    Py_DECREF(entry)  # PyObject_Init() and the cast each added a reference
+    entry._key_bytes, entry._capacity = key_bytes, capacity // STEP_BYTES
+    entry.expire_ms, entry.access_ms, entry.frequency = expire_ms, access_ms, INITIAL_FREQUENCY
     memcpy(key_of(entry), PyBytes_AS_STRING(key), key_bytes)
     keep(entry, value)
     return entry
 
 
 cdef KeyEntry copy_of(KeyEntry entry):
-    """One without a key, made without a write to this one. A large value is the same object in both."""
-    cdef KeyEntry made = new_entry(b"", b"", entry.expire_ms, entry.access_ms)
+    """Copies an entry without its key and without writing to it. A large value is shared, not copied."""
+    cdef KeyEntry created = new_entry(b"", b"", entry.expire_ms, entry.access_ms)
     cdef void* held = held_in(entry)
-    cdef void* words = NULL
-    made.frequency = entry.frequency
+    cdef void* packed_elements = NULL
+    created.frequency = entry.frequency
     if entry._text_bytes >= 0:
-        keep(made, value_in(entry))
-    elif entry._text_bytes <= WORDS:
+        keep(created, value_in(entry))
+    elif entry._text_bytes <= PACKED:
         if held != NULL:
-            words = PyMem_Malloc((<Words*>held).end)
-            if words == NULL:
+            data = PyMem_Malloc((<PackedData*>held).end)
+            if data == NULL:
                 raise MemoryError
-            memcpy(words, held, (<Words*>held).end)
-        made._text_bytes = entry._text_bytes
-        memcpy(value_of(made), &words, POINTER_BYTES)
+            memcpy(data, held, (<PackedData*>held).end)
+        created._text_bytes = entry._text_bytes
+        memcpy(value_of(created), &data, POINTER_BYTES)
     elif PyBytes_CheckExact(<object>held) and PyBytes_GET_SIZE(<object>held) <= COPIED_BYTES_MAX:
-        keep(made, PyBytes_FromStringAndSize(PyBytes_AS_STRING(<object>held), PyBytes_GET_SIZE(<object>held)))
+        keep(created, PyBytes_FromStringAndSize(PyBytes_AS_STRING(<object>held), PyBytes_GET_SIZE(<object>held)))
     else:
-        keep(made, <object>held)
-    return made
+        keep(created, <object>held)
+    return created
 
 
-cdef inline bint is_of(Place* place, unsigned int hash, bytes key) noexcept:
-    """Whether the place is that key's."""
+cdef inline bint holds_key(Cell* cell, unsigned int hash, bytes key) noexcept:
+    """Returns whether the cell holds this key."""
     return (
-        place.hash == hash
-        and place.entry != NULL
-        and (<KeyEntry>place.entry)._key_bytes == PyBytes_GET_SIZE(key)
-        and not memcmp(key_of(<KeyEntry>place.entry), PyBytes_AS_STRING(key), PyBytes_GET_SIZE(key))
+        cell.hash == hash
+        and cell.entry != NULL
+        and (<KeyEntry>cell.entry)._key_bytes == PyBytes_GET_SIZE(key)
+        and not memcmp(key_of(<KeyEntry>cell.entry), PyBytes_AS_STRING(key), PyBytes_GET_SIZE(key))
     )
 
 
-cdef inline Py_ssize_t number_bytes(unsigned int room) noexcept:
-    return sizeof(unsigned short) if room <= SHORT_MAX else sizeof(unsigned int)
+cdef inline Py_ssize_t number_bytes(unsigned int capacity) noexcept:
+    return sizeof(unsigned short) if capacity <= SHORT_MAX else sizeof(unsigned int)
 
 
-cdef inline unsigned int number_at(void* index, unsigned int room, unsigned int at) noexcept:
-    return (<unsigned short*>index)[at] if room <= SHORT_MAX else (<unsigned int*>index)[at]
+cdef inline unsigned int number_at(void* index, unsigned int capacity, unsigned int at) noexcept:
+    return (<unsigned short*>index)[at] if capacity <= SHORT_MAX else (<unsigned int*>index)[at]
 
 
-cdef inline void note(void* index, unsigned int room, unsigned int at, unsigned int number) noexcept:
-    if room <= SHORT_MAX:
+cdef inline void set_bucket(void* index, unsigned int capacity, unsigned int at, unsigned int number) noexcept:
+    if capacity <= SHORT_MAX:
         (<unsigned short*>index)[at] = <unsigned short>number
     else:
         (<unsigned int*>index)[at] = number
 
 
-cdef inline void enter(
-    void* index, unsigned int room, unsigned int mask, unsigned int hash, unsigned int number
+cdef inline void index_cell(
+    void* index, unsigned int capacity, unsigned int mask, unsigned int hash, unsigned int number
 ) noexcept:
-    """Notes a place's number where its hash leads to."""
+    """Stores a cell number in the index, using linear probing from the hash."""
     cdef unsigned int at = hash & mask
-    while number_at(index, room, at) > GONE:
+    while number_at(index, capacity, at) > TOMBSTONE:
         at = at + 1 & mask
-    note(index, room, at, number)
+    set_bucket(index, capacity, at, number)
 
 
 @cython.final
@@ -244,9 +247,9 @@ cdef class Slot:
     def __dealloc__(self):
         cdef unsigned int at
         for at in range(self._used):
-            if self._places[at].entry != NULL:
-                Py_DECREF(<object>self._places[at].entry)
-        PyMem_Free(self._places)
+            if self._cells[at].entry != NULL:
+                Py_DECREF(<object>self._cells[at].entry)
+        PyMem_Free(self._cells)
         PyMem_Free(self._index)
         if self._parts != NULL:
             for at in range(PARTS):
@@ -268,59 +271,59 @@ cdef class Slot:
             parts[at] = <void*>part
         self._parts = parts
         for at in range(self._used):
-            if self._places[at].entry != NULL:
-                self._part(self._places[at].hash)._place(<KeyEntry>self._places[at].entry, self._places[at].hash)
-                Py_DECREF(<object>self._places[at].entry)
-        PyMem_Free(self._places)
+            if self._cells[at].entry != NULL:
+                self._part(self._cells[at].hash)._insert(<KeyEntry>self._cells[at].entry, self._cells[at].hash)
+                Py_DECREF(<object>self._cells[at].entry)
+        PyMem_Free(self._cells)
         PyMem_Free(self._index)
-        self._places, self._index, self._mask, self._room, self._used = NULL, NULL, 0, 0, 0
+        self._cells, self._index, self._mask, self._capacity, self._used = NULL, NULL, 0, 0, 0
         return 0
 
-    cdef Place* _find(self, bytes key) noexcept:
-        """The key's place; NULL where it has none."""
+    cdef Cell* _find(self, bytes key) noexcept:
+        """Returns the key's cell, or NULL if the key is missing."""
         cdef unsigned int hash = <unsigned int>PyObject_Hash(key), at, number
         if not self._count:
             return NULL
         if self._index == NULL:
             for at in range(self._used):
-                if is_of(&self._places[at], hash, key):
-                    return &self._places[at]
+                if holds_key(&self._cells[at], hash, key):
+                    return &self._cells[at]
             return NULL
         at = hash & self._mask
         while True:
-            number = number_at(self._index, self._room, at)
+            number = number_at(self._index, self._capacity, at)
             if not number:
                 return NULL
-            if number != GONE and is_of(&self._places[number - FIRST], hash, key):
-                return &self._places[number - FIRST]
+            if number != TOMBSTONE and holds_key(&self._cells[number - FIRST], hash, key):
+                return &self._cells[number - FIRST]
             at = at + 1 & self._mask
 
-    cdef void fetch_place(self, unsigned int hash) noexcept:
-        """Asks for the memory where the search for a key begins."""
+    cdef void fetch_cell(self, unsigned int hash) noexcept:
+        """Prefetches the memory at which the search for a key with this hash starts."""
         if self._parts != NULL:
-            (<Slot>self._parts[hash >> PART_SHIFT]).fetch_place(hash)
+            (<Slot>self._parts[hash >> PART_SHIFT]).fetch_cell(hash)
         elif self._index != NULL:
-            fetch(<char*>self._index + (hash & self._mask) * number_bytes(self._room))
+            fetch(<char*>self._index + (hash & self._mask) * number_bytes(self._capacity))
         elif self._used:
-            fetch(self._places)
-            fetch(&self._places[self._used // 2])
-            fetch(&self._places[self._used - 1].hash)
+            fetch(self._cells)
+            fetch(&self._cells[self._used // 2])
+            fetch(&self._cells[self._used - 1].hash)
 
     cdef void* likely_entry(self, unsigned int hash) noexcept:
-        """That of a key with this hash, or another one, or NULL; no entry is looked at."""
+        """Returns the probable entry for a hash, without reading any entry. It may be wrong or NULL."""
         cdef unsigned int at
         if self._parts != NULL:
             return (<Slot>self._parts[hash >> PART_SHIFT]).likely_entry(hash)
         if self._index != NULL:
-            at = number_at(self._index, self._room, hash & self._mask)
-            return self._places[at - FIRST].entry if at >= FIRST else NULL
+            at = number_at(self._index, self._capacity, hash & self._mask)
+            return self._cells[at - FIRST].entry if at >= FIRST else NULL
         for at in range(self._used):
-            if self._places[at].hash == hash:
-                return self._places[at].entry
+            if self._cells[at].hash == hash:
+                return self._cells[at].entry
         return NULL
 
     cpdef KeyEntry get(self, bytes key):
-        cdef Place* found
+        cdef Cell* found
         if self._parts != NULL:
             return self._part(<unsigned int>PyObject_Hash(key)).get(key)
         found = self._find(key)
@@ -328,29 +331,29 @@ cdef class Slot:
 
     cpdef KeyEntry add(self, bytes key, object value, long long expire_ms, long long access_ms):
         cdef KeyEntry entry = new_entry(key, value, expire_ms, access_ms)
-        self._place(entry, <unsigned int>PyObject_Hash(key))
+        self._insert(entry, <unsigned int>PyObject_Hash(key))
         if self._count > WHOLE_MAX and self._parts == NULL:
             self._split()
         return entry
 
-    cdef int _place(self, KeyEntry entry, unsigned int hash) except -1:
+    cdef int _insert(self, KeyEntry entry, unsigned int hash) except -1:
         if self._parts != NULL:
-            self._part(hash)._place(entry, hash)
+            self._part(hash)._insert(entry, hash)
         else:
-            if self._used == self._room:
-                self._resize(max(ROOM_MIN, self._count + self._count // 2))
+            if self._used == self._capacity:
+                self._resize(max(CAPACITY_MIN, self._count + self._count // 2))
             Py_INCREF(entry)
-            self._places[self._used].entry = <void*>entry
-            self._places[self._used].hash = hash
+            self._cells[self._used].entry = <void*>entry
+            self._cells[self._used].hash = hash
             if self._index != NULL:
-                enter(self._index, self._room, self._mask, hash, self._used + FIRST)
+                index_cell(self._index, self._capacity, self._mask, hash, self._used + FIRST)
             self._used += 1
         self._count += 1
         self._changes += 1
         return 0
 
     cpdef KeyEntry pop(self, bytes key):
-        cdef Place* found
+        cdef Cell* found
         cdef unsigned int at
         cdef KeyEntry entry
         cdef Slot part
@@ -358,7 +361,7 @@ cdef class Slot:
             part = self._part(<unsigned int>PyObject_Hash(key))
             entry = part.pop(key)
             if not part._count & (part._count - 1):
-                part.tighten()
+                part.shrink()
             self._count -= 1
             self._changes += 1
             return entry
@@ -370,9 +373,9 @@ cdef class Slot:
         found.entry = NULL
         if self._index != NULL:
             at = found.hash & self._mask
-            while number_at(self._index, self._room, at) != found - self._places + FIRST:
+            while number_at(self._index, self._capacity, at) != found - self._cells + FIRST:
                 at = at + 1 & self._mask
-            note(self._index, self._room, at, GONE)
+            set_bucket(self._index, self._capacity, at, TOMBSTONE)
         self._count -= 1
         self._changes += 1
         return entry
@@ -381,63 +384,63 @@ cdef class Slot:
         return [self._drawn(random) for _ in range(count)]
 
     cdef bytes _drawn(self, random):
-        cdef Place* place
+        cdef Cell* cell
         cdef Slot part
         while self._parts != NULL:
             part = <Slot>self._parts[<int>(<double>random.random() * PARTS)]
             if part._count:
                 return part._drawn(random)
         while True:
-            place = &self._places[<Py_ssize_t>(<double>random.random() * self._used)]
-            if place.entry != NULL:
-                return PyBytes_FromStringAndSize(key_of(<KeyEntry>place.entry), (<KeyEntry>place.entry)._key_bytes)
+            cell = &self._cells[<Py_ssize_t>(<double>random.random() * self._used)]
+            if cell.entry != NULL:
+                return PyBytes_FromStringAndSize(key_of(<KeyEntry>cell.entry), (<KeyEntry>cell.entry)._key_bytes)
 
-    def shed(self, Py_ssize_t count):
+    def free_some(self, Py_ssize_t count):
         cdef list taken = []
         cdef int at = PARTS
         while self._parts != NULL and at and len(taken) < count:
             at -= 1
-            taken += (<Slot>self._parts[at]).shed(count - len(taken))
+            taken += (<Slot>self._parts[at]).free_some(count - len(taken))
         if self._parts != NULL:
             self._count -= len(taken)
             return taken
         while self._count and len(taken) < count:
             self._used -= 1
-            if self._places[self._used].entry != NULL:
-                taken.append(<KeyEntry>self._places[self._used].entry)
-                Py_DECREF(<object>self._places[self._used].entry)
-                self._places[self._used].entry = NULL
+            if self._cells[self._used].entry != NULL:
+                taken.append(<KeyEntry>self._cells[self._used].entry)
+                Py_DECREF(<object>self._cells[self._used].entry)
+                self._cells[self._used].entry = NULL
                 self._count -= 1
         return taken
 
-    cdef int _resize(self, Py_ssize_t room) except -1:
-        """Makes room for so many, with no gaps between those that are there."""
+    cdef int _resize(self, Py_ssize_t capacity) except -1:
+        """Reallocates the table with the given capacity, dropping the cells of deleted keys."""
         cdef Py_ssize_t size = 8
-        cdef Place* places
+        cdef Cell* cells
         cdef void* index = NULL
-        cdef unsigned int used = 0, place
-        while size * 2 < room * 3:
+        cdef unsigned int used = 0, cell
+        while size * 2 < capacity * 3:
             size *= 2
-        places = <Place*>PyMem_Calloc(room, sizeof(Place))
-        if room > LISTED_MAX:
-            index = PyMem_Calloc(size, number_bytes(room))
-        if places == NULL or (index == NULL and room > LISTED_MAX):
-            PyMem_Free(places)
+        cells = <Cell*>PyMem_Calloc(capacity, sizeof(Cell))
+        if capacity > LISTED_MAX:
+            index = PyMem_Calloc(size, number_bytes(capacity))
+        if cells == NULL or (index == NULL and capacity > LISTED_MAX):
+            PyMem_Free(cells)
             PyMem_Free(index)
             raise MemoryError
-        for place in range(self._used):
-            if self._places[place].entry != NULL:
-                places[used] = self._places[place]
+        for cell in range(self._used):
+            if self._cells[cell].entry != NULL:
+                cells[used] = self._cells[cell]
                 if index != NULL:
-                    enter(index, room, size - 1, places[used].hash, used + FIRST)
+                    index_cell(index, capacity, size - 1, cells[used].hash, used + FIRST)
                 used += 1
-        PyMem_Free(self._places)
+        PyMem_Free(self._cells)
         PyMem_Free(self._index)
-        self._places, self._index, self._mask, self._room, self._used = places, index, size - 1, room, used
+        self._cells, self._index, self._mask, self._capacity, self._used = cells, index, size - 1, capacity, used
         return 0
 
-    cpdef tighten(self):
-        if self._parts == NULL and self._room > 2 * self._count + ROOM_MIN:
+    cpdef shrink(self):
+        if self._parts == NULL and self._capacity > 2 * self._count + CAPACITY_MIN:
             self._resize(self._count)
 
     def __sizeof__(self):
@@ -446,7 +449,7 @@ cdef class Slot:
             return (<PyTypeObject*>Slot).tp_basicsize + sum([
                 sizeof(void*) + (<Slot>self._parts[at]).__sizeof__() for at in range(PARTS)
             ])
-        return sizeof(Place) * self._room + number_bytes(self._room) * index + (<PyTypeObject*>Slot).tp_basicsize
+        return sizeof(Cell) * self._capacity + number_bytes(self._capacity) * index + (<PyTypeObject*>Slot).tp_basicsize
 
     def __len__(self):
         return self._count
@@ -478,19 +481,19 @@ cdef class Slot:
                 yield from part._items(copies)
         while at < self._used:
             if at + AHEAD < self._used:
-                fetch(self._places[at + AHEAD].entry)
-                fetch(<char*>self._places[at + AHEAD].entry + CACHE_LINE_BYTES)
-            entry = self._places[at].entry
+                fetch(self._cells[at + AHEAD].entry)
+                fetch(<char*>self._cells[at + AHEAD].entry + CACHE_LINE_BYTES)
+            entry = self._cells[at].entry
             if entry != NULL:
                 key = PyBytes_FromStringAndSize(key_of(<KeyEntry>entry), (<KeyEntry>entry)._key_bytes)
                 yield key, copy_of(<KeyEntry>entry) if copies else <KeyEntry>entry
                 if self._changes != changes:
-                    raise RuntimeError("a slot changed while its keys were gone through")
+                    raise RuntimeError("slot changed during iteration")
             at += 1
 
 
 cpdef list gather(list slots, random, Py_ssize_t count, long long before_ms):
-    """Slots, their places and their entries are each asked for together, and so waited for once."""
+    """Works in passes that prefetch all cell arrays and then all entries, so the cache misses overlap."""
     cdef list whole = [], drawn = [], found = []
     cdef Slot slot
     cdef KeyEntry entry
@@ -502,16 +505,16 @@ cpdef list gather(list slots, random, Py_ssize_t count, long long before_ms):
             break
         if slot._count:
             count -= slot._count
-            fetch(slot._places)
+            fetch(slot._cells)
             whole.append(slot)
     for slot in whole:
         for at in range(slot._used):
-            fetch(slot._places[at].entry)
-            fetch(<char*>slot._places[at].entry + CACHE_LINE_BYTES - 1)
+            fetch(slot._cells[at].entry)
+            fetch(<char*>slot._cells[at].entry + CACHE_LINE_BYTES - 1)
     for slot in whole:
         for at in range(slot._used):
-            if slot._places[at].entry != NULL:
-                add_if_idle(found, <KeyEntry>slot._places[at].entry, before_ms)
+            if slot._cells[at].entry != NULL:
+                add_if_idle(found, <KeyEntry>slot._cells[at].entry, before_ms)
     for entry in drawn:
         add_if_idle(found, entry, before_ms)
     return found

@@ -1,1 +1,1 @@
-"""Starling's own frames on the bus port."""
+"""The wire format of Starling's cluster bus, which is not compatible with Redis's."""

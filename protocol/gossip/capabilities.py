@@ -1,4 +1,4 @@
-"""The optional bus features that a node can advertise. docs/gossip.md has the compatibility rules."""
+"""The optional bus features that a node can advertise. See docs/internals/gossip.md for the rules."""
 
 from __future__ import annotations
 
@@ -13,15 +13,15 @@ class Capability(IntFlag):
     """
 
     EXTENSIBLE = 1 << 0
-    """Skips unknown message kinds, fact kinds and trailing fields instead of rejecting the frame."""
+    """The node skips unknown message kinds, fact kinds and trailing fields instead of rejecting the frame."""
 
     SLOT_FAILOVER = 1 << 1
     """Slots that are being migrated stay open across a failover of the source or the target."""
 
     RELIABLE_PUBLISH = 1 << 2
-    """Retransmits published messages until they are acknowledged; understands fragments and ShardBatch."""
+    """The node understands fragments and ShardBatch, and retransmits publications until they are acked."""
 
 
 NO_CAPABILITIES: Final = Capability(0)
 ALL_CAPABILITIES: Final = ~NO_CAPABILITIES
-"""What this release advertises."""
+"""The capabilities that this release advertises."""

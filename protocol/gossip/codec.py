@@ -1,23 +1,23 @@
-"""Bus messages as bytes and back.
+"""Encodes cluster bus messages as frames and decodes them.
 
-A frame, big-endian:
+A frame has this layout, with big-endian numbers:
 
     offset  bytes
     0       2      magic, "SG"
     2       1      version of this layout
-    3       1      kind of message (numbered by hand below, append only)
+    3       1      message kind (its number in _LAYOUTS)
     4       2      flags, none so far
     6       16     a CRC-32 of the rest of the frame (seeded with the three fields above), then zeros
     22      4      length of the body in bytes
     26      20     the sender's node id
     46      8      the sender's currentEpoch
-    54             the body, fields as the kind's layout has them
+    54             the body: the fields listed in _LAYOUTS for this kind
 
 Every later version keeps this header. A frame with a later version, a flag or an unknown kind decodes as
 UnknownMessage, and bytes after the last known field are ignored. Release 41037ec rejects all of these:
-see "Compatibility between releases" in docs/gossip.md before changing a layout.
+read the compatibility rules in docs/internals/gossip.md before changing a layout.
 
-What stands around frames on their way, and seals them where there is a secret, is in envelope.py.
+envelope.py describes how frames are transported, and encrypted when the cluster has a secret.
 """
 
 from __future__ import annotations
@@ -110,10 +110,10 @@ _FIRST_COMPATIBLE_VERSION: Final = 5
 DATAGRAM_BYTES_MAX: Final = 1400
 FRAME_BYTES_MAX: Final = 8 << 20
 RUMORS_MAX: Final = 256
-"""How many rumors a message may have."""
+"""The maximum number of rumors in one message."""
 
 PUBLICATIONS_MAX: Final = 4096
-"""How many publications a message may have."""
+"""The maximum number of publications in one message."""
 
 _HEADER = struct.Struct(">2sBBH16sI20sQ")
 _CHECKED_FROM = 22
@@ -157,11 +157,11 @@ _FACT_LAYOUTS = (
 )
 _FACT = facts({FACT_KINDS[each.kind]: each for each in _FACT_LAYOUTS}, short_kinds=frozenset((1, 2, 4, 5)))
 
-# Records have no length, so they cannot grow: add a field to the message that holds them instead.
+# Records have no length prefix, so they cannot gain fields. Add the field to the enclosing message instead.
 _MEMBER = record(MemberFact, _MEMBER_FIELDS)
 _CLAIM = record(ClaimFact, _CLAIM_FIELDS)
 _RUMOR = record(Rumor, {"fact": _FACT, "member_list_hash": U32, "notified": U64, "until": OPTIONAL_ID})
-_RECEIPT = record(RumorAck, {"has_fact": FLAG, "notified": U64})
+_RUMOR_ACK = record(RumorAck, {"has_fact": FLAG, "notified": U64})
 _PUBLISHED = {"channel": BYTES, "message": BYTES}
 _PUBLICATION = record(Publication, _PUBLISHED)
 _BATCH = {
@@ -173,8 +173,12 @@ _BATCH = {
     "until": NODE_ID,
 }
 _BATCH_ADDED = {"floor": U64, "part": U32, "parts": U32}
-_BALLOT = record(FailureReport, {"node_id": NODE_ID, "incarnation": VERSION, "round": U32, "age_ms": U32})
-_CUT = record(FailureReportGroup, {"voters": BITMAP, "reports": many(_BALLOT, _ITEMS_MAX)})
+_FAILURE_REPORT = record(
+    FailureReport, {"node_id": NODE_ID, "incarnation": VERSION, "round": U32, "age_ms": U32}
+)
+_FAILURE_REPORT_GROUP = record(
+    FailureReportGroup, {"voters": BITMAP, "reports": many(_FAILURE_REPORT, _ITEMS_MAX)}
+)
 _SYNC_RECORD = record(
     SyncRecord,
     {
@@ -188,8 +192,8 @@ _SYNC_RECORD = record(
 _NODE_IDS = many(NODE_ID, _ITEMS_MAX)
 _PROBE = {"number": U32, "view": U64, "offset": U64, "accused": VERSION}
 
-# Numbered by hand; append only: a number once given keeps its meaning as long as LAYOUT_VERSION stays. 1 and
-# 2 were Meet and Welcome without a handshake, 16 a message published to all, sent by its publisher to each.
+# The wire number of each message kind. Append only: a number keeps its meaning while LAYOUT_VERSION is
+# unchanged. The numbers 1, 2 and 16 belonged to retired messages and must not be reused.
 _LAYOUTS: dict[int, Layout] = {
     29: Layout(Meet, {"member": _MEMBER, "claim": _CLAIM, "target_host": HOST, "handshake": NODE_ID}),
     30: Layout(Welcome, {"member": _MEMBER, "claim": _CLAIM, "seen_host": HOST, "handshake": NODE_ID}),
@@ -201,7 +205,7 @@ _LAYOUTS: dict[int, Layout] = {
     7: Layout(Rumors, {"number": U32, "rumors": many(_RUMOR, RUMORS_MAX)}),
     8: Layout(
         RumorAcks,
-        {"number": U32, "member_list_hash": U32, "acks": many(_RECEIPT, RUMORS_MAX)},
+        {"number": U32, "member_list_hash": U32, "acks": many(_RUMOR_ACK, RUMORS_MAX)},
         added={"capabilities": U64, "valid_until": VERSION},
     ),
     9: Layout(
@@ -223,7 +227,8 @@ _LAYOUTS: dict[int, Layout] = {
     43: Layout(ElectionEnded, {"primary_id": NODE_ID, "election_epoch": VERSION}),
     17: Layout(ShardPublished, _PUBLISHED),
     18: Layout(
-        FailureReports, {"member_list_hash": U64, "sender_index": U32, "groups": many(_CUT, _ITEMS_MAX)}
+        FailureReports,
+        {"member_list_hash": U64, "sender_index": U32, "groups": many(_FAILURE_REPORT_GROUP, _ITEMS_MAX)},
     ),
     24: Layout(InSync, {"record": _SYNC_RECORD}),
     25: Layout(
@@ -257,7 +262,7 @@ _NUMBERS = {layout.kind: number for number, layout in _LAYOUTS.items()}
 
 
 def encode(message: Message) -> bytes:
-    """The message as one frame."""
+    """Encodes a message as one frame."""
     if isinstance(message, UnknownMessage):
         return message.frame
     number = _NUMBERS[type(message)]
@@ -277,14 +282,14 @@ def _checksum(frame: bytes | bytearray, version: int, number: int, flags: int) -
 
 
 def encoded_bytes(message: Message) -> int:
-    """How long the message's frame is, without making it."""
+    """Returns the size of a message's frame without encoding it."""
     if isinstance(message, UnknownMessage):
         return len(message.frame)
     return _HEADER.size + _LAYOUTS[_NUMBERS[type(message)]].size_of(message)
 
 
 def decode(data: bytes) -> Message:
-    """The message in one frame. Raises MalformedFrame, whatever is wrong with it."""
+    """Decodes one frame. Raises MalformedFrame for any invalid input."""
     if len(data) < _HEADER.size:
         raise MalformedFrame("shorter than a header")
     if len(data) > FRAME_BYTES_MAX:
@@ -306,28 +311,27 @@ def decode(data: bytes) -> Message:
 
 
 def fact_bytes(fact: Fact) -> int:
-    """How much room a fact takes in a message."""
+    """Returns the encoded size of a fact."""
     return _FACT.size_of(fact)
 
 
 def rumor_bytes(rumor: Rumor) -> int:
-    """How much room a rumor takes in a Rumors message."""
+    """Returns the encoded size of one rumor within a Rumors message."""
     return _RUMOR.size_of(rumor)
 
 
 RUMORS_BYTES: Final = _HEADER.size + 8
-"""What a Rumors message takes besides its rumors."""
+"""The size of a Rumors frame that holds no rumors."""
 
 
 class StreamDecoder:
-    """Messages out of a TCP stream: frames one after another, each preceded by nothing but its own header."""
+    """Splits a TCP stream into messages. Frames follow each other with no framing beyond their headers."""
 
     def __init__(self) -> None:
         self._buffer = bytearray()
 
     def feed(self, data: bytes) -> list[Message]:
-        """The messages that these bytes complete. Raises MalformedFrame: the stream is then of no more
-        use."""
+        """Returns the messages that `data` completes. After a MalformedFrame the stream is unusable."""
         self._buffer += data
         messages: list[Message] = []
         while len(self._buffer) >= _HEADER.size:

@@ -1,40 +1,40 @@
-"""What stands around the frames of codec.py on their way, in numbers that are big-endian.
+"""The transport framing and encryption around the frames of codec.py. Numbers are big-endian.
 
-Without a secret a datagram is a frame, and a TCP link, which carries one direction only, is
+Without a secret, a datagram is a bare frame. A TCP link carries frames in one direction only:
 
     bytes
     8      "STARLNG1"
-    2      the opener's bus port
+    2      the initiator's bus port
            frames, one after another
 
-With a secret the opener of a link says
+With a secret, the initiator of a link first sends
 
     8      "STARLNG2"
-    2      the opener's bus port
+    2      the initiator's bus port
     32     random bytes
     16     proof that it knows the secret
 
-and hears "STARLNG0" from one that does not know this secret, or else
+A peer with a different secret, or none, replies "STARLNG0". Otherwise it replies
 
     32     random bytes
-    16     proof that the other knows it, too
+    16     proof that the peer also knows the secret
 
-before it sends records, sealed with a key that only this link has, and numbered by their order:
+The initiator then sends records, encrypted and authenticated with a per-link key and implicitly numbered:
 
     4      length of what follows
-    1      0, or DATAGRAM_FALLBACK: the frame would be a datagram if there were a key for it
+    1      0, or DATAGRAM_FALLBACK: the frame is sent over TCP because there is no datagram key
            the frame
-    16     tag
+    16     authentication tag
 
-Both ends have now also a key for datagrams in each direction:
+The handshake also gives both ends a datagram key for each direction. An encrypted datagram is
 
     2      "SE"
     8      key id, the same for both directions
-    8      number of the datagram under this key, from 1
+    8      sequence number under this key, starting at 1
            the frame
-    16     tag
+    16     authentication tag
 
-Who does not know a key id (any more) says so, and the other opens a link to agree on a new one:
+A node that does not know a key id replies as follows, and the sender opens a link to agree on a new key:
 
     2      "SF"
     8      key id
@@ -64,4 +64,4 @@ DATAGRAM_HEADER_BYTES: Final = KEY_ID_END + 8
 
 
 class AuthenticationFailed(MalformedFrame):
-    """It is not by one who has the key, or was altered on its way, or is there for the second time."""
+    """A frame failed authentication: the sender lacks the key, or the frame was modified or replayed."""

@@ -1,6 +1,6 @@
-"""How one value is written in a frame and read back: the alphabet from which codec.py spells its layouts.
+"""The field types from which codec.py builds its message layouts, each with a writer and a reader.
 
-Numbers are big-endian. A Reader never reads past its end, and anything out of bounds is MalformedFrame.
+Numbers are big-endian. A Reader never reads past its end, and any out-of-range value raises MalformedFrame.
 """
 
 from __future__ import annotations
@@ -20,17 +20,17 @@ TEXT_BYTES_MAX = 255
 _RANGES_MAX = 500
 _WITH_LENGTH = 0x80
 _BITMAP_BYTES = slotset.SLOTS // 8
-_PLACES_BYTES_MAX = 4 * _BITMAP_BYTES
-"""A set of places in a list of members: three replicas for each primary that there can be."""
+_MEMBER_BITMAP_BYTES_MAX = 4 * _BITMAP_BYTES
+"""The size limit of a member bitmap: 16384 primaries with three replicas each."""
 _HOST_CHARACTERS = frozenset((string.ascii_letters + string.digits + ".:-_%").encode())
 
 
 class MalformedFrame(Exception):
-    """Bytes that are no frame of ours; the peer broke it, and nothing has been taken from it."""
+    """A peer sent bytes that are not a valid frame. No part of the frame has been applied."""
 
 
 class Reader:
-    """A place in a frame's body."""
+    """A bounds-checked cursor over a frame's body."""
 
     __slots__ = ("_at", "_data")
 
@@ -39,7 +39,7 @@ class Reader:
         self._at = 0
 
     def take(self, count: int) -> bytes:
-        """The next bytes. Raises MalformedFrame when there are not so many."""
+        """Returns the next `count` bytes. Raises MalformedFrame if fewer remain."""
         end = self._at + count
         if end > len(self._data):
             raise MalformedFrame("cut short")
@@ -54,20 +54,22 @@ class Reader:
 
 @value
 class Field:
-    """A way to write and read one kind of value. `size` is how many bytes it takes: a number where that is
-    always the same, else a function of the value."""
+    """The encoder and decoder of one field type.
+
+    `size` is the encoded size in bytes: a number if it is constant, and otherwise a function of the value.
+    """
 
     write: Callable[[bytearray, Any], None]
     read: Callable[[Reader], Any]
     size: int | Callable[[Any], int]
 
     def size_of(self, value: Any) -> int:
-        """How many bytes this value takes."""
+        """Returns the encoded size of a value."""
         return self.size if isinstance(self.size, int) else self.size(value)
 
 
 def number(form: str, maximum: int) -> Field:
-    """An unsigned integer of this struct form, at most `maximum`."""
+    """Returns the field type for an unsigned integer in struct format `form`, limited to `maximum`."""
     packer = struct.Struct(">" + form)
 
     def write(out: bytearray, value: int) -> None:
@@ -149,7 +151,7 @@ def _write_host(out: bytearray, value: str) -> None:
 
 def _read_host(reader: Reader) -> str:
     data = reader.take(reader.take(1)[0])
-    # Hosts end up in nodes.conf, in replies and in redirects: nothing that could break a line may pass.
+    # Hosts are written to nodes.conf, replies and redirects, so reject anything that could break a line.
     if not _HOST_CHARACTERS.issuperset(data):
         raise MalformedFrame("no host name")
     return data.decode("ascii")
@@ -193,7 +195,7 @@ def _range_bytes(value: int) -> int:
 
 
 SLOTS = Field(_write_slots, _read_slots, _range_bytes)
-"""As ranges while they are few, else as a bitmap of 2048 bytes."""
+"""A set of slots, encoded as ranges if there are few and otherwise as a 2048-byte bitmap."""
 
 
 def _write_bitmap(out: bytearray, value: int) -> None:
@@ -204,7 +206,7 @@ def _write_bitmap(out: bytearray, value: int) -> None:
 
 def _read_bitmap(reader: Reader) -> int:
     size = U16.read(reader)
-    if size > _PLACES_BYTES_MAX:
+    if size > _MEMBER_BITMAP_BYTES_MAX:
         raise MalformedFrame("a list of too many members")
     return int.from_bytes(reader.take(size), "little")
 
@@ -214,11 +216,11 @@ def _bitmap_bytes(value: int) -> int:
 
 
 BITMAP = Field(_write_bitmap, _read_bitmap, lambda value: 2 + _bitmap_bytes(value))
-"""A set of places in a list of members."""
+"""A set of members, encoded as a bitmap of their indexes in the sorted member list."""
 
 
 def many(item: Field, maximum: int) -> Field:
-    """A tuple of at most `maximum` items."""
+    """Returns the field type for a tuple of at most `maximum` items."""
 
     def write(out: bytearray, values: tuple[Any, ...]) -> None:
         U32.write(out, len(values))
@@ -240,7 +242,7 @@ def many(item: Field, maximum: int) -> Field:
 
 
 def record(kind: type[Any], layout: dict[str, Field]) -> Field:
-    """A dataclass, its fields in the layout's order."""
+    """Returns the field type for a dataclass whose fields are encoded in the order of `layout`."""
 
     def write(out: bytearray, value: Any) -> None:
         for name, field in layout.items():
@@ -253,7 +255,7 @@ def record(kind: type[Any], layout: dict[str, Field]) -> Field:
 
 
 def layout_size(layout: dict[str, Field]) -> int | Callable[[Any], int]:
-    """How many bytes the fields of an object take, in the way of Field.size."""
+    """Returns the total encoded size of a layout's fields, as a constant or function like Field.size."""
     fixed = sum(field.size for field in layout.values() if isinstance(field.size, int))
     variable = [(name, field.size) for name, field in layout.items() if not isinstance(field.size, int)]
     if not variable:
@@ -286,7 +288,7 @@ class Layout:
         self._required_size = layout_size(required)
 
     def uses_added(self, value: Any) -> bool:
-        """Whether the value has something to say in an added field."""
+        """Returns whether any added field differs from its default."""
         return bool(self._added) and any(getattr(value, name) != default for name, default in self._defaults)
 
     def write(self, out: bytearray, value: Any) -> None:
@@ -298,7 +300,7 @@ class Layout:
         return {name: field.read(reader) for name, field in self._required.items()}
 
     def read(self, data: bytes) -> dict[str, Any]:
-        """The values by name, from bytes that hold nothing but this message or fact."""
+        """Decodes the fields by name. `data` must hold exactly one message body or fact."""
         reader = Reader(data)
         values = self.read_required(reader)
         for name, field in self._added.items():
@@ -314,11 +316,11 @@ class Layout:
 
 
 def facts(layouts: dict[int, Layout], *, short_kinds: frozenset[int]) -> Field:
-    """One of several facts, identified by its first byte (a kind from 1 to 127).
+    """Returns the field type for a tagged union of facts. The first byte is the fact kind, from 1 to 127.
 
-    The short form is the kind and the required fields. Only `short_kinds` have it, and it is all that 41037ec
-    reads. The long form, for other kinds and for added fields, sets the top bit of the kind and puts a length
-    before the fields, so that a reader can skip what it does not know.
+    The short form is the kind followed by the required fields. Only `short_kinds` have it, and release
+    41037ec reads nothing else. The long form, used for other kinds and for added fields, sets the top bit of
+    the kind and adds a length prefix, so that a reader can skip what it does not know.
     """
     numbers = {layout.kind: number for number, layout in layouts.items()}
 

@@ -1,8 +1,10 @@
-"""What nodes tell each other on the bus: plain values, free of frame details.
+"""The messages of the cluster bus, as plain values. codec.py has their wire format.
 
-A *fact* is a small versioned statement about one subject; the greater version replaces the lesser, so that
-facts may arrive in any order, twice, or by any way. A *rumor* is a fact on its way through the cluster. A
-*message* is what one node sends to another.
+A *fact* is a small versioned statement about one node. A higher version replaces a lower one, so facts may
+arrive in any order, more than once and by any route. A *rumor* is a fact that is being gossiped through the
+cluster. A *message* is what one node sends to another.
+
+The `kind` names appear in CLUSTER INFO, the metrics and scenario files, and must not change.
 """
 
 from __future__ import annotations
@@ -13,17 +15,22 @@ from typing import ClassVar, TypeAlias
 from starling.protocol.values import value
 
 COUNTER_MAX = 1 << 40
-"""What a peer may say of an epoch or an incarnation and be believed. Counting up every millisecond gets there
-in 34 years; a lie cannot bring us near VERSION_MAX, where we could not count on. What is said against a node
-stays below it, so that its subject can raise its incarnation above that and be believed."""
+"""The largest epoch or incarnation accepted from a peer.
+
+Incrementing once per millisecond reaches it in 34 years, and a bogus value cannot bring a counter near
+VERSION_MAX, where it could no longer be incremented. Accusations must stay below this limit, so that the
+accused node can refute them with a higher incarnation that is still accepted.
+"""
 
 EPOCH_STEP_MAX = 1 << 20
-"""Beyond COUNTER_MAX a currentEpoch is followed by so much for each message. A lie may bring all there, and
-elections must go on: whoever is behind hears of the epoch so often that it soon has caught up."""
+"""Above COUNTER_MAX, one message can advance this node's currentEpoch by at most this much.
+
+A bogus message may push the whole cluster that high, and elections must still work. A node that lags behind
+receives the epoch so often that it soon catches up.
+"""
 
 VERSION_MAX = 1 << 62
-"""Versions, epochs and incarnations stay below this: no counter that a peer names can run ours over 64
-bits."""
+"""The bound on versions, epochs and incarnations, so that no value from a peer can overflow 64 bits here."""
 
 FIRST_PROBE_NUMBER = 1 << 31
 """Release 41037ec numbers its probes from 1 and later releases from here, so a probe reveals a downgrade."""
@@ -31,10 +38,11 @@ FIRST_PROBE_NUMBER = 1 << 31
 
 @value
 class MemberFact:
-    """A node is there, and where (JOIN, ADDR and ALIVE in one). Only the node itself raises its incarnation.
+    """Announces that a node is alive at an address. It combines SWIM's join and alive messages.
 
-    `host` is "" while the node does not know its own address; `hostname` is what it wants to be announced as.
-    `port` and `tls_port` are for clients; 0 is none.
+    Only the node itself increments its incarnation. `host` is "" while the node does not know its own
+    address, and `hostname` is the name that it announces. `port` and `tls_port` are client ports, 0 if
+    unused.
     """
 
     node_id: str
@@ -52,19 +60,21 @@ class MemberFact:
 
 
 REPLICA_LOADING = 1
-"""In the `slots` of a replica's ClaimFact: it has no usable copy of its primary's data. A replica claims no
-slots, and every release ignores that field for replicas, so the flag can be gossiped in a mixed cluster."""
+"""A flag in the `slots` of a replica's ClaimFact: the replica has no usable copy of its primary's data.
+
+A replica claims no slots and every release ignores that field for replicas, so the flag is safe in a
+mixed-version cluster.
+"""
 
 
 @value
 class ClaimFact:
-    """A node's role and the slots it claims at a config epoch, all of them (CLAIM). Told first by the node
-    itself.
+    """A node's role and all the slots that it claims at a config epoch. The node itself originates it.
 
-    `slots` is not in the repr: Python refuses to print numbers of that size.
-    `primary_id` is "" for a primary; a replica claims no slots. `slots` is a slotset. `version` is the node's
-    incarnation when it made the claim. `shard_id` is said by a primary that does not give its own id to its
-    shard: by one that has taken over from another.
+    `primary_id` is "" for a primary, and a replica claims no slots. `slots` is a slotset; it is left out of
+    the repr because Python refuses to print such large integers. `version` is the node's incarnation when it
+    made the claim. `shard_id` is set by a primary whose shard is not named after its own id, because it took
+    over from another primary.
     """
 
     node_id: str
@@ -77,7 +87,7 @@ class ClaimFact:
 
 @value
 class SuspectFact:
-    """A node does not answer somebody (SUSPECT): those whose votes count should look for themselves."""
+    """Reports that a node has missed probes (SWIM's suspect), so that the voting primaries probe it too."""
 
     node_id: str
     incarnation: int
@@ -89,10 +99,10 @@ class SuspectFact:
 
 @value
 class FailFact:
-    """A majority of the primaries that own slots holds a node for dead (FAIL).
+    """Declares a node FAIL: a majority of the primaries that own slots consider it unreachable.
 
-    The certificate is the voters, and how many primaries owned slots when they were counted: bit i of
-    `voters` stands for the i-th of the member ids in order, of which `member_list_hash` is a hash.
+    The evidence is `voters` and `primary_count`, the number of primaries that owned slots at the count. Bit i
+    of `voters` stands for the i-th id in the sorted member list, whose hash is `member_list_hash`.
     """
 
     node_id: str
@@ -117,14 +127,13 @@ class UnknownFact:
 
 Fact: TypeAlias = MemberFact | ClaimFact | SuspectFact | FailFact
 FactKey: TypeAlias = tuple[int, str]
-"""What a fact is about: its kind's number, and the subject."""
+"""Identifies what a fact is about: (the fact's kind number, the node id)."""
 
 FACT_KINDS: dict[type[Fact], int] = {MemberFact: 1, ClaimFact: 2, FailFact: 4, SuspectFact: 5}
 
 
 def is_credible(fact: Fact, current_epoch: int) -> bool:
-    """Whether the counters in a fact are such as a node may come to by counting, when the cluster is at this
-    epoch."""
+    """Returns whether a fact's counters are low enough to be genuine, given the cluster's current epoch."""
     match fact:
         case MemberFact():
             return fact.incarnation <= COUNTER_MAX
@@ -140,11 +149,11 @@ def fact_key(fact: Fact) -> FactKey:
 
 @value
 class Rumor:
-    """A fact on its way, and whom its receiver is asked to tell it.
+    """A fact being gossiped, and the members that the receiver must forward it to.
 
-    With `member_list_hash`, the hash of a list of member ids in order: all but those with a bit in `notified`, where bit i
-    stands for the i-th. With `until`: the members behind the receiver on the ring of ids, up to and with this
-    one. With neither: everyone.
+    If `member_list_hash` is set, the receiver forwards to every member whose bit is clear in `notified`, a
+    bitmap over that sorted member list. If `until` is set, it forwards to the members after itself on the
+    ring of node ids, up to and including `until`. If neither is set, it forwards to everyone.
     """
 
     fact: Fact | UnknownFact
@@ -155,8 +164,11 @@ class Rumor:
 
 @value
 class RumorAck:
-    """The acknowledgement of a rumor: whether the receiver has the fact now, and those whom it has told it or
-    will tell. `notified` is 0 when it will tell nobody, and else counts only for a list of members."""
+    """Acknowledges one rumor. `has_fact` is True if the acknowledging node now holds the fact.
+
+    `notified` is a bitmap of the members to which it has forwarded or will forward the rumor, and 0 if there
+    are none. The individual bits are meaningful only together with a member list hash.
+    """
 
     has_fact: bool
     notified: int
@@ -164,7 +176,7 @@ class RumorAck:
 
 @value
 class FailureReport:
-    """Votes against a node at an incarnation, in a round that is so old."""
+    """A failure report against one incarnation of a node, in a voting round that began `age_ms` ago."""
 
     node_id: str
     incarnation: int
@@ -174,7 +186,7 @@ class FailureReport:
 
 @value
 class FailureReportGroup:
-    """Ballots with the same voters."""
+    """Failure reports that have the same voters and so share one `voters` bitmap."""
 
     voters: int
     reports: tuple[FailureReport, ...]
@@ -182,12 +194,13 @@ class FailureReportGroup:
 
 @value
 class SyncRecord:
-    """Which replicas hold all that their primary has acknowledged (cluster-write-acks), in its own words.
+    """A primary's statement of which replicas hold every write it has acknowledged (cluster-write-acks).
 
-    The greater (`term`, `version`) counts: the primary's config epoch when it said so, and its own counter.
-    Without `members` nothing is promised; itself alone there says that none of them does. `fence` is the
-    teller's own: the last election about this primary in which it voted. It takes no word of a lower term
-    after that.
+    The record with the greater (`term`, `version`) wins. `term` is the primary's config epoch when it issued
+    the record, and `version` is its own counter. Empty `members` promise nothing; `members` with only the
+    primary mean that no replica is in sync. `fence` belongs to the sending node: it is the epoch of the last
+    election to replace this primary in which that node voted. The node then rejects records with a lower
+    term.
     """
 
     primary_id: str
@@ -199,7 +212,7 @@ class SyncRecord:
 
 @value
 class Publication:
-    """What a client has published, and where."""
+    """A Pub/Sub message and its channel."""
 
     channel: bytes
     message: bytes
@@ -207,8 +220,10 @@ class Publication:
 
 @value
 class Message:
-    """The base of every bus message. `epoch` is the sender's currentEpoch; `kind` is its name in CLUSTER
-    INFO."""
+    """The base class of all bus messages.
+
+    `epoch` is the sender's currentEpoch, and `kind` is the message's name in CLUSTER INFO.
+    """
 
     kind: ClassVar[str] = ""
     sender: str
@@ -225,8 +240,11 @@ class UnknownMessage(Message):
 
 @value
 class Meet(Message):
-    """A stranger asks to be taken in. `target_host` is the address by which it reached the receiver;
-    `handshake` is an id of the asker's making, for the answer: that may come from any address."""
+    """Asks to join the receiver's cluster, as a result of CLUSTER MEET.
+
+    `target_host` is the address at which the sender reached the receiver. `handshake` is an id chosen by the
+    sender to match the reply, which may come from a different address.
+    """
 
     kind: ClassVar[str] = "meet"
     member: MemberFact
@@ -237,7 +255,7 @@ class Meet(Message):
 
 @value
 class Welcome(Message):
-    """The answer to the Meet of this `handshake`. `seen_host` is the address from which that came."""
+    """The reply to the Meet with this `handshake` id. `seen_host` is the address that the Meet came from."""
 
     kind: ClassVar[str] = "welcome"
     member: MemberFact
@@ -248,8 +266,10 @@ class Welcome(Message):
 
 @value
 class AddressHint(Message):
-    """Told to a member that does not answer at its own address, at `host`, where it was heard or where its
-    name leads."""
+    """Notifies member `target_id` that it does not answer at its announced address but may be at `host`.
+
+    `host` is the address that its messages came from, or the one that its hostname resolves to.
+    """
 
     kind: ClassVar[str] = "sought"
     target_id: str
@@ -258,8 +278,11 @@ class AddressHint(Message):
 
 @value
 class Probe(Message):
-    """Are you there? `view` is the hash of the sender's whole view. `accused` is the incarnation at which the
-    sender holds the receiver for PFAIL or FAIL, 0 if it does not."""
+    """A liveness probe (SWIM's ping). `view` is the hash of the sender's view of the cluster.
+
+    `accused` is the incarnation at which the sender has marked the receiver PFAIL or FAIL, or 0 if it has
+    not.
+    """
 
     kind: ClassVar[str] = "ping"
     number: int
@@ -270,8 +293,11 @@ class Probe(Message):
 
 @value
 class Ack(Message):
-    """The answer to a Probe. `stale` says that slots which the prober claims are, or may soon be,
-    another's; `doubted` is as in InSyncAck."""
+    """The reply to a Probe.
+
+    `stale` is True if slots that the prober claims belong, or may soon belong, to another node. See InSyncAck
+    for `doubted`.
+    """
 
     kind: ClassVar[str] = "pong"
     number: int
@@ -284,7 +310,7 @@ class Ack(Message):
 
 @value
 class ProbeRequest(Message):
-    """Probe this member for me: I get no answer."""
+    """Asks the receiver to probe a member that does not answer the sender (SWIM's ping-req)."""
 
     kind: ClassVar[str] = "ping-req"
     target_id: str
@@ -292,7 +318,7 @@ class ProbeRequest(Message):
 
 @value
 class IndirectAck(Message):
-    """The answer to ProbeRequest: the member has answered me."""
+    """The reply to a ProbeRequest: the member has answered the sender's probe."""
 
     kind: ClassVar[str] = "vouch"
     target_id: str
@@ -300,7 +326,7 @@ class IndirectAck(Message):
 
 @value
 class Rumors(Message):
-    """`number` is the sender's own, for the answer. Without rumors this is a capability query."""
+    """A batch of rumors. The RumorAcks reply echoes `number`. An empty batch is a capability query."""
 
     kind: ClassVar[str] = "rumor"
     number: int
@@ -309,11 +335,11 @@ class Rumors(Message):
 
 @value
 class RumorAcks(Message):
-    """The answer to the Rumors of this number, in their order. `member_list_hash` is the hash of the list of members
-    that `notified` in it is about.
+    """The reply to the Rumors message with this `number`, with one ack per rumor in the same order.
 
-    The answer to a capability query has the sender's `capabilities`, which hold as long as its incarnation
-    does not exceed `valid_until`.
+    `member_list_hash` identifies the member list that the `notified` bitmaps refer to. The reply to a
+    capability query carries the sender's `capabilities`, which are valid while its incarnation is at most
+    `valid_until`.
     """
 
     kind: ClassVar[str] = "receipt"
@@ -326,8 +352,11 @@ class RumorAcks(Message):
 
 @value
 class VoteRequest(Message):
-    """A replica asks for a vote in `election_epoch`, to take `slots` over, which its primary owns at
-    `config_epoch`. `force` is a manual failover: the primary need not be FAIL."""
+    """A replica asks for a vote in `election_epoch` to take over its primary's `slots`.
+
+    `config_epoch` is the primary's config epoch. `force` marks a manual failover, in which the primary need
+    not be FAIL.
+    """
 
     kind: ClassVar[str] = "auth-req"
     election_epoch: int
@@ -338,8 +367,11 @@ class VoteRequest(Message):
 
 @value
 class Vote(Message):
-    """`records` are all that the voter knows of who is in sync: who wins inherits what the majority knows.
-    `doubted` is as in InSyncAck."""
+    """Grants the sender's vote in `election_epoch`.
+
+    `records` are all the sync records that the voter knows, so the winner inherits the knowledge of a
+    majority. See InSyncAck for `doubted`.
+    """
 
     kind: ClassVar[str] = "auth-ack"
     election_epoch: int
@@ -349,7 +381,7 @@ class Vote(Message):
 
 @value
 class InSync(Message):
-    """A primary asks those whose votes count to keep its record, and to vote for nobody else."""
+    """A primary asks the voting primaries to store its sync record and to elect only the replicas in it."""
 
     kind: ClassVar[str] = "insync"
     record: SyncRecord
@@ -357,8 +389,11 @@ class InSync(Message):
 
 @value
 class InSyncAck(Message):
-    """The answer. `stored`: it is on disk here. `fence` as in SyncRecord; `doubted` are those whom the
-    sender has voted to replace: their words may not be counted together with this one."""
+    """The reply to InSync. `stored` is True if the sender has the record on disk. See SyncRecord for `fence`.
+
+    `doubted` lists the primaries that the sender has voted to replace. Their replies must not be counted
+    toward the same majority as this one.
+    """
 
     kind: ClassVar[str] = "insync-ack"
     term: int
@@ -370,15 +405,18 @@ class InSyncAck(Message):
 
 @value
 class RestartedWithoutData(Message):
-    """A primary was restarted, and cannot know that it still has all that it acknowledged: a replica that has
-    it is to take over."""
+    """A restarted primary may have lost acknowledged writes, and asks a replica that has them to take
+    over.
+    """
 
     kind: ClassVar[str] = "hollow"
 
 
 @value
 class RestartedWithoutDataAck(Message):
-    """`has_data`: this replica holds the data, and will try."""
+    """The reply to RestartedWithoutData. With `has_data`, the replica has the data and will try to take
+    over.
+    """
 
     kind: ClassVar[str] = "hollow-ack"
     has_data: bool
@@ -386,7 +424,7 @@ class RestartedWithoutDataAck(Message):
 
 @value
 class VoteRefused(Message):
-    """The sender's vote in this epoch is another's: the candidate cannot have it in any but a newer one."""
+    """The sender has voted for another candidate in this epoch, so the receiver must retry in a later one."""
 
     kind: ClassVar[str] = "auth-nack"
     election_epoch: int
@@ -404,7 +442,7 @@ class ElectionEnded(Message):
 
 @value
 class Update(Message):
-    """Told to a node whose claim is stale: who owns its slots now."""
+    """Notifies a node with a stale slot claim of the slots' current owner."""
 
     kind: ClassVar[str] = "update"
     claim: ClaimFact
@@ -412,7 +450,7 @@ class Update(Message):
 
 @value
 class SlotsHandedOver(Message):
-    """The sender has given these slots to the receiver, who does not claim them yet."""
+    """The sender has handed these slots over to the receiver, which does not claim them yet."""
 
     kind: ClassVar[str] = "ceded"
     slots: int
@@ -437,8 +475,10 @@ class EpochRequest(Message):
 
 @value
 class EpochGrant(Message):
-    """The sender will vote to replace the receiver only in a greater epoch. `doubted` is as in
-    InSyncAck."""
+    """Grants an EpochRequest: the sender will vote to replace the receiver only in a greater epoch.
+
+    See InSyncAck for `doubted`.
+    """
 
     kind: ClassVar[str] = "epoch-ack"
     config_epoch: int
@@ -447,8 +487,11 @@ class EpochGrant(Message):
 
 @value
 class ViewRequest(Message):
-    """Tell me what you know where it is not what I know. `hashes` are those of the parts of the sender's
-    view, a power of two. `spread` asks for the answer to be marked as that of another cluster (see View)."""
+    """Starts an anti-entropy exchange by asking for the parts of the receiver's view that differ.
+
+    `hashes` has one hash for each part of the sender's view; their number is a power of two. `spread` asks
+    the receiver to set `spread` in its reply (see View).
+    """
 
     kind: ClassVar[str] = "view-req"
     hashes: tuple[int, ...]
@@ -457,12 +500,12 @@ class ViewRequest(Message):
 
 @value
 class View(Message):
-    """What the sender knows of some parts of the view.
+    """The sender's facts for some parts of its view of the cluster, in an anti-entropy exchange.
 
-    With `count`, the answer to a ViewRequest with so many hashes: all that the sender knows of `parts`, which
-    the asker is to answer with what it knows better; `more` says that other parts differ as well. With
-    `count` 0 that last answer. `spread` asks the receiver to pass on what is new to it: two clusters have
-    met.
+    If `count` is nonzero, this answers a ViewRequest with that many hashes. It has all the sender's facts for
+    `parts`, and `more` is True if other parts differ too. The requester then sends back its newer facts in a
+    View with `count` 0. `spread` is set when two clusters have met, and asks the receiver to gossip the facts
+    that are new to it.
     """
 
     kind: ClassVar[str] = "view"
@@ -475,28 +518,32 @@ class View(Message):
 
 @value
 class TakeOverRequest(Message):
-    """A primary that is about to end asks its replica to take over, as CLUSTER FAILOVER there would."""
+    """A primary that is shutting down asks its replica to take over, as CLUSTER FAILOVER on the replica
+    would.
+    """
 
     kind: ClassVar[str] = "mfask"
 
 
 @value
 class PauseRequest(Message):
-    """A replica that shall take over by hand asks its primary to hold its writes."""
+    """A replica that starts a manual failover asks its primary to pause writes."""
 
     kind: ClassVar[str] = "mfstart"
 
 
 @value
 class Published(Message):
-    """Clients of `origin` have published: deliver it to those of yours who listen, and tell the members
-    behind you on the ring of ids, up to and with `until` (none where that is you).
+    """A batch of Pub/Sub messages that clients of node `origin` have published.
 
-    `first` is the number of the first publication; they count up in one `life` of the origin, from 1.
-    `number` is the sender's own for this receiver, and counts its frames.
+    The receiver delivers them to its subscribers and relays them to the members after itself on the ring of
+    node ids, up to and including `until`. It relays nothing if `until` is its own id.
 
-    With Capability.RELIABLE_PUBLISH only: the receiver need not wait for publications numbered below `floor`.
-    If `parts` is not 0, the one publication is fragment `part` (from 0) of a larger one.
+    `first` is the sequence number of the first publication. The numbers start at 1 in each `life` (process
+    run) of the origin. `number` counts the frames from this sender to this receiver.
+
+    These fields need Capability.RELIABLE_PUBLISH: the receiver need not wait for publications numbered below
+    `floor`, and if `parts` is nonzero, the single publication is fragment `part` (from 0) of a larger one.
     """
 
     kind: ClassVar[str] = "publish"
@@ -513,14 +560,14 @@ class Published(Message):
 
 @value
 class ShardBatch(Published):
-    """Published for SPUBLISH, with its own sequence and no relays. Needs Capability.RELIABLE_PUBLISH."""
+    """A Published batch for SPUBLISH, with its own sequence and no relays. Needs RELIABLE_PUBLISH."""
 
     kind: ClassVar[str] = "publishshard"
 
 
 @value
 class PublishAck(Message):
-    """The Published of these numbers have come, both ends and all between."""
+    """Acknowledges the Published frames numbered from `first` to `last` inclusive."""
 
     kind: ClassVar[str] = "publish-ack"
     first: int
@@ -529,7 +576,7 @@ class PublishAck(Message):
 
 @value
 class ShardPublished(Message):
-    """A client of the sender has published on a shard channel: deliver it to those of yours who listen."""
+    """One SPUBLISH message from a client of the sender, for the receiver to deliver to its subscribers."""
 
     kind: ClassVar[str] = "publishshard"
     channel: bytes
@@ -538,7 +585,7 @@ class ShardPublished(Message):
 
 @value
 class PausedOffset(Message):
-    """The primary's answer: where its stream stands, now that writes are held."""
+    """The reply to a PauseRequest: the primary's replication offset now that writes are paused."""
 
     kind: ClassVar[str] = "mfoffset"
     offset: int
@@ -546,8 +593,11 @@ class PausedOffset(Message):
 
 @value
 class FailureReports(Message):
-    """The votes that the sender knows of. `member_list_hash` is the hash of the list of members that the voters' bits
-    stand for, `sender_index` the sender's own place in that list."""
+    """The failure reports that the sender knows of.
+
+    The voter bitmaps refer to the member list with hash `member_list_hash`, and `sender_index` is the
+    sender's own index in that list.
+    """
 
     kind: ClassVar[str] = "ballots"
     member_list_hash: int

@@ -9,14 +9,15 @@ from itertools import compress
 SLOTS = 16384
 ALL_SLOTS = (1 << SLOTS) - 1
 FEW_RANGES = 8
-"""So many are cut off the number one by one, each at the cost of the whole number: slots that are dealt at
-random are thousands."""
-_PLACES = tuple(range(SLOTS))
+"""Up to this many ranges are extracted one at a time. Each extraction costs a pass over the whole integer,
+which is too slow for the thousands of ranges of randomly assigned slots.
+"""
+_SLOT_NUMBERS = tuple(range(SLOTS))
 _DIGITS = bytes.maketrans(b"01", b"\0\1")
 
 
 def from_slots(slots: Iterable[int]) -> int:
-    """The set of these slots."""
+    """Returns the set that contains these slot numbers."""
     bits = bytearray(SLOTS // 8)
     for slot in slots:
         bits[slot >> 3] |= 1 << (slot & 7)
@@ -24,7 +25,7 @@ def from_slots(slots: Iterable[int]) -> int:
 
 
 def from_ranges(ranges: Iterable[tuple[int, int]]) -> int:
-    """The set of the slots in these inclusive ranges."""
+    """Returns the set that contains the slots of these inclusive ranges."""
     mask = 0
     for first, last in ranges:
         mask |= ((1 << (last - first + 1)) - 1) << first
@@ -32,15 +33,16 @@ def from_ranges(ranges: Iterable[tuple[int, int]]) -> int:
 
 
 def without(mask: int, others: int) -> int:
-    """The slots that are not among the others. `mask & ~others` takes four times as long."""
+    """Returns the set difference. `mask & ~others` takes four times as long."""
     return mask ^ (mask & others)
 
 
 @lru_cache(maxsize=128)
 def to_ranges(mask: int) -> tuple[tuple[int, int], ...]:
-    """The set as inclusive ranges in rising order, none touching another.
+    """Returns the set as ascending, non-adjacent inclusive ranges.
 
-    Kept, since one set is looked at many times: weighed, told, saved and shown.
+    The result is cached because the same set is converted repeatedly: to resolve ownership, gossip, save and
+    display it.
     """
     few = few_ranges(mask)
     if few is not None:
@@ -49,34 +51,34 @@ def to_ranges(mask: int) -> tuple[tuple[int, int], ...]:
 
 
 def few_ranges(mask: int) -> list[tuple[int, int]] | None:
-    """The same, not kept; None where there are more than FEW_RANGES."""
+    """Like to_ranges(), but uncached. Returns None if there are more than FEW_RANGES ranges."""
     edges = mask ^ mask << 1
     ranges: list[tuple[int, int]] = []
     while edges:
         if len(ranges) == FEW_RANGES:
             return None
-        # From above, since the number gets shorter with each.
-        behind = edges.bit_length() - 1
-        edges ^= 1 << behind
+        # Start from the top, so that the integer gets shorter with each range.
+        stop = edges.bit_length() - 1
+        edges ^= 1 << stop
         first = edges.bit_length() - 1
         edges ^= 1 << first
-        ranges.append((first, behind - 1))
+        ranges.append((first, stop - 1))
     ranges.reverse()
     return ranges
 
 
 def _listed(mask: int) -> Iterator[int]:
-    """The slots one by one: a look at each that there can be, without a step of Python's."""
-    return compress(_PLACES, f"{mask:b}"[::-1].encode().translate(_DIGITS))
+    """Yields the slots in ascending order, testing every bit in C instead of in a Python loop."""
+    return compress(_SLOT_NUMBERS, f"{mask:b}"[::-1].encode().translate(_DIGITS))
 
 
 def count_ranges(mask: int) -> int:
-    """How many ranges there are in the set, none touching another."""
+    """Returns the number of ranges that to_ranges() would give."""
     return without(mask, mask << 1).bit_count()
 
 
 def to_slots(mask: int) -> Iterator[int]:
-    """The slots in rising order."""
+    """Yields the slots in ascending order."""
     for first, last in to_ranges(mask):
         yield from range(first, last + 1)
 

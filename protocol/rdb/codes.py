@@ -1,4 +1,4 @@
-"""The numbers in RDB files: what kind of value follows, and what else a file holds. Append only."""
+"""The value types and opcodes of the RDB format, numbered as in Redis's rdb.h."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ UNSUPPORTED: Final = {
     MODULE_PRE_GA: "module",
     MODULE_2: "module",
 }
-"""Kinds of value that are known by name only."""
+"""The value types that Starling cannot load, with their names for error messages."""
 
 FUNCTION_2: Final = 0xF5
 FUNCTION_PRE_GA: Final = 0xF6
@@ -52,4 +52,4 @@ ENCODED_LZF: Final = 0xC3
 
 NODE_PLAIN: Final = 1
 NODE_PACKED: Final = 2
-"""What a quicklist's node is: one large item, or a listpack."""
+"""The quicklist container types: a plain node is one large element, and a packed node is a listpack."""

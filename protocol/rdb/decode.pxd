@@ -6,7 +6,7 @@ cdef class Source:
     cdef public bytes data
     cdef public Py_ssize_t position, end
 
-    # A slice of a pointer is bytes again, and made without a slice object.
+    # Slicing a C pointer yields bytes without creating a slice object.
     @cython.locals(data=cython.p_uchar, start=cython.Py_ssize_t)
     cpdef bytes take(self, unsigned long long size)
     @cython.locals(data=cython.p_uchar, position=cython.Py_ssize_t)

@@ -1,7 +1,7 @@
-"""RDB to values: what DUMP payloads and files hold, of every version up to 10.
+"""Decodes the values in DUMP payloads and RDB files, for RDB versions up to 10.
 
-Every length is checked against the bytes that are there before anything is made of it, so that a corrupt
-input costs no more than its own size.
+Every length is checked against the available bytes before anything is allocated, so a corrupt input cannot
+use more memory than its own size.
 
 Source: https://github.com/sripathikrishnan/redis-rdb-tools/wiki/Redis-RDB-Dump-File-Format
 """
@@ -39,13 +39,13 @@ _U64: Final = Struct("<Q")
 
 _LZF: Final = codes.ENCODED_LZF
 _FOOTER_BYTES: Final = 10
-_SCORE_WORDS: Final = {253: "nan", 254: "inf", 255: "-inf"}
+_SPECIAL_SCORES: Final = {253: "nan", 254: "inf", 255: "-inf"}
 
 
 def parse_payload(payload: bytes, *, checksum: bool = True) -> Record:
-    """The value in a DUMP payload. Raises BadFooter or another CorruptPayload.
+    """Decodes the value in a DUMP payload. Raises BadFooter or another CorruptPayload.
 
-    Bytes left over behind the value are passed over, as in Redis.
+    As in Redis, extra bytes between the value and the footer are ignored.
     """
     newest = FIELD_ENDS_VERSION if payload[:1] == bytes((codes.HASH_METADATA,)) else RDB_VERSION
     source = Source(payload, 0, checked_body(payload, newest, checksum=checksum))
@@ -56,8 +56,10 @@ def parse_payload(payload: bytes, *, checksum: bool = True) -> Record:
 
 
 def checked_body(payload: bytes, newest: int, *, checksum: bool = True) -> int:
-    """Where the footer of a payload begins: its version, `newest` at the most, and its checksum, which is
-    looked at if `checksum` says so. Raises BadFooter."""
+    """Validates a payload's footer and returns the footer's offset.
+
+    Raises BadFooter if the version is above `newest` or, when `checksum` is set, if the CRC is wrong.
+    """
     body = len(payload) - _FOOTER_BYTES
     if body < 0:
         raise BadFooter("payload cut short")
@@ -69,7 +71,7 @@ def checked_body(payload: bytes, newest: int, *, checksum: bool = True) -> int:
 
 
 def is_empty(record: Record) -> bool:
-    """Whether a collection has nothing in it: Redis has no such keys."""
+    """Returns whether the record is an empty collection, which Redis does not store."""
     match record:
         case bytes() | StreamRecord():
             return False
@@ -82,14 +84,14 @@ def is_empty(record: Record) -> bool:
 
 
 class UnexpectedEnd(CorruptPayload):
-    """More bytes are asked for than there are."""
+    """The data ended in the middle of a value."""
 
     def __init__(self) -> None:
         super().__init__("unexpected end")
 
 
 class Source:
-    """A place in `data`. Whatever does not fit before `end` raises UnexpectedEnd."""
+    """A cursor that reads RDB primitives from `data`. Reading past `end` raises UnexpectedEnd."""
 
     __slots__ = ("data", "end", "position")
 
@@ -128,7 +130,7 @@ class Source:
         return self._length(first)
 
     def _length(self, first: int) -> int:
-        """The length that a first byte of 64 and more stands before."""
+        """Reads the rest of a multi-byte length, given its first byte (64 or more)."""
         if first < 0x80:
             return (first & 0x3F) << 8 | self.byte()
         if first == 0x80:
@@ -138,7 +140,7 @@ class Source:
         raise CorruptPayload(f"unknown length encoding {first}")
 
     def string(self) -> bytes:
-        # A plain string of any usual length in one go: a file is little else.
+        # Handle plain strings of common lengths inline, because they make up most of a file.
         data, position = self.data, self.position
         if position >= self.end:
             raise UnexpectedEnd
@@ -173,16 +175,14 @@ class Source:
         return b"%d" % int.from_bytes(self.take(width), "little", signed=True)
 
     def count(self, each_bytes: int) -> int:
-        """How many things follow that take up at least so much each: refused before they are begun where
-        the bytes for them are not there.
-        """
+        """Reads an item count. Raises UnexpectedEnd if that many items of `each_bytes` cannot fit."""
         count = self.length()
         if count * each_bytes > self.end - self.position:
             raise UnexpectedEnd
         return count
 
     def strings(self, count: int) -> list[bytes]:
-        """So many strings."""
+        """Reads `count` strings."""
         return [self.string() for _ in range(count)]
 
     def value(self, kind: int) -> Record:
@@ -212,18 +212,18 @@ def _hash(items: list[bytes], encoding: str) -> HashRecord:
     return HashRecord(fields, encoding)
 
 
-def _hash_with_ends(source: Source) -> HashRecord:
+def _hash_with_expiries(source: Source) -> HashRecord:
     first_ms = _U64.unpack(source.take(8))[0]
     fields: dict[bytes, bytes] = {}
     expiries: dict[bytes, int] = {}
     count = source.length()
     for _ in range(count):
-        later, field = source.length(), source.string()
+        delta, field = source.length(), source.string()
         fields[field] = source.string()
-        if later:
-            expiries[field] = first_ms + later - 1
+        if delta:
+            expiries[field] = first_ms + delta - 1
             if expiries[field] > FIELD_EXPIRY_MAX_MS:
-                raise CorruptPayload("a field that ends beyond all times")
+                raise CorruptPayload("hash field expiry out of range")
     if len(fields) != count:
         raise CorruptPayload("Duplicate hash fields detected")
     return HashRecord(fields, "hashtable", expiries)
@@ -248,12 +248,12 @@ def _score(text: bytes) -> float:
 
 
 def _text_scores(source: Source) -> SortedSetRecord:
-    """Scores as text, its size in one byte: how sorted sets were written until RDB version 8."""
+    """Reads a sorted set whose scores are length-prefixed text, the format before RDB version 8."""
     pairs = []
     for _ in range(source.length()):
         member, size = source.string(), source.byte()
-        word = _SCORE_WORDS.get(size)
-        pairs.append((member, float(word) if word else _score(source.take(size))))
+        special = _SPECIAL_SCORES.get(size)
+        pairs.append((member, float(special) if special else _score(source.take(size))))
     return _sorted_set(pairs, "skiplist")
 
 
@@ -296,7 +296,7 @@ _READERS: Final[dict[int, Callable[[Source], Record]]] = {
     codes.HASH_ZIPLIST: lambda source: _hash(read_ziplist(source.string()), "listpack"),
     codes.LIST_QUICKLIST: _ziplist_nodes,
     codes.HASH_LISTPACK: lambda source: _hash(read_listpack(source.string()), "listpack"),
-    codes.HASH_METADATA: _hash_with_ends,
+    codes.HASH_METADATA: _hash_with_expiries,
     codes.ZSET_LISTPACK: lambda source: _packed_sorted_set(read_listpack(source.string())),
     codes.LIST_QUICKLIST_2: _quicklist,
     codes.SET_LISTPACK: lambda source: SetRecord(

@@ -1,4 +1,4 @@
-"""Values to RDB: DUMP payloads and whole files, in the encodings that Redis 7.0 chooses.
+"""Encodes values as DUMP payloads and RDB files, choosing the same encodings as Redis 7.0.
 
 Source: https://github.com/sripathikrishnan/redis-rdb-tools/wiki/Redis-RDB-Dump-File-Format
 """
@@ -48,7 +48,7 @@ _CHUNK_BYTES: Final = 64 * 1024
 
 
 def dump_payload(record: Record, *, compress: bool = True) -> bytes:
-    """What DUMP returns for a value: kind, value, version, checksum. `compress` is rdbcompression."""
+    """Returns a value's DUMP payload: type, value, version and checksum. `compress` is rdbcompression."""
     out = bytearray((_kind(record),))
     _Writer(out, compress).value(record)
     kind = out[0]
@@ -64,10 +64,10 @@ def encode_file(
     compress: bool = True,
     checksum: bool = True,
 ) -> Iterator[bytes]:
-    """An RDB file, in chunks of 64 kB or one value more. Databases without keys are left out.
+    """Yields an RDB file in chunks of 64 kB plus at most one value. Empty databases are omitted.
 
-    `compress` is rdbcompression, `checksum` rdbchecksum (without it the file ends in eight zeros, as Redis
-    has it).
+    `compress` is rdbcompression and `checksum` is rdbchecksum. As in Redis, a file without a checksum ends in
+    eight zero bytes.
     """
     crc = 0
     for chunk in _chunks(databases, aux, functions, compress):
@@ -103,7 +103,7 @@ def _chunks(
 
 
 def write_functions(out: bytearray, libraries: Iterable[bytes], *, compress: bool) -> None:
-    """Appends the code of libraries of functions."""
+    """Appends the source code of function libraries in RDB format."""
     for code in libraries:
         out.append(codes.FUNCTION_2)
         _Writer(out, compress).string(code)
@@ -128,7 +128,7 @@ def _kind(record: Record) -> int:
 
 
 class _Writer:
-    """Appends to `out`."""
+    """Appends RDB primitives and values to `out`."""
 
     __slots__ = ("compress", "out")
 
@@ -148,9 +148,7 @@ class _Writer:
             self.out += b"\x81" + size.to_bytes(8, "big")
 
     def string(self, text: bytes) -> None:
-        """A string: as an integer of up to 32 bits, if it reads as one; compressed, if that makes it
-        shorter.
-        """
+        """Writes a string, as an integer if it is one of up to 32 bits, or compressed if that is shorter."""
         if 0 < len(text) <= _INTEGER_TEXT_BYTES_MAX and text[0] <= _NINE and self._integer(text):
             return
         if self.compress and len(text) > _COMPRESSED_ABOVE_BYTES and self._compressed(text):
@@ -189,7 +187,7 @@ class _Writer:
                 self._set(members, encoding)
             case HashRecord(fields, encoding, expiries):
                 if expiries:
-                    self._hash_with_ends(fields, expiries)
+                    self._hash_with_expiries(fields, expiries)
                 else:
                     self._hash(fields, encoding)
             case SortedSetRecord(members, encoding):
@@ -221,9 +219,11 @@ class _Writer:
         for item in flat:
             self.string(item)
 
-    def _hash_with_ends(self, fields: Mapping[bytes, bytes], expiries: Mapping[bytes, int]) -> None:
-        """As Redis 7.4 has it: the first end, then for each field how much later it ends, plus 1, or 0 for
-        never.
+    def _hash_with_expiries(self, fields: Mapping[bytes, bytes], expiries: Mapping[bytes, int]) -> None:
+        """Writes a hash with field TTLs in Redis 7.4's format.
+
+        The earliest expiry comes first. Each field is preceded by its expiry's offset from that plus 1, or by
+        0 if it has no TTL.
         """
         first = min(expiries.values())
         self.out += _U64.pack(first)
@@ -264,8 +264,10 @@ class _Writer:
 
 
 def quicklist_nodes(record: ListRecord) -> list[tuple[int, bytes]]:
-    """The nodes of a list, filled as RPUSH fills them: listpacks of up to 8 kB, by an estimate on the safe
-    side, and large items as they are."""
+    """Splits a list into quicklist nodes as RPUSH would fill them.
+
+    Listpack nodes hold up to 8 kB by a conservative estimate, and large elements become plain nodes.
+    """
     nodes: list[tuple[int, bytes]] = []
     packed: list[bytes] = []
     size = LISTPACK_EMPTY_BYTES
@@ -285,7 +287,9 @@ def quicklist_nodes(record: ListRecord) -> list[tuple[int, bytes]]:
 
 
 def score_text(score: float) -> bytes:
-    """A score as a listpack holds it: an integer where that is exact, or 17 significant digits."""
+    """Formats a score for a listpack: as an integer if that is exact, otherwise with 17 significant
+    digits.
+    """
     if -_INTEGER_SCORES <= score <= _INTEGER_SCORES and score == int(score):
         return b"%d" % int(score)
     return b"%.17g" % score

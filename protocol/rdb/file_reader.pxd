@@ -6,7 +6,7 @@ cdef class FileReader:
     cdef public bint is_done
     cdef bint _checksum, _is_last
     cdef Source _source
-    cdef list _pieces
+    cdef list _chunks
     cdef long long _databases, _base, _mark, _unjoined_bytes, _wanted_bytes
     cdef int _database, _version
     cdef object _crc

@@ -1,7 +1,7 @@
-"""RDB files, taken apart as they come: from a disk, or from a primary's socket.
+"""Parses an RDB file incrementally, as it arrives from disk or from a primary.
 
-No more is held than what was fed last and the value that is not whole yet. Every length is checked against
-the bytes that are there before anything is made of it, so that a corrupt input costs no more than its size.
+Only the latest chunk and the current incomplete value are buffered. Every length is checked against the
+available bytes before anything is allocated, so a corrupt input cannot use more memory than its own size.
 
 Source: https://github.com/sripathikrishnan/redis-rdb-tools/wiki/Redis-RDB-Dump-File-Format
 """
@@ -33,11 +33,11 @@ _CHECKSUM_SINCE: Final = 5
 
 
 def decode_file(data: bytes, databases: int = 2**31) -> Iterator[FilePart]:
-    """The parts of an RDB file, in order; empty collections are left out, as Redis does.
+    """Yields the keys, auxiliary fields and function libraries of a complete RDB file, in order.
 
-    A key in database number `databases` or a later one is refused.
-    Raises CorruptFile where the file stops making sense, and at the end if its checksum is wrong: what came
-    until then is not to be used. Raises BytesLeftOver when something follows the file.
+    Empty collections are skipped, as in Redis. A database index of `databases` or more is rejected. Raises
+    CorruptFile at the first invalid byte, or at the end for a wrong checksum; the caller must then discard
+    what was yielded. Raises BytesLeftOver if data follows the end of the file.
     """
     reader = FileReader(databases)
     reader.feed(data)
@@ -48,9 +48,10 @@ def decode_file(data: bytes, databases: int = 2**31) -> Iterator[FilePart]:
 
 
 class FileReader:
-    """An RDB file in pieces: feed() them, and take the parts() that are whole by then; end() when nothing
-    more comes. `is_done` says that the file has ended well; rest() is what was fed behind it. Not
-    `checksum`: that at the end is not looked at, as with rdbchecksum no.
+    """An incremental RDB parser. Call feed() and then parts() for each chunk, and end() after the last.
+
+    `is_done` becomes True once the file has ended correctly, and rest() returns any bytes after it. With
+    `checksum` False the final CRC is not verified, as with `rdbchecksum no`.
     """
 
     def __init__(self, databases: int = 2**31, *, checksum: bool = True) -> None:
@@ -63,32 +64,32 @@ class FileReader:
         self._base = 0
         self._crc = 0
         self._mark = 0
-        self._pieces: list[bytes] = []
+        self._chunks: list[bytes] = []
         self._unjoined_bytes = 0
         self._wanted_bytes = 0
         self._is_last = False
 
     @property
     def offset(self) -> int:
-        """Where in the file the next part begins."""
+        """The file offset at which the next record starts."""
         return self._base + self._source.position
 
     def feed(self, data: bytes) -> None:
-        """Appends what has come."""
-        self._pieces.append(data)
+        """Appends the next chunk of the file."""
+        self._chunks.append(data)
         self._unjoined_bytes += len(data)
 
     def end(self) -> None:
-        """Nothing more comes: what is not whole now never will be."""
+        """Declares the end of the input, which makes an incomplete record an error."""
         self._is_last = True
 
     def rest(self) -> bytes:
-        """What has been fed and does not belong to the parts handed out."""
+        """Returns the bytes that were fed but are not part of any record yielded so far."""
         self._join()
         return self._source.data[self._source.position :]
 
     def parts(self) -> Iterator[FilePart]:
-        """Each part that is whole, as far as they go now. Raises CorruptFile."""
+        """Yields every record that is complete so far. Raises CorruptFile."""
         if self.is_done or (self._unjoined_bytes < self._wanted_bytes and not self._is_last):
             return
         self._join()
@@ -102,25 +103,25 @@ class FileReader:
                 if part is not None:
                     yield part
         except UnexpectedEnd as short:
-            # More may have come, and the end have been told, since these parts were begun.
-            if self._is_last and not self._pieces:
+            # feed() and end() may have been called while this generator was suspended.
+            if self._is_last and not self._chunks:
                 raise CorruptFile(self._base + self._mark, str(short)) from None
             source.position = start
-            # A value that is not whole is tried again when twice as much of it is here, not with each piece.
+            # Retry an incomplete value only when its buffered size has doubled, which keeps parsing linear.
             self._wanted_bytes = source.end - start
         except CorruptPayload as corruption:
             raise CorruptFile(self._base + self._mark, str(corruption)) from None
 
     def _join(self) -> None:
-        if not self._pieces:
+        if not self._chunks:
             return
         source = self._source
         used = source.position
         if used and not self.is_done:
             self._crc = crc64(source.data[:used], self._crc)
         self._base += used
-        data = b"".join((source.data[used:], *self._pieces))
-        self._pieces.clear()
+        data = b"".join((source.data[used:], *self._chunks))
+        self._chunks.clear()
         self._unjoined_bytes = self._wanted_bytes = 0
         source.data, source.position, source.end = data, 0, len(data)
 
@@ -141,7 +142,7 @@ class FileReader:
         source.position = _HEADER_BYTES
 
     def _next(self, source: Source) -> FilePart | None:
-        """One step: a key with all that stands before it, or something else; None where that says nothing."""
+        """Reads one key with its metadata, or one other opcode. Returns None if there is nothing to yield."""
         expire_ms, idle_s, frequency = 0, None, None
         while True:
             self._mark = source.position

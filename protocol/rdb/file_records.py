@@ -1,4 +1,4 @@
-"""A key of an RDB file, of which there are millions: this class is among those that are compiled."""
+"""The top-level records of an RDB file. This module is compiled because a file can hold millions of keys."""
 
 from __future__ import annotations
 
@@ -9,7 +9,10 @@ if TYPE_CHECKING:
 
 
 class KeyRecord:
-    """`expire_ms` is unix time, 0 for never; `idle_s` and `frequency` are there if the file has them."""
+    """One key of an RDB file with its value. `expire_ms` is a unix time, or 0 for no TTL.
+
+    `idle_s` and `frequency` are the LRU and LFU data, or None if the file has none.
+    """
 
     __slots__ = ("database", "expire_ms", "frequency", "idle_s", "key", "record")
 

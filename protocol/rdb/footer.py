@@ -1,6 +1,6 @@
-"""Whether the bytes of an RDB file that pass by are a whole one: its first and last bytes, and its checksum.
+"""Checks the header, EOF opcode and checksum of an RDB file as it streams in, without parsing it.
 
-A copy that is not can be refused before anything is thrown away for it.
+A replica uses this to reject a damaged full sync before it discards its own data.
 """
 
 from __future__ import annotations
@@ -17,8 +17,10 @@ CHECKSUM_SINCE: Final = 5
 
 
 class FooterCheck:
-    """Give it all bytes with feed(); fault() then says what is wrong with them, "" for nothing. Not
-    `checksum`: that at the end is not looked at, as with rdbchecksum no."""
+    """Verifies an RDB file's header and footer. Pass all its bytes to feed(), then call error().
+
+    With `checksum` False the CRC is not verified, as with `rdbchecksum no`.
+    """
 
     def __init__(self, *, checksum: bool = True) -> None:
         self._checksum = checksum
@@ -28,7 +30,7 @@ class FooterCheck:
         self._crc = 0
 
     def feed(self, data: bytes) -> None:
-        """The next bytes of the file."""
+        """Processes the next chunk of the file."""
         if len(self._head) < _HEADER_BYTES:
             self._head += data[: _HEADER_BYTES - len(self._head)]
         data = self._tail + data
@@ -38,7 +40,7 @@ class FooterCheck:
         self._tail = data[-CHECKSUM_BYTES:]
 
     def error(self) -> str:
-        """To be asked behind the last byte."""
+        """Returns the reason why the file is invalid, or "" if it is valid. Call it after the last chunk."""
         magic, digits = self._head[:5], self._head[5:]
         if magic != b"REDIS" or len(digits) != 4 or not digits.isdigit():
             return "Wrong signature: not an RDB file"

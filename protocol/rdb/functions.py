@@ -1,4 +1,4 @@
-"""Libraries of functions as FUNCTION DUMP gives them: their code as in an RDB file, version and checksum."""
+"""The payload of FUNCTION DUMP: the libraries' source code in RDB format, a version and a checksum."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ _U64 = Struct("<Q")
 
 
 def dump_functions(libraries: Sequence[bytes], *, compress: bool = True) -> bytes:
-    """`libraries` is the code of each. `compress` is rdbcompression."""
+    """Returns the FUNCTION DUMP payload for the libraries' source code. `compress` is rdbcompression."""
     out = bytearray()
     write_functions(out, libraries, compress=compress)
     out += RDB_VERSION.to_bytes(2, "little")
@@ -23,7 +23,7 @@ def dump_functions(libraries: Sequence[bytes], *, compress: bool = True) -> byte
 
 
 def parse_functions(payload: bytes) -> list[bytes]:
-    """The code of each library. Raises BadFooter or another CorruptPayload."""
+    """Returns the source code of each library in a payload. Raises BadFooter or another CorruptPayload."""
     end = checked_body(payload, RDB_VERSION)
     source, libraries = Source(payload, 0, end), []
     while source.position < end:

@@ -1,4 +1,4 @@
-"""Ziplists and zipmaps: what Redis packed small collections into before listpacks. Only read, never written.
+"""Reads ziplists and zipmaps, the compact encodings that Redis used before listpacks. They are never written.
 
 Source: https://github.com/sripathikrishnan/redis-rdb-tools/wiki/Redis-RDB-Dump-File-Format
 """
@@ -17,7 +17,7 @@ _INTEGER_BYTES: Final = {0xFE: 1, 0xC0: 2, 0xF0: 3, 0xD0: 4, 0xE0: 8}
 
 
 class _Bytes:
-    """A place in `data`. Reading beyond `end` raises CorruptPayload."""
+    """A cursor over `data`. Reading past `end` raises CorruptPayload."""
 
     __slots__ = ("data", "end", "name", "position")
 
@@ -39,7 +39,7 @@ class _Bytes:
 
 
 def read_ziplist(data: bytes) -> list[bytes]:
-    """The items of a ziplist. Raises CorruptPayload."""
+    """Returns the items of a ziplist. Raises CorruptPayload."""
     if len(data) <= _ZIPLIST_HEADER.size or data[-1] != _END:
         raise CorruptPayload("ziplist cut short")
     total, tail, count = _ZIPLIST_HEADER.unpack_from(data)
@@ -79,7 +79,7 @@ def _ziplist_item(source: _Bytes) -> bytes:
 
 
 def read_zipmap(data: bytes) -> list[bytes]:
-    """The fields and values of a zipmap, in turn. Raises CorruptPayload."""
+    """Returns a zipmap's alternating fields and values. Raises CorruptPayload."""
     if len(data) < 2 or data[-1] != _END:
         raise CorruptPayload("zipmap cut short")
     source = _Bytes(data, 1, len(data) - 1, "zipmap")

@@ -1,9 +1,8 @@
-"""Intsets and listpacks: small collections as one string of bytes.
+"""Reads and writes listpacks and intsets, Redis's compact encodings for small collections.
 
-A listpack is its size (4 bytes), its number of items (2 bytes, 65535: count them), the items, and 0xFF. An
-item is what it is (an integer, if it reads as one, or a string), and its size once more, backwards, for
-reading from the end. An intset is the width of its integers (4 bytes), their number (4 bytes), and the
-integers in order.
+A listpack is its total size (4 bytes), its item count (2 bytes, 65535 if unknown), the items and 0xFF. Each
+item is an encoded integer or string followed by its "backlen", which is its size encoded for reading
+backwards. An intset is the integer width (4 bytes), the count (4 bytes) and the sorted integers.
 
 Source: https://github.com/antirez/listpack/blob/master/listpack.md
 """
@@ -34,7 +33,7 @@ _INTEGER_STARTS: Final = frozenset(b"- 0 1 2 3 4 5 6 7 8 9".split())
 
 
 def write_intset(members: Iterable[int]) -> bytes:
-    """An intset of distinct 64-bit integers, as narrow as they allow."""
+    """Encodes distinct 64-bit integers as an intset of the smallest possible width."""
     ordered = sorted(members)
     low, high = ordered[0], ordered[-1]
     width = next(width for width in (2, 4, 8) if -(1 << 8 * width - 1) <= low and high < 1 << 8 * width - 1)
@@ -42,7 +41,7 @@ def write_intset(members: Iterable[int]) -> bytes:
 
 
 def read_intset(data: bytes) -> list[bytes]:
-    """The members in order, as text. Raises CorruptPayload."""
+    """Returns an intset's members in ascending order, as decimal strings. Raises CorruptPayload."""
     if len(data) < _INTSET_HEADER.size:
         raise CorruptPayload("intset cut short")
     width, count = _INTSET_HEADER.unpack_from(data)
@@ -56,20 +55,20 @@ def read_intset(data: bytes) -> list[bytes]:
 
 
 def listpack_item(item: bytes) -> bytes:
-    """One item of a listpack, with its size behind it."""
+    """Encodes one listpack item, including its backlen."""
     integer = parse_integer(item) if len(item) <= 20 else None
     packed = _packed_string(item) if integer is None else _packed_integer(integer)
-    return packed + _size_backwards(len(packed))
+    return packed + _backlen(len(packed))
 
 
 def listpack_integer(value: int) -> bytes:
-    """One item of a listpack that is a signed 64-bit integer."""
+    """Encodes a signed 64-bit integer as a listpack item, including its backlen."""
     packed = _packed_integer(value)
-    return packed + _size_backwards(len(packed))
+    return packed + _backlen(len(packed))
 
 
 def listpack_integer_bytes(value: int) -> int:
-    """How many bytes listpack_integer() makes of it."""
+    """Returns len(listpack_integer(value)) without encoding the value."""
     if 0 <= value < 128:
         return 2
     bits = (value if value >= 0 else ~value).bit_length()
@@ -77,14 +76,14 @@ def listpack_integer_bytes(value: int) -> int:
 
 
 def listpack_item_bytes(item: bytes) -> int:
-    """How many bytes listpack_item() makes of it."""
+    """Returns len(listpack_item(item)) without encoding the item."""
     size = len(item)
     if size <= 20 and item[:1] in _INTEGER_STARTS:
         integer = parse_integer(item)
         if integer is not None:
             return listpack_integer_bytes(integer)
     packed = size + (1 if size < 64 else 2 if size < 4096 else 5)
-    return packed + len(_size_backwards(packed)) if packed > 127 else packed + 1
+    return packed + len(_backlen(packed)) if packed > 127 else packed + 1
 
 
 def _packed_integer(value: int) -> bytes:
@@ -107,10 +106,10 @@ def _packed_string(item: bytes) -> bytes:
     return b"\xf0" + _U32.pack(size) + item
 
 
-def _size_backwards(size: int) -> bytes:
-    """Seven bits a byte, the highest first; every byte but the first says that there is more before it.
+def _backlen(size: int) -> bytes:
+    """Encodes a backlen: seven bits per byte, most significant first, top bit set in all but the first byte.
 
-    The limits are one less than they need be, in Redis as well.
+    The thresholds are one lower than necessary, as they are in Redis.
     """
     if size <= 127:
         return bytes((size,))
@@ -122,12 +121,12 @@ def _size_backwards(size: int) -> bytes:
 
 
 def write_listpack(items: Iterable[bytes]) -> bytes:
-    """A listpack of these items."""
+    """Encodes items as a listpack."""
     return join_listpack([listpack_item(item) for item in items])
 
 
 def join_listpack(packed: Sequence[bytes]) -> bytes:
-    """A listpack of what listpack_item() made."""
+    """Wraps items already encoded by listpack_item() in a listpack header and terminator."""
     body = b"".join(packed)
     return (
         _LISTPACK_HEADER.pack(len(body) + LISTPACK_EMPTY_BYTES, min(len(packed), _COUNT_UNKNOWN))
@@ -137,7 +136,7 @@ def join_listpack(packed: Sequence[bytes]) -> bytes:
 
 
 def read_listpack(data: bytes) -> list[bytes]:
-    """The items of a listpack. Raises CorruptPayload."""
+    """Returns the items of a listpack. Raises CorruptPayload."""
     if len(data) < LISTPACK_EMPTY_BYTES or data[-1] != _END:
         raise CorruptPayload("listpack cut short")
     total, count = _LISTPACK_HEADER.unpack_from(data)
@@ -147,11 +146,11 @@ def read_listpack(data: bytes) -> list[bytes]:
     position, end = _LISTPACK_HEADER.size, total - 1
     while position < end:
         item, size = _read_item(data, position, end)
-        behind = _size_backwards(size)
+        backlen = _backlen(size)
         position += size
-        if data[position : position + len(behind)] != behind:
+        if data[position : position + len(backlen)] != backlen:
             raise CorruptPayload("listpack item of the wrong size")
-        position += len(behind)
+        position += len(backlen)
         items.append(item)
     if position != end or (count != _COUNT_UNKNOWN and count != len(items)):
         raise CorruptPayload("listpack with the wrong number of items")
@@ -159,7 +158,7 @@ def read_listpack(data: bytes) -> list[bytes]:
 
 
 def _read_item(data: bytes, position: int, end: int) -> tuple[bytes, int]:
-    """An item as text and its packed size, without the size behind it."""
+    """Returns the item at `position` as a string, and its encoded size without the backlen."""
     first = data[position]
     if first < 0x80:
         return _SMALL[first], 1

@@ -1,7 +1,7 @@
-"""What RDB files and DUMP payloads hold, as plain values.
+"""Plain data classes for the values in RDB files and DUMP payloads.
 
-`encoding` is the name that OBJECT ENCODING uses. A record that was read tells how the value was packed; a
-record that is written is packed so. Lists are quicklists and say nothing.
+`encoding` is an OBJECT ENCODING name. After decoding it says how the value was stored, and for encoding it
+selects the format. Lists have no such field because they are always quicklists.
 
 Source: https://github.com/sripathikrishnan/redis-rdb-tools/wiki/Redis-RDB-Dump-File-Format
 """
@@ -19,24 +19,24 @@ if TYPE_CHECKING:
 
 RDB_VERSION: Final = 10
 FIELD_ENDS_VERSION: Final = 12
-"""Redis 7.4's: of a payload with fields that expire, so that an older server refuses it instead of keeping
-them for ever.
+"""The RDB version of Redis 7.4, used for payloads with field TTLs so that an older server rejects them
+instead of keeping the fields forever.
 """
 
 FIELD_EXPIRY_MAX_MS: Final = (1 << 46) - 1
-"""The latest end that a hash's field can have, as unix time."""
+"""The latest possible expiry of a hash field, in unix milliseconds."""
 
 
 class CorruptPayload(Exception):
-    """A DUMP payload, or a value in a file, that does not hold together. The text says in what."""
+    """A DUMP payload, or a value in an RDB file, is invalid. The message gives the reason."""
 
 
 class BadFooter(CorruptPayload):
-    """The payload's version is not ours to read, or its checksum is wrong."""
+    """A DUMP payload has an unsupported version or a wrong checksum."""
 
 
 class CorruptFile(Exception):
-    """An RDB file that does not hold together: what is wrong, and at which byte."""
+    """An RDB file is invalid. It carries the reason and the byte offset."""
 
     def __init__(self, offset: int, reason: str) -> None:
         super().__init__(f"{reason} at offset {offset}")
@@ -45,7 +45,7 @@ class CorruptFile(Exception):
 
 
 class BytesLeftOver(CorruptFile):
-    """The RDB file is whole, all of it has been handed out, and something else follows at `offset`."""
+    """The RDB file is valid and was read completely, but more data follows it at `offset`."""
 
     def __init__(self, offset: int) -> None:
         super().__init__(offset, "bytes left over behind the end")
@@ -56,7 +56,7 @@ PLAIN_BYTES = 1 << 30
 
 @dataclass(slots=True)
 class ListRecord:
-    """Items of `plain_bytes` and more are written as nodes of their own."""
+    """A list. Items of at least `plain_bytes` are written as plain quicklist nodes of their own."""
 
     items: Collection[bytes]
     plain_bytes: int = PLAIN_BYTES
@@ -64,7 +64,7 @@ class ListRecord:
 
 @dataclass(slots=True)
 class SetRecord:
-    """encoding: intset, hashtable or listpack (read only: Redis 7.2 and later)."""
+    """A set. `encoding` is intset, hashtable, or listpack (Redis 7.2 and later; read but never written)."""
 
     members: list[bytes]
     encoding: str = "hashtable"
@@ -72,8 +72,9 @@ class SetRecord:
 
 @dataclass(slots=True)
 class HashRecord:
-    """encoding: listpack, listpackex or hashtable. `expiries` are the fields that expire, with when (unix
-    milliseconds); None for a hash that has never had one.
+    """A hash. `encoding` is listpack, listpackex or hashtable.
+
+    `expiries` maps the fields with a TTL to unix milliseconds. It is None for a hash that never had one.
     """
 
     fields: Mapping[bytes, bytes]
@@ -83,7 +84,7 @@ class HashRecord:
 
 @dataclass(slots=True)
 class SortedSetRecord:
-    """Members with scores, lowest first. encoding: listpack or skiplist."""
+    """A sorted set, as (member, score) pairs in ascending order. `encoding` is listpack or skiplist."""
 
     members: list[tuple[bytes, float]]
     encoding: str = "skiplist"
@@ -91,9 +92,7 @@ class SortedSetRecord:
 
 @dataclass(slots=True)
 class StreamConsumerRecord:
-    """A consumer: when it was last seen (unix milliseconds), and the ids of the entries that it has not
-    acknowledged.
-    """
+    """A stream consumer, with the time it was last seen (unix milliseconds) and its pending entry ids."""
 
     name: bytes
     seen_ms: int
@@ -102,8 +101,9 @@ class StreamConsumerRecord:
 
 @dataclass(slots=True)
 class StreamGroupRecord:
-    """A consumer group. `entries_read` is None where that is not known; `pending` has an id, when it was
-    delivered last (unix milliseconds) and how often.
+    """A consumer group. `entries_read` is None if unknown.
+
+    `pending` holds (id, last delivery in unix milliseconds, delivery count) for each pending entry.
     """
 
     name: bytes
@@ -115,7 +115,7 @@ class StreamGroupRecord:
 
 @dataclass(slots=True)
 class StreamRecord:
-    """A stream. `counts_reads` is False for one written before Redis 7.0, which knew of no entries_read."""
+    """A stream. `counts_reads` is False if it was written before Redis 7.0, which added entries_read."""
 
     nodes: Collection[StreamNode]
     length: int
@@ -132,7 +132,7 @@ Record: TypeAlias = bytes | ListRecord | SetRecord | HashRecord | SortedSetRecor
 
 @dataclass(slots=True)
 class AuxField:
-    """A remark of the writer's, such as redis-ver or repl-id."""
+    """An auxiliary metadata field of an RDB file, such as redis-ver or repl-id."""
 
     name: bytes
     value: bytes
@@ -140,7 +140,7 @@ class AuxField:
 
 @dataclass(slots=True)
 class FunctionLibrary:
-    """The code of a library of functions, and where in the file it stands."""
+    """The source code of a function library, and its byte offset in the file."""
 
     code: bytes
     offset: int
@@ -148,9 +148,7 @@ class FunctionLibrary:
 
 @dataclass(slots=True)
 class DatabaseRecord:
-    """What encode_file() writes as one database: how many keys there are, how many of them expire, and the
-    keys.
-    """
+    """One database for encode_file(): its index, key count, count of keys with a TTL, and its keys."""
 
     index: int
     keys: int

@@ -1,9 +1,9 @@
-"""Entries of a stream that lie together, as Redis keeps them: about a hundred, a deleted one until all go.
+"""One node of a stream: about a hundred entries, stored as in Redis. Deleted entries stay as tombstones.
 
-A node is a listpack: how many of its entries live, how many are deleted, the number of the first entry's
-fields, their names, 0; then each entry: flags, its id's distance from the node's first id (milliseconds,
-sequence), the values, or (when the fields are not those of the first entry) the number of fields and names
-and values in turn; last the number of items that the entry takes up, for reading from the end.
+A node serializes to a listpack. It starts with the live count, the deleted count, the first entry's field
+count, its field names and 0. Each entry then has flags, its id as a delta (milliseconds, sequence) from the
+node's first id, and its values. If its fields differ from the first entry's, it has a field count and
+alternating names and values instead. It ends with its own item count, for reading backwards.
 """
 
 from __future__ import annotations
@@ -29,26 +29,26 @@ _ENTRY_HEAD_ITEMS: Final = 3
 _FLAGS_BYTES: Final = 2
 
 _FRAME_BYTES: Final = 7
-"""A listpack's header and its end."""
+"""The size of a listpack's header and terminator."""
 _COUNTS_BYTES_MAX: Final = 10
-"""Of two integers of 24 bits: a request has at most a million words."""
+"""The size of two 24-bit listpack integers, which is enough for a request's million arguments."""
 _HEAD_BYTES_MAX: Final = _FLAGS_BYTES + 20 + _COUNTS_BYTES_MAX
-"""What an entry takes besides its words."""
+"""An upper bound on an entry's size without its fields and values."""
 
 
 class StreamNode:
-    """Ids are 128-bit integers, the milliseconds in the upper half. An entry is fields and values in turn.
+    """A stream node. Ids are 128-bit integers, and an entry is a tuple of alternating fields and values.
 
-    `first_id` and `names` are the id and the fields that the first entry had; `last_id` is the last one's.
-    `count` is how many entries there are, deleted ones among them, and `living` how many are not deleted.
-    Living ids ascend; all of them do unless XSETID went back below a deleted one.
+    `first_id` and `names` are the id and field names of the first entry, and `last_id` is the id of the last.
+    `count` includes deleted entries and `live_count` does not. The ids of live entries ascend. Deleted ones
+    do too, unless XSETID lowered the last id below one of them.
     """
 
     __slots__ = (
-        "_alive",
         "_ascends",
         "_deleted",
         "_entries",
+        "_first_live",
         "_ids",
         "_loose_bytes",
         "_measured",
@@ -56,21 +56,22 @@ class StreamNode:
         "count",
         "first_id",
         "last_id",
-        "living",
+        "live_count",
         "names",
     )
 
     def __init__(self, first_id: int, names: tuple[bytes, ...]) -> None:
         self.first_id = self.last_id = first_id
         self.names = names
-        self.count = self.living = 0
+        self.count = self.live_count = 0
         self._ids: list[int] = []
         self._entries: list[tuple[bytes, ...]] = []
         self._deleted: set[int] = set()
-        self._alive = 0  # no entry before this place is alive
+        self._first_live = 0  # all entries before this index are deleted
         self._ascends = True
-        # To measure an entry takes longer than to append it. So it is done when it may matter: the size is
-        # at most _loose_bytes, and the first _measured entries, with the names, take _measured_bytes.
+        # Measuring an entry is slower than appending it, so it is deferred until the size may matter.
+        # _loose_bytes is an upper bound on the size, and _measured_bytes is the exact size of the names and
+        # the first _measured entries.
         self._measured = 0
         self._measured_bytes = _FRAME_BYTES + listpack_integer_bytes(len(names)) + listpack_integer_bytes(0)
         self._measured_bytes += sum(map(listpack_item_bytes, names))
@@ -78,24 +79,26 @@ class StreamNode:
 
     @staticmethod
     def adopt(_first_id: int, _data: bytes) -> StreamNode | None:
-        """The node that a listpack is, if that can serve as it stands: here none can."""
+        """Returns None. The Cython version returns a node that uses the listpack as is, if it is
+        canonical.
+        """
         return None
 
-    def has_room(self, more_bytes: int, bytes_max: int) -> bool:
-        """Whether the listpack, with so many bytes more, is smaller than that."""
+    def fits(self, more_bytes: int, bytes_max: int) -> bool:
+        """Returns whether the node's listpack plus `more_bytes` is still smaller than `bytes_max`."""
         if self._loose_bytes + more_bytes < bytes_max:
             return True
-        for place in range(self._measured, len(self._ids)):
-            self._measured_bytes += self._entry_bytes(place)
+        for index in range(self._measured, len(self._ids)):
+            self._measured_bytes += self._entry_bytes(index)
         self._measured = len(self._ids)
         self._loose_bytes = self._measured_bytes + _COUNTS_BYTES_MAX
-        counts = listpack_integer_bytes(self.living) + listpack_integer_bytes(len(self._deleted))
+        counts = listpack_integer_bytes(self.live_count) + listpack_integer_bytes(len(self._deleted))
         return self._measured_bytes + counts + more_bytes < bytes_max
 
-    def _entry_bytes(self, place: int) -> int:
-        items = self._entries[place]
+    def _entry_bytes(self, index: int) -> int:
+        items = self._entries[index]
         same, fields = items[::2] == self.names, len(items) // 2
-        ms, seq = _distance(self.first_id, self._ids[place])
+        ms, seq = _distance(self.first_id, self._ids[index])
         return (
             _FLAGS_BYTES
             + listpack_integer_bytes(ms)
@@ -114,48 +117,51 @@ class StreamNode:
     # Reading
 
     def entries(
-        self, low: int = 0, high: int = ID_MAX, most: int = -1, reverse: bool = False, deleted: bool = False
+        self, low: int = 0, high: int = ID_MAX, limit: int = -1, reverse: bool = False, deleted: bool = False
     ) -> list[tuple[int, tuple[bytes, ...]]]:
-        """The living entries between two ids, both included, with their ids; or the `deleted` ones. If `most`
-        is not negative, the first so many."""
-        ids, entries, gone = self._ids, self._entries, self._deleted
-        places = self._places(low, high, 0 if deleted else self._alive)
-        chosen = (place for place in (reversed(places) if reverse else places) if (place in gone) is deleted)
-        return [(ids[place], entries[place]) for place in (chosen if most < 0 else islice(chosen, most))]
+        """Returns (id, items) for the live entries from `low` to `high` inclusive, or for the `deleted` ones.
 
-    def range_reply(self, low: int, high: int, most: int, reverse: bool) -> list[Reply]:
-        """As entries(), of those that live, the way clients see them: each its id, and fields and values
-        in turn."""
-        return [[format_id(id_), [*items]] for id_, items in self.entries(low, high, most, reverse)]
+        A non-negative `limit` caps their number.
+        """
+        ids, entries, tombstones = self._ids, self._entries, self._deleted
+        indexes = self._indexes(low, high, 0 if deleted else self._first_live)
+        chosen = (
+            index for index in (reversed(indexes) if reverse else indexes) if (index in tombstones) is deleted
+        )
+        return [(ids[index], entries[index]) for index in (chosen if limit < 0 else islice(chosen, limit))]
+
+    def range_reply(self, low: int, high: int, limit: int, reverse: bool) -> list[Reply]:
+        """Like entries(), but formats the live entries as an XRANGE reply."""
+        return [[format_id(id_), [*items]] for id_, items in self.entries(low, high, limit, reverse)]
 
     def outermost_id(self, last: bool) -> int:
-        """The id of the first living entry, or of the last; 0 if none lives."""
+        """Returns the id of the first or `last` live entry, or 0 if there is none."""
         found = self.entries(0, ID_MAX, 1, last)
         return found[0][0] if found else 0
 
-    def _places(self, low: int, high: int, start: int) -> Sequence[int]:
+    def _indexes(self, low: int, high: int, start: int) -> Sequence[int]:
         ids = self._ids
         if self._ascends:
             return range(bisect_left(ids, low, start), bisect_right(ids, high, start))
-        return [place for place in range(start, len(ids)) if low <= ids[place] <= high]
+        return [index for index in range(start, len(ids)) if low <= ids[index] <= high]
 
     # Writing
 
     def append(self, id_: int, items: tuple[bytes, ...], deleted: bool = False) -> None:
-        """Puts an entry at the end."""
-        names, words = self.names, items
-        # Entries share the names' bytes objects: with short values that halves what a stream takes up.
+        """Appends an entry, optionally already marked as deleted."""
+        names, strings = self.names, items
+        # Share the field name objects between entries, which halves the memory use if values are short.
         if len(items) == 2 and (items[0],) == names:
-            items, words = (names[0], items[1]), (items[1],)
+            items, strings = (names[0], items[1]), (items[1],)
         elif items[::2] == names:
-            words = items[1::2]
+            strings = items[1::2]
             shared = [*items]
             shared[::2] = names
             items = tuple(shared)
         if deleted:
             self._deleted.add(self.count)
         else:
-            self.living += 1
+            self.live_count += 1
         self.count += 1
         if id_ <= self.last_id and self._ids:
             self._ascends = False
@@ -163,55 +169,53 @@ class StreamNode:
         self._ids.append(id_)
         self._entries.append(items)
         text_bytes = 0
-        for word in words:
-            text_bytes += len(word)
-        self._loose_bytes += _HEAD_BYTES_MAX + 2 * len(words) + text_bytes + text_bytes // 16
+        for string in strings:
+            text_bytes += len(string)
+        self._loose_bytes += _HEAD_BYTES_MAX + 2 * len(strings) + text_bytes + text_bytes // 16
 
     def delete(self, id_: int) -> bool:
-        """Deletes an entry; whether it was there, and alive."""
-        for place in self._places(id_, id_, self._alive):
-            if place not in self._deleted:
-                self._deleted.add(place)
-                self.living -= 1
+        """Marks an entry as deleted. Returns whether it existed and was live."""
+        for index in self._indexes(id_, id_, self._first_live):
+            if index not in self._deleted:
+                self._deleted.add(index)
+                self.live_count -= 1
                 return True
         return False
 
-    def trim(self, most: int, id_min: int) -> int:
-        """Deletes living entries from the first on, at most so many, and only those before the first whose id
-        is not below `id_min`; how many."""
-        ids, gone, left, place = self._ids, self._deleted, most, self._alive
-        while left and place < len(ids) and ids[place] < id_min:
-            if place not in gone:
-                gone.add(place)
-                left -= 1
-            place += 1
-        self._alive = place
-        self.living -= most - left
-        return most - left
+    def trim(self, limit: int, id_min: int) -> int:
+        """Deletes up to `limit` of the oldest live entries with ids below `id_min`. Returns how many."""
+        ids, tombstones, remaining, index = self._ids, self._deleted, limit, self._first_live
+        while remaining and index < len(ids) and ids[index] < id_min:
+            if index not in tombstones:
+                tombstones.add(index)
+                remaining -= 1
+            index += 1
+        self._first_live = index
+        self.live_count -= limit - remaining
+        return limit - remaining
 
-    # Whole
+    # The whole node
 
     def copy(self) -> StreamNode:
-        """An independent node of the same content."""
-        made = StreamNode(self.first_id, self.names)
-        for place, (id_, items) in enumerate(zip(self._ids, self._entries, strict=True)):
-            made.append(id_, items, place in self._deleted)
-        return made
+        result = StreamNode(self.first_id, self.names)
+        for index, (id_, items) in enumerate(zip(self._ids, self._entries, strict=True)):
+            result.append(id_, items, index in self._deleted)
+        return result
 
     def pack(self) -> bytes:
-        """The node as a listpack."""
+        """Serializes the node as a listpack."""
         names = self.names
         packed = [
-            listpack_integer(self.living),
+            listpack_integer(self.live_count),
             listpack_integer(len(self._deleted)),
             listpack_integer(len(names)),
             *map(listpack_item, names),
             listpack_integer(0),
         ]
-        for place, (id_, items) in enumerate(zip(self._ids, self._entries, strict=True)):
+        for index, (id_, items) in enumerate(zip(self._ids, self._entries, strict=True)):
             same = items[::2] == names
             fields = len(items) // 2
-            flags = (_SAME_FIELDS if same else 0) | (_DELETED if place in self._deleted else 0)
+            flags = (_SAME_FIELDS if same else 0) | (_DELETED if index in self._deleted else 0)
             packed += map(listpack_integer, (flags, *_distance(self.first_id, id_)))
             if not same:
                 packed.append(listpack_integer(fields))
@@ -221,12 +225,12 @@ class StreamNode:
 
 
 def _items_of(fields: int, *, same: bool) -> int:
-    """The number of items of an entry, as its last item tells it."""
+    """Returns an entry's listpack item count, which is stored as its last item."""
     return _ENTRY_HEAD_ITEMS + (fields if same else 1 + 2 * fields)
 
 
 def _distance(first_id: int, id_: int) -> tuple[int, int]:
-    """Milliseconds and sequence, each as a signed 64-bit integer that may have wrapped around."""
+    """Returns the (milliseconds, sequence) delta between two ids, each wrapped to a signed 64-bit integer."""
     ms = ((id_ >> HALF_BITS) - (first_id >> HALF_BITS)) & HALF_MAX
     seq = (id_ - first_id) & HALF_MAX
     return _signed(ms), _signed(seq)

@@ -1,7 +1,7 @@
 # cython: boundscheck=False, wraparound=False, cdivision=True
-"""The twin of stream_node.py: here a node is the listpack itself, without its frame and the two counts.
+"""Cython version of stream_node.py. A node is the listpack itself, without its header, counts and terminator.
 
-To find an entry is to walk over those before it, as in Redis: over a hundred, as a rule.
+As in Redis, finding an entry is a linear walk, usually over at most a hundred entries.
 """
 
 cimport cython
@@ -18,12 +18,12 @@ from starling.protocol.stream_id cimport Id, format_id, make_id
 cdef enum:
     DELETED = 1
     SAME_FIELDS = 2
-    HEAD_ITEMS = 3  # of an entry: flags, and its distance from the first id
+    HEAD_ITEMS = 3  # items that start an entry: flags and the two id deltas
     DIGITS_MAX = 20
-    HEADER_BYTES = 6  # of a listpack
-    FRAME_BYTES = 7  # that, and its end
+    HEADER_BYTES = 6  # listpack header
+    FRAME_BYTES = 7  # listpack header and terminator
     END = 0xFF
-    ITEM_BYTES_MAX = 10  # of an integer; and what a text takes besides its bytes
+    ITEM_BYTES_MAX = 10  # the largest integer item, and the largest overhead of a string item
     COUNT_UNKNOWN = 0xFFFF
     FLAGS_BYTES = 2
     INT64_CODE = 0xF4
@@ -31,29 +31,30 @@ cdef enum:
 
 cdef struct Item:
     const char* text  # NULL for an integer
-    Py_ssize_t size  # of the text
+    Py_ssize_t size  # length of `text`
     long long value
 
 
-# Items
+# Listpack items
 
 
-cdef inline Py_ssize_t behind(Py_ssize_t size) noexcept:
-    """How many bytes an item's size takes up behind it. The limits are one less than they need be, as in
-    Redis."""
+cdef inline Py_ssize_t backlen_bytes(Py_ssize_t size) noexcept:
+    """Returns the size of an item's backlen. The thresholds are one lower than necessary, as in Redis."""
     return 1 if size <= 127 else 2 if size < 16383 else 3 if size < 2097151 else 4 if size < 268435455 else 5
 
 
 cdef inline unsigned char* put_size(unsigned char* at, Py_ssize_t size) noexcept:
-    """Seven bits a byte, the highest first; every byte but the first says that there is more before it."""
-    cdef Py_ssize_t width = behind(size), place
-    for place in range(width):
-        at[place] = (size >> 7 * (width - 1 - place) & 127) | (128 if place else 0)
+    """Writes a backlen: seven bits per byte, most significant first, top bit set in all but the first
+    byte.
+    """
+    cdef Py_ssize_t width = backlen_bytes(size), index
+    for index in range(width):
+        at[index] = (size >> 7 * (width - 1 - index) & 127) | (128 if index else 0)
     return at + width
 
 
 cdef unsigned char* put_integer(unsigned char* at, long long value) noexcept:
-    cdef int width = 2, place
+    cdef int width = 2, index
     if 0 <= value < 128:
         at[0], at[1] = <unsigned char>value, 1
         return at + 2
@@ -63,15 +64,15 @@ cdef unsigned char* put_integer(unsigned char* at, long long value) noexcept:
     while width < 8 and not -(1LL << 8 * width - 1) <= value < 1LL << 8 * width - 1:
         width += 1 if width < 4 else 4
     at[0] = 0xF4 if width == 8 else 0xEF + width
-    for place in range(width):
-        at[1 + place] = value >> 8 * place & 0xFF
+    for index in range(width):
+        at[1 + index] = value >> 8 * index & 0xFF
     at[1 + width] = 1 + width
     return at + width + 2
 
 
-cdef unsigned char* put_text(unsigned char* at, bytes word) noexcept:
-    cdef const char* text = PyBytes_AS_STRING(word)
-    cdef Py_ssize_t size = PyBytes_GET_SIZE(word), head = 1, place
+cdef unsigned char* put_text(unsigned char* at, bytes string) noexcept:
+    cdef const char* text = PyBytes_AS_STRING(string)
+    cdef Py_ssize_t size = PyBytes_GET_SIZE(string), head = 1, index
     cdef long long value
     if read_integer(text, size, &value):
         return put_integer(at, value)
@@ -81,17 +82,17 @@ cdef unsigned char* put_text(unsigned char* at, bytes word) noexcept:
         at[0], at[1], head = 0xE0 | size >> 8, size & 0xFF, 2
     else:
         at[0], head = 0xF0, 5
-        for place in range(4):
-            at[1 + place] = size >> 8 * place & 0xFF
+        for index in range(4):
+            at[1 + index] = size >> 8 * index & 0xFF
     memcpy(at + head, text, size)
     return put_size(at + head + size, head + size)
 
 
 cdef inline const unsigned char* read(const unsigned char* at, Item* item) noexcept:
-    """Reads an item; where the next one is."""
+    """Decodes the item at `at` and returns the address of the next one."""
     cdef unsigned char first = at[0]
     cdef Py_ssize_t size
-    cdef int width, place
+    cdef int width, index
     item.text = NULL
     if first < 0x80:
         item.value = first
@@ -104,7 +105,7 @@ cdef inline const unsigned char* read(const unsigned char* at, Item* item) noexc
         else:
             item.text, item.size = <const char*>at + 5, at[1] | at[2] << 8 | at[3] << 16 | <Py_ssize_t>at[4] << 24
         size = item.text + item.size - <const char*>at
-        return at + size + behind(size)
+        return at + size + backlen_bytes(size)
     if first < 0xE0:
         item.value = (first & 0x1F) << 8 | at[1]
         if item.value >= 4096:
@@ -112,8 +113,8 @@ cdef inline const unsigned char* read(const unsigned char* at, Item* item) noexc
         return at + 3
     width = 8 if first == 0xF4 else first - 0xEF
     item.value = -1 if at[width] & 128 else 0
-    for place in range(width, 0, -1):
-        item.value = <long long>(<unsigned long long>item.value << 8 | at[place])
+    for index in range(width, 0, -1):
+        item.value = <long long>(<unsigned long long>item.value << 8 | at[index])
     return at + width + 2
 
 
@@ -126,13 +127,13 @@ cdef inline bytes text_of(Item* item):
     return PyBytes_FromStringAndSize(start, text + DIGITS_MAX - start)
 
 
-cdef inline bint is_text(Item* item, bytes word) noexcept:
-    """Whether an item stands for that text."""
-    cdef const char* text = PyBytes_AS_STRING(word)
+cdef inline bint is_text(Item* item, bytes string) noexcept:
+    """Returns whether an item equals the string."""
+    cdef const char* text = PyBytes_AS_STRING(string)
     cdef long long value
     if item.text == NULL:
-        return read_integer(text, PyBytes_GET_SIZE(word), &value) and value == item.value
-    return item.size == PyBytes_GET_SIZE(word) and not memcmp(item.text, text, item.size)
+        return read_integer(text, PyBytes_GET_SIZE(string), &value) and value == item.value
+    return item.size == PyBytes_GET_SIZE(string) and not memcmp(item.text, text, item.size)
 
 
 cdef inline const unsigned char* skip(const unsigned char* at, Py_ssize_t items) noexcept:
@@ -144,8 +145,8 @@ cdef inline const unsigned char* skip(const unsigned char* at, Py_ssize_t items)
 
 
 cdef const unsigned char* read_safely(const unsigned char* at, const unsigned char* end, Item* item) noexcept:
-    """As read(), of bytes that may be anything; NULL when they are no item that ends there at the latest."""
-    cdef unsigned char[ITEM_BYTES_MAX] size_behind
+    """Like read(), but for untrusted bytes. Returns NULL unless a valid item ends at or before `end`."""
+    cdef unsigned char[ITEM_BYTES_MAX] backlen
     cdef unsigned char first
     cdef Py_ssize_t size, width
     if at == NULL or at >= end or at[0] > INT64_CODE:
@@ -157,15 +158,15 @@ cdef const unsigned char* read_safely(const unsigned char* at, const unsigned ch
     read(at, item)
     if item.text != NULL:
         size += item.size
-    width = behind(size)
+    width = backlen_bytes(size)
     if end - at < size + width:
         return NULL
-    put_size(size_behind, size)
-    return NULL if memcmp(size_behind, at + size, width) else at + size + width
+    put_size(backlen, size)
+    return NULL if memcmp(backlen, at + size, width) else at + size + width
 
 
 cdef const unsigned char* count_safely(const unsigned char* at, const unsigned char* end, long long* value) noexcept:
-    """Reads an integer that is not negative; NULL when there is none."""
+    """Reads a non-negative integer from untrusted bytes. Returns NULL if the item is anything else."""
     cdef Item item
     at = read_safely(at, end, &item)
     value[0] = item.value
@@ -190,21 +191,21 @@ cdef class StreamNode:
         for name in names:
             at = put_text(at, name)
         self.first_id = self.last_id = first_id
-        self._begin = self._end = self._alive = put_integer(at, 0) - self._data
+        self._begin = self._end = self._first_live = put_integer(at, 0) - self._data
         self._width = len(names)
         self._items = self._width + 2
 
     @staticmethod
     def adopt(Id first_id, bytes data):
-        cdef StreamNode made = StreamNode.__new__(StreamNode)
-        made.first_id = made.last_id = first_id
-        return made if made._adopt(<const unsigned char*>PyBytes_AS_STRING(data), len(data)) else None
+        cdef StreamNode result = StreamNode.__new__(StreamNode)
+        result.first_id = result.last_id = first_id
+        return result if result._adopt(<const unsigned char*>PyBytes_AS_STRING(data), len(data)) else None
 
     def __dealloc__(self):
         PyMem_Free(self._data)
 
     def __sizeof__(self):
-        return (<PyTypeObject*>StreamNode).tp_basicsize + self._room
+        return (<PyTypeObject*>StreamNode).tp_basicsize + self._capacity
 
     def __eq__(self, other):
         return isinstance(other, StreamNode) and self.first_id == other.first_id and self.pack() == other.pack()
@@ -219,111 +220,111 @@ cdef class StreamNode:
             found.append(text_of(&item))
         return tuple(found)
 
-    cpdef bint has_room(self, Py_ssize_t more_bytes, Py_ssize_t bytes_max) noexcept:
+    cpdef bint fits(self, Py_ssize_t more_bytes, Py_ssize_t bytes_max) noexcept:
         return self._size_bytes() + more_bytes < bytes_max
 
     cpdef list entries(
-        self, Id low=0, Id high=~<Id>0, Py_ssize_t most=-1, bint reverse=False, bint deleted=False
+        self, Id low=0, Id high=~<Id>0, Py_ssize_t limit=-1, bint reverse=False, bint deleted=False
     ):
-        return self._find(low, high, most, reverse, deleted, False)
+        return self._find(low, high, limit, reverse, deleted, False)
 
-    cpdef list range_reply(self, Id low, Id high, Py_ssize_t most, bint reverse):
-        return self._find(low, high, most, reverse, False, True)
+    cpdef list range_reply(self, Id low, Id high, Py_ssize_t limit, bint reverse):
+        return self._find(low, high, limit, reverse, False, True)
 
-    cdef list _find(self, Id low, Id high, Py_ssize_t most, bint reverse, bint deleted, bint shown):
-        cdef Py_ssize_t at = self._end if reverse else self._begin if deleted else self._alive
+    cdef list _find(self, Id low, Id high, Py_ssize_t limit, bint reverse, bint deleted, bint as_reply):
+        cdef Py_ssize_t at = self._end if reverse else self._begin if deleted else self._first_live
         cdef Head head
         cdef tuple names = None, items
         cdef list found = []
-        while most and (at > self._begin if reverse else at < self._end):
+        while limit and (at > self._begin if reverse else at < self._end):
             if reverse:
-                at = self._before(at)
+                at = self._entry_start(at)
             head = self._head(at)
             if not reverse:
-                at = self._behind(&head)
+                at = self._entry_end(&head)
             if (head.flags & DELETED) != deleted:
                 continue
             if low <= head.id <= high:
                 if names is None:
                     names = self.names
                 items = self._fields(&head, names)
-                found.append([format_id(head.id), list(items)] if shown else (head.id, items))
-                most -= 1
+                found.append([format_id(head.id), list(items)] if as_reply else (head.id, items))
+                limit -= 1
             elif not deleted and (head.id < low if reverse else head.id > high):
-                break  # living ids ascend
+                break  # live ids ascend, so no later entry can match
         return found
 
     cpdef Id outermost_id(self, bint last) noexcept:
-        cdef Py_ssize_t at = self._end if last else self._alive
+        cdef Py_ssize_t at = self._end if last else self._first_live
         cdef Head head
-        while self.living:
+        while self.live_count:
             if last:
-                at = self._before(at)
+                at = self._entry_start(at)
             head = self._head(at)
             if not head.flags & DELETED:
                 return head.id
             if not last:
-                at = self._behind(&head)
+                at = self._entry_end(&head)
         return 0
 
     cpdef append(self, Id id_, tuple items, bint deleted=False):
         cdef unsigned char* at = self._reserve(items)
         cdef bint same = self._has_names(items)
-        cdef Py_ssize_t fields = PyTuple_GET_SIZE(items) // 2, place
+        cdef Py_ssize_t fields = PyTuple_GET_SIZE(items) // 2, index
         cdef Py_ssize_t count = HEAD_ITEMS + (fields if same else 1 + 2 * fields)
         at = put_integer(at, SAME_FIELDS * same + DELETED * deleted)
         at = put_integer(at, <long long>((id_ >> 64) - (self.first_id >> 64)))
         at = put_integer(at, <long long>(id_ - self.first_id))
         if not same:
             at = put_integer(at, fields)
-        place = same
-        while place < 2 * fields:
-            at = put_text(at, <bytes>PyTuple_GET_ITEM(items, place))
-            place += 1 + same
+        index = same
+        while index < 2 * fields:
+            at = put_text(at, <bytes>PyTuple_GET_ITEM(items, index))
+            index += 1 + same
         self._end = put_integer(at, count) - self._data
         self._items += count + 1
         self.count += 1
-        self.living += not deleted
+        self.live_count += not deleted
         self.last_id = id_
 
     cpdef bint delete(self, Id id_) noexcept:
-        cdef Py_ssize_t at = self._alive
+        cdef Py_ssize_t at = self._first_live
         cdef Head head
         while at < self._end:
             head = self._head(at)
             if head.id == id_ and not head.flags & DELETED:
                 self._data[at] |= DELETED
-                self.living -= 1
+                self.live_count -= 1
                 return True
-            at = self._behind(&head)
+            at = self._entry_end(&head)
         return False
 
-    cpdef Py_ssize_t trim(self, Py_ssize_t most, Id id_min) noexcept:
-        cdef Py_ssize_t left = most
+    cpdef Py_ssize_t trim(self, Py_ssize_t limit, Id id_min) noexcept:
+        cdef Py_ssize_t remaining = limit
         cdef Head head
-        while left and self._alive < self._end:
-            head = self._head(self._alive)
+        while remaining and self._first_live < self._end:
+            head = self._head(self._first_live)
             if head.id >= id_min:
                 break
             if not head.flags & DELETED:
-                self._data[self._alive] |= DELETED
-                self.living -= 1
-                left -= 1
-            self._alive = self._behind(&head)
-        return most - left
+                self._data[self._first_live] |= DELETED
+                self.live_count -= 1
+                remaining -= 1
+            self._first_live = self._entry_end(&head)
+        return limit - remaining
 
     cpdef bytes pack(self):
-        cdef Py_ssize_t size = self._size_bytes(), place
-        cdef bytes made = PyBytes_FromStringAndSize(NULL, size)
-        cdef unsigned char* at = <unsigned char*>PyBytes_AS_STRING(made)
-        for place in range(4):
-            at[place] = size >> 8 * place & 0xFF
-        for place in range(2):
-            at[4 + place] = min(self._items + 2, COUNT_UNKNOWN) >> 8 * place & 0xFF
-        at = put_integer(put_integer(at + HEADER_BYTES, self.living), self.count - self.living)
+        cdef Py_ssize_t size = self._size_bytes(), index
+        cdef bytes result = PyBytes_FromStringAndSize(NULL, size)
+        cdef unsigned char* at = <unsigned char*>PyBytes_AS_STRING(result)
+        for index in range(4):
+            at[index] = size >> 8 * index & 0xFF
+        for index in range(2):
+            at[4 + index] = min(self._items + 2, COUNT_UNKNOWN) >> 8 * index & 0xFF
+        at = put_integer(put_integer(at + HEADER_BYTES, self.live_count), self.count - self.live_count)
         memcpy(at, self._data, self._end)
         at[self._end] = END
-        return made
+        return result
 
     def copy(self):
         return StreamNode.adopt(self.first_id, self.pack())
@@ -331,27 +332,29 @@ cdef class StreamNode:
     cdef Py_ssize_t _size_bytes(self) noexcept:
         cdef unsigned char[2 * ITEM_BYTES_MAX] counts
         return self._end + FRAME_BYTES + (
-            put_integer(put_integer(counts, self.living), self.count - self.living) - counts
+            put_integer(put_integer(counts, self.live_count), self.count - self.live_count) - counts
         )
 
-    cdef unsigned char* _reserve(self, tuple words) except NULL:
-        """Room behind the end for an entry, or the names, of these words."""
+    cdef unsigned char* _reserve(self, tuple strings) except NULL:
+        """Reserves space at the end for an entry or a name list with these strings, and returns its
+        address.
+        """
         cdef Py_ssize_t size = self._end + (HEAD_ITEMS + 2) * ITEM_BYTES_MAX
         cdef void* data
-        for word in words:
-            if not isinstance(word, bytes):
-                raise TypeError(word)
-            size += PyBytes_GET_SIZE(word) + ITEM_BYTES_MAX
-        if size > self._room:
+        for string in strings:
+            if not isinstance(string, bytes):
+                raise TypeError(string)
+            size += PyBytes_GET_SIZE(string) + ITEM_BYTES_MAX
+        if size > self._capacity:
             size += size // 8
             data = PyMem_Realloc(self._data, size)
             if data == NULL:
                 raise MemoryError
-            self._data, self._room = <unsigned char*>data, size
+            self._data, self._capacity = <unsigned char*>data, size
         return self._data + self._end
 
     cdef Head _head(self, Py_ssize_t at) noexcept:
-        """How the entry begins that stands there."""
+        """Decodes the header of the entry at offset `at`."""
         cdef Item ms, seq
         cdef Head found
         found.flags = self._data[at]
@@ -362,41 +365,41 @@ cdef class StreamNode:
         return found
 
     cdef bint _has_names(self, tuple items) noexcept:
-        """Whether the fields are those of the first entry."""
+        """Returns whether the entry has the same field names as the node's first entry."""
         cdef Item item
         cdef const unsigned char* at = read(self._data, &item)
-        cdef Py_ssize_t size = PyTuple_GET_SIZE(items), place
+        cdef Py_ssize_t size = PyTuple_GET_SIZE(items), index
         if size != 2 * self._width:
             return False
-        for place in range(0, size, 2):
+        for index in range(0, size, 2):
             at = read(at, &item)
-            if not is_text(&item, <bytes>PyTuple_GET_ITEM(items, place)):
+            if not is_text(&item, <bytes>PyTuple_GET_ITEM(items, index)):
                 return False
         return True
 
     cdef tuple _fields(self, Head* head, tuple names):
-        """The fields and values of an entry."""
+        """Returns the alternating fields and values of an entry."""
         cdef bint same = head.flags & SAME_FIELDS
         cdef const unsigned char* at = self._data + head.rest
         cdef Item item
-        cdef Py_ssize_t size = self._width, place
+        cdef Py_ssize_t size = self._width, index
         cdef tuple found
         if not same:
             at = read(at, &item)
             size = item.value
         found = PyTuple_New(2 * size)
-        for place in range(2 * size):
-            if same and not place & 1:
-                word = <object>PyTuple_GET_ITEM(names, place // 2)
+        for index in range(2 * size):
+            if same and not index & 1:
+                string = <object>PyTuple_GET_ITEM(names, index // 2)
             else:
                 at = read(at, &item)
-                word = text_of(&item)
-            Py_INCREF(word)
-            PyTuple_SET_ITEM(found, place, word)
+                string = text_of(&item)
+            Py_INCREF(string)
+            PyTuple_SET_ITEM(found, index, string)
         return found
 
-    cdef Py_ssize_t _behind(self, Head* head) noexcept:
-        """Where the entry ends."""
+    cdef Py_ssize_t _entry_end(self, Head* head) noexcept:
+        """Returns the offset just after an entry."""
         cdef Item item
         cdef const unsigned char* at = self._data + head.rest
         if head.flags & SAME_FIELDS:
@@ -404,8 +407,8 @@ cdef class StreamNode:
         at = read(at, &item)
         return skip(at, 2 * item.value + 1) - self._data
 
-    cdef Py_ssize_t _before(self, Py_ssize_t at) noexcept:
-        """Where the entry begins that ends there: its last item says how many there are before that."""
+    cdef Py_ssize_t _entry_start(self, Py_ssize_t at) noexcept:
+        """Returns the start of the entry that ends at `at`, using the item count stored as its last item."""
         cdef Item item
         cdef Py_ssize_t size, shift
         at -= self._data[at - 1] + 1
@@ -423,18 +426,20 @@ cdef class StreamNode:
         return at
 
     cdef bint _adopt(self, const unsigned char* data, Py_ssize_t size) except -1:
-        """Takes over a listpack; whether it is in order, and laid out as append() does it."""
+        """Validates and copies a listpack. Returns False unless it is laid out exactly as append()
+        writes it.
+        """
         cdef const unsigned char* end = data + size - 1
         cdef const unsigned char* at = data + HEADER_BYTES
         cdef const unsigned char* begin
         cdef const unsigned char* entry
-        cdef long long living, deleted, fields, items, count
+        cdef long long live_count, deleted, fields, items, count
         cdef Item ms, seq, last
         if size < FRAME_BYTES or end[0] != END:
             return False
         if (data[0] | data[1] << 8 | data[2] << 16 | <Py_ssize_t>data[3] << 24) != size:
             return False
-        at = count_safely(at, end, &living)
+        at = count_safely(at, end, &live_count)
         at = begin = count_safely(at, end, &deleted)
         at = count_safely(at, end, &fields)
         at = skip_safely(at, end, fields)
@@ -442,7 +447,7 @@ cdef class StreamNode:
         if at == NULL or count:
             return False
         self._width, self._items = fields, fields + 2
-        self._begin = self._end = self._alive = at - begin
+        self._begin = self._end = self._first_live = at - begin
         while at < end:
             entry = at
             at = read_safely(read_safely(at + FLAGS_BYTES, end, &ms), end, &seq)
@@ -459,8 +464,8 @@ cdef class StreamNode:
                 return False
             self._items += items + fields + 1
             self.count += 1
-            self.living += not entry[0] & DELETED
-        if self.living != living or self.count != living + deleted:
+            self.live_count += not entry[0] & DELETED
+        if self.live_count != live_count or self.count != live_count + deleted:
             return False
         if (data[4] | data[5] << 8) not in (COUNT_UNKNOWN, self._items + 2):
             return False
@@ -468,7 +473,7 @@ cdef class StreamNode:
         if self._data == NULL:
             raise MemoryError
         memcpy(self._data, begin, end - begin)
-        self._end = self._room = end - begin
+        self._end = self._capacity = end - begin
         if self.count:
-            self.last_id = self._head(self._before(self._end)).id
+            self.last_id = self._head(self._entry_start(self._end)).id
         return True

@@ -1,4 +1,4 @@
-"""Streams in RDB: entries by the hundred in listpacks (see stream_node), then the groups of consumers."""
+"""The RDB encoding of streams: the listpack nodes (see stream_node.py), followed by the consumer groups."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ _PENDING_BYTES_MIN: Final = 16
 
 
 class Writer(Protocol):
-    """What of an RDB writer a stream needs."""
+    """The part of the RDB writer's interface that stream encoding uses."""
 
     out: bytearray
 
@@ -41,8 +41,10 @@ class Writer(Protocol):
 
 
 class Source(Protocol):
-    """What of an RDB reader a stream needs; each raises UnexpectedEnd where the data ends too early: in a
-    file that comes in pieces the rest may follow."""
+    """The part of the RDB reader's interface that stream decoding uses.
+
+    Each method raises UnexpectedEnd if the data runs out, so that an incremental reader can retry with more.
+    """
 
     def length(self) -> int: ...
 
@@ -57,20 +59,20 @@ class Source(Protocol):
 
 
 def unpack_node(first_id: int, data: bytes) -> StreamNode:
-    """The node in a listpack. Raises CorruptPayload."""
+    """Decodes a stream node from its listpack. Raises CorruptPayload."""
     return StreamNode.adopt(first_id, data) or _read_node(first_id, data)
 
 
 def _read_node(first_id: int, data: bytes) -> StreamNode:
-    """Of any listpack: also of a node that says the same in other bytes than Redis does."""
+    """Decodes a node item by item. Unlike adopt(), it also accepts encodings that Redis would not write."""
     reader = _Items(read_listpack(data))
-    living, deleted = reader.count(), reader.count()
+    live_count, deleted = reader.count(), reader.count()
     node = StreamNode(first_id, reader.take(reader.count()))
     if reader.integer() != 0:
         raise CorruptPayload("Stream node without the end of its first entry")
     while not reader.at_end():
         _unpack_entry(node, reader)
-    if (node.living, node.count) != (living, living + deleted):
+    if (node.live_count, node.count) != (live_count, live_count + deleted):
         raise CorruptPayload("Stream node with the wrong number of entries")
     return node
 
@@ -93,7 +95,7 @@ def _id_at(first_id: int, ms: int, seq: int) -> int:
 
 
 class _Items:
-    """A place in a listpack's items. What is missing, or is no integer, raises CorruptPayload."""
+    """A cursor over a listpack's items. A missing item or a malformed integer raises CorruptPayload."""
 
     __slots__ = ("at", "items")
 
@@ -127,7 +129,7 @@ class _Items:
 
 
 def write_stream(writer: Writer, record: StreamRecord) -> None:
-    """The record as Redis 7.0 writes it."""
+    """Writes a stream in Redis 7.0's format."""
     writer.length(len(record.nodes))
     for node in record.nodes:
         writer.string(_raw_id(node.first_id))
@@ -169,14 +171,14 @@ def _raw_id(id_: int) -> bytes:
 
 
 def read_stream(source: Source, kind: int) -> StreamRecord:
-    """A stream as Redis 5 (kind STREAM_LISTPACKS), 7.0 and 7.2 write it. Raises CorruptPayload."""
+    """Reads a stream in the format of Redis 5, 7.0 or 7.2, as `kind` says. Raises CorruptPayload."""
     nodes = _read_nodes(source)
-    living = sum(node.living for node in nodes)
+    live_count = sum(node.live_count for node in nodes)
     length, last_id = source.length(), _read_id(source)
-    if length != living:
+    if length != live_count:
         raise CorruptPayload("Stream length inconsistent with its nodes")
     if kind == codes.STREAM_LISTPACKS:
-        first_id, max_deleted_id, entries_added = _first_living_id(nodes), 0, length
+        first_id, max_deleted_id, entries_added = _first_live_id(nodes), 0, length
     else:
         first_id, max_deleted_id, entries_added = _read_id(source), _read_id(source), source.length()
     groups = [_read_group(source, kind) for _ in range(source.count(_GROUP_BYTES_MIN))]
@@ -207,7 +209,7 @@ def _read_nodes(source: Source) -> list[StreamNode]:
     return [nodes[first_id] for first_id in sorted(nodes)]
 
 
-def _first_living_id(nodes: list[StreamNode]) -> int:
+def _first_live_id(nodes: list[StreamNode]) -> int:
     return next((id_ for node in nodes for id_, _ in node.entries()), 0)
 
 
@@ -227,7 +229,7 @@ def _read_group(source: Source, kind: int) -> StreamGroupRecord:
 
 
 def _check_group(pending: list[tuple[int, int, int]], consumers: list[StreamConsumerRecord]) -> None:
-    """Every pending entry has to be some consumer's, and only one's."""
+    """Checks that every pending entry belongs to exactly one consumer."""
     ids = {id_ for id_, _, _ in pending}
     owned = [id_ for consumer in consumers for id_ in consumer.pending]
     if len(ids) != len(pending):
@@ -246,7 +248,7 @@ def _read_consumer(source: Source, kind: int) -> StreamConsumerRecord:
     name = source.string()
     seen_ms: int = _I64.unpack(source.take(8))[0]
     if kind == codes.STREAM_LISTPACKS_3:
-        source.take(8)  # when it last got an entry, which Redis 7.0 does not keep
+        source.take(8)  # the consumer's active time, which Redis 7.0 does not keep
     ids = [_read_raw_id(source) for _ in range(source.count(_PENDING_BYTES_MIN))]
     return StreamConsumerRecord(name, seen_ms, ids)
 

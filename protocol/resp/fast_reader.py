@@ -1,8 +1,9 @@
-"""Requests in the form in which nearly all of them come: small, and whole in one read.
+"""The fast request parser, for the common case: small requests that arrive complete in one read.
 
-What has come is split at its line ends, and taken as long as it is plain, line for line: small counts and
-sizes, no line end inside an argument. hiredis is quicker, but made for replies: it would have to be guarded
-against nested and other types and against reserving memory on a mere promise.
+The input is split at CRLF and accepted for as long as the requests are "plain": canonical and small counts
+and lengths, and no CRLF inside an argument. RequestReader handles the rest. hiredis is faster but is made for
+replies, so it would need guards against nested and other types, and against allocating memory for a merely
+declared length.
 """
 
 from __future__ import annotations
@@ -14,30 +15,31 @@ from starling.protocol.resp.layouts import Layouts
 from starling.protocol.resp.primitives import BULK_HEADERS
 
 _PARTS: Final = {b"*%d" % count: 2 * count for count in range(1, 1025)}
-"""The count line of a plain request, and how many parts follow it."""
+"""Maps the `*<count>` line of a plain request to the number of lines that follow it."""
 _LARGE_BULK: Final = re.compile(rb"\r\n\$(?:[5-9]|\d\d)\d{3}")
-_LOOKED_AT_BYTES: Final = 128
-"""Where a large argument comes so soon, to split all that follows would be in vain."""
+_LOOKAHEAD_BYTES: Final = 128
+"""If a large argument is declared within this many bytes, splitting the input would be wasted work."""
 
 _layouts: Final = Layouts()
 
 
-def intern_name(word: bytes) -> bytes:
-    """The object that the compiled form gives from now on for a request's first word where it is this one: a
-    dict finds its own key sooner than an equal one."""
-    return word
+def intern_name(command_name: bytes) -> bytes:
+    """Registers a command name and returns the object that the compiled parser will use for it as argv[0].
+
+    A dict finds an identical key object faster than an equal one.
+    """
+    return command_name
 
 
 def read_plain(data: bytes | bytearray, start: int, found: list[list[bytes]]) -> int:
-    """Appends the plain requests that `data` has from `start` on to `found`, which is empty; where they
-    end."""
+    """Appends the plain requests in data[start:] to the empty list `found`. Returns the offset after them."""
     if start or type(data) is not bytes:
         return start + read_plain(bytes(memoryview(data)[start:]), 0, found)
     size = len(data)
     layout = _layouts.by_size.get(size)
     if layout is not None and layout.read(data, found):
         return size
-    if size > len(BULK_HEADERS) and _LARGE_BULK.search(data, 0, _LOOKED_AT_BYTES):
+    if size > len(BULK_HEADERS) and _LARGE_BULK.search(data, 0, _LOOKAHEAD_BYTES):
         return 0
     parts = data.split(b"\r\n")
     start, last = 0, len(parts) - 1

@@ -1,7 +1,8 @@
-"""Splits an inline command (a line that a person types) into its words, with Redis's quoting rules.
+r"""Splits an inline command (a plain text line, as typed into telnet) into arguments, by Redis's quoting
+rules.
 
-Double quotes know \\n \\r \\t \\a \\b and \\xHH, single quotes only \\'; a closing quote must be followed by
-a space or the end.
+Double quotes support the escapes \n \r \t \a \b and \xHH, and single quotes only \'. A closing quote must be
+followed by a space or the end of the line.
 """
 
 from __future__ import annotations
@@ -10,7 +11,7 @@ import re
 from typing import Final
 
 _BLANKS: Final = b" \t\n\v\f\r"
-_WORD_PART: Final = re.compile(
+_ARG_PART: Final = re.compile(
     rb'"((?:[^"\\]|\\.)*)"(?=[ \t\n\v\f\r]|\Z)'
     rb"|'((?:[^'\\]|\\.)*)'(?=[ \t\n\v\f\r]|\Z)"
     rb"|([^ \t\n\v\f\r\"']+)",
@@ -21,25 +22,25 @@ _CONTROL: Final = {b"n": b"\n", b"r": b"\r", b"t": b"\t", b"a": b"\a", b"b": b"\
 
 
 def split_args(line: bytes) -> list[bytes] | None:
-    """The words of a line; None when its quotes are unbalanced."""
-    words: list[bytes] = []
+    """Returns the arguments on a line, or None if its quotes are unbalanced."""
+    args: list[bytes] = []
     position, end = 0, len(line)
     while position < end:
         if line[position] in _BLANKS:
             position += 1
             continue
-        word = bytearray()
+        arg = bytearray()
         while position < end and line[position] not in _BLANKS:
-            part = _WORD_PART.match(line, position)
+            part = _ARG_PART.match(line, position)
             if part is None:
                 return None
-            word += _plain(part)
+            arg += _unquoted(part)
             position = part.end()
-        words.append(bytes(word))
-    return words
+        args.append(bytes(arg))
+    return args
 
 
-def _plain(part: re.Match[bytes]) -> bytes:
+def _unquoted(part: re.Match[bytes]) -> bytes:
     double, single, bare = part.groups()
     if double is not None:
         return _DOUBLE_ESCAPE.sub(_unescape, double)

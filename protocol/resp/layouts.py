@@ -1,8 +1,8 @@
-"""Where the words have stood in requests that were read together.
+"""A cache of request layouts that lets the pure-Python build skip parsing repetitive input.
 
-An application sends the same commands again and again, often with keys and values of the same sizes. What has
-all counts, sizes and line ends in the same places as something read before is cut up without being parsed, in
-a third of the time. Only the interpreted form needs that.
+Applications repeat the same commands, often with keys and values of the same sizes. If a read has all its
+counts, lengths and CRLFs at the same offsets as an earlier one, it is sliced without parsing, three times as
+fast.
 """
 
 from __future__ import annotations
@@ -13,11 +13,13 @@ from typing import Final
 BYTES_MAX: Final = 4096
 LAYOUTS_MAX: Final = 16
 LEARNT_EVERY: Final = 256
-"""To make a layout takes longer than to parse, and is in vain where sizes always differ."""
+"""A layout is built for only one in this many parsed reads, because building costs more than parsing and is
+wasted if sizes keep changing.
+"""
 
 
 class Layout:
-    """Of some requests, one behind the other."""
+    """The byte offsets of the arguments in a sequence of requests that arrived in one read."""
 
     __slots__ = ("_frame", "_mask", "_requests", "_unpack")
 
@@ -28,34 +30,36 @@ class Layout:
         for argv in requests:
             self._requests.append(slice(len(codes), len(codes) + len(argv)))
             count_line = b"*%d\r\n" % len(argv)
-            for word in argv:
-                head, count_line = b"%b$%d\r\n" % (count_line, len(word)), b""
-                frame += head + bytes(len(word)) + b"\r\n"
-                mask += b"\xff" * len(head) + bytes(len(word)) + b"\xff\xff"
-                codes.append(f"{len(head)}x{len(word)}s2x")
+            for arg in argv:
+                head, count_line = b"%b$%d\r\n" % (count_line, len(arg)), b""
+                frame += head + bytes(len(arg)) + b"\r\n"
+                mask += b"\xff" * len(head) + bytes(len(arg)) + b"\xff\xff"
+                codes.append(f"{len(head)}x{len(arg)}s2x")
         self._frame, self._mask = int.from_bytes(frame), int.from_bytes(mask)
         self._unpack = Struct("".join(codes)).unpack
 
     def read(self, data: bytes, found: list[list[bytes]]) -> bool:
-        """Whether `data`, which has the same size, differs in nothing but the content of words. Then its
-        requests are appended to `found`."""
+        """Appends the requests in `data` to `found` and returns True, if only argument contents differ.
+
+        `data` must have the same length as the requests that this layout was built from.
+        """
         if int.from_bytes(data) & self._mask != self._frame:
             return False
-        words = [*self._unpack(data)]
+        args = [*self._unpack(data)]
         for request in self._requests:
-            found.append(words[request])  # noqa: PERF401 - a comprehension is a call in Python 3.11
+            found.append(args[request])  # noqa: PERF401 - a comprehension is a call in Python 3.11
         return True
 
 
 class Layouts:
-    """A few, of what has come often."""
+    """A small cache of the layouts of frequent reads, keyed by their size in bytes."""
 
     def __init__(self) -> None:
         self.by_size: dict[int, Layout] = {}
         self._parsed = 0
 
     def parsed(self, size_bytes: int, requests: list[list[bytes]]) -> None:
-        """These requests, of that size together, had to be parsed."""
+        """Counts a read that missed the cache, and occasionally caches its layout."""
         self._parsed += 1
         if self._parsed >= LEARNT_EVERY and size_bytes <= BYTES_MAX:
             self._parsed = 0

@@ -1,5 +1,5 @@
 cdef inline char* digits(char* end, long long value) noexcept:
-    """Writes a number so that it ends before `end`, at most 20 bytes; where it begins."""
+    """Writes a decimal integer (at most 20 bytes) that ends at `end`, and returns its start."""
     cdef unsigned long long rest = -<unsigned long long>value if value < 0 else value
     while True:
         end -= 1
@@ -14,9 +14,9 @@ cdef inline char* digits(char* end, long long value) noexcept:
 
 
 cdef inline bint read_integer(const char* text, Py_ssize_t size, long long* value) noexcept:
-    """Whether a text is the one canonical form of a signed 64-bit integer, which digits() writes."""
+    """Parses a signed 64-bit integer into `value`. Returns False unless the text is in canonical form."""
     cdef Py_ssize_t at = size > 1 and text[0] == c"-"
-    cdef unsigned long long total = 0, most = (<unsigned long long>1 << 63) - (0 if at else 1)
+    cdef unsigned long long total = 0, maximum = (<unsigned long long>1 << 63) - (0 if at else 1)
     if not 0 < size - at < 20 or (text[at] == c"0" and size > 1):
         return False
     while at < size:
@@ -25,7 +25,7 @@ cdef inline bint read_integer(const char* text, Py_ssize_t size, long long* valu
         total = total * 10 + (text[at] - c"0")
         at += 1
     value[0] = <long long>(0 - total if text[0] == c"-" else total)
-    return total <= most
+    return total <= maximum
 
 
 cpdef add_bulk(bytearray out, object value)

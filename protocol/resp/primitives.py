@@ -1,4 +1,4 @@
-"""The commonest pieces of what is written: bulk strings, integers and whole commands."""
+"""Encoders for the most common RESP elements: bulk strings, integers, lines and whole commands."""
 
 from __future__ import annotations
 
@@ -8,15 +8,15 @@ from typing import Final
 _ONE_LINE: Final = bytes.maketrans(b"\r\n", b"  ")
 _SHORT_BYTES: Final = 4096
 BULK_HEADERS: Final = tuple(b"$%d" % size for size in range(_SHORT_BYTES))
-"""To look up a short bulk's header, and to join lines, takes half as long as to format them."""
+"""Precomputed `$<length>` headers. Looking one up and joining lines is twice as fast as formatting."""
 _SMALL: Final = 256
 _INTEGERS: Final = tuple(b":%d\r\n" % value for value in range(_SMALL))
 _JOINED_MAX: Final = 4096
-"""join() takes 80 bytes of memory for each line."""
+"""The most values that add_bulks() joins at once, because join() uses 80 bytes of memory per line."""
 
 
 def add_bulk(out: bytearray, value: bytes) -> None:
-    """Appends a bulk string; a bytearray will do."""
+    """Appends a bulk string. `value` may also be a bytearray."""
     size = len(value)
     if size < _SHORT_BYTES:
         out += b"\r\n".join((BULK_HEADERS[size], value, b""))
@@ -27,7 +27,10 @@ def add_bulk(out: bytearray, value: bytes) -> None:
 
 
 def add_bulks(out: bytearray, values: Sequence[object]) -> bool:
-    """Appends values in one go where all are bytes and that is quicker than one by one; whether it has."""
+    """Appends all values as bulk strings in one step, if all are bytes and that is faster.
+
+    Returns False, having appended nothing, if the caller must encode them one by one.
+    """
     if len(values) > _JOINED_MAX:
         return False
     lines = []
@@ -47,27 +50,29 @@ def add_integer(out: bytearray, value: int) -> None:
 
 
 def add_line(out: bytearray, mark: bytes, text: bytes) -> None:
-    """Appends a reply of one line, behind the character that tells its type. A line break inside the text
-    would let data pass for protocol; it becomes a space."""
+    """Appends a one-line reply with the type prefix `mark`.
+
+    Line breaks in the text become spaces, since they would let data be parsed as protocol.
+    """
     out += b"".join((mark, text if text.isalnum() else text.translate(_ONE_LINE), b"\r\n"))
 
 
 def add_ok(out: bytearray) -> None:
-    """Appends the commonest of those."""
+    """Appends the +OK reply."""
     out += b"+OK\r\n"
 
 
 def add_array(out: bytearray, size: int) -> None:
-    """Appends what an array of so many elements begins with."""
+    """Appends the header of an array with `size` elements."""
     out += b"*%d\r\n" % size
 
 
 def encode_command(argv: Sequence[bytes]) -> bytes:
-    """A command as clients, replication streams and append-only files carry it: an array of bulk strings."""
+    """Encodes a command as an array of bulk strings, the form used by clients, replication and the AOF."""
     lines = [b"*%d" % len(argv)]
-    for word in argv:
-        size = len(word)
+    for arg in argv:
+        size = len(arg)
         lines.append(BULK_HEADERS[size] if size < _SHORT_BYTES else b"$%d" % size)
-        lines.append(word)
+        lines.append(arg)
     lines.append(b"")
     return b"\r\n".join(lines)

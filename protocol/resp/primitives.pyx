@@ -1,5 +1,5 @@
 # cython: boundscheck=False, wraparound=False, cdivision=True
-"""The twin of pieces.py, which says what these functions do."""
+"""Cython version of primitives.py."""
 
 from cpython.bytearray cimport PyByteArray_AS_STRING, PyByteArray_GET_SIZE, PyByteArray_Resize
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
@@ -18,8 +18,10 @@ cdef enum:
 
 
 cdef inline char* extend(bytearray out, Py_ssize_t size) except NULL:
-    """Room for so many bytes more, and where it begins. Left to itself, a short bytearray would move for nearly
-    each reply."""
+    """Grows `out` by `size` bytes and returns their address.
+
+    It over-allocates, because a short bytearray would otherwise be reallocated for nearly every reply.
+    """
     cdef PyByteArrayObject* array = <PyByteArrayObject*>out
     cdef Py_ssize_t before = PyByteArray_GET_SIZE(out)
     if array.ob_exports or array.ob_start - array.ob_bytes + before + size >= array.ob_alloc:
@@ -30,7 +32,7 @@ cdef inline char* extend(bytearray out, Py_ssize_t size) except NULL:
 
 
 cdef inline char* written(char* end, char mark, long long value) noexcept:
-    """Writes mark, digits and line end so that they end before `end`; where they begin."""
+    """Writes a `<mark><value>` line with its CRLF so that it ends at `end`, and returns its start."""
     end -= 2
     end[0], end[1] = c"\r", c"\n"
     end = digits(end, value) - 1
@@ -39,7 +41,7 @@ cdef inline char* written(char* end, char mark, long long value) noexcept:
 
 
 cdef inline char* bulk(char* at, const char* data, Py_ssize_t size) noexcept:
-    """Writes a bulk string; where it ends."""
+    """Writes a bulk string at `at` and returns the address after it."""
     cdef char[DIGITS] text
     cdef char* header = written(text + DIGITS, c"$", size)
     cdef Py_ssize_t header_size = text + DIGITS - header
@@ -95,13 +97,13 @@ cpdef add_integer(bytearray out, object value):
 
 
 cpdef add_line(bytearray out, bytes mark, object text):
-    cdef Py_ssize_t size = PyBytes_GET_SIZE(text), place
+    cdef Py_ssize_t size = PyBytes_GET_SIZE(text), index
     cdef char* at = extend(out, size + 3)
     at[0] = PyBytes_AS_STRING(mark)[0]
     memcpy(at + 1, PyBytes_AS_STRING(text), size)
-    for place in range(1, size + 1):
-        if at[place] == c"\r" or at[place] == c"\n":
-            at[place] = c" "
+    for index in range(1, size + 1):
+        if at[index] == c"\r" or at[index] == c"\n":
+            at[index] = c" "
     at[size + 1], at[size + 2] = c"\r", c"\n"
 
 
@@ -119,16 +121,16 @@ cpdef bytes encode_command(object argv):
     cdef char[DIGITS] text
     cdef char* start = written(text + DIGITS, c"*", len(argv))
     cdef Py_ssize_t size = text + DIGITS - start
-    cdef bytes made
+    cdef bytes result
     cdef char* at
-    for word in argv:
-        if not isinstance(word, bytes):
+    for arg in argv:
+        if not isinstance(arg, bytes):
             return encode_command([bytes(each) for each in argv])
-        size += bulk_size(PyBytes_GET_SIZE(word))
-    made = PyBytes_FromStringAndSize(NULL, size)
-    at = PyBytes_AS_STRING(made)
+        size += bulk_size(PyBytes_GET_SIZE(arg))
+    result = PyBytes_FromStringAndSize(NULL, size)
+    at = PyBytes_AS_STRING(result)
     memcpy(at, start, text + DIGITS - start)
     at += text + DIGITS - start
-    for word in argv:
-        at = bulk(at, PyBytes_AS_STRING(word), PyBytes_GET_SIZE(word))
-    return made
+    for arg in argv:
+        at = bulk(at, PyBytes_AS_STRING(arg), PyBytes_GET_SIZE(arg))
+    return result

@@ -22,7 +22,7 @@ cdef class RequestReader:
     cpdef list next(self)
     @cython.locals(found=list, end=cython.Py_ssize_t)
     cdef Py_ssize_t _read_plain(self, object data, Py_ssize_t start) except -1
-    cdef list _next_carefully(self)
+    cdef list _next_general(self)
     cdef list _one(self)
     cdef list _arguments(self)
     cdef bint _multibulk_header(self) except -1

@@ -1,4 +1,4 @@
-"""Bytes to values: requests as a server reads them, replies as a client does.
+"""RESP parsers: RequestReader for the server side of a connection and ReplyReader for the client side.
 
 Source: https://redis.io/docs/latest/develop/reference/protocol-spec/
 """
@@ -17,7 +17,9 @@ from starling.protocol.resp.types import ErrorReply, Reply
 
 
 class ProtocolError(Exception):
-    """What the other side sent is not RESP. The text is Redis's; send it as an error (code ERR) and close."""
+    """The peer sent invalid RESP. The message is Redis's: reply with it as an ERR, then close the
+    connection.
+    """
 
 
 class QueryBufferExceeded(ProtocolError):
@@ -25,8 +27,10 @@ class QueryBufferExceeded(ProtocolError):
 
 
 class Limits:
-    """How large a request may be: proto-max-bulk-len and client-query-buffer-limit. One instance may serve
-    many readers; a change holds from the next header on."""
+    """The request size limits proto-max-bulk-len and client-query-buffer-limit.
+
+    Many readers may share one instance. A change takes effect at the next header.
+    """
 
     __slots__ = ("bulk_bytes", "query_buffer_bytes")
 
@@ -38,9 +42,7 @@ class Limits:
 
 
 INLINE_BYTES_MAX: Final = 64 * 1024
-"""The longest line: an inline request, or the count line of a multibulk or a bulk, while its end is not in
-sight.
-"""
+"""The most bytes buffered while waiting for the end of an inline request or of a `*` or `$` header."""
 
 MULTIBULK_MAX: Final = 2**31 - 1
 UNAUTHENTICATED_MULTIBULK: Final = 10
@@ -48,12 +50,11 @@ UNAUTHENTICATED_BULK_BYTES: Final = 16384
 
 
 class RequestReader:
-    """Turns the bytes of one connection into requests: arrays of bulk strings, or inline commands.
+    """Parses the bytes of one connection into requests, sent as arrays of bulk strings or inline.
 
-    Two readers in one. The quick one (protocol.resp.plain) takes as many requests as stand whole and in their
-    plain form in what has come. The careful one reads all else (what the network has cut, large arguments,
-    inline commands, strangers' requests, malformed ones) one request at a time, from the same bytes; what is
-    malformed, and in what, only it decides.
+    It combines two parsers. The fast one (fast_reader.py) takes all complete requests in canonical form. The
+    general one handles the rest one request at a time: requests split across reads, large arguments, inline
+    commands, unauthenticated clients and malformed input. Only the general parser reports errors.
     """
 
     __slots__ = (
@@ -73,13 +74,15 @@ class RequestReader:
     def __init__(self, limits: Limits | None = None) -> None:
         self.limits = Limits() if limits is None else limits
         self.authenticated = True
-        """While False, the small limits for strangers hold. Set it before feeding, or between two calls of
-        next().
+        """While False, the small limits for unauthenticated clients apply. Set it before feed() or between
+        calls of next().
         """
         self.on_pipeline: Callable[[list[list[bytes]]], None] | None = None
-        """Is shown requests that have been read together, before next() gives them."""
+        """Called with the requests of a pipeline before next() returns them, so that keys can be
+        prefetched.
+        """
         self._ready: list[list[bytes]] = []
-        """The next one last."""
+        """Parsed requests in reverse order, so that next() can pop them."""
         self._buffer = bytearray()
         self._position = 0
         self._split = False
@@ -90,16 +93,16 @@ class RequestReader:
 
     @property
     def pending_bytes(self) -> int:
-        """How many of the bytes fed belong to requests that next() has not returned for want of their end."""
+        """The number of buffered bytes that belong to requests which are not complete yet."""
         return self._taken + len(self._buffer) - self._position
 
     @property
     def has_more(self) -> bool:
-        """Whether bytes are here that next() may make a request of."""
+        """Whether there is buffered input from which next() may return a request."""
         return bool(self._ready or self._buffer)
 
     def feed(self, data: bytes) -> None:
-        """Takes what was read from the connection. Raises QueryBufferExceeded."""
+        """Adds bytes read from the connection. Raises QueryBufferExceeded."""
         if self._buffer or self._missing:
             self._buffer += data
             self._split = True
@@ -109,19 +112,22 @@ class RequestReader:
             self._buffer += data[end:]
 
     def next(self) -> list[bytes] | None:
-        """The next request, never empty; None when more bytes are needed. Raises ProtocolError, and then
-        again and again: the connection is to be closed.
+        """Returns the next request, which is never empty, or None if more bytes are needed.
+
+        Raises ProtocolError, and keeps raising it on later calls. The caller must close the connection.
         """
         if self._ready:
             return self._ready.pop()
-        return self._next_carefully() if self._buffer else None
+        return self._next_general() if self._buffer else None
 
     def peek(self) -> list[bytes] | None:
-        """What next() is going to return, if that has been parsed already."""
+        """Returns the request that next() will return if it is already parsed, and otherwise None."""
         return self._ready[-1] if self._ready else None
 
     def _read_plain(self, data: bytes | bytearray, start: int) -> int:
-        """Makes requests of what is plain from `start` on; where the careful reader's part begins."""
+        """Runs the fast parser from `start`. Returns the offset at which the general parser must take
+        over.
+        """
         if not self.authenticated or len(data) - start > self.limits.bulk_bytes:
             return start
         found: list[list[bytes]] = []
@@ -133,9 +139,9 @@ class RequestReader:
         self._ready = found + self._ready if self._ready else found
         return end
 
-    # The careful reader.
+    # The general parser
 
-    def _next_carefully(self) -> list[bytes] | None:
+    def _next_general(self) -> list[bytes] | None:
         argv = self._one()
         if argv is None:
             del self._buffer[: self._position]
@@ -143,8 +149,8 @@ class RequestReader:
             return None
         self._taken = 0
         if self._split:
-            # The cut request is complete; what follows it may be whole and plain again. Tried once for each
-            # feed, so that reading stays linear in the bytes fed.
+            # The split request is complete, so the fast parser may handle what follows. Try it only once per
+            # feed(), to keep parsing linear in the input size.
             self._split = False
             del self._buffer[: self._read_plain(self._buffer, self._position)]
             self._position = 0
@@ -154,7 +160,7 @@ class RequestReader:
         return argv
 
     def _one(self) -> list[bytes] | None:
-        """One request that is not empty, or None."""
+        """Parses the next non-empty request, or returns None if it is incomplete."""
         buffer = self._buffer
         while self._missing or self._position < len(buffer):
             if self._missing:
@@ -163,9 +169,9 @@ class RequestReader:
                 if not self._multibulk_header():
                     return None
             else:
-                words = self._inline()
-                if words is None or words:
-                    return words
+                args = self._inline()
+                if args is None or args:
+                    return args
             if not self._missing:
                 self._taken = 0
         return None
@@ -218,17 +224,17 @@ class RequestReader:
         line = self._line(b"\n", "too big inline request")
         if line is None:
             return None
-        words = split_args(line)
-        if words is None:
+        args = split_args(line)
+        if args is None:
             raise ProtocolError("Protocol error: unbalanced quotes in request")
         self._advance(self._position + len(line) + 1)
-        return words
+        return args
 
     def _line(self, end: bytes, too_big: str) -> bytes | None:
-        """What stands before the next `end`, if that has come. A count line needs the byte behind its `\\r`
-        as well.
+        """Returns the bytes before the next `end`, or None if that has not arrived.
 
-        Redis looks with strchr(), so a NUL byte hides all line ends behind it.
+        A header line also needs the byte after its CR. Redis searches with strchr(), so a NUL byte hides all
+        later line ends.
         """
         buffer, start = self._buffer, self._position
         at = buffer.find(end, start)
@@ -246,9 +252,7 @@ class RequestReader:
 
 
 class ReplyReader:
-    """Reads replies, as a client of another node. Errors come as ErrorReply values; statuses as plain
-    bytes.
-    """
+    """Parses replies from another node. Errors are returned as ErrorReply values, and statuses as bytes."""
 
     __slots__ = ("_reader",)
 
@@ -258,11 +262,11 @@ class ReplyReader:
         self._reader = hiredis.Reader(replyError=_ReplyError, notEnoughData=ReplyReader._NEED_MORE)
 
     def feed(self, data: bytes) -> None:
-        """Takes what was read from the connection."""
+        """Adds bytes read from the connection."""
         self._reader.feed(data)
 
     def replies(self) -> list[Reply]:
-        """All replies that are complete. Raises ProtocolError for what is no RESP."""
+        """Returns all complete replies. Raises ProtocolError for invalid RESP."""
         try:
             found = list(iter(self._reader.gets, ReplyReader._NEED_MORE))
         except hiredis.ProtocolError as error:
@@ -271,7 +275,7 @@ class ReplyReader:
 
 
 class _ReplyError(Exception):
-    """hiredis wants to make exceptions of errors."""
+    """The exception class that hiredis requires for error replies."""
 
 
 def _as_reply(value: object) -> Reply:

@@ -1,8 +1,9 @@
-"""What a command may reply with, as plain values.
+"""The Python values that a command can return as its reply.
 
 `bytes` is a bulk string, `int` an integer, `None` a null, `list` an array, `dict` a map, `float` a double and
-`bool` a boolean; the classes here are the few reply types that Python has no value for. RESP2 forms of the
-RESP3 types follow Redis: a map is a flat array, a set an array, a double a bulk string, a boolean 1 or 0.
+`bool` a boolean. The classes here cover the reply types that Python has no value for. RESP3 types are
+downgraded for RESP2 as in Redis: a map to a flat array, a set to an array, a double to a bulk string and a
+boolean to 1 or 0.
 
 Source: https://redis.io/docs/latest/develop/reference/protocol-spec/
 """
@@ -25,13 +26,13 @@ class ErrorReply(bytes):
 
 
 class DoubleText(bytes):
-    """A double that is written already, with more digits than a double needs; a bulk string in RESP2."""
+    """A double that is already formatted, with more digits than usual. It is a bulk string in RESP2."""
 
     __slots__ = ()
 
 
 class BigNumber(bytes):
-    """The digits of an integer beyond 64 bits; a bulk string in RESP2. (A script may have put anything.)"""
+    """A RESP3 big number as digits, or a bulk string in RESP2. A script can put any text in it."""
 
     __slots__ = ()
 
@@ -43,20 +44,20 @@ class SetReply(list["Reply"]):
 
 
 class MapReply(list["Reply"]):
-    """A map as keys and values in turn, for one that may have a key twice; as in RESP2."""
+    """A map given as alternating keys and values, so that a key may repeat. It is a flat array in RESP2."""
 
     __slots__ = ()
 
 
 class Repeated(list["Reply"]):
-    """An array that stands in one reply many times: it is written once, and copied then."""
+    """An array that occurs many times in one reply. It is encoded once and then copied."""
 
     __slots__ = ("written",)
 
     def __init__(self, values: list[Reply]) -> None:
         super().__init__(values)
         self.written: dict[int, bytearray] = {}
-        """By protocol."""
+        """The cached encoding for each protocol version."""
 
 
 class Push(list["Reply"]):
@@ -66,7 +67,7 @@ class Push(list["Reply"]):
 
 
 class Batch(list["Reply"]):
-    """EXEC's replies, so many `replies`, with what is written between them: messages to the client itself."""
+    """The reply to EXEC: an array of `replies` elements, interleaved with pushes to the same client."""
 
     __slots__ = ("replies",)
 
@@ -86,7 +87,7 @@ class Verbatim:
 
 
 class Attributed:
-    """A reply with attributes, which RESP2 leaves out."""
+    """A reply with RESP3 attributes, which are omitted in RESP2."""
 
     __slots__ = ("attributes", "reply")
 
@@ -109,10 +110,10 @@ NULL_ARRAY: Final = _Sentinel("NULL_ARRAY")
 """A null that RESP2 writes as *-1 and not as $-1."""
 
 NO_REPLY: Final = _Sentinel("NO_REPLY")
-"""Nothing is to be written for this request."""
+"""Returned by a command that sends no reply."""
 
 LATER: Final = _Sentinel("LATER")
-"""The reply comes later, through the session; the client's next request waits until then."""
+"""Returned by a command that replies later through the session. The client's next request waits for it."""
 
 OK: Final = Status(b"OK")
 PONG: Final = Status(b"PONG")
@@ -121,5 +122,6 @@ QUEUED: Final = Status(b"QUEUED")
 Reply: TypeAlias = (
     "bytes | int | float | list[Reply] | dict[bytes, Reply] | Verbatim | Attributed | _Sentinel | None"
 )
-"""Status, ErrorReply, DoubleText and BigNumber are bytes; bool is int; SetReply, MapReply, Repeated and
-Push lists."""
+"""Any reply. It includes the subclasses of bytes (such as Status), of int (bool) and of list (such as
+Push).
+"""

@@ -1,4 +1,4 @@
-"""Values to bytes: replies in RESP2 and RESP3.
+"""Encodes replies in RESP2 and RESP3.
 
 Source: https://redis.io/docs/latest/develop/reference/protocol-spec/
 """
@@ -30,12 +30,12 @@ from starling.protocol.resp.types import (
 
 
 def format_double(value: float) -> bytes:
-    """A double as Redis 7.0 replies with it: 17 significant digits, `inf`, `-inf`, `nan`."""
+    """Formats a double as Redis 7.0 does: with 17 significant digits, or as `inf`, `-inf` or `nan`."""
     return b"%.17g" % value
 
 
 def encode(value: Reply, protocol: int, out: bytearray) -> None:
-    """Appends a reply to `out`, in RESP2 (protocol 2) or RESP3 (3). Raises TypeError for what is no reply."""
+    """Appends a reply to `out` in RESP version `protocol` (2 or 3). Raises TypeError for other values."""
     kind = type(value)
     if kind is bytes:
         add_bulk(out, value)  # type: ignore[arg-type]  # cast() would be a call for each value

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from starling.protocol.glob import Glob, _pieces
+from starling.protocol.glob import Glob, _segments
 
 
 @pytest.mark.parametrize(
@@ -80,4 +80,4 @@ def test_a_long_pattern_is_made_ready_only_for_a_text_that_it_may_match() -> Non
 def test_a_text_is_passed_over_only_when_it_is_too_short(pattern: str) -> None:
     """The two ways in which a pattern is read agree on how many bytes it matches at least."""
     glob = Glob(pattern.encode())
-    assert glob._length == sum(piece.length for piece in _pieces(pattern.encode()))
+    assert glob._length == sum(piece.length for piece in _segments(pattern.encode()))

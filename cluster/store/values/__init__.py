@@ -1,1 +1,1 @@
-"""A file for each type of value."""
+"""The value types (strings, hashes, lists, sets, sorted sets, streams) and their data structures."""

@@ -1,7 +1,7 @@
-"""Strings as rows of bits, the highest bit of a byte first.
+"""Bit operations on strings. As in Redis, bit 0 is the most significant bit of the first byte.
 
-All work on long strings is done by C loops over pieces of them, so that neither a loop over bits nor a
-number as large as the string is needed.
+Long strings are processed in chunks by C-level loops, which avoids both a Python loop over bits and an
+integer as large as the string.
 """
 
 from __future__ import annotations
@@ -13,20 +13,20 @@ from typing import Final
 
 Bytes = bytes | bytearray
 
-_PIECE = 1 << 16
-_SAME = {0: bytes(_PIECE), 1: b"\xff" * _PIECE}
+_CHUNK_BYTES = 1 << 16
+_SAME = {0: bytes(_CHUNK_BYTES), 1: b"\xff" * _CHUNK_BYTES}
 _INVERTED: Final = bytes(byte ^ 0xFF for byte in range(256))
 
 
-def _any(rows: Sequence[int]) -> int:
-    return reduce(operator.or_, rows, 0)
+def _any(operands: Sequence[int]) -> int:
+    return reduce(operator.or_, operands, 0)
 
 
-def _exactly_one(rows: Sequence[int]) -> int:
+def _exactly_one(operands: Sequence[int]) -> int:
     once = more = 0
-    for row in rows:
-        more |= once & row
-        once |= row
+    for operand in operands:
+        more |= once & operand
+        once |= operand
     return once & ~more
 
 
@@ -34,19 +34,19 @@ _COMBINE: Final[dict[bytes, Callable[[Sequence[int]], int]]] = {
     b"and": partial(reduce, operator.and_),
     b"or": _any,
     b"xor": partial(reduce, operator.xor),
-    b"diff": lambda rows: rows[0] & ~_any(rows[1:]),
-    b"diff1": lambda rows: ~rows[0] & _any(rows[1:]),
-    b"andor": lambda rows: rows[0] & _any(rows[1:]),
+    b"diff": lambda operands: operands[0] & ~_any(operands[1:]),
+    b"diff1": lambda operands: ~operands[0] & _any(operands[1:]),
+    b"andor": lambda operands: operands[0] & _any(operands[1:]),
     b"one": _exactly_one,
 }
 OPERATIONS: Final = frozenset((*_COMBINE, b"not"))
-"""What combine() knows. Beside the usual ones: the first's bits without any of the others' (diff), those of
-any other without the first's (diff1), the first's that any other has as well (andor), those of exactly
-one."""
+"""The BITOP operations. With X the first source and Y the OR of the others, diff is X & ~Y, diff1 is ~X & Y
+and andor is X & Y. "one" keeps the bits that are set in exactly one source.
+"""
 
 
 def count_ones(data: Bytes, start: int, stop: int) -> int:
-    """How many bits are set from bit `start` up to, not including, bit `stop`; both lie in the data."""
+    """Counts the set bits in the bit range [start, stop), which must lie within the data."""
     if start >= stop:
         return 0
     first, end = start >> 3, (stop + 7) >> 3
@@ -54,64 +54,62 @@ def count_ones(data: Bytes, start: int, stop: int) -> int:
     after = data[end - 1] & ((1 << (-stop & 7)) - 1)
     view = memoryview(data)
     whole = sum(
-        int.from_bytes(view[at : min(at + _PIECE, end)], "little").bit_count()
-        for at in range(first, end, _PIECE)
+        int.from_bytes(view[at : min(at + _CHUNK_BYTES, end)], "little").bit_count()
+        for at in range(first, end, _CHUNK_BYTES)
     )
     return whole - before.bit_count() - after.bit_count()
 
 
 def find_bit(data: Bytes, bit: int, start: int, stop: int) -> int:
-    """The place of the first bit of this value (0 or 1) from `start` up to, not including, `stop`; -1 where
-    there is none."""
+    """Returns the position of the first bit equal to `bit` in the range [start, stop), or -1."""
     first, end = start >> 3, (stop + 7) >> 3
     flip = 0 if bit else 0xFF
     at, mask = first, 0xFF >> (start & 7)
     while at < end:
         candidates = (data[at] ^ flip) & mask
         if candidates:
-            place = at * 8 + 8 - candidates.bit_length()
-            return place if place < stop else -1
+            position = at * 8 + 8 - candidates.bit_length()
+            return position if position < stop else -1
         at, mask = _skip(data, at + 1, end, 1 - bit), 0xFF
     return -1
 
 
 def _skip(data: Bytes, at: int, end: int, bit: int) -> int:
-    """The first byte at or behind `at` with a bit that is not `bit`; `end` where there is none."""
+    """Returns the index of the first byte from `at` that has a bit other than `bit`, or `end` if none has."""
     same = _SAME[bit]
     while at < end:
-        piece = bytes(data[at : min(at + _PIECE, end)])
-        if piece != same[: len(piece)]:
-            return at + len(piece) - len(piece.lstrip(same[:1]))
-        at += len(piece)
+        chunk = bytes(data[at : min(at + _CHUNK_BYTES, end)])
+        if chunk != same[: len(chunk)]:
+            return at + len(chunk) - len(chunk.lstrip(same[:1]))
+        at += len(chunk)
     return end
 
 
 def combine(operation: bytes, sources: Sequence[Bytes]) -> bytearray:
-    """The sources' bits under one of OPERATIONS, of which "not" takes one source. Shorter ones count as
-    filled up with zeros."""
+    """Applies one of OPERATIONS to the sources, padding shorter ones with zeros. "not" takes one source."""
     if operation == b"not":
         return bytearray(sources[0].translate(_INVERTED))
     apply = _COMBINE[operation]
-    made = bytearray(max(map(len, sources)))
+    result = bytearray(max(map(len, sources)))
     views = [memoryview(source) for source in sources]
-    for at in range(0, len(made), _PIECE):
-        size = min(_PIECE, len(made) - at)
+    for at in range(0, len(result), _CHUNK_BYTES):
+        size = min(_CHUNK_BYTES, len(result) - at)
         bits = apply([int.from_bytes(view[at : at + size], "little") for view in views])
-        made[at : at + size] = bits.to_bytes(size, "little")
-    return made
+        result[at : at + size] = bits.to_bytes(size, "little")
+    return result
 
 
 def read_field(data: Bytes, offset: int, bits: int) -> int:
-    """The number that `bits` bits from bit `offset` on are; what lies behind the data reads as zeros."""
+    """Reads an unsigned integer of `bits` bits at bit `offset`. Bits past the end of the data read as 0."""
     first, end = offset >> 3, (offset + bits + 7) >> 3
-    piece = bytes(data[first:end]).ljust(end - first, b"\0")
-    return (int.from_bytes(piece, "big") >> (-(offset + bits) & 7)) & ((1 << bits) - 1)
+    chunk = bytes(data[first:end]).ljust(end - first, b"\0")
+    return (int.from_bytes(chunk, "big") >> (-(offset + bits) & 7)) & ((1 << bits) - 1)
 
 
 def write_field(data: bytearray, offset: int, bits: int, value: int) -> None:
-    """Puts a number that is not negative into bits that are all in the data."""
+    """Writes an unsigned integer of `bits` bits at bit `offset`. The field must lie within the data."""
     first, end = offset >> 3, (offset + bits + 7) >> 3
     shift = -(offset + bits) & 7
     mask = ((1 << bits) - 1) << shift
-    held = int.from_bytes(data[first:end], "big")
-    data[first:end] = ((held & ~mask) | (value << shift)).to_bytes(end - first, "big")
+    current = int.from_bytes(data[first:end], "big")
+    data[first:end] = ((current & ~mask) | (value << shift)).to_bytes(end - first, "big")

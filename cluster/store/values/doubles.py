@@ -1,4 +1,4 @@
-"""Numbers that need not be whole, as strings hold them."""
+"""Parses floating-point numbers from strings."""
 
 from __future__ import annotations
 
@@ -6,9 +6,9 @@ _UNDERSCORE = ord("_")
 
 
 def parse_decimal(text: bytes) -> float:
-    """What C's strtod makes of a decimal number, or of an infinity, that is the whole text.
+    """Parses the whole text as a decimal number or an infinity, as C's strtod does.
 
-    Raises ValueError, also for NaN, which no caller takes.
+    Raises ValueError for anything else, including NaN, which no caller accepts.
     """
     if _UNDERSCORE in text or text.strip() != text:
         raise ValueError(text)

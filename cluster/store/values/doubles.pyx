@@ -1,5 +1,5 @@
 # cython: boundscheck=False, wraparound=False, cdivision=True
-"""The twin of doubles.py, which says what this function does."""
+"""Cython version of doubles.py."""
 
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_GET_SIZE
 
@@ -7,7 +7,7 @@ cdef extern from "Python.h":
     double string_to_double "PyOS_string_to_double" (const char* text, char** end, void* overflow) except? -1
 
 cdef enum:
-    EXACT_DIGITS = 15  # a whole number of so many is a double
+    EXACT_DIGITS = 15  # a double represents every integer of this many digits exactly
 
 
 cpdef double parse_decimal(object text) except? -1:

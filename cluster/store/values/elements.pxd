@@ -4,8 +4,8 @@ cimport cython
 cdef struct Block:
     Block* previous
     Block* next
-    unsigned int count, room
-    unsigned int begin, end  # of what is used; there may be room on both sides
+    unsigned int count, capacity
+    unsigned int begin, end  # the used byte range; there may be free space on both sides
 
 
 @cython.final
@@ -22,11 +22,11 @@ cdef class Elements:
     cpdef extendleft(self, elements)
     cdef int _push(self, bytes element, bint left) except -1
     cdef bytes _pop(self, bint left)
-    cdef Block* _with_room(self, Py_ssize_t needed, bint left) except NULL
+    cdef Block* _block_with_space(self, Py_ssize_t needed, bint left) except NULL
     cdef void _link(self, Block* block, Block* previous, Block* next) noexcept
     cdef void _drop(self, Block* block) noexcept
-    cdef Block* _find(self, Py_ssize_t* place) except NULL
-    cdef int _change(self, Py_ssize_t place, bint replaces, bytes element) except -1
+    cdef Block* _find(self, Py_ssize_t* index) except NULL
+    cdef int _change(self, Py_ssize_t index, bint replaces, bytes element) except -1
     cdef int _insert(
         self, Block* next, char* head, Py_ssize_t head_bytes, bytes element, char* tail, Py_ssize_t tail_bytes,
         Py_ssize_t count

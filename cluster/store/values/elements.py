@@ -1,6 +1,7 @@
-"""The elements of a long list: quick at both ends, and a walk to what is between.
+"""The storage of a large list: O(1) at both ends and O(N) in the middle.
 
-The compiled form packs them (elements.pyx), and takes a seventh of the memory where they are short.
+The compiled build packs the elements into blocks (elements.pyx), which takes a seventh of the memory for
+short elements.
 """
 
 from __future__ import annotations
@@ -10,12 +11,12 @@ from itertools import islice
 
 
 class Elements(deque[bytes]):
-    """What does not change them may go through them; while it does, they must not be changed."""
+    """A deque of list elements that supports slicing. It must not be modified during iteration."""
 
     __slots__ = ()
 
     def slice(self, start: int, stop: int) -> list[bytes]:
-        """Elements from `start` up to but without `stop`, both within the list."""
+        """Returns the elements in [start, stop). Both indexes must lie within the list."""
         if len(self) - start < start:
             tail = list(islice(reversed(self), len(self) - stop, len(self) - start))
             tail.reverse()

@@ -1,8 +1,8 @@
 # cython: boundscheck=False, wraparound=False, cdivision=True
-"""The twin of elements.py: elements lie in blocks, one after the other, as in Redis's quicklist.
+"""Cython version of elements.py: a linked list of packed blocks, like Redis's quicklist.
 
-An element has its size before it and behind it, so that a block can be read from both sides. A block grows with what
-it holds, up to BLOCK_BYTES, and has room at the side to which something was added last.
+Each element has its length before and after it, so a block can be read in both directions. A block grows up
+to BLOCK_BYTES and keeps its free space on the side that was last pushed to.
 """
 
 cimport cython
@@ -14,20 +14,20 @@ from libc.string cimport memcmp, memcpy
 cdef enum:
     BLOCK_BYTES = 8192 - sizeof(Block)
     START_BYTES = 512 - sizeof(Block)
-    LONG = 254  # in the place of a size: it follows, or stands before, in four bytes
+    LONG = 254  # marker in a length byte: the real length is in the four adjacent bytes
 
 
 cdef inline char* data_of(Block* block) noexcept:
     return <char*>(block + 1)
 
 
-cdef inline Py_ssize_t whole(Py_ssize_t size) noexcept:
-    """What an element of that size takes with its sizes."""
+cdef inline Py_ssize_t encoded_size(Py_ssize_t size) noexcept:
+    """Returns the bytes that an element of this length occupies, including both length fields."""
     return size + 2 if size < LONG else size + 10
 
 
 cdef inline char* read(char* at, Py_ssize_t* size) noexcept:
-    """Where the text of an element begins that begins here, and its size."""
+    """Returns the data of the element that starts at `at`, and stores its length in `size`."""
     cdef unsigned int long_size
     size[0] = <unsigned char>at[0]
     if size[0] < LONG:
@@ -38,7 +38,7 @@ cdef inline char* read(char* at, Py_ssize_t* size) noexcept:
 
 
 cdef inline char* read_back(char* end, Py_ssize_t* size) noexcept:
-    """The same for one that ends here."""
+    """Returns the data of the element that ends at `end`, and stores its length in `size`."""
     cdef unsigned int long_size
     size[0] = <unsigned char>(end - 1)[0]
     if size[0] < LONG:
@@ -60,24 +60,24 @@ cdef inline void write(char* at, const char* text, Py_ssize_t size) noexcept:
         memcpy(at + 5 + size, &long_size, 4)
 
 
-cdef list words_of(Block* block, Py_ssize_t start, Py_ssize_t stop):
-    """Elements of a block, by their places in it."""
+cdef list elements_of(Block* block, Py_ssize_t start, Py_ssize_t stop):
+    """Returns the elements of a block with indexes in [start, stop)."""
     cdef list found = []
     cdef char* at = data_of(block) + block.begin
-    cdef Py_ssize_t place, size
-    for place in range(stop):
+    cdef Py_ssize_t index, size
+    for index in range(stop):
         text = read(at, &size)
-        if place >= start:
+        if index >= start:
             found.append(PyBytes_FromStringAndSize(text, size))
-        at += whole(size)
+        at += encoded_size(size)
     return found
 
 
-cdef Block* new_block(Py_ssize_t room) except NULL:
-    cdef Block* block = <Block*>PyMem_Malloc(sizeof(Block) + room)
+cdef Block* new_block(Py_ssize_t capacity) except NULL:
+    cdef Block* block = <Block*>PyMem_Malloc(sizeof(Block) + capacity)
     if block == NULL:
         raise MemoryError
-    block.count, block.room, block.begin, block.end = 0, room, 0, 0
+    block.count, block.capacity, block.begin, block.end = 0, capacity, 0, 0
     return block
 
 
@@ -97,7 +97,7 @@ cdef class Elements:
         cdef Py_ssize_t size = (<PyTypeObject*>Elements).tp_basicsize
         cdef Block* block = self._first
         while block != NULL:
-            size += sizeof(Block) + block.room
+            size += sizeof(Block) + block.capacity
             block = block.next
         return size
 
@@ -105,48 +105,48 @@ cdef class Elements:
         cdef Block* block = self._first
         cdef unsigned int changes = self._changes
         while block != NULL:
-            yield from words_of(block, 0, block.count)
+            yield from elements_of(block, 0, block.count)
             if self._changes != changes:
-                raise RuntimeError("a list changed while its elements were gone through")
+                raise RuntimeError("list changed during iteration")
             block = block.next
 
     def __reversed__(self):
         cdef Block* block = self._last
         cdef unsigned int changes = self._changes
         while block != NULL:
-            yield from reversed(words_of(block, 0, block.count))
+            yield from reversed(elements_of(block, 0, block.count))
             if self._changes != changes:
-                raise RuntimeError("a list changed while its elements were gone through")
+                raise RuntimeError("list changed during iteration")
             block = block.previous
 
-    def __getitem__(self, Py_ssize_t place):
-        cdef Block* block = self._find(&place)
-        return words_of(block, place, place + 1)[0]
+    def __getitem__(self, Py_ssize_t index):
+        cdef Block* block = self._find(&index)
+        return elements_of(block, index, index + 1)[0]
 
-    def __setitem__(self, Py_ssize_t place, bytes element):
-        self._change(place, True, element)
+    def __setitem__(self, Py_ssize_t index, bytes element):
+        self._change(index, True, element)
 
-    def __delitem__(self, Py_ssize_t place):
-        self._change(place, True, None)
+    def __delitem__(self, Py_ssize_t index):
+        self._change(index, True, None)
 
-    def insert(self, Py_ssize_t place, bytes element):
-        if place >= self._count:
+    def insert(self, Py_ssize_t index, bytes element):
+        if index >= self._count:
             self._push(element, False)
         else:
-            self._change(place, False, element)
+            self._change(index, False, element)
 
     def index(self, bytes element):
         cdef Block* block = self._first
-        cdef Py_ssize_t place = 0, wanted = PyBytes_GET_SIZE(element), size, number
+        cdef Py_ssize_t index = 0, wanted = PyBytes_GET_SIZE(element), size, number
         cdef char* at
         while block != NULL:
             at = data_of(block) + block.begin
             for number in range(block.count):
                 text = read(at, &size)
                 if size == wanted and not memcmp(text, PyBytes_AS_STRING(element), size):
-                    return place + number
-                at += whole(size)
-            place += block.count
+                    return index + number
+                at += encoded_size(size)
+            index += block.count
             block = block.next
         raise ValueError(element)
 
@@ -182,13 +182,13 @@ cdef class Elements:
             block = self._find(&start)
             while left > 0:
                 taken = min(left, block.count - start)
-                found += words_of(block, start, start + taken)
+                found += elements_of(block, start, start + taken)
                 left, start, block = left - taken, 0, block.next
         return found
 
     cdef int _push(self, bytes element, bint left) except -1:
-        cdef Py_ssize_t size = PyBytes_GET_SIZE(element), needed = whole(size)
-        cdef Block* block = self._with_room(needed, left)
+        cdef Py_ssize_t size = PyBytes_GET_SIZE(element), needed = encoded_size(size)
+        cdef Block* block = self._block_with_space(needed, left)
         if left:
             block.begin -= needed
             write(data_of(block) + block.begin, PyBytes_AS_STRING(element), size)
@@ -208,10 +208,10 @@ cdef class Elements:
             raise IndexError("pop from an empty list")
         if left:
             text = read(data_of(block) + block.begin, &size)
-            block.begin += whole(size)
+            block.begin += encoded_size(size)
         else:
             text = read_back(data_of(block) + block.end, &size)
-            block.end -= whole(size)
+            block.end -= encoded_size(size)
         element = PyBytes_FromStringAndSize(text, size)
         block.count -= 1
         self._count -= 1
@@ -220,19 +220,19 @@ cdef class Elements:
             self._drop(block)
         return element
 
-    cdef Block* _with_room(self, Py_ssize_t needed, bint left) except NULL:
-        """The block at that end, with room for so many bytes."""
+    cdef Block* _block_with_space(self, Py_ssize_t needed, bint left) except NULL:
+        """Returns the block at the given end of the list, grown or newly added so that `needed` bytes fit."""
         cdef Block* old = self._first if left else self._last
         cdef Block* block
         cdef Py_ssize_t used = 0
         if old != NULL:
-            if (old.begin if left else old.room - old.end) >= needed:
+            if (old.begin if left else old.capacity - old.end) >= needed:
                 return old
             used = old.end - old.begin
             if used + needed > BLOCK_BYTES:
                 old, used = NULL, 0
         block = new_block(max(used + needed, min(BLOCK_BYTES, max(START_BYTES, 2 * (used + needed)))))
-        block.begin = block.end = block.room if left else 0
+        block.begin = block.end = block.capacity if left else 0
         if old == NULL:
             self._link(block, NULL if left else self._last, self._first if left else NULL)
             return block
@@ -258,7 +258,7 @@ cdef class Elements:
             next.previous = block
 
     cdef void _drop(self, Block* block) noexcept:
-        """Lets go of a block with all that it has."""
+        """Unlinks and frees a block with all its elements."""
         if block.previous == NULL:
             self._first = block.next
         else:
@@ -271,43 +271,48 @@ cdef class Elements:
         self._changes += 1
         PyMem_Free(block)
 
-    cdef Block* _find(self, Py_ssize_t* place) except NULL:
-        """The block of an element; `place` is that in the whole list, and then that in the block."""
+    cdef Block* _find(self, Py_ssize_t* index) except NULL:
+        """Returns the block that holds an element, and converts `index` from list-relative to
+        block-relative.
+        """
         cdef Block* block
-        if place[0] < 0:
-            place[0] += self._count
-        if not 0 <= place[0] < self._count:
+        if index[0] < 0:
+            index[0] += self._count
+        if not 0 <= index[0] < self._count:
             raise IndexError("there is no such element")
-        if 2 * place[0] < self._count:
+        if 2 * index[0] < self._count:
             block = self._first
-            while place[0] >= block.count:
-                place[0] -= block.count
+            while index[0] >= block.count:
+                index[0] -= block.count
                 block = block.next
             return block
         block = self._last
-        place[0] -= self._count - block.count
-        while place[0] < 0:
+        index[0] -= self._count - block.count
+        while index[0] < 0:
             block = block.previous
-            place[0] += block.count
+            index[0] += block.count
         return block
 
-    cdef int _change(self, Py_ssize_t place, bint replaces, bytes element) except -1:
-        """Puts an element, or None, before another one or in its place: its block is made anew, or becomes two."""
-        cdef Block* block = self._find(&place)
+    cdef int _change(self, Py_ssize_t index, bint replaces, bytes element) except -1:
+        """Inserts `element` at `index`, or overwrites that index if `replaces`. Replacing with None deletes.
+
+        The block is rebuilt, and split in two if it would be too large.
+        """
+        cdef Block* block = self._find(&index)
         cdef char* cut = data_of(block) + block.begin
         cdef char* rest
-        cdef Py_ssize_t number, size, head, tail, added = 0 if element is None else whole(PyBytes_GET_SIZE(element))
-        for number in range(place):
+        cdef Py_ssize_t number, size, head, tail, added = 0 if element is None else encoded_size(PyBytes_GET_SIZE(element))
+        for number in range(index):
             read(cut, &size)
-            cut += whole(size)
+            cut += encoded_size(size)
         rest = cut
         if replaces:
             read(rest, &size)
-            rest += whole(size)
+            rest += encoded_size(size)
         head, tail = cut - data_of(block) - block.begin, data_of(block) + block.end - rest
         if head + added + tail > BLOCK_BYTES:
-            self._insert(block, cut - head, head, element, rest, 0, place + (element is not None))
-            self._insert(block, cut, 0, None, rest, tail, block.count - place - replaces)
+            self._insert(block, cut - head, head, element, rest, 0, index + (element is not None))
+            self._insert(block, cut, 0, None, rest, tail, block.count - index - replaces)
         else:
             self._insert(block, cut - head, head, element, rest, tail, block.count + (element is not None) - replaces)
         self._drop(block)
@@ -317,9 +322,9 @@ cdef class Elements:
         self, Block* next, char* head, Py_ssize_t head_bytes, bytes element, char* tail, Py_ssize_t tail_bytes,
         Py_ssize_t count
     ) except -1:
-        """Puts a block of these parts before another one, unless there is nothing in it."""
+        """Links a new block made of head, element and tail before `next`, unless it would be empty."""
         cdef Py_ssize_t size = -1 if element is None else PyBytes_GET_SIZE(element)
-        cdef Py_ssize_t added = 0 if element is None else whole(size)
+        cdef Py_ssize_t added = 0 if element is None else encoded_size(size)
         cdef Block* block
         if count:
             block = new_block(head_bytes + added + tail_bytes)
@@ -327,7 +332,7 @@ cdef class Elements:
             if added:
                 write(data_of(block) + head_bytes, PyBytes_AS_STRING(element), size)
             memcpy(data_of(block) + head_bytes + added, tail, tail_bytes)
-            block.count, block.end = count, block.room
+            block.count, block.end = count, block.capacity
             self._count += count
             self._link(block, next.previous, next)
         return 0

@@ -1,6 +1,6 @@
-"""A hash some of whose fields have a time to live, as Redis 7.4 has them.
+"""A hash whose fields can have a TTL, as in Redis 7.4.
 
-A plain Hash becomes one with its first HEXPIRE and stays one, so hashes without such fields pay nothing.
+A plain Hash is converted by its first HEXPIRE and never converted back, so other hashes pay nothing.
 
 Source: https://redis.io/docs/latest/commands/hexpire/
 """
@@ -14,95 +14,95 @@ from starling.cluster.store.values.hash import Hash
 from starling.cluster.store.values.limits import DEFAULT_LIMITS, Limits
 
 SLACK = 16
-"""Outdated notes of ends that are tolerated beyond as many as there are ends."""
+"""How many stale heap items are tolerated in addition to one per field with a TTL."""
 
 
 class ExpiringHash(Hash):
-    """`expiries` (field to unix milliseconds) may be read by anyone and is changed only here.
+    """A hash with field TTLs. `expiries` maps fields to unix milliseconds and is read-only for callers.
 
-    `noted_ms` belongs to the database's FieldExpiry: for when it has the hash in its notes, 0 for never.
+    `indexed_ms` is the time under which the database's FieldExpiry has indexed this hash, or 0 if it has not.
     """
 
-    __slots__ = ("_heap", "expiries", "noted_ms")
+    __slots__ = ("_heap", "expiries", "indexed_ms")
 
     def __init__(self) -> None:
         super().__init__()
         self.expiries: dict[bytes, int] = {}
-        self.noted_ms = 0
+        self.indexed_ms = 0
         self._heap: list[tuple[int, bytes]] = []
 
     @classmethod
     def of(cls, plain: Hash, expiries: Mapping[bytes, int] | None = None) -> ExpiringHash:
-        """Takes over what a plain hash has, and leaves that empty."""
-        made = cls()
-        made.take(plain)
-        made.expiries.update(expiries or {})
-        made._tidy()
-        return made
+        """Converts a plain hash by taking over its fields, which leaves `plain` empty."""
+        result = cls()
+        result.take(plain)
+        result.expiries.update(expiries or {})
+        result._rebuild_heap()
+        return result
 
     def copy(self) -> ExpiringHash:
-        """An independent hash of the same content, ends and encoding."""
+        """Returns an independent hash with the same fields, TTLs and encoding."""
         return ExpiringHash.of(super().copy(), self.expiries)
 
     def set(self, field: bytes, value: bytes, limits: Limits = DEFAULT_LIMITS) -> bool:
-        """As Hash has it; the new value has no end."""
+        """Sets a field and clears its TTL. Returns whether the field is new."""
         self.expiries.pop(field, None)
         return super().set(field, value, limits)
 
     def set_keep_ttl(self, field: bytes, value: bytes, limits: Limits = DEFAULT_LIMITS) -> None:
-        """As Hash has it: the end stays."""
+        """Sets a field and keeps its TTL."""
         super().set(field, value, limits)
 
     def delete(self, field: bytes) -> bool:
-        """Whether it was there."""
+        """Deletes a field with its TTL. Returns whether the field existed."""
         self.expiries.pop(field, None)
         return super().delete(field)
 
-    def shed(self, count: int) -> None:
-        """As Large has it."""
+    def free_some(self, count: int) -> None:
+        """Frees up to `count` fields for the lazy-free queue. The hash must not be read afterwards."""
         large = self.large()
         if large is not None:
-            large.shed(count)
+            large.free_some(count)
         for _ in range(min(count, len(self.expiries))):
             self.expiries.popitem()
         del self._heap[-2 * count :]
 
     def expire(self, field: bytes, at_ms: int) -> None:
-        """Gives a field that is there an end."""
+        """Sets the expiry of an existing field, in unix milliseconds."""
         self.expiries[field] = at_ms
         heappush(self._heap, (at_ms, field))
         if len(self._heap) > 2 * len(self.expiries) + SLACK:
-            self._tidy()
+            self._rebuild_heap()
 
     def persist(self, field: bytes) -> bool:
-        """Takes a field's end away; whether it had one."""
+        """Removes a field's TTL. Returns whether it had one."""
         return self.expiries.pop(field, None) is not None
 
     @property
     def next_ms(self) -> int:
-        """When the first field ends; 0 for never."""
+        """The earliest field expiry in unix milliseconds, or 0 if no field has a TTL."""
         heap = self._heap
         while heap and self.expiries.get(heap[0][1]) != heap[0][0]:
             heappop(heap)
         return heap[0][0] if heap else 0
 
     def is_due(self, now_ms: int) -> bool:
-        """Whether a field's time is over."""
+        """Returns whether any field has expired."""
         return 0 < self.next_ms <= now_ms
 
     def purge(self, now_ms: int) -> list[bytes]:
-        """Removes the fields whose time is over; which they were."""
-        gone = []
+        """Deletes the expired fields and returns their names."""
+        expired = []
         while self.is_due(now_ms):
             _, field = heappop(self._heap)
             self.delete(field)
-            gone.append(field)
-        return gone
+            expired.append(field)
+        return expired
 
     def encoding(self) -> str:
-        """As OBJECT ENCODING names it."""
-        return "hashtable" if self.is_marked() else "listpackex"
+        """Returns the name that OBJECT ENCODING reports."""
+        return "hashtable" if self.is_converted() else "listpackex"
 
-    def _tidy(self) -> None:
+    def _rebuild_heap(self) -> None:
         self._heap = [(at_ms, field) for field, at_ms in self.expiries.items()]
         heapify(self._heap)

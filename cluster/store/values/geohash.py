@@ -1,10 +1,9 @@
-"""Places on earth as the scores of a sorted set: longitude and latitude, interleaved to 52 bits.
+"""Encodes coordinates as sorted set scores: 52-bit geohashes that interleave longitude and latitude.
 
-Members that are near each other mostly have scores near each other: the places whose hash begins with the
-same bits fill a box. Each step of a hash is two bits, one that halves the longitudes and one that halves the
-latitudes; 26 steps make a score.
+Nearby points usually have nearby scores, because all hashes with a common prefix form a rectangular cell.
+Each step of a hash adds two bits, which halve the longitude and latitude ranges. A score has 26 steps.
 
-Every calculation is made in the order in which Redis makes it, so that the last bits agree.
+All arithmetic is done in the same order as in Redis, so that results agree to the last bit.
 
 Source: https://redis.io/docs/latest/commands/geoadd/ and https://en.wikipedia.org/wiki/Geohash
 """
@@ -16,7 +15,7 @@ from typing import Final, NamedTuple
 
 LONGITUDE_MAX: Final = 180.0
 LATITUDE_MAX: Final = 85.05112878
-"""As far from the equator as the web's Mercator projection goes."""
+"""The latitude limit of the Web Mercator projection."""
 
 STEPS: Final = 26
 
@@ -30,7 +29,7 @@ _TEXT_LENGTH = 11
 
 
 class Area(NamedTuple):
-    """A box between two meridians and two parallels, in degrees."""
+    """A bounding box, in degrees of longitude and latitude."""
 
     west: float
     south: float
@@ -39,13 +38,13 @@ class Area(NamedTuple):
 
 
 class Cell(NamedTuple):
-    """The box of all places whose hash begins with these bits, two for each step."""
+    """A geohash cell: all points whose hash starts with `bits`, which has two bits per step."""
 
     bits: int
     steps: int
 
     def area(self) -> Area:
-        """Its bounds."""
+        """Returns the cell's bounding box."""
         cells = float(1 << self.steps)
         north_part, east_part = _squash(self.bits), _squash(self.bits >> 1)
         return Area(
@@ -56,7 +55,7 @@ class Cell(NamedTuple):
         )
 
     def moved(self, east: int, north: int) -> Cell:
-        """The neighbour one cell to the east (1), to the west (-1) or neither (0), and so to the north."""
+        """Returns a neighbouring cell. `east` and `north` are each -1, 0 or 1."""
         longitude_mask, latitude_mask = (bits >> (64 - 2 * self.steps) for bits in (_ODD_BITS, _EVEN_BITS))
         east_part, north_part = self.bits & _ODD_BITS, self.bits & _EVEN_BITS
         if east:
@@ -66,13 +65,15 @@ class Cell(NamedTuple):
         return Cell(east_part | north_part, self.steps)
 
     def scores(self) -> tuple[float, float]:
-        """The lowest score in it, and the lowest beyond it."""
+        """Returns the half-open range of the scores inside the cell."""
         shift = 2 * (STEPS - self.steps)
         return float(self.bits << shift), float((self.bits + 1) << shift)
 
 
 def _stepped(part: int, gaps: int, direction: int) -> int:
-    """Every second bit counted up or down by one; filled gaps let the carry through."""
+    """Adds `direction` (1 or -1) to a number stored in every second bit. Filling the gaps passes the
+    carry.
+    """
     return part + gaps + 1 if direction > 0 else (part | gaps) - (gaps + 1)
 
 
@@ -81,7 +82,7 @@ def _between(bound: float, part: float) -> float:
 
 
 def _spread(value: int) -> int:
-    """Each bit moved to twice its place."""
+    """Moves bit i of a 32-bit value to bit 2i."""
     value = (value | value << 16) & 0x0000FFFF0000FFFF
     value = (value | value << 8) & 0x00FF00FF00FF00FF
     value = (value | value << 4) & 0x0F0F0F0F0F0F0F0F
@@ -90,7 +91,7 @@ def _spread(value: int) -> int:
 
 
 def _squash(value: int) -> int:
-    """The even bits, each moved to half its place."""
+    """Moves bit 2i to bit i and drops the odd bits. It is the inverse of _spread()."""
     value &= _EVEN_BITS
     value = (value | value >> 1) & 0x3333333333333333
     value = (value | value >> 2) & 0x0F0F0F0F0F0F0F0F
@@ -102,14 +103,14 @@ def _squash(value: int) -> int:
 def cell_at(
     longitude: float, latitude: float, steps: int = STEPS, latitude_max: float = LATITUDE_MAX
 ) -> Cell:
-    """The cell that has a place, which must lie within the bounds."""
+    """Returns the cell that contains a point. The coordinates must be within the valid range."""
     north_part = (latitude + latitude_max) / (latitude_max + latitude_max) * (1 << steps)
     east_part = (longitude + LONGITUDE_MAX) / (LONGITUDE_MAX + LONGITUDE_MAX) * (1 << steps)
     return Cell(_spread(int(north_part)) | _spread(int(east_part)) << 1, steps)
 
 
 def coordinates_of(score: float) -> tuple[float, float]:
-    """Longitude and latitude of a score: the middle of its smallest cell."""
+    """Decodes a score to (longitude, latitude), the centre of its 26-step cell."""
     area = Cell(_unsigned(score), STEPS).area()
     longitude, latitude = (area.west + area.east) / 2, (area.south + area.north) / 2
     return (
@@ -119,22 +120,22 @@ def coordinates_of(score: float) -> tuple[float, float]:
 
 
 def _unsigned(score: float) -> int:
-    """What the processor makes of a double that is to be an unsigned number. A sorted set may have any."""
+    """Converts a double to uint64 as the CPU does for Redis. A sorted set can hold any score."""
     if score >= 1 << 64:
         return 0
     return int(score) & ((1 << 64) - 1) if score >= -(1 << 63) else 1 << 63
 
 
 def geohash_text(score: float) -> bytes:
-    """The score's place as the usual text of 11 letters, which counts latitudes up to the poles."""
+    """Returns the standard 11-character geohash of a score, which uses latitudes from -90 to 90."""
     bits = cell_at(*coordinates_of(score), latitude_max=90.0).bits
     letters = [_ALPHABET[bits >> (2 * STEPS - 5 * at) & 31] for at in range(1, _TEXT_LENGTH)]
-    # 52 bits are ten letters and two bits, which Redis leaves out.
+    # 52 bits give ten characters and two spare bits, which Redis drops.
     return "".join((*letters, "0")).encode()
 
 
 def distance_m(longitude: float, latitude: float, other_longitude: float, other_latitude: float) -> float:
-    """The way between two places along the surface of a globe."""
+    """Returns the great-circle distance between two points in metres."""
     across = math.sin((other_longitude * _DEGREE - longitude * _DEGREE) / 2)
     if across == 0:
         return latitude_distance_m(latitude, other_latitude)
@@ -148,13 +149,15 @@ def distance_m(longitude: float, latitude: float, other_longitude: float, other_
 
 
 def latitude_distance_m(latitude: float, other_latitude: float) -> float:
-    """The way between two parallels."""
+    """Returns the north-south distance between two latitudes in metres."""
     return _EARTH_RADIUS_M * abs(other_latitude * _DEGREE - latitude * _DEGREE)
 
 
-def degrees_of(way_m: float, latitude: float = 0.0) -> float:
-    """How many degrees a way along a meridian is; with a latitude, along its parallel.
-    NaN where there is no such parallel."""
+def degrees_of(length_m: float, latitude: float = 0.0) -> float:
+    """Converts a distance to degrees of latitude or, if `latitude` is given, to degrees of longitude there.
+
+    Returns NaN if `latitude` is not finite.
+    """
     if not math.isfinite(latitude):
         return math.nan
-    return way_m / _EARTH_RADIUS_M / math.cos(latitude * _DEGREE) / _DEGREE
+    return length_m / _EARTH_RADIUS_M / math.cos(latitude * _DEGREE) / _DEGREE

@@ -1,7 +1,7 @@
-"""What GEOSEARCH looks for: circles and boxes, and the few cells that one can reach into.
+"""The search areas of GEOSEARCH (circles and boxes), and the geohash cells that cover them.
 
-A search reads the cell of its centre and the eight around it, cells that are just large enough; so its cost
-follows from what is near, not from the size of the sorted set.
+A search reads the cell of its centre and the eight neighbours, at the smallest cell size that covers the
+shape. Its cost therefore depends on the number of nearby members, not on the size of the sorted set.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ _HALF_EQUATOR_M = 20037726.37
 
 @dataclass(frozen=True, slots=True)
 class Circle:
-    """All places within a radius, which is in the unit that `unit_m` is the metres of."""
+    """A circular search area. `unit_m` is the length in metres of the unit that `radius` is given in."""
 
     longitude: float
     latitude: float
@@ -33,19 +33,19 @@ class Circle:
     unit_m: float
 
     def reach(self) -> tuple[float, float, float]:
-        """How far it reaches from its centre, in metres: east, north, and at most."""
+        """Returns the extent from the centre in metres: eastward, northward, and to the farthest point."""
         radius_m = self.radius * self.unit_m
         return radius_m, radius_m, radius_m
 
     def distance_m(self, longitude: float, latitude: float) -> float | None:
-        """How far a place is from the centre; None when it is outside."""
-        way_m = distance_m(self.longitude, self.latitude, longitude, latitude)
-        return None if way_m > self.radius * self.unit_m else way_m
+        """Returns a point's distance from the centre in metres, or None if it is outside the circle."""
+        from_centre_m = distance_m(self.longitude, self.latitude, longitude, latitude)
+        return None if from_centre_m > self.radius * self.unit_m else from_centre_m
 
 
 @dataclass(frozen=True, slots=True)
 class Box:
-    """All places within a width and a height around a centre, in the unit that `unit_m` is the metres of."""
+    """A rectangular search area around a centre. `unit_m` is the length in metres of the size's unit."""
 
     longitude: float
     latitude: float
@@ -54,13 +54,13 @@ class Box:
     unit_m: float
 
     def reach(self) -> tuple[float, float, float]:
-        """How far it reaches from its centre, in metres: east, north, and at most."""
+        """Returns the extent from the centre in metres: eastward, northward, and to the farthest point."""
         half_width, half_height = self.width / 2, self.height / 2
         diagonal = math.sqrt(half_width * half_width + half_height * half_height)
         return half_width * self.unit_m, half_height * self.unit_m, diagonal * self.unit_m
 
     def distance_m(self, longitude: float, latitude: float) -> float | None:
-        """How far a place is from the centre; None when it is outside."""
+        """Returns a point's distance from the centre in metres, or None if it is outside the box."""
         if latitude_distance_m(latitude, self.latitude) > self.height * self.unit_m / 2:
             return None
         if distance_m(longitude, latitude, self.longitude, latitude) > self.width * self.unit_m / 2:
@@ -72,21 +72,23 @@ Shape = Circle | Box
 
 
 def cells_of(shape: Shape) -> Iterator[Cell]:
-    """The cells that may hold places of a shape, in the order in which Redis reads them.
+    """Yields the cells that may overlap a shape, in the order in which Redis reads them.
 
-    Around half the globe two neighbours are one and the same cell, which is passed over when it comes twice
-    in a row.
+    For a shape that spans half the globe, two neighbours can be the same cell. Consecutive duplicates are
+    skipped.
     """
-    before: Cell | None = None
+    previous: Cell | None = None
     for at, cell in enumerate(_around(shape)):
-        if cell is None or cell == before:
+        if cell is None or cell == previous:
             continue
         yield cell
-        before = cell if at else None
+        previous = cell if at else None
 
 
 def _around(shape: Shape) -> list[Cell | None]:
-    """The cell of the centre and its eight neighbours; None for those that the shape cannot reach into."""
+    """Returns the centre cell and its eight neighbours, with None for neighbours that the shape cannot
+    reach.
+    """
     bounds = _bounds(shape)
     steps = _steps(shape.reach()[2], shape.latitude)
     centre = cell_at(shape.longitude, shape.latitude, steps)
@@ -102,7 +104,7 @@ def _around(shape: Shape) -> list[Cell | None]:
 
 
 def _useless(bounds: Area, centre: Area) -> set[tuple[str, int]]:
-    """The directions in which the shape stays within the cell of its centre."""
+    """Returns the directions in which the shape does not extend beyond its centre cell."""
     found = set()
     if centre.south < bounds.south:
         found.add(("north", -1))
@@ -116,7 +118,7 @@ def _useless(bounds: Area, centre: Area) -> set[tuple[str, int]]:
 
 
 def _is_covered(bounds: Area, centre: Cell) -> bool:
-    """Whether the neighbours reach as far as the shape does."""
+    """Returns whether the centre cell and its neighbours cover the bounding box."""
     return (
         centre.moved(0, 1).area().north >= bounds.north
         and centre.moved(0, -1).area().south <= bounds.south
@@ -126,7 +128,7 @@ def _is_covered(bounds: Area, centre: Cell) -> bool:
 
 
 def _bounds(shape: Shape) -> Area:
-    """The shape's box. The side nearer to a pole spans more degrees of longitude."""
+    """Returns the shape's bounding box, using the side nearer to a pole, which spans more longitude."""
     east_m, north_m, _ = shape.reach()
     north = degrees_of(north_m)
     polewards = shape.latitude - north if shape.latitude < 0 else shape.latitude + north
@@ -137,7 +139,7 @@ def _bounds(shape: Shape) -> Area:
 
 
 def _steps(reach_m: float, latitude: float) -> int:
-    """How many steps make cells so large that nine of them hold the shape, as a rule."""
+    """Estimates the geohash precision at which nine cells cover the shape."""
     if reach_m == 0:
         return STEPS
     steps = 1

@@ -1,4 +1,4 @@
-"""A hash: fields and their values, in the order in which the fields came."""
+"""The hash type. Fields are kept in insertion order."""
 
 from __future__ import annotations
 
@@ -6,15 +6,15 @@ from collections.abc import ItemsView, Iterable, Iterator, Mapping
 from itertools import chain
 from random import Random
 
-from starling.cluster.store.table import admit
-from starling.cluster.store.values.large import Large
+from starling.cluster.store.table import register_packed_type
+from starling.cluster.store.values.large import LargeCollection
 from starling.cluster.store.values.limits import DEFAULT_LIMITS, Limits
 from starling.cluster.store.values.packed import Packed
-from starling.cluster.store.values.sampler import FEW, Sampler
+from starling.cluster.store.values.sampler import SMALL_MAX, Sampler
 
 
 class Hash(Packed):
-    """As words fields and values take turns; a large one is a dict."""
+    """A hash. A small one is packed as alternating fields and values, and a large one is a dict."""
 
     __slots__ = ()
 
@@ -22,33 +22,36 @@ class Hash(Packed):
     def from_items(
         cls, items: Iterable[tuple[bytes, bytes]], limits: Limits = DEFAULT_LIMITS, *, packed: bool = False
     ) -> Hash:
-        """A hash made in one go, as from a file; its encoding follows from what it holds. Where it was
-        `packed` before, only the number of its fields can change that."""
-        made = cls()
+        """Builds a hash from (field, value) pairs and chooses the encoding from its content.
+
+        `packed` means that it was saved as a listpack. Only the number of fields can then make it a
+        hashtable.
+        """
+        result = cls()
         fields = dict(items)
         longest = limits.hash_max_listpack_value
         if len(fields) > limits.hash_max_listpack_entries or not (
             packed or all(len(field) <= longest and len(value) <= longest for field, value in fields.items())
         ):
-            made.mark()
-        made._fill(fields)
-        return made
+            result.mark_converted()
+        result._fill(fields)
+        return result
 
     def _fill(self, fields: dict[bytes, bytes]) -> None:
-        if not self.splice(self.end(), 0, [*chain.from_iterable(fields.items())]):
+        if not self.replace_elements(self.end(), 0, [*chain.from_iterable(fields.items())]):
             self.enlarge(fields)
 
     def copy(self) -> Hash:
-        """An independent hash of the same content and encoding."""
-        made = Hash()
-        if self.is_marked():
-            made.mark()
-        made._fill(dict(self.fields))
-        return made
+        """Returns an independent hash with the same content and encoding."""
+        result = Hash()
+        if self.is_converted():
+            result.mark_converted()
+        result._fill(dict(self.fields))
+        return result
 
     @property
     def fields(self) -> Mapping[bytes, bytes]:
-        """All fields with their values, not to be changed."""
+        """A mapping of all fields to their values. Callers must not modify it."""
         large = self.large()
         fields: Mapping[bytes, bytes] = self.pairs() if large is None else large.members()
         return fields
@@ -65,8 +68,8 @@ class Hash(Packed):
         return iter(self.fields)
 
     def flat(self) -> list[bytes]:
-        """Fields and values in turn."""
-        return self.words() if self.large() is None else [*chain.from_iterable(self.items())]
+        """Returns a flat list of alternating fields and values."""
+        return self.packed_elements() if self.large() is None else [*chain.from_iterable(self.items())]
 
     def items(self) -> ItemsView[bytes, bytes]:
         return self.fields.items()
@@ -75,59 +78,61 @@ class Hash(Packed):
         large = self.large()
         value: bytes | None
         if large is None:
-            place = self.find(field, 2)
-            value = None if place < 0 else self.word(self.after(place))
+            position = self.find(field, 2)
+            value = None if position < 0 else self.element_at(self.next_position(position))
         else:
             fields = large.part_of(field)
             value = fields.get(field)
         return value
 
     def set(self, field: bytes, value: bytes, limits: Limits = DEFAULT_LIMITS) -> bool:
-        """Sets a field; whether it is a new one."""
+        """Sets a field. Returns whether the field is new."""
         large = self.large()
-        is_marked = self.is_marked() if large is None else large.is_marked
+        is_converted = self.is_converted() if large is None else large.is_converted
         if large is None:
-            place = self.find(field, 2)
-            is_new = place < 0
+            position = self.find(field, 2)
+            is_new = position < 0
             if is_new:
-                has_room = self.splice(self.end(), 0, (field, value))
+                fits = self.replace_elements(self.end(), 0, (field, value))
             else:
-                has_room = self.splice(self.after(place), 1, (value,))
-            if not has_room:
+                fits = self.replace_elements(self.next_position(position), 1, (value,))
+            if not fits:
                 large = self._unpack()
         if large is not None:
             is_new = large.set(field, value)
-        if not is_marked:
+        if not is_converted:
             longest = limits.hash_max_listpack_value
             if len(value) > longest or len(field) > longest or len(self) > limits.hash_max_listpack_entries:
-                self.mark()
+                self.mark_converted()
         return is_new
 
     def set_keep_ttl(self, field: bytes, value: bytes, limits: Limits = DEFAULT_LIMITS) -> None:
-        """As set(), for what makes a new value of the old: where the field has an end, that stays."""
+        """Like set(), but keeps the field's TTL, as commands such as HINCRBY must."""
         self.set(field, value, limits)
 
     def delete(self, field: bytes) -> bool:
-        """Whether it was there."""
+        """Deletes a field. Returns whether it existed."""
         large = self.large()
-        return self.drop(field, 2) if large is None else large.remove(field)
+        return self.remove_group(field, 2) if large is None else large.remove(field)
 
     def draw(self, random: Random, count: int) -> list[bytes]:
-        """`count` random fields, distinct ones (at most all), or with repeats when it is negative."""
-        return (Sampler([*self]) if len(self) <= FEW else self._unpack()).draw(random, count)
+        """Returns up to `count` distinct random fields, or `-count` fields with repeats if it is negative."""
+        return (Sampler([*self]) if len(self) <= SMALL_MAX else self._unpack()).draw(random, count)
 
     def scan(self, cursor: int, count: int) -> tuple[int, list[bytes]]:
-        """The next piece of a scan: cursor to go on with, and members. A packed one comes whole."""
-        if not self.is_marked() or len(self) <= FEW:
+        """Performs one HSCAN step. Returns the next cursor and fields. A small hash is returned in one
+        step.
+        """
+        if not self.is_converted() or len(self) <= SMALL_MAX:
             return 0, [*self]
         return self._unpack().scan(cursor, count)
 
-    def _unpack(self) -> Large:
+    def _unpack(self) -> LargeCollection:
         return self.large() or self.enlarge(self.fields)
 
     def encoding(self) -> str:
-        """As OBJECT ENCODING names it."""
-        return "hashtable" if self.is_marked() else "listpack"
+        """Returns the name that OBJECT ENCODING reports."""
+        return "hashtable" if self.is_converted() else "listpack"
 
 
-admit(Hash)
+register_packed_type(Hash)

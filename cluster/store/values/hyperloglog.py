@@ -1,8 +1,8 @@
-"""HyperLogLogs: how many different elements have been seen, told from 16384 small registers.
+"""HyperLogLog: estimates the number of distinct elements from 16384 small registers.
 
-A sketch is a string, byte for byte Redis's: "HYLL", a byte that says dense (0) or sparse (1), three unused
-ones, the last estimate as 8 bytes (little endian, the highest bit set when it no longer holds), and the
-registers. Dense ones have 6 bits each, lowest bits first; the sparse form is in the file beside this one.
+A sketch is a string in exactly Redis's format: "HYLL", an encoding byte (0 dense, 1 sparse), three unused
+bytes, the cached estimate (8 bytes, little-endian, top bit set when stale), and the registers. Dense
+registers have 6 bits each, lowest bits first. sparse_registers.py has the sparse encoding.
 
 Source: https://redis.io/docs/latest/develop/data-types/probabilistic/hyperloglogs/ and, for the estimate,
 Otmar Ertl, "New cardinality estimation algorithms for HyperLogLog sketches", arXiv:1702.01284.
@@ -42,18 +42,18 @@ _RANK_BITS = 50
 _TOP_BITS = int.from_bytes(b"\x80" * REGISTERS, "little")
 _RAISED = re.compile(rb"[^\0]")
 _ALPHA = 0.721347520444481703680
-"""1 / (2 ln 2)"""
+"""The estimator's bias correction constant, 1 / (2 ln 2)."""
 
 Sketch = bytes | bytearray
 
 
 def new_sketch() -> EditableSketch:
-    """A sketch that has seen nothing."""
+    """Returns an empty sketch in the sparse encoding."""
     return EditableSketch(_MAGIC + bytes((SPARSE,)) + bytes(HEADER - 5) + zeros(REGISTERS))
 
 
 def is_sketch(value: object) -> TypeGuard[Sketch]:
-    """Whether a value looks like a sketch; its registers may be corrupt all the same."""
+    """Returns whether a value has a valid HyperLogLog header. Its registers may still be corrupt."""
     return (
         isinstance(value, (bytes, bytearray))
         and len(value) >= HEADER
@@ -63,22 +63,23 @@ def is_sketch(value: object) -> TypeGuard[Sketch]:
 
 
 def is_sparse(sketch: Sketch) -> bool:
-    """Whether the registers are runs."""
     return sketch[_ENCODING_AT] == SPARSE
 
 
 def hash_element(element: bytes) -> tuple[int, int]:
-    """The register that an element goes to, and its rank there: 1 and the zeros its hash ends in."""
-    made = murmur64a(element, _SEED)
-    rest = made >> _INDEX_BITS | 1 << _RANK_BITS
-    return made & (REGISTERS - 1), (rest & -rest).bit_length()
+    """Returns an element's register index and its rank, which is 1 + the trailing zeros of the remaining
+    hash.
+    """
+    hashed = murmur64a(element, _SEED)
+    rest = hashed >> _INDEX_BITS | 1 << _RANK_BITS
+    return hashed & (REGISTERS - 1), (rest & -rest).bit_length()
 
 
-# Changing
+# Writing
 
 
 def add(sketch: EditableSketch, element: bytes, sparse_bytes_max: int) -> bool:
-    """Shows an element to a sketch; whether that changed a register. Raises CorruptSketch."""
+    """Adds an element and returns whether a register changed. Raises CorruptSketch."""
     index, rank = hash_element(element)
     if is_sparse(sketch):
         try:
@@ -94,7 +95,7 @@ def add(sketch: EditableSketch, element: bytes, sparse_bytes_max: int) -> bool:
 
 
 def raise_all(sketch: EditableSketch, registers: bytes, sparse_bytes_max: int) -> None:
-    """Raises each register to a value that is no lower than its own. Raises CorruptSketch."""
+    """Sets all registers, as PFMERGE does. No new value may be below the old one. Raises CorruptSketch."""
     forget_estimate(sketch)
     if is_sparse(sketch):
         try:
@@ -107,7 +108,7 @@ def raise_all(sketch: EditableSketch, registers: bytes, sparse_bytes_max: int) -
 
 
 def to_dense(sketch: EditableSketch) -> None:
-    """Gives a sparse sketch the dense form. Raises CorruptSketch."""
+    """Converts a sparse sketch to the dense encoding. Raises CorruptSketch."""
     packed = _pack(read_registers(sketch))
     sketch[HEADER:] = packed
     sketch[_ENCODING_AT] = DENSE
@@ -116,12 +117,12 @@ def to_dense(sketch: EditableSketch) -> None:
 
 def _raise_dense(sketch: bytearray, index: int, rank: int) -> bool:
     at, shift = divmod(index * 6, 8)
-    place = slice(HEADER + at, HEADER + at + 2)
-    pair = int.from_bytes(sketch[place], "little")
+    span = slice(HEADER + at, HEADER + at + 2)
+    pair = int.from_bytes(sketch[span], "little")
     if (pair >> shift) & 63 >= rank:
         return False
     pair = (pair & ~(63 << shift)) | rank << shift
-    sketch[place] = pair.to_bytes(len(sketch[place]), "little")
+    sketch[span] = pair.to_bytes(len(sketch[span]), "little")
     return True
 
 
@@ -129,24 +130,24 @@ def _raise_dense(sketch: bytearray, index: int, rank: int) -> bool:
 
 
 def read_registers(sketch: Sketch) -> bytes:
-    """A byte for each register. Raises CorruptSketch."""
+    """Returns the registers as one byte each. Raises CorruptSketch."""
     if is_sparse(sketch):
         return expand(sketch)
     return _unpack(sketch[HEADER:])
 
 
 def estimate(sketch: Sketch) -> int:
-    """How many elements, more or less, the sketch has seen. Raises CorruptSketch."""
+    """Returns the estimated number of distinct elements. Raises CorruptSketch."""
     return (
         _estimate(count_values(sketch)) if is_sparse(sketch) else estimate_registers(read_registers(sketch))
     )
 
 
 def estimate_registers(registers: bytes) -> int:
-    """As estimate(), of registers by themselves."""
+    """Like estimate(), for registers given as one byte each."""
     counts, rest = {}, registers
     for value in range(64):
-        # To take them out costs less than to count each value among all, since soon few are left.
+        # Deleting each value is faster than counting it in all registers, because few registers remain.
         others = rest.translate(None, bytes((value,)))
         counts[value] = len(rest) - len(others)
         if not others:
@@ -156,8 +157,9 @@ def estimate_registers(registers: bytes) -> int:
 
 
 def highest(left: bytes, right: bytes) -> bytes:
-    """The higher one of each two registers."""
-    # All at once, as two numbers: a byte's top bit, which no register has, stays where `left` is not lower.
+    """Returns the element-wise maximum of two register arrays."""
+    # Compare all bytes in one big-integer subtraction. Registers never use a byte's top bit, and that bit
+    # survives wherever left >= right.
     ours, theirs = int.from_bytes(left, "little"), int.from_bytes(right, "little")
     not_lower = ((ours | _TOP_BITS) - theirs) & _TOP_BITS
     chosen = not_lower - (not_lower >> 7)
@@ -165,36 +167,38 @@ def highest(left: bytes, right: bytes) -> bytes:
 
 
 def known_estimate(sketch: Sketch) -> int | None:
-    """The estimate that the sketch carries; None when it no longer holds."""
+    """Returns the estimate cached in the header, or None if it is stale."""
     if sketch[_STALE_AT] & _STALE_BIT:
         return None
     return int.from_bytes(sketch[_ESTIMATE_AT:HEADER], "little")
 
 
 def note_estimate(sketch: bytearray, value: int) -> None:
-    """Lets the sketch carry its estimate."""
+    """Caches an estimate in the sketch's header."""
     sketch[_ESTIMATE_AT:HEADER] = value.to_bytes(8, "little")
 
 
 def forget_estimate(sketch: bytearray) -> None:
-    """Says that the estimate no longer holds."""
+    """Marks the cached estimate as stale."""
     sketch[_STALE_AT] |= _STALE_BIT
 
 
 def describe_runs(sketch: Sketch) -> bytes:
-    """A sparse sketch's runs as PFDEBUG DECODE shows them."""
-    shown = []
+    """Formats a sparse sketch's runs as PFDEBUG DECODE does."""
+    parts = []
     for code, value, run in codes(sketch):
         if value:
-            shown.append(b"v:%d,%d" % (value, run))
+            parts.append(b"v:%d,%d" % (value, run))
         else:
-            shown.append(b"%b:%d" % (b"Z" if code & 0x40 else b"z", run))
-    return b" ".join(shown)
+            parts.append(b"%b:%d" % (b"Z" if code & 0x40 else b"z", run))
+    return b" ".join(parts)
 
 
 def _estimate(histogram: Mapping[int, int]) -> int:
-    """From how often each value stands in a register. A register that is higher than any can be counts for
-    nothing, as in Redis; where no other is left the estimate is 2**63."""
+    """Computes the estimate from a histogram of register values.
+
+    As in Redis, impossibly high values are ignored. If no other value remains, the estimate is 2**63.
+    """
     size = float(REGISTERS)
     total = size * _tau((size - histogram.get(_RANK_BITS + 1, 0)) / size)
     for rank in range(_RANK_BITS, 0, -1):
@@ -232,11 +236,11 @@ def _sigma(x: float) -> float:
     return z
 
 
-# Four registers of 6 bits are three bytes: all first, second... ones are moved at once.
+# Four 6-bit registers fill three bytes. Each of the four positions is converted for all groups at once.
 
 
 def _table(move: int, mask: int) -> bytes:
-    """Each byte shifted (left when positive), and what is left of it."""
+    """Returns a translation table that shifts each byte by `move` bits (left if positive) and masks it."""
     return bytes((byte << move if move > 0 else byte >> -move) & mask for byte in range(256))
 
 

@@ -1,4 +1,4 @@
-"""Whole numbers as strings hold them."""
+"""Converts between strings and 64-bit integers."""
 
 from __future__ import annotations
 
@@ -8,11 +8,11 @@ _SMALL_DIGITS = 3
 _SMALL_END = 1000
 _SMALL_TEXTS = tuple(b"%d" % value for value in range(_SMALL_END))
 _SMALL = {text: value for value, text in enumerate(_SMALL_TEXTS)}
-"""Most counts, indexes and counters are among these: to look one up takes a third of the time."""
+"""Most counts, indexes and counters are this small, and a lookup is three times faster than parsing."""
 
 
 def parse_integer(text: bytes) -> int:
-    """The signed 64-bit integer that text is the one canonical form of. Raises ValueError."""
+    """Parses a signed 64-bit integer in canonical decimal form. Raises ValueError for any other text."""
     if len(text) <= _SMALL_DIGITS and (small := _SMALL.get(text)) is not None:
         return small
     if len(text) < _LONGEST - 1 and text.isdigit() and text[0] != _ZERO:
@@ -26,5 +26,5 @@ def parse_integer(text: bytes) -> int:
 
 
 def integer_text(value: int) -> bytes:
-    """Its digits."""
+    """Formats an integer as decimal digits."""
     return _SMALL_TEXTS[value] if 0 <= value < _SMALL_END else b"%d" % value

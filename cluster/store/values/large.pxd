@@ -6,22 +6,22 @@ from starling.cluster.store.values.sampler cimport Sampler
 
 @cython.final
 @cython.no_gc
-cdef class Large:
+cdef class LargeCollection:
     cdef public object kind, elements
     cdef public tuple dicts
     cdef public list samplers
     cdef public Ranking order
-    cdef public bint is_marked
+    cdef public bint is_converted
     cdef public Py_ssize_t count, mask
 
-    cdef Py_ssize_t _place(self, bytes member) except -1
+    cdef Py_ssize_t _part_index(self, bytes member) except -1
     cpdef dict part_of(self, bytes member)
-    @cython.locals(sampler=Sampler, members=dict, place=cython.Py_ssize_t, size=cython.Py_ssize_t)
+    @cython.locals(sampler=Sampler, members=dict, index=cython.Py_ssize_t, size=cython.Py_ssize_t)
     cpdef bint set(self, bytes member, object value) except -1
-    @cython.locals(sampler=Sampler, members=dict, place=cython.Py_ssize_t)
+    @cython.locals(sampler=Sampler, members=dict, index=cython.Py_ssize_t)
     cpdef bint remove(self, bytes member) except -1
-    @cython.locals(members=dict, place=cython.Py_ssize_t)
+    @cython.locals(members=dict, index=cython.Py_ssize_t)
     cpdef bytes pop_random(self, random)
-    @cython.locals(members=dict, place=cython.Py_ssize_t, left=cython.Py_ssize_t)
-    cdef Py_ssize_t _any_place(self, random) except -1
-    cpdef Sampler sampler(self, Py_ssize_t place)
+    @cython.locals(members=dict, index=cython.Py_ssize_t, remaining=cython.Py_ssize_t)
+    cdef Py_ssize_t _random_part_index(self, random) except -1
+    cpdef Sampler sampler(self, Py_ssize_t index)

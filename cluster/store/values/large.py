@@ -1,4 +1,4 @@
-"""What a hash, list, set or sorted set has become that is too large to lie in its entry as words."""
+"""The storage of a hash, list, set or sorted set that is too large to be packed in its entry."""
 
 from __future__ import annotations
 
@@ -8,31 +8,32 @@ from random import Random
 from typing import Any
 
 from starling.cluster.store.tightening import tighten
-from starling.cluster.store.values.sampler import Sampler, drawn
+from starling.cluster.store.values.sampler import Sampler, random_members
 
 WHOLE_MAX = 10_000
-"""With more members a dict becomes PARTS dicts. One that grows is made anew each time that it is full: that
-takes 40 ms at 700,000 members, while nobody is served."""
+"""Above this many members the dict is split into PARTS dicts. A full dict is rehashed all at once, which
+blocks the node for 40 ms at 700,000 members.
+"""
 
 PARTS = 64
 
-_PLACE_STEP = 1 << 40
-"""In the cursor of a scan the number of the part, from 1 on, stands above the cursor within it."""
+_CURSOR_PART_STEP = 1 << 40
+"""A scan cursor is (part number, from 1) * this constant + the cursor within that part."""
 
 
-class Large:
-    """A list's `elements`, or the members of another collection, with what belongs to each, in one dict or in
-    PARTS of them; and what is kept beside them once there is a need: their order, and samplers.
+class LargeCollection:
+    """Holds a list's `elements`, or another collection's members and values in one dict or PARTS dicts.
 
-    `kind` is the class by which it is read; `is_marked` is as Packed.mark() has it.
+    `order` is a sorted set's Ranking. `samplers` are created on demand for random picks and scans. `kind` is
+    the collection class (Hash, List, Set or SortedSet), and `is_converted` is its Packed.is_converted() flag.
     """
 
-    __slots__ = ("count", "dicts", "elements", "is_marked", "kind", "mask", "order", "samplers")
+    __slots__ = ("count", "dicts", "elements", "is_converted", "kind", "mask", "order", "samplers")
 
-    def __init__(self, kind: Any, members: Any, order: Any, is_marked: bool) -> None:
+    def __init__(self, kind: Any, members: Any, order: Any, is_converted: bool) -> None:
         self.kind = kind
         self.order = order
-        self.is_marked = is_marked
+        self.is_converted = is_converted
         self.dicts: tuple[dict[bytes, Any], ...] = ()
         self.samplers: list[Sampler | None] = []
         self.mask = 0
@@ -41,47 +42,47 @@ class Large:
         if not isinstance(members, dict):
             self.elements = members
             return
-        self._keep((members,))
+        self._set_dicts((members,))
         self.count = len(members)
         if self.count > WHOLE_MAX:
             self._split()
 
-    def _keep(self, dicts: tuple[dict[bytes, Any], ...]) -> None:
+    def _set_dicts(self, dicts: tuple[dict[bytes, Any], ...]) -> None:
         self.dicts = dicts
         self.samplers = [None] * len(dicts)
         self.mask = len(dicts) - 1
 
     def _split(self) -> None:
         (members,) = self.dicts
-        self._keep(tuple([{} for _ in range(PARTS)]))
+        self._set_dicts(tuple([{} for _ in range(PARTS)]))
         for member, value in members.items():
             self.part_of(member)[member] = value
 
-    def _place(self, member: bytes) -> int:
-        # These bits of the hash are others than those by which a dict places its members.
+    def _part_index(self, member: bytes) -> int:
+        # Skip the low bits of the hash, which the dict itself uses to choose a bucket.
         return hash(member) >> 20 & self.mask
 
     def part_of(self, member: bytes) -> dict[bytes, Any]:
-        """The dict in which a member is, or belongs."""
-        return self.dicts[self._place(member)]
+        """Returns the dict that holds, or would hold, a member."""
+        return self.dicts[self._part_index(member)]
 
     def members(self) -> Mapping[bytes, Any]:
-        """All members, not to be changed."""
+        """Returns a mapping of all members. Callers must not modify it."""
         return _Joined(self) if self.mask else self.dicts[0]
 
     def __len__(self) -> int:
         return self.count if self.dicts else len(self.elements)
 
     def set(self, member: bytes, value: Any) -> bool:
-        """Keeps a member with what belongs to it; whether it is new."""
-        place = self._place(member)
-        members = self.dicts[place]
+        """Stores a member with its value or score. Returns whether the member is new."""
+        index = self._part_index(member)
+        members = self.dicts[index]
         size = len(members)
         members[member] = value
         if len(members) == size:
             return False
         self.count += 1
-        sampler = self.samplers[place]
+        sampler = self.samplers[index]
         if sampler is not None:
             sampler.add(member)
         if self.count > WHOLE_MAX and not self.mask:
@@ -89,71 +90,74 @@ class Large:
         return True
 
     def remove(self, member: bytes) -> bool:
-        """Whether it was there."""
-        place = self._place(member)
-        members = self.dicts[place]
+        """Removes a member. Returns whether it existed."""
+        index = self._part_index(member)
+        members = self.dicts[index]
         if member not in members:
             return False
         del members[member]
         self.count -= 1
         if not len(members) & (len(members) - 1):
             tighten(members)
-        sampler = self.samplers[place]
+        sampler = self.samplers[index]
         if sampler is not None:
             sampler.remove(member)
         return True
 
     def draw(self, random: Random, count: int) -> list[bytes]:
-        """As drawn() has it."""
-        return drawn(self.members(), self._one, random, count)
+        """Returns up to `count` distinct random members, or `-count` with repeats if it is negative."""
+        return random_members(self.members(), self._random_member, random, count)
 
-    def _one(self, random: Random) -> bytes:
-        return self.sampler(self._any_place(random)).one(random)
+    def _random_member(self, random: Random) -> bytes:
+        return self.sampler(self._random_part_index(random)).one(random)
 
     def pop_random(self, random: Random) -> bytes:
-        """Removes a random member, and says which it was; there is one."""
-        place = self._any_place(random)
-        member = self.sampler(place).pop_random(random)
-        members = self.dicts[place]
+        """Removes and returns a random member. The collection must not be empty."""
+        index = self._random_part_index(random)
+        member = self.sampler(index).pop_random(random)
+        members = self.dicts[index]
         del members[member]
         self.count -= 1
         if not len(members) & (len(members) - 1):
             tighten(members)
         return member
 
-    def _any_place(self, random: Random) -> int:
-        """The more members a part has, the likelier it is."""
+    def _random_part_index(self, random: Random) -> int:
+        """Returns the index of a random part, weighted by its number of members."""
         if not self.mask:
             return 0
-        place, left = -1, int(random.random() * self.count)
-        while left >= 0:
-            place += 1
-            members = self.dicts[place]
-            left -= len(members)
-        return place
+        index, remaining = -1, int(random.random() * self.count)
+        while remaining >= 0:
+            index += 1
+            members = self.dicts[index]
+            remaining -= len(members)
+        return index
 
     def scan(self, cursor: int, count: int) -> tuple[int, list[bytes]]:
-        """As Sampler has it. A scan that began before there were parts begins anew: members may come twice,
-        and none is left out."""
+        """Performs one scan step and returns the next cursor and members.
+
+        A scan that started before the dict was split restarts. It may then repeat members but never misses
+        one.
+        """
         if not self.mask:
             return self.sampler(0).scan(cursor, count)
-        number, within = divmod(cursor, _PLACE_STEP) if cursor >= _PLACE_STEP else (1, 0)
+        number, within = divmod(cursor, _CURSOR_PART_STEP) if cursor >= _CURSOR_PART_STEP else (1, 0)
         found: list[bytes] = []
         while number <= PARTS and len(found) < count:
-            within, piece = self.sampler(number - 1).scan(within, count - len(found))
-            found += piece
+            within, batch = self.sampler(number - 1).scan(within, count - len(found))
+            found += batch
             number += not within
-        return (number * _PLACE_STEP + within if number <= PARTS else 0), found
+        return (number * _CURSOR_PART_STEP + within if number <= PARTS else 0), found
 
-    def sampler(self, place: int) -> Sampler:
-        """The members of a part in an order that can be indexed."""
-        sampler = self.samplers[place]
+    def sampler(self, index: int) -> Sampler:
+        """Returns the Sampler of one part, creating it on first use."""
+        sampler = self.samplers[index]
         if sampler is None:
-            sampler = self.samplers[place] = Sampler(self.dicts[place])
+            sampler = self.samplers[index] = Sampler(self.dicts[index])
         return sampler
 
-    def shed(self, count: int) -> None:
-        """Lets go of up to so many members, of which nobody will hear any more."""
+    def free_some(self, count: int) -> None:
+        """Frees up to `count` members for the lazy-free queue. The collection must not be read afterwards."""
         if self.order is not None:
             self.order.remove_ranks(max(0, len(self) - count), len(self))
         for members, sampler in zip(self.dicts, self.samplers, strict=True):
@@ -161,7 +165,7 @@ class Large:
             for _ in range(taken):
                 members.popitem()
             if sampler is not None:
-                sampler.shed(taken)
+                sampler.free_some(taken)
             self.count -= taken
             count -= taken
         if not self.dicts:
@@ -170,11 +174,11 @@ class Large:
 
 
 class _Joined(Mapping[bytes, Any]):
-    """The members of all parts as one mapping."""
+    """A read-only mapping over the members of all parts."""
 
     __slots__ = ("large",)
 
-    def __init__(self, large: Large) -> None:
+    def __init__(self, large: LargeCollection) -> None:
         self.large = large
 
     def __getitem__(self, member: bytes) -> Any:
@@ -194,7 +198,7 @@ class _Joined(Mapping[bytes, Any]):
 
 
 class _Items(ItemsView[bytes, Any]):
-    """Without a look for each member's part."""
+    """An items view that iterates the parts directly instead of looking up each member."""
 
     _mapping: _Joined
 

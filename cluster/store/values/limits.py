@@ -1,8 +1,8 @@
-"""Up to where a collection counts as packed: the sizes that OBJECT ENCODING, DUMP and RDB files tell apart.
+"""The size limits of the compact encodings (listpack, intset) shown by OBJECT ENCODING, DUMP and RDB files.
 
-A value remembers only which side it is on, never the limits: those belong to the node, whose options
-(CONFIG SET) satisfy `Limits` as they are. A value that grows past them is converted for good, and stays
-so when it shrinks, as in Redis.
+A value stores only whether it has exceeded the limits. The limits themselves belong to the node, whose
+options object implements `Limits` and follows CONFIG SET. As in Redis, a value that exceeds them is converted
+permanently, even if it shrinks again.
 """
 
 from __future__ import annotations
@@ -12,7 +12,9 @@ from typing import Final, Protocol
 
 
 class Limits(Protocol):
-    """The directives of the same names: entries are counted, values are bytes of the longest member."""
+    """The directives of the same names. `*_entries` limit the element count, and `*_value` an element's
+    bytes.
+    """
 
     @property
     def hash_max_listpack_entries(self) -> int: ...
@@ -32,7 +34,7 @@ class Limits(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class FixedLimits:
-    """Limits that no option changes; Redis's defaults unless told otherwise."""
+    """Constant limits, which default to Redis's defaults."""
 
     hash_max_listpack_entries: int = 512
     hash_max_listpack_value: int = 64

@@ -1,4 +1,4 @@
-"""A list: quick at both ends, and at a place in the middle a walk over blocks of 64 and not over elements."""
+"""The list type. Both ends are O(1), and access by index walks over blocks of elements."""
 
 from __future__ import annotations
 
@@ -6,35 +6,35 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import islice
 from typing import Any
 
-from starling.cluster.store.table import admit
+from starling.cluster.store.table import register_packed_type
 from starling.cluster.store.values.elements import Elements
 from starling.cluster.store.values.packed import Packed
 
-FEW_GONE = 64
-"""To take more out of a list one by one would take longer than to make it anew."""
+REMOVED_IN_PLACE_MAX = 64
+"""To remove more elements than this, rebuilding the list is faster than deleting them one by one."""
 
 
 class List(Packed):
-    """A large one has Elements."""
+    """A list. A small one is packed in its entry, and a large one is stored as Elements."""
 
     __slots__ = ()
 
     @classmethod
     def from_items(cls, elements: Iterable[bytes]) -> List:
-        """A list made in one go, as from a file."""
-        made = cls()
-        made.push([*elements], False)
-        return made
+        """Builds a list from its elements."""
+        result = cls()
+        result.push([*elements], False)
+        return result
 
     def copy(self) -> List:
-        """An independent list of the same content."""
+        """Returns an independent list with the same elements."""
         return List.from_items(self)
 
     @property
     def elements(self) -> Any:
-        """All elements, in a sequence that is not to be changed."""
+        """A sequence of all elements. Callers must not modify it."""
         large = self.large()
-        return self.words() if large is None else large.elements
+        return self.packed_elements() if large is None else large.elements
 
     def __len__(self) -> int:
         large = self.large()
@@ -45,39 +45,41 @@ class List(Packed):
         return iter(elements)
 
     def push(self, elements: Sequence[bytes], left: bool) -> int:
-        """Puts elements to an end, one after the other; how many there are then."""
+        """Pushes elements one by one onto the left or right end. Returns the new length."""
         large = self.large()
         if large is None:
-            if self.splice(self.place(0) if left else self.end(), 0, elements[::-1] if left else elements):
+            if self.replace_elements(
+                self.position_of(0) if left else self.end(), 0, elements[::-1] if left else elements
+            ):
                 return self.count()
-            large = self.enlarge(Elements(self.words()))
-        held = large.elements
+            large = self.enlarge(Elements(self.packed_elements()))
+        stored = large.elements
         if left:
-            held.extendleft(elements)
+            stored.extendleft(elements)
         else:
-            held.extend(elements)
-        return len(held)
+            stored.extend(elements)
+        return len(stored)
 
     def pop(self, left: bool) -> bytes:
-        """Takes the element at an end; there is one."""
+        """Removes and returns the leftmost or rightmost element. The list must not be empty."""
         large = self.large()
         if large is not None:
-            held = large.elements
-            element: bytes = held.popleft() if left else held.pop()
+            stored = large.elements
+            element: bytes = stored.popleft() if left else stored.pop()
             return element
-        place = self.place(0 if left else self.count() - 1)
-        word = self.word(place)
-        self.splice(place, 1, ())
-        return word
+        position = self.position_of(0 if left else self.count() - 1)
+        popped = self.element_at(position)
+        self.replace_elements(position, 1, ())
+        return popped
 
     def replace(self, place: int, element: bytes) -> None:
-        """Puts an element in the place of another; a place counts from the end when it is negative."""
-        elements = self._taken_out()
+        """Overwrites the element at index `position_of`. A negative index counts from the end."""
+        elements = self._editable()
         elements[place] = element
-        self._keep(elements)
+        self._store(elements)
 
     def slice(self, start: int, stop: int) -> list[bytes]:
-        """Elements from `start` up to but without `stop`, both within the list."""
+        """Returns the elements in [start, stop). Both indexes must lie within the list."""
         elements = self.elements
         found: list[bytes]
         if type(elements) is list or start >= stop:
@@ -87,13 +89,13 @@ class List(Packed):
         return found
 
     def keep(self, start: int, stop: int) -> None:
-        """Drops all but the elements from `start` up to but without `stop`, both within the list."""
+        """Trims the list to the elements in [start, stop). Both indexes must lie within the list."""
         large, size = self.large(), len(self)
         if large is None:
             if stop < size:
-                self.splice(self.place(stop), size - stop, ())
+                self.replace_elements(self.position_of(stop), size - stop, ())
             if start:
-                self.splice(self.place(0), min(start, stop), ())
+                self.replace_elements(self.position_of(0), min(start, stop), ())
         elif start >= stop:
             large.elements.clear()
         else:
@@ -103,50 +105,52 @@ class List(Packed):
                 large.elements.popleft()
 
     def remove(self, element: bytes, count: int) -> int:
-        """Removes the first `count` equal elements (negative: the last ones; 0: all) and says how many."""
-        elements = self._taken_out()
+        """Removes the first `count` matches (the last if negative, all if 0). Returns how many were
+        removed.
+        """
+        elements = self._editable()
         size = len(elements)
         candidates = enumerate(reversed(elements) if count < 0 else elements)
-        found = (place for place, candidate in candidates if candidate == element)
-        places = {
-            size - 1 - place if count < 0 else place for place in islice(found, min(abs(count) or size, size))
+        found = (index for index, candidate in candidates if candidate == element)
+        indexes = {
+            size - 1 - index if count < 0 else index for index in islice(found, min(abs(count) or size, size))
         }
-        if len(places) > FEW_GONE:
-            kept = Elements(each for place, each in enumerate(elements) if place not in places)
-            self._keep(kept)
-        elif places:
-            for place in sorted(places, reverse=True):
-                del elements[place]
-            self._keep(elements)
-        return len(places)
+        if len(indexes) > REMOVED_IN_PLACE_MAX:
+            kept = Elements(each for index, each in enumerate(elements) if index not in indexes)
+            self._store(kept)
+        elif indexes:
+            for index in sorted(indexes, reverse=True):
+                del elements[index]
+            self._store(elements)
+        return len(indexes)
 
     def insert(self, pivot: bytes, element: bytes, *, before: bool) -> bool:
-        """Inserts beside the first element equal to `pivot`; False when there is none."""
-        elements = self._taken_out()
+        """Inserts before or after the first element equal to `pivot`. Returns False if there is none."""
+        elements = self._editable()
         try:
-            place = elements.index(pivot)
+            index = elements.index(pivot)
         except ValueError:
             return False
-        elements.insert(place if before else place + 1, element)
-        self._keep(elements)
+        elements.insert(index if before else index + 1, element)
+        self._store(elements)
         return True
 
-    def _taken_out(self) -> Any:
-        """All elements, to be changed and put back by _keep()."""
+    def _editable(self) -> Any:
+        """Returns the elements as a mutable sequence. Pass it to _store() after changing it."""
         large = self.large()
-        return [*self.words()] if large is None else large.elements
+        return [*self.packed_elements()] if large is None else large.elements
 
-    def _keep(self, elements: Any) -> None:
+    def _store(self, elements: Any) -> None:
         large = self.large()
         if large is not None:
             large.elements = elements
         else:
-            self.splice(self.place(0), self.count(), ())
+            self.replace_elements(self.position_of(0), self.count(), ())
             self.push([*elements], False)
 
     def encoding(self) -> str:
-        """As OBJECT ENCODING names it: Redis 7.0 knows one form of list."""
+        """Returns the name that OBJECT ENCODING reports. In Redis 7.0 every list is a quicklist."""
         return "quicklist"
 
 
-admit(List)
+register_packed_type(List)

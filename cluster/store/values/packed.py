@@ -1,11 +1,11 @@
-"""Collections that lie in their entry as words while they are small: hashes, lists, sets and sorted sets.
+"""The packed representation of small hashes, lists, sets and sorted sets, stored inside the key's entry.
 
-A hash is its fields and their values in turn, a sorted set its members and their scores, lowest first. A word
-is found by going through those before it, which is quick as long as they are few. A `place` is where a word
-stands, or where the next one would; it is good until the words change.
+A hash is packed as alternating fields and values, and a sorted set as alternating members and scores in
+ascending order. Lookup is a linear search, which is fast for few elements. A `position` is an opaque
+reference to an element, or to the end. It is valid only until the collection changes.
 
-The compiled form has them much as redis-server does (packed.pyx). Here they are a count, their sizes, and all
-of them joined.
+The compiled build uses a format much like Redis's listpack (packed.pyx). Here the format is a count, the
+element lengths, and the concatenated elements.
 """
 
 from __future__ import annotations
@@ -17,150 +17,156 @@ from marshal import dumps, loads
 from sys import getsizeof
 from typing import Any, Final
 
-from starling.cluster.store.table import KIND_MASK, View, Words
-from starling.cluster.store.values.large import Large
+from starling.cluster.store.table import KIND_MASK, CollectionView, PackedData
+from starling.cluster.store.values.large import LargeCollection
 
-WORDS_MAX: Final = 32
+ELEMENTS_MAX: Final = 32
 BYTES_MAX: Final = 8192
-"""A collection with more is Large: to go through its words would take longer than to look into a dict."""
+"""Beyond either limit a collection becomes a LargeCollection, since a dict lookup is then faster."""
 
-_MARK = 0x80
+_CONVERTED = 0x80
 _SIZES_MAX = 255
-_OTHERWISE = 255
-"""In the place of the count: there are more, or longer ones, and marshal has written them."""
+_MARSHALLED = 255
+"""A marker in the count byte: the elements are too many or too long for it, and marshal encoded them."""
 
 
-class Packed(View):
-    """What hashes, lists, sets and sorted sets have in common.
+class Packed(CollectionView):
+    """The base class of Hash, List, Set and SortedSet.
 
-    A collection can be marked, for good: OBJECT ENCODING tells then that it has outgrown what Redis packs.
-    Whether it lies in its entry as words or is Large is another question: as long as it is small, it does.
+    The `is_converted` flag is set permanently once a collection exceeds Redis's listpack or intset limits,
+    and it decides what OBJECT ENCODING reports. It is independent of the real storage, which is packed while
+    the collection is small and a LargeCollection after that.
     """
 
     __slots__ = ()
 
-    def large(self) -> Large | None:
-        """What it has become; None as long as there are words."""
+    def large(self) -> LargeCollection | None:
+        """Returns the LargeCollection that stores the members, or None while they are packed."""
         held = self._home.held
-        return held if type(held) is Large else None
+        return held if type(held) is LargeCollection else None
 
-    def enlarge(self, members: Any, order: Any = None) -> Large:
-        """Puts its members, as they are to be kept from now on, in the place of the words."""
-        made = self._home.held = Large(type(self), members, order, self.is_marked())
-        return made
+    def enlarge(self, members: Any, order: Any = None) -> LargeCollection:
+        """Replaces the packed elements with a LargeCollection that holds `members`, and returns it."""
+        created = self._home.held = LargeCollection(type(self), members, order, self.is_converted())
+        return created
 
     def take(self, other: Packed) -> None:
-        """Takes all that another has, which is empty then."""
+        """Moves the content of `other` into this collection, leaving `other` empty."""
         other.move_to(self._home)
 
     def held_bytes(self) -> int:
-        """The memory that the words take up beside the entry; 0 for one that is large."""
+        """Returns the memory that the packed elements use outside the entry, or 0 for a large collection."""
         held = self._home.held
-        return getsizeof(held) if type(held) is Words else 0
+        return getsizeof(held) if type(held) is PackedData else 0
 
-    def is_marked(self) -> bool:
+    def is_converted(self) -> bool:
         held = self._home.held
-        return held.is_marked if type(held) is Large else held[0] >= _MARK
+        return held.is_converted if type(held) is LargeCollection else held[0] >= _CONVERTED
 
-    def mark(self) -> None:
+    def mark_converted(self) -> None:
         held = self._home.held
-        if type(held) is Large:
-            held.is_marked = True
+        if type(held) is LargeCollection:
+            held.is_converted = True
         else:
-            self._home.held = Words(bytes((held[0] | _MARK,)) + held[1:])
+            self._home.held = PackedData(bytes((held[0] | _CONVERTED,)) + held[1:])
 
     def count(self) -> int:
-        """How many words there are."""
-        return len(self.words())
+        """Returns the number of packed elements. A field and its value count as two."""
+        return len(self.packed_elements())
 
-    def words(self) -> list[Any]:
-        """All words, not to be changed."""
+    def packed_elements(self) -> list[Any]:
+        """Returns all packed elements. Callers must not modify the list."""
         held = self._home.held
-        if type(held) is not Words or held[0] & KIND_MASK != self.kind_number:
+        if type(held) is not PackedData or held[0] & KIND_MASK != self.kind_number:
             return []
         if _latest[0] is not held:
-            _latest[:] = held, _read(held)
-        words: list[Any] = _latest[1]
-        return words
+            _latest[:] = held, _decode(held)
+        elements: list[Any] = _latest[1]
+        return elements
 
     def end(self) -> int:
-        """The place behind the last word."""
+        """Returns the position after the last element."""
         return self.count()
 
-    def place(self, index: int) -> int:
-        """The place of the word of an index; the end where there are not so many."""
+    def position_of(self, index: int) -> int:
+        """Returns the position of the element at `index`, or the end if there are fewer elements."""
         return min(index, self.count())
 
-    def after(self, place: int) -> int:
-        """The next place."""
-        return place + 1
+    def next_position(self, position: int) -> int:
+        """Returns the position of the element that follows the one at `position`."""
+        return position + 1
 
     def pairs(self) -> dict[bytes, Any]:
-        """The words of a hash, as a dict."""
-        words = self.words()
-        return dict(zip(words[::2], words[1::2], strict=True))
+        """Returns a packed hash's fields and values as a dict."""
+        elements = self.packed_elements()
+        return dict(zip(elements[::2], elements[1::2], strict=True))
 
-    def word(self, place: int) -> bytes:
-        """The text that stands there."""
-        text: bytes = self.words()[place]
+    def element_at(self, position: int) -> bytes:
+        """Returns the element at a position as bytes."""
+        text: bytes = self.packed_elements()[position]
         return text
 
-    def number(self, place: int) -> float:
-        """The score that stands there."""
-        return float(self.words()[place])
+    def score_at(self, position: int) -> float:
+        """Returns the element at a position as a sorted set score."""
+        return float(self.packed_elements()[position])
 
     def find(self, text: bytes, step: int) -> int:
-        """The place of the first word that is equal, where every `step`-th is looked at; -1 for none."""
+        """Returns the position of the first element equal to `text`, checking every `step`-th one, or -1."""
         try:
-            return self.words()[::step].index(text) * step
+            return self.packed_elements()[::step].index(text) * step
         except ValueError:
             return -1
 
-    def splice(self, place: int, gone: int, words: Sequence[bytes | float]) -> bool:
-        """Puts words at a place, instead of so many that are there: texts, or scores. False, and nothing is
-        changed, where that would be too many, or too long ones."""
-        kept = self.words().copy()
-        kept[place : place + gone] = [b"%.17g" % each if type(each) is float else each for each in words]
-        if words and (len(kept) > WORDS_MAX or sum(map(len, kept)) > BYTES_MAX):
+    def replace_elements(self, position: int, removed: int, elements: Sequence[bytes | float]) -> bool:
+        """Replaces `removed` elements at `position` with new strings or scores.
+
+        Returns False and changes nothing if the result would exceed the packing limits.
+        """
+        kept = self.packed_elements().copy()
+        kept[position : position + removed] = [
+            b"%.17g" % each if type(each) is float else each for each in elements
+        ]
+        if elements and (len(kept) > ELEMENTS_MAX or sum(map(len, kept)) > BYTES_MAX):
             return False
-        held = self._home.held = _written(self._home.held[0], kept)
+        held = self._home.held = _encode(self._home.held[0], kept)
         _latest[:] = held, kept
         return True
 
-    def drop(self, text: bytes, words: int) -> bool:
-        """Removes the first of every so many words that is equal, and those between it and the next; whether
-        there was one."""
-        place = self.find(text, words)
-        if place >= 0:
-            self.splice(place, words, ())
-        return place >= 0
+    def remove_group(self, text: bytes, elements: int) -> bool:
+        """Removes the first group of `size` elements that starts with `text`. Returns whether one was
+        found.
+        """
+        position = self.find(text, elements)
+        if position >= 0:
+            self.replace_elements(position, elements, ())
+        return position >= 0
 
-    def rank_of(self, score: float, member: bytes, behind: bool) -> int:
-        """As Ranking.rank(), where the words are members and scores."""
-        find = bisect_right if behind else bisect_left
+    def packed_rank(self, score: float, member: bytes, inclusive: bool) -> int:
+        """Implements Ranking.rank() for a packed sorted set."""
+        find = bisect_right if inclusive else bisect_left
         return find(self.scored(0, self.count()), (score, member), key=lambda pair: (pair[1], pair[0]))
 
     def scored(self, start: int, stop: int) -> list[tuple[bytes, float]]:
-        """As Ranking.slice(), where the words are members and scores."""
-        words = self.words()[2 * start : 2 * max(start, stop)]
-        return list(zip(words[::2], map(float, words[1::2]), strict=True))
+        """Implements Ranking.slice() for a packed sorted set."""
+        elements = self.packed_elements()[2 * start : 2 * max(start, stop)]
+        return list(zip(elements[::2], map(float, elements[1::2]), strict=True))
 
 
 _latest: list[Any] = [None, []]
-"""What was read or written last, and its words: most often they are asked for again at once."""
+"""The last packed value read or written and its decoded elements, which are usually needed again at once."""
 
 
-def _written(head: int, words: list[bytes]) -> Words:
-    sizes = [*map(len, words)]
-    if len(sizes) >= _OTHERWISE or max(sizes, default=0) > _SIZES_MAX:
-        return Words(bytes((head, _OTHERWISE)) + dumps(words))
-    return Words(bytes((head, len(sizes), *sizes)) + b"".join(words))
+def _encode(head: int, elements: list[bytes]) -> PackedData:
+    sizes = [*map(len, elements)]
+    if len(sizes) >= _MARSHALLED or max(sizes, default=0) > _SIZES_MAX:
+        return PackedData(bytes((head, _MARSHALLED)) + dumps(elements))
+    return PackedData(bytes((head, len(sizes), *sizes)) + b"".join(elements))
 
 
-def _read(held: Words) -> list[bytes]:
+def _decode(held: PackedData) -> list[bytes]:
     begin = 2 + held[1]
-    if held[1] == _OTHERWISE:
-        words: list[bytes] = loads(held[2:])
-        return words
+    if held[1] == _MARSHALLED:
+        elements: list[bytes] = loads(held[2:])
+        return elements
     ends = [*accumulate(held[2:begin], initial=begin)]
     return [held[at:end] for at, end in pairwise(ends)]

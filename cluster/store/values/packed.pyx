@@ -1,8 +1,8 @@
 # cython: boundscheck=False, wraparound=False, cdivision=True
-"""The twin of packed.py: the words in one piece of memory, each behind a byte that says what it is.
+"""Cython version of packed.py. The elements share one buffer, and each starts with a tag byte.
 
-Up to LONG that is the size of a text; behind LONG stand four bytes with the size; INTEGER and above say how many
-bytes an integer has; and DOUBLE is a score. A place is a word's distance from the beginning.
+A tag below LONG is the length of a string. LONG is followed by a four-byte length. INTEGER + n is followed by
+an n-byte integer, and DOUBLE by a score. A position is an element's byte offset in the buffer.
 """
 
 cimport cython
@@ -16,21 +16,21 @@ from starling.protocol.resp.primitives cimport digits, read_integer
 cdef enum:
     HEADER_BYTES = 9
     LONG = 0xF0
-    INTEGER = 0xF0  # and how many bytes it has
+    INTEGER = 0xF0  # plus the integer's width in bytes
     DOUBLE = 0xF9
     DIGITS_MAX = 20
-    WORDS_MAX = 128
+    ELEMENTS_MAX = 128
     BYTES_MAX = 8192
 
 
-cdef struct Word:
-    unsigned char[9] head  # all of a number, or what stands before a text
+cdef struct Element:
+    unsigned char[9] head  # a whole number or score, or the prefix of a string
     const char* text
     Py_ssize_t head_bytes, text_bytes
 
 
 cdef inline Py_ssize_t size_of(const unsigned char* at) noexcept:
-    """With all that belongs to it."""
+    """Returns the encoded size of an element, including its tag."""
     cdef unsigned int size
     if at[0] < LONG:
         return 1 + at[0]
@@ -43,7 +43,7 @@ cdef inline Py_ssize_t size_of(const unsigned char* at) noexcept:
 cdef inline long long integer_at(const unsigned char* at) noexcept:
     cdef int unused = 8 * (8 - (at[0] - INTEGER))
     cdef unsigned long long value = 0
-    memcpy(&value, at + 1, at[0] - INTEGER)  # the lowest byte first, as on all machines that we know
+    memcpy(&value, at + 1, at[0] - INTEGER)  # assumes a little-endian CPU
     return <long long>(value << unused) >> unused
 
 
@@ -55,77 +55,81 @@ cdef inline double number_at(const unsigned char* at) noexcept:
     return value
 
 
-cdef inline void pack_integer(Word* word, long long value) noexcept:
+cdef inline void pack_integer(Element* element, long long value) noexcept:
     cdef int width = 1
     while width < 8 and not -(<long long>1 << (8 * width - 1)) <= value < <long long>1 << (8 * width - 1):
         width += 1
-    word.head[0], word.head_bytes, word.text_bytes = INTEGER + width, 1 + width, 0
-    memcpy(word.head + 1, &value, width)
+    element.head[0], element.head_bytes, element.text_bytes = INTEGER + width, 1 + width, 0
+    memcpy(element.head + 1, &value, width)
 
 
-cdef int pack(Word* word, object thing) except -1:
-    """A text, or a score."""
+cdef int pack(Element* element, object value_or_score) except -1:
+    """Encodes a string or a score into `element`."""
     cdef long long value
     cdef double score
     cdef unsigned int size
-    word.text = NULL
-    if type(thing) is float:
-        score = thing
-        if -1e15 < score < 1e15 and score == <long long>score and (score or 1 / score > 0):  # -0 is no integer
-            pack_integer(word, <long long>score)
+    element.text = NULL
+    if type(value_or_score) is float:
+        score = value_or_score
+        # -0 must stay a double
+        if -1e15 < score < 1e15 and score == <long long>score and (score or 1 / score > 0):
+            pack_integer(element, <long long>score)
         else:
-            word.head[0], word.head_bytes, word.text_bytes = DOUBLE, 9, 0
-            memcpy(word.head + 1, &score, 8)
+            element.head[0], element.head_bytes, element.text_bytes = DOUBLE, 9, 0
+            memcpy(element.head + 1, &score, 8)
         return 0
-    word.text, size = PyBytes_AS_STRING(<bytes?>thing), <unsigned int>PyBytes_GET_SIZE(thing)
-    if read_integer(word.text, size, &value):
-        pack_integer(word, value)
+    element.text, size = PyBytes_AS_STRING(<bytes?>value_or_score), <unsigned int>PyBytes_GET_SIZE(value_or_score)
+    if read_integer(element.text, size, &value):
+        pack_integer(element, value)
         return 0
-    word.text_bytes = PyBytes_GET_SIZE(thing)
+    element.text_bytes = PyBytes_GET_SIZE(value_or_score)
     if size < LONG:
-        word.head[0], word.head_bytes = size, 1
+        element.head[0], element.head_bytes = size, 1
     else:
-        word.head[0], word.head_bytes = LONG, 5
-        memcpy(word.head + 1, &size, 4)
+        element.head[0], element.head_bytes = LONG, 5
+        memcpy(element.head + 1, &size, 4)
     return 0
 
 
-cdef inline Py_ssize_t text_of(const unsigned char* at, char* room, const char** text) noexcept:
-    """A word as text: where it is, which may be in `room` (DIGITS_MAX), and its size."""
+cdef inline Py_ssize_t text_of(const unsigned char* at, char* buffer, const char** text) noexcept:
+    """Points `text` at an element's bytes and returns their length.
+
+    An integer is formatted into `buffer`, which must hold DIGITS_MAX bytes.
+    """
     if at[0] < LONG:
         text[0] = <const char*>at + 1
         return at[0]
     if at[0] == LONG:
         text[0] = <const char*>at + 5
         return size_of(at) - 5
-    text[0] = digits(room + DIGITS_MAX, integer_at(at))
-    return room + DIGITS_MAX - text[0]
+    text[0] = digits(buffer + DIGITS_MAX, integer_at(at))
+    return buffer + DIGITS_MAX - text[0]
 
 
-cdef inline object word_of(const unsigned char* at):
-    cdef char[DIGITS_MAX] room
+cdef inline object element_of(const unsigned char* at):
+    cdef char[DIGITS_MAX] buffer
     cdef const char* text
     cdef Py_ssize_t size
     if at[0] == DOUBLE:
         return number_at(at)
-    size = text_of(at, room, &text)
+    size = text_of(at, buffer, &text)
     return PyBytes_FromStringAndSize(text, size)
 
 
 @cython.no_gc
-cdef class Packed(View):
-    cdef Words* _words(self) noexcept:
-        """NULL where there are none."""
-        return <Words*>held_in(self._home) if self._home._text_bytes == self._code else NULL
+cdef class Packed(CollectionView):
+    cdef PackedData* _packed(self) noexcept:
+        """Returns the packed buffer, or NULL if the collection is empty or large."""
+        return <PackedData*>held_in(self._home) if self._home._text_bytes == self._code else NULL
 
-    cpdef Large large(self):
+    cpdef LargeCollection large(self):
         if self._home._text_bytes != AN_OBJECT:
             return None
         held = <object>held_in(self._home)
-        return <Large>held if type(held) is Large else None
+        return <LargeCollection>held if type(held) is LargeCollection else None
 
-    cpdef Large enlarge(self, object members, object order=None):
-        cdef Large large = Large(type(self), members, order, self.is_marked())
+    cpdef LargeCollection enlarge(self, object members, object order=None):
+        cdef LargeCollection large = LargeCollection(type(self), members, order, self.is_converted())
         self._home.value = large
         return large
 
@@ -137,88 +141,88 @@ cdef class Packed(View):
         release(code, held)
 
     def held_bytes(self):
-        cdef Words* words = self._words()
-        return 0 if words == NULL else words.end
+        cdef PackedData* elements = self._packed()
+        return 0 if elements == NULL else elements.end
 
-    cpdef bint is_marked(self) noexcept:
-        cdef Words* words = self._words()
-        cdef Large large
-        if words != NULL:
-            return words.is_marked
+    cpdef bint is_converted(self) noexcept:
+        cdef PackedData* elements = self._packed()
+        cdef LargeCollection large
+        if elements != NULL:
+            return elements.is_converted
         large = self.large()
-        return large is not None and large.is_marked
+        return large is not None and large.is_converted
 
-    cpdef mark(self):
-        cdef Large large = self.large()
-        cdef Words* words = self._words()
+    cpdef mark_converted(self):
+        cdef LargeCollection large = self.large()
+        cdef PackedData* elements = self._packed()
         if large is not None:
-            large.is_marked = True
+            large.is_converted = True
         else:
-            words = self._resize(HEADER_BYTES) if words == NULL else words
-            words.is_marked = True
+            elements = self._resize(HEADER_BYTES) if elements == NULL else elements
+            elements.is_converted = True
 
     cpdef Py_ssize_t end(self) noexcept:
-        cdef Words* words = self._words()
-        return HEADER_BYTES if words == NULL else words.end
+        cdef PackedData* elements = self._packed()
+        return HEADER_BYTES if elements == NULL else elements.end
 
     cpdef Py_ssize_t count(self) noexcept:
-        cdef Words* words = self._words()
-        return 0 if words == NULL else words.count
+        cdef PackedData* elements = self._packed()
+        return 0 if elements == NULL else elements.count
 
-    cpdef list words(self):
+    cpdef list packed_elements(self):
         cdef list found = []
-        cdef const unsigned char* at = <const unsigned char*>self._words()
+        cdef const unsigned char* at = <const unsigned char*>self._packed()
         cdef const unsigned char* end = at + self.end()
         if at != NULL:
             at += HEADER_BYTES
             while at < end:
-                found.append(word_of(at))
+                found.append(element_of(at))
                 at += size_of(at)
         return found
 
     cpdef dict pairs(self):
         cdef dict found = {}
-        cdef const unsigned char* at = <const unsigned char*>self._words()
+        cdef const unsigned char* at = <const unsigned char*>self._packed()
         cdef const unsigned char* end = at + self.end()
         cdef const unsigned char* value_at
         if at != NULL:
             at += HEADER_BYTES
             while at < end:
                 value_at = at + size_of(at)
-                found[word_of(at)] = word_of(value_at)
+                found[element_of(at)] = element_of(value_at)
                 at = value_at + size_of(value_at)
         return found
 
-    cpdef Py_ssize_t place(self, Py_ssize_t index) noexcept:
-        cdef const unsigned char* begin = <const unsigned char*>self._words()
+    cpdef Py_ssize_t position_of(self, Py_ssize_t index) noexcept:
+        cdef const unsigned char* begin = <const unsigned char*>self._packed()
         cdef Py_ssize_t at = HEADER_BYTES, end = self.end()
         while index > 0 and at < end:
             at += size_of(begin + at)
             index -= 1
         return at
 
-    cpdef Py_ssize_t after(self, Py_ssize_t place) noexcept:
-        return place + size_of(<const unsigned char*>self._words() + place)
+    cpdef Py_ssize_t next_position(self, Py_ssize_t position) noexcept:
+        return position + size_of(<const unsigned char*>self._packed() + position)
 
-    cpdef object word(self, Py_ssize_t place):
-        return word_of(<const unsigned char*>self._words() + place)
+    cpdef object element_at(self, Py_ssize_t position):
+        return element_of(<const unsigned char*>self._packed() + position)
 
-    cpdef double number(self, Py_ssize_t place) noexcept:
-        return number_at(<const unsigned char*>self._words() + place)
+    cpdef double score_at(self, Py_ssize_t position) noexcept:
+        return number_at(<const unsigned char*>self._packed() + position)
 
     cpdef Py_ssize_t find(self, bytes text, int step) noexcept:
-        cdef Word word
-        cdef const unsigned char* begin = <const unsigned char*>self._words()
+        cdef Element element
+        cdef const unsigned char* begin = <const unsigned char*>self._packed()
         cdef const unsigned char* at = begin + HEADER_BYTES
         cdef const unsigned char* end = begin + self.end()
         if begin == NULL:
             return -1
-        pack(&word, text)
+        pack(&element, text)
         while at < end:
             if (
-                at[0] == word.head[0]
-                and not memcmp(at, word.head, word.head_bytes)
-                and not memcmp(at + word.head_bytes, word.text, word.text_bytes)
+                at[0] == element.head[0]
+                and not memcmp(at, element.head, element.head_bytes)
+                and not memcmp(at + element.head_bytes, element.text, element.text_bytes)
             ):
                 return at - begin
             at += size_of(at)
@@ -226,59 +230,59 @@ cdef class Packed(View):
                 at += size_of(at)
         return -1
 
-    cpdef bint splice(self, Py_ssize_t place, Py_ssize_t gone, object words) except -1:
-        cdef Word word
-        cdef Py_ssize_t end = self.end(), stop = place, added = 0, more = -gone
+    cpdef bint replace_elements(self, Py_ssize_t position, Py_ssize_t removed, object elements) except -1:
+        cdef Element element
+        cdef Py_ssize_t end = self.end(), stop = position, added = 0, more = -removed
         cdef unsigned char* at
-        while gone:
-            stop = self.after(stop)
-            gone -= 1
-        for each in words:
-            pack(&word, each)
-            added += word.head_bytes + word.text_bytes
+        while removed:
+            stop = self.next_position(stop)
+            removed -= 1
+        for each in elements:
+            pack(&element, each)
+            added += element.head_bytes + element.text_bytes
             more += 1
-        if added and (self.count() + more > WORDS_MAX or end + added - (stop - place) > BYTES_MAX):
+        if added and (self.count() + more > ELEMENTS_MAX or end + added - (stop - position) > BYTES_MAX):
             return False
-        if place + added > stop:
-            self._resize(end + added - (stop - place))
-        at = <unsigned char*>self._words()
+        if position + added > stop:
+            self._resize(end + added - (stop - position))
+        at = <unsigned char*>self._packed()
         if at == NULL:
             return True
-        memmove(at + place + added, at + stop, end - stop)
-        at += place
-        for each in words:
-            pack(&word, each)
-            memcpy(at, word.head, word.head_bytes)
-            memcpy(at + word.head_bytes, word.text, word.text_bytes)
-            at += word.head_bytes + word.text_bytes
-        if place + added < stop:
-            self._resize(end + added - (stop - place))
-        self._words().count += more
+        memmove(at + position + added, at + stop, end - stop)
+        at += position
+        for each in elements:
+            pack(&element, each)
+            memcpy(at, element.head, element.head_bytes)
+            memcpy(at + element.head_bytes, element.text, element.text_bytes)
+            at += element.head_bytes + element.text_bytes
+        if position + added < stop:
+            self._resize(end + added - (stop - position))
+        self._packed().count += more
         return True
 
-    cdef Words* _resize(self, Py_ssize_t end) except NULL:
-        cdef Words* words = self._words()
-        cdef bint is_new = words == NULL
+    cdef PackedData* _resize(self, Py_ssize_t end) except NULL:
+        cdef PackedData* elements = self._packed()
+        cdef bint is_new = elements == NULL
         if self._home._text_bytes == self._code:
-            words = <Words*>PyMem_Realloc(words, end)
-        if words == NULL:
+            elements = <PackedData*>PyMem_Realloc(elements, end)
+        if elements == NULL:
             raise MemoryError
         if is_new:
-            words.count, words.is_marked = 0, False
-        words.end = end
-        memcpy(value_of(self._home), &words, POINTER_BYTES)
-        return words
+            elements.count, elements.is_converted = 0, False
+        elements.end = end
+        memcpy(value_of(self._home), &elements, POINTER_BYTES)
+        return elements
 
-    cpdef bint drop(self, bytes text, int words) except -1:
-        cdef Py_ssize_t place = self.find(text, words)
-        if place >= 0:
-            self.splice(place, words, ())
-        return place >= 0
+    cpdef bint remove_group(self, bytes text, int elements) except -1:
+        cdef Py_ssize_t position = self.find(text, elements)
+        if position >= 0:
+            self.replace_elements(position, elements, ())
+        return position >= 0
 
-    cpdef Py_ssize_t rank_of(self, double score, bytes member, bint behind) noexcept:
-        cdef char[DIGITS_MAX] room
+    cpdef Py_ssize_t packed_rank(self, double score, bytes member, bint inclusive) noexcept:
+        cdef char[DIGITS_MAX] buffer
         cdef const char* text
-        cdef const unsigned char* at = <const unsigned char*>self._words()
+        cdef const unsigned char* at = <const unsigned char*>self._packed()
         cdef const unsigned char* end = at + self.end()
         cdef const unsigned char* score_at
         cdef Py_ssize_t rank = 0, size, own = PyBytes_GET_SIZE(member)
@@ -293,9 +297,9 @@ cdef class Packed(View):
             if other > score:
                 break
             if other == score:
-                size = text_of(at, room, &text)
+                size = text_of(at, buffer, &text)
                 order = memcmp(text, PyBytes_AS_STRING(member), min(size, own)) or (size > own) - (size < own)
-                if order > 0 or (not order and not behind):
+                if order > 0 or (not order and not inclusive):
                     break
             at = score_at + size_of(score_at)
             rank += 1
@@ -303,14 +307,14 @@ cdef class Packed(View):
 
     cpdef list scored(self, Py_ssize_t start, Py_ssize_t stop):
         cdef list found = []
-        cdef const unsigned char* at = <const unsigned char*>self._words()
+        cdef const unsigned char* at = <const unsigned char*>self._packed()
         cdef const unsigned char* score_at
         cdef Py_ssize_t left = min(stop, self.count() // 2) - start
         if left > 0:
-            at += self.place(2 * start)
+            at += self.position_of(2 * start)
         while left > 0:
             score_at = at + size_of(at)
-            found.append((word_of(at), number_at(score_at)))
+            found.append((element_of(at), number_at(score_at)))
             at = score_at + size_of(score_at)
             left -= 1
         return found

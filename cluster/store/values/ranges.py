@@ -1,4 +1,4 @@
-"""Ranges of a sorted set, by score and by member."""
+"""Score ranges and lexicographic ranges for sorted set queries."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 
 class ScoreRange:
-    """Scores between two bounds, each included unless it is said to be exclusive."""
+    """A range of scores. Each bound is inclusive unless its `*_exclusive` flag is set."""
 
     __slots__ = ("high", "high_exclusive", "low", "low_exclusive")
 
@@ -21,9 +21,9 @@ class ScoreRange:
 
 @dataclass(frozen=True, slots=True)
 class LexRange:
-    """Members between two bounds; None is the bound below (low) or above (high) all members.
+    """A lexicographic range of members. A bound of None is unbounded.
 
-    `nowhere` is a range that starts above all members or ends below them.
+    `nowhere` marks a range that matches nothing because it starts at "+" or ends at "-".
     """
 
     low: bytes | None
@@ -32,14 +32,14 @@ class LexRange:
     high_exclusive: bool = False
     nowhere: bool = False
 
-    def begins_behind(self, member: bytes) -> bool:
+    def starts_after(self, member: bytes) -> bool:
         return self.low is not None and (member < self.low or (self.low_exclusive and member == self.low))
 
     def ends_before(self, member: bytes) -> bool:
         return self.high is not None and (member > self.high or (self.high_exclusive and member == self.high))
 
     def is_empty(self) -> bool:
-        """Whether its bounds leave no room for any member."""
+        """Returns whether no member can lie within the bounds."""
         if self.nowhere:
             return True
         if self.low is None or self.high is None:

@@ -1,7 +1,7 @@
-"""The members of a sorted set in the order of their scores, and of their bytes where scores are equal.
+"""The order of a large sorted set: by score, and then by member bytes.
 
-They lie in blocks, their scores side by side in arrays: a search through pairs of objects would wait for
-memory twice at each step. To place a member, or to find its place, is O(log N).
+Members are stored in blocks with their scores in contiguous arrays, because a search through tuples would
+cost two cache misses per step. Insertion and rank lookup are O(log N).
 
 Source: Fenwick, "A new data structure for cumulative frequency tables" (1994), for the ranks.
 """
@@ -18,37 +18,36 @@ _BLOCK_MAX = 1024
 
 
 class Ranking:
-    """A member is known here by its score and its bytes; a score is never NaN."""
+    """A sorted list of (score, member) pairs with rank lookup. Scores must not be NaN."""
 
     __slots__ = ("_bounds", "_members", "_scores", "_sums")
 
-    def __init__(self, places: Iterable[tuple[float, bytes]] = ()) -> None:
-        """`places` may be in any order."""
-        ordered = sorted(places)
+    def __init__(self, items: Iterable[tuple[float, bytes]] = ()) -> None:
+        """Builds the ranking from (score, member) pairs in any order."""
+        ordered = sorted(items)
         blocks = [ordered[at : at + _BLOCK_MAX] for at in range(0, len(ordered) or 1, _BLOCK_MAX)]
         self._scores = [array("d", [score for score, _ in block]) for block in blocks]
         self._members = [[member for _, member in block] for block in blocks]
-        """A block is empty only where there is no other."""
+        """The members of each block. A block is empty only if it is the only block."""
         self._bounds = [block[0] for block in blocks[1:]]
-        """From where on places belong to each block but the first."""
+        """The lower bound (score, member) of every block except the first."""
         self._sums: list[int] | None = None
-        """A Fenwick tree of the blocks' sizes; None until a rank is asked for, and when blocks are others."""
+        """A Fenwick tree of the block sizes. It is built on demand, and dropped when the blocks change."""
 
     def copy(self) -> Ranking:
-        """An independent one of the same members."""
         return Ranking((score, member) for member, score in self)
 
     def __iter__(self) -> Iterator[tuple[bytes, float]]:
-        """Members with their scores, in order."""
+        """Yields (member, score) pairs in ascending order."""
         return chain.from_iterable(map(zip, self._members, self._scores))
 
     def __sizeof__(self) -> int:
-        """Without the members, which are those of the dict beside it."""
+        """Returns the size without the member objects, which the sorted set's dict also holds."""
         lists = (self._scores, self._members, self._bounds)
         return object.__sizeof__(self) + sum(map(getsizeof, chain(lists, *lists)))
 
     def add(self, score: float, member: bytes) -> None:
-        """Places a member that is not there."""
+        """Inserts a member that must not be present yet."""
         block, at = self._find(score, member, False)
         scores, members = self._scores[block], self._members[block]
         scores.insert(at, score)
@@ -63,8 +62,7 @@ class Ranking:
         self._sums = None
 
     def remove(self, score: float, member: bytes) -> bytes:
-        """Removes a member and returns it: the very object that was kept. Raises ValueError for one that is
-        not there."""
+        """Removes a member and returns the stored bytes object, for reuse. Raises ValueError if missing."""
         block, at = self._find(score, member, False)
         members = self._members[block]
         if at == len(members) or (kept := members[at]) != member or self._scores[block][at] != score:
@@ -72,47 +70,47 @@ class Ranking:
         self._drop(block, at, at + 1)
         return kept
 
-    def rank(self, score: float, member: bytes = b"", behind: bool = False) -> int:
-        """How many come before such a member, whether it is there or not; with `behind` it counts as one."""
-        block, rank = self._find(score, member, behind)
-        sums = self._sums or self._sum_up()
+    def rank(self, score: float, member: bytes = b"", inclusive: bool = False) -> int:
+        """Counts the pairs that sort before (score, member), plus an equal pair if `inclusive`."""
+        block, rank = self._find(score, member, inclusive)
+        sums = self._sums or self._build_sums()
         while block:
             rank += sums[block]
             block &= block - 1
         return rank
 
     def slice(self, start: int, stop: int, reverse: bool = False) -> list[tuple[bytes, float]]:
-        """The members of these ranks with their scores, last first when reversed."""
+        """Returns the (member, score) pairs with ranks in [start, stop), in descending order if `reverse`."""
         found: list[tuple[bytes, float]] = []
-        for block, at, end in self._stretches(start, stop):
+        for block, at, end in self._block_ranges(start, stop):
             found += zip(self._members[block][at:end], self._scores[block][at:end], strict=True)
         return found[::-1] if reverse else found
 
     def names(self, start: int, stop: int, reverse: bool = False) -> list[bytes]:
-        """As slice(), without the scores."""
+        """Like slice(), but returns only the members."""
         found: list[bytes] = []
-        for block, at, end in self._stretches(start, stop):
+        for block, at, end in self._block_ranges(start, stop):
             found += self._members[block][at:end]
         return found[::-1] if reverse else found
 
     def remove_ranks(self, start: int, stop: int) -> None:
-        """Removes the members of these ranks."""
-        for block, at, end in reversed(self._stretches(start, stop)):
+        """Removes the members with ranks in [start, stop)."""
+        for block, at, end in reversed(self._block_ranges(start, stop)):
             self._drop(block, at, end)
 
-    def _find(self, score: float, member: bytes, behind: bool) -> tuple[int, int]:
-        """The block where such a member is or would be, and its place there."""
+    def _find(self, score: float, member: bytes, inclusive: bool) -> tuple[int, int]:
+        """Returns the block, and the index in it, at which (score, member) is or would be inserted."""
         block = bisect_right(self._bounds, (score, member))
         scores = self._scores[block]
         at = bisect_left(scores, score)
-        if member or behind:
-            find = bisect_right if behind else bisect_left
+        if member or inclusive:
+            find = bisect_right if inclusive else bisect_left
             at = find(self._members[block], member, at, bisect_right(scores, score, at))
         return block, at
 
-    def _stretches(self, start: int, stop: int) -> list[tuple[int, int, int]]:
-        """The blocks that have these ranks, each with the first place and the one behind the last."""
-        sums, blocks = self._sums or self._sum_up(), len(self._members)
+    def _block_ranges(self, start: int, stop: int) -> list[tuple[int, int, int]]:
+        """Returns (block, start index, stop index) for each block that holds ranks in [start, stop)."""
+        sums, blocks = self._sums or self._build_sums(), len(self._members)
         block, at, step = 0, start, 1 << blocks.bit_length()
         while step := step >> 1:
             if block + step <= blocks and sums[block + step] <= at:
@@ -140,7 +138,7 @@ class Ranking:
             sums[at] += growth
             at += at & -at
 
-    def _sum_up(self) -> list[int]:
+    def _build_sums(self) -> list[int]:
         starts = [0, *accumulate(map(len, self._members))]
         self._sums = [start - starts[at & at - 1] for at, start in enumerate(starts)]
         return self._sums

@@ -1,9 +1,8 @@
-"""Members in an order that can be indexed: what a dict lacks when a random one is wanted in O(1), or the next
-few of a scan.
+"""An indexable list of a dict's members, for O(1) random picks and for cursor-based scans.
 
-A scan goes through the list from its end to its beginning, and its cursor is how many are left. Whatever
-happens meanwhile moves a member only towards the beginning. So one that is left stays in what is left, and
-who is there from the first call to the last is returned at least once, which is Redis's guarantee.
+A scan walks the list from the end to the start, and its cursor is the number of items left. Changes only ever
+move a member toward the start, so an unvisited member stays in the unvisited part. A member present from the
+first call to the last is therefore returned at least once, as Redis guarantees.
 """
 
 from __future__ import annotations
@@ -13,101 +12,103 @@ from itertools import filterfalse
 from random import Random
 
 SLACK = 64
-SHARE_GONE_MAX = 4
-"""Members that have gone are kept in the list until they are one in so many, and a few more."""
+REMOVED_DIVISOR = 4
+"""The list is compacted once 1/REMOVED_DIVISOR of its items, plus SLACK, are removed members."""
 
-FEW = 64
-"""So few members come whole in a scan, and are listed anew for each draw: most collections are small, and
-have no place for a list."""
+SMALL_MAX = 64
+"""Collections up to this size get no persistent Sampler. They are scanned in one call and listed again for
+each random pick. Most collections are this small and have nowhere to store a list.
+"""
 
-SHARE_WHOLE = 3
-"""Where one member in so many is wanted, they are not drawn one by one."""
+BULK_SAMPLE_DIVISOR = 3
+"""When more than 1/BULK_SAMPLE_DIVISOR of the members is requested, they are sampled from a full copy."""
 
 
 class Sampler:
-    """A list of a collection's members, some of which may have gone.
+    """A list of a collection's members, which may still include removed ones.
 
-    A collection makes one when it is first asked for a random member or scanned, which costs a copy of
-    pointers, and tells it of its changes from then on; most collections never are, and pay nothing.
+    A collection creates its Sampler on the first random pick or scan, at the cost of copying the pointers,
+    and reports every change to it afterwards. Most collections never need one and pay nothing.
 
-    A member that goes stays in the list, noted in `_gone`, until it is drawn in vain or there are many such.
-    So nobody needs to know where in the list a member is, and one that comes back is not there twice.
+    A removed member stays in the list and is recorded in `_removed`, until a random pick hits it or the list
+    is compacted. No member-to-index map is needed, and a member that is added again is not listed twice.
     """
 
-    __slots__ = ("_gone", "_held", "_source")
+    __slots__ = ("_members", "_removed", "_source")
 
     def __init__(self, source: Collection[bytes]) -> None:
         self._source = source
-        self._held = list(source)
-        self._gone: set[bytes] = set()
+        self._members = list(source)
+        self._removed: set[bytes] = set()
 
     def add(self, member: bytes) -> None:
-        """A member has come that was not there."""
-        if member in self._gone:
-            self._gone.remove(member)
+        """Records that a new member was added to the collection."""
+        if member in self._removed:
+            self._removed.remove(member)
         else:
-            self._held.append(member)
+            self._members.append(member)
 
     def remove(self, member: bytes) -> None:
-        """A member has gone from the collection."""
-        self._gone.add(member)
-        if len(self._gone) > SLACK + len(self._held) // SHARE_GONE_MAX:
-            self._held = list(filterfalse(self._gone.__contains__, self._held))
-            self._gone.clear()
+        """Records that a member was removed from the collection."""
+        self._removed.add(member)
+        if len(self._removed) > SLACK + len(self._members) // REMOVED_DIVISOR:
+            self._members = list(filterfalse(self._removed.__contains__, self._members))
+            self._removed.clear()
 
     def draw(self, random: Random, count: int) -> list[bytes]:
-        """As drawn() has it."""
-        return drawn(self._source, self.one, random, count)
+        """Returns up to `count` distinct random members, or `-count` with repeats if it is negative."""
+        return random_members(self._source, self.one, random, count)
 
     def scan(self, cursor: int, count: int) -> tuple[int, list[bytes]]:
-        """The next piece of a scan, which begins with cursor 0: the cursor to go on with (0 at the end), and
-        up to `count` members."""
-        end = min(cursor or len(self._held), len(self._held))
+        """Returns the next cursor (0 at the end) and up to `count` members. A scan starts with cursor 0."""
+        end = min(cursor or len(self._members), len(self._members))
         start = max(0, end - count)
-        return start, list(filterfalse(self._gone.__contains__, self._held[start:end]))
+        return start, list(filterfalse(self._removed.__contains__, self._members[start:end]))
 
-    def shed(self, count: int) -> None:
-        """Lets go of up to so many members, of which nobody will hear any more."""
-        del self._held[max(0, len(self._held) - count) :]
+    def free_some(self, count: int) -> None:
+        """Frees up to `count` items for the lazy-free queue. The sampler must not be read afterwards."""
+        del self._members[max(0, len(self._members) - count) :]
 
     def pop_random(self, random: Random) -> bytes:
-        """A random member, which is going to go from the collection: no need to tell of that."""
-        place = self._place(random)
-        member = self._held[place]
-        self._drop(place)
+        """Removes and returns a random member. The caller deletes it from the collection without remove()."""
+        index = self._random_index(random)
+        member = self._members[index]
+        self._drop(index)
         return member
 
     def one(self, random: Random) -> bytes:
-        """A random member; there is one."""
-        return self._held[self._place(random)]
+        """Returns a random member. The collection must not be empty."""
+        return self._members[self._random_index(random)]
 
-    def _place(self, random: Random) -> int:
-        """Where in the list a random member is."""
+    def _random_index(self, random: Random) -> int:
+        """Returns the index of a random member, dropping any removed members that it hits."""
         while True:
-            place = int(random.random() * len(self._held))
-            member = self._held[place]
-            if not self._gone or member not in self._gone:
-                return place
-            self._gone.remove(member)
-            self._drop(place)
+            index = int(random.random() * len(self._members))
+            member = self._members[index]
+            if not self._removed or member not in self._removed:
+                return index
+            self._removed.remove(member)
+            self._drop(index)
 
-    def _drop(self, place: int) -> None:
-        last = self._held.pop()
-        if place < len(self._held):
-            self._held[place] = last
+    def _drop(self, index: int) -> None:
+        last = self._members.pop()
+        if index < len(self._members):
+            self._members[index] = last
 
 
-def drawn(
+def random_members(
     members: Collection[bytes], one: Callable[[Random], bytes], random: Random, count: int
 ) -> list[bytes]:
-    """`count` distinct members (at most all), each as likely as any other; with repeats when `count` is
-    negative. There are some, and `one` gives a random one."""
+    """Returns up to `count` distinct, uniformly random members, or `-count` with repeats if it is negative.
+
+    `members` must not be empty, and `one` must return a random member.
+    """
     size = len(members)
     if count >= size:
         return list(members)
     if count < 0:
         return [one(random) for _ in range(-count)]
-    if count * SHARE_WHOLE > size:
+    if count * BULK_SAMPLE_DIVISOR > size:
         return random.sample(list(members), count)
     found: dict[bytes, None] = {}
     while len(found) < count:

@@ -1,4 +1,4 @@
-"""A sorted set: members with scores, in the order of score and then member."""
+"""The sorted set type. Members are ordered by score, and then by their bytes."""
 
 from __future__ import annotations
 
@@ -6,20 +6,20 @@ from bisect import bisect_left
 from collections.abc import Iterable, Iterator, Mapping
 from math import inf, nextafter
 
-from starling.cluster.store.table import admit
-from starling.cluster.store.values.large import Large
+from starling.cluster.store.table import register_packed_type
+from starling.cluster.store.values.large import LargeCollection
 from starling.cluster.store.values.limits import DEFAULT_LIMITS, Limits
 from starling.cluster.store.values.packed import Packed
 from starling.cluster.store.values.ranges import LexRange, ScoreRange
 from starling.cluster.store.values.ranking import Ranking
-from starling.cluster.store.values.sampler import FEW
+from starling.cluster.store.values.sampler import SMALL_MAX
 from starling.cluster.store.values.sorting import sort_in_steps
 
 
 class SortedSet(Packed):
-    """As words members and scores take turns, in order; a large one is a dict of its scores, and a Ranking.
+    """A sorted set, packed as alternating members and scores if small, and otherwise a dict plus a Ranking.
 
-    A range is always a pair of ranks (start, stop), stop excluded, as `slice` and `remove_ranks` take it.
+    Ranges are half-open pairs of ranks (start, stop), as slice() and remove_ranks() take them.
     """
 
     __slots__ = ()
@@ -28,37 +28,40 @@ class SortedSet(Packed):
     def from_items(
         cls, items: Iterable[tuple[bytes, float]], limits: Limits = DEFAULT_LIMITS, *, packed: bool = False
     ) -> SortedSet:
-        """A sorted set made in one go, as from a file; its encoding follows from what it holds. Where it was
-        `packed` before, only the number of its members can change that."""
-        made = cls()
+        """Builds a sorted set from (member, score) pairs and chooses the encoding from its content.
+
+        `packed` means that it was saved as a listpack. Only the number of members can then make it a
+        skiplist.
+        """
+        result = cls()
         scores = dict(items)
         longest = limits.zset_max_listpack_value
         if len(scores) > limits.zset_max_listpack_entries or not (
             packed or all(len(member) <= longest for member in scores)
         ):
-            made.mark()
-        made._fill(scores)
-        return made
+            result.mark_converted()
+        result._fill(scores)
+        return result
 
     def _fill(self, scores: dict[bytes, float]) -> None:
-        if not self.is_marked():
-            scores = {member: _unsigned(score) for member, score in scores.items()}
+        if not self.is_converted():
+            scores = {member: _without_negative_zero(score) for member, score in scores.items()}
         ordered = sort_in_steps([(score, member) for member, score in scores.items()])
-        words: list[bytes | float] = [part for score, member in ordered for part in (member, float(score))]
-        if not self.splice(self.end(), 0, words):
+        elements: list[bytes | float] = [part for score, member in ordered for part in (member, float(score))]
+        if not self.replace_elements(self.end(), 0, elements):
             self.enlarge(scores, Ranking(ordered))
 
     def copy(self) -> SortedSet:
-        """An independent sorted set of the same content and encoding."""
-        made = SortedSet()
-        if self.is_marked():
-            made.mark()
-        made._fill(dict(self.scores))
-        return made
+        """Returns an independent sorted set with the same content and encoding."""
+        result = SortedSet()
+        if self.is_converted():
+            result.mark_converted()
+        result._fill(dict(self.scores))
+        return result
 
     @property
     def scores(self) -> Mapping[bytes, float]:
-        """All members with their scores, not to be changed."""
+        """A mapping of all members to their scores. Callers must not modify it."""
         large = self.large()
         if large is None:
             return dict(self.scored(0, len(self)))
@@ -73,7 +76,7 @@ class SortedSet(Packed):
         return self.score(member) is not None
 
     def __iter__(self) -> Iterator[tuple[bytes, float]]:
-        """Members with their scores, in order."""
+        """Yields (member, score) pairs in ascending order."""
         large = self.large()
         return iter(self.scored(0, len(self)) if large is None else large.order)
 
@@ -81,40 +84,40 @@ class SortedSet(Packed):
         large = self.large()
         score: float | None
         if large is None:
-            place = self.find(member, 2)
-            score = None if place < 0 else self.number(self.after(place))
+            position = self.find(member, 2)
+            score = None if position < 0 else self.score_at(self.next_position(position))
         else:
             scores = large.part_of(member)
             score = scores.get(member)
         return score
 
     def set(self, member: bytes, score: float, limits: Limits = DEFAULT_LIMITS) -> float | None:
-        """Gives a member its score, which is never NaN; the one that it had, None for a new member."""
+        """Sets a member's score, which must not be NaN. Returns the old score, or None for a new member."""
         large = self.large()
-        is_marked = self.is_marked() if large is None else large.is_marked
-        if not is_marked:
+        is_converted = self.is_converted() if large is None else large.is_converted
+        if not is_converted:
             if (
                 len(self) >= limits.zset_max_listpack_entries or len(member) > limits.zset_max_listpack_value
             ) and member not in self:
-                self.mark()
+                self.mark_converted()
             else:
-                score = _unsigned(score)
+                score = _without_negative_zero(score)
         return self._set_packed(member, score) if large is None else self._set_large(large, member, score)
 
     def _set_packed(self, member: bytes, score: float) -> float | None:
-        place = self.find(member, 2)
+        position = self.find(member, 2)
         old: float | None = None
-        if place >= 0:
-            old = self.number(self.after(place))
+        if position >= 0:
+            old = self.score_at(self.next_position(position))
             if old == score:
                 return old
-            self.splice(place, 2, ())
-        rank = self.rank_of(score, member, False)
-        if not self.splice(self.place(2 * rank), 0, (member, score)):
+            self.replace_elements(position, 2, ())
+        rank = self.packed_rank(score, member, False)
+        if not self.replace_elements(self.position_of(2 * rank), 0, (member, score)):
             self._set_large(self._unpack(), member, score)
         return old
 
-    def _set_large(self, large: Large, member: bytes, score: float) -> float | None:
+    def _set_large(self, large: LargeCollection, member: bytes, score: float) -> float | None:
         scores, order = large.part_of(member), large.order
         old: float | None = scores.get(member)
         if old != score:
@@ -123,27 +126,27 @@ class SortedSet(Packed):
         return old
 
     def remove(self, member: bytes) -> bool:
-        """Whether it was there."""
+        """Removes a member. Returns whether it existed."""
         large = self.large()
         if large is None:
-            return self.drop(member, 2)
+            return self.remove_group(member, 2)
         score = self.score(member)
         if score is not None:
             large.order.remove(score, member)
         return large.remove(member)
 
     def rank(self, member: bytes) -> int | None:
-        """How many come before it; None for one that is not there."""
+        """Returns a member's zero-based rank, or None if it is missing."""
         score = self.score(member)
         return None if score is None else self._rank(score, member)
 
     def at(self, rank: int) -> tuple[bytes, float]:
-        """The member of a rank, with its score."""
+        """Returns the (member, score) pair at a rank."""
         (found,) = self.slice(rank, rank + 1)
         return found
 
     def slice(self, start: int, stop: int, reverse: bool = False) -> list[tuple[bytes, float]]:
-        """The members of these ranks with their scores, last first when reversed."""
+        """Returns the (member, score) pairs with ranks in [start, stop), in descending order if `reverse`."""
         large = self.large()
         if large is not None:
             members: list[tuple[bytes, float]] = large.order.slice(start, stop, reverse)
@@ -154,7 +157,7 @@ class SortedSet(Packed):
         return found
 
     def names(self, start: int, stop: int, reverse: bool = False) -> list[bytes]:
-        """As slice(), without the scores."""
+        """Like slice(), but returns only the members."""
         large = self.large()
         if large is None:
             return [member for member, _ in self.slice(start, stop, reverse)]
@@ -162,23 +165,23 @@ class SortedSet(Packed):
         return members
 
     def score_bounds(self, scores: ScoreRange) -> tuple[int, int]:
-        """The ranks of a range of scores."""
+        """Returns the ranks (start, stop) of the members within a score range."""
         start = self._above(scores.low) if scores.low_exclusive else self._from(scores.low)
         stop = self._from(scores.high) if scores.high_exclusive else self._above(scores.high)
         return start, max(start, stop)
 
     def lex_bounds(self, members: LexRange, reverse: bool = False) -> tuple[int, int]:
-        """The ranks of a range of members, who are taken to be in the order of their bytes, as they are where
-        all scores are equal.
+        """Returns the ranks (start, stop) of the members within a lexicographic range.
 
-        Where they are not, Redis finds nothing if the first member is above the range or the last below it.
-        Else it goes through a small set from the first, with `reverse` from the last, to the first in range,
-        and on to the first beyond it; in a large one it finds what its skiplist's chance levels lead to.
+        The result is well defined only if all scores are equal. Otherwise this imitates Redis, which finds
+        nothing if the first member is above the range or the last is below it. For a small set Redis then
+        walks from the first member (the last if `reverse`) to the first match, and on to the first member
+        past the range. For a large set its result depends on the random skiplist levels.
         """
         if members.is_empty() or not len(self):
             return 0, 0
         (first, first_score), (last, last_score) = self.at(0), self.at(len(self) - 1)
-        if members.begins_behind(last) or members.ends_before(first):
+        if members.starts_after(last) or members.ends_before(first):
             return 0, 0
         if first_score != last_score:
             return self._lex_bounds_by_members(members, reverse)
@@ -192,11 +195,11 @@ class SortedSet(Packed):
     def _lex_bounds_by_members(self, members: LexRange, reverse: bool) -> tuple[int, int]:
         ranks = range(len(self))
         if self.large() is not None:
-            start = bisect_left(ranks, True, key=lambda rank: not members.begins_behind(self.at(rank)[0]))
+            start = bisect_left(ranks, True, key=lambda rank: not members.starts_after(self.at(rank)[0]))
             stop = bisect_left(ranks, True, start, key=lambda rank: members.ends_before(self.at(rank)[0]))
             return start, stop
         names = self.names(0, len(self), reverse)
-        early, late = members.begins_behind, members.ends_before
+        early, late = members.starts_after, members.ends_before
         if reverse:
             early, late = late, early
         start = next((rank for rank in ranks if not early(names[rank])), len(self))
@@ -204,12 +207,12 @@ class SortedSet(Packed):
         return (len(self) - stop, len(self) - start) if reverse else (start, stop)
 
     def remove_ranks(self, start: int, stop: int) -> list[tuple[bytes, float]]:
-        """Removes the members of these ranks, and says which they were."""
+        """Removes the members with ranks in [start, stop) and returns them with their scores."""
         removed = self.slice(start, stop)
         large = self.large()
         if large is None:
             if removed:
-                self.splice(self.place(2 * start), 2 * len(removed), ())
+                self.replace_elements(self.position_of(2 * start), 2 * len(removed), ())
             return removed
         large.order.remove_ranks(start, stop)
         for member, _ in removed:
@@ -217,40 +220,42 @@ class SortedSet(Packed):
         return removed
 
     def scan(self, cursor: int, count: int) -> tuple[int, list[bytes]]:
-        """The next piece of a scan: cursor to go on with, and members. A packed one comes whole."""
-        if not self.is_marked() or len(self) <= FEW:
+        """Performs one ZSCAN step. Returns the next cursor and members. A small set is returned in one
+        step.
+        """
+        if not self.is_converted() or len(self) <= SMALL_MAX:
             return 0, [member for member, _ in self]
         return self._unpack().scan(cursor, count)
 
-    def _unpack(self) -> Large:
+    def _unpack(self) -> LargeCollection:
         return self.large() or self.enlarge(self.scores, Ranking((score, member) for member, score in self))
 
     def encoding(self) -> str:
-        """As OBJECT ENCODING names it."""
-        return "skiplist" if self.is_marked() else "listpack"
+        """Returns the name that OBJECT ENCODING reports."""
+        return "skiplist" if self.is_converted() else "listpack"
 
-    def _rank(self, score: float, member: bytes = b"", behind: bool = False) -> int:
-        """How many come before such a member, whether it is there or not; with `behind` it counts as one."""
+    def _rank(self, score: float, member: bytes = b"", inclusive: bool = False) -> int:
+        """Counts the pairs that sort before (score, member), plus an equal pair if `inclusive`."""
         large = self.large()
         if large is None:
-            return self.rank_of(score, member, behind)
-        rank: int = large.order.rank(score, member, behind)
+            return self.packed_rank(score, member, inclusive)
+        rank: int = large.order.rank(score, member, inclusive)
         return rank
 
     def _from(self, score: float) -> int:
-        """The first rank with this score or a higher one."""
+        """Returns the first rank whose score is at least `score`."""
         return self._rank(score)
 
     def _above(self, score: float) -> int:
-        """The first rank with a higher score."""
+        """Returns the first rank whose score is greater than `score`."""
         if score == inf:
             return len(self)
         return self._from(nextafter(score, inf))
 
 
-def _unsigned(score: float) -> float:
-    """-0 becomes 0, as in Redis, whose listpacks hold it as a whole number."""
+def _without_negative_zero(score: float) -> float:
+    """Turns -0 into 0, as Redis does because its listpacks store that score as an integer."""
     return score + 0.0
 
 
-admit(SortedSet)
+register_packed_type(SortedSet)

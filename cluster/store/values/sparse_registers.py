@@ -1,9 +1,9 @@
-"""A HyperLogLog's registers as runs: the form it has while most of them are zero.
+"""The sparse HyperLogLog encoding: run-length encoded registers, used while most of them are zero.
 
-A byte 00nnnnnn is a run of n+1 zeros; two bytes 01nnnnnn nnnnnnnn a run of n+1 zeros; a byte 1vvvvvnn a run
-of n+1 registers that all are v+1. Where a register is set, its run is split, and neighbours of one value are
-joined again within a few runs. Which ones are is part of the format: two servers that were given the same
-elements have the same bytes.
+The byte 00nnnnnn is a run of n+1 zeros, and the two bytes 01nnnnnn nnnnnnnn are a longer run of n+1 zeros.
+The byte 1vvvvvnn is a run of n+1 registers with value v+1. Setting a register splits its run, and adjacent
+runs of equal value are then merged within a short window. The merging follows Redis exactly, so two servers
+that were given the same elements hold the same bytes.
 
 Source: https://redis.io/docs/latest/develop/data-types/probabilistic/hyperloglogs/
 """
@@ -19,10 +19,10 @@ from typing import Final
 
 REGISTERS: Final = 1 << 14
 HEADER: Final = 16
-"""The size of what stands before the registers in a sketch."""
+"""The size in bytes of the header that precedes the registers."""
 
 VALUE_MAX: Final = 32
-"""The highest register that fits a run."""
+"""The largest register value that the sparse encoding can hold."""
 
 _SHORT_ZEROS_MAX = 64
 _VALUES_MAX = 4
@@ -33,35 +33,35 @@ _JOINS_TRIED = 5
 _RUNS_WALKED_MAX = 16
 
 _RUN_OF_BYTE: Final = (*range(1, _SHORT_ZEROS_MAX + 1), *(0,) * 64, *(1, 2, 3, 4) * 32)
-"""How many registers a byte stands for; 0 where the next byte is needed to tell."""
+"""The run length for each opcode byte, or 0 if the opcode has a second byte."""
 
 
 _LONG_RUN: Final = re.compile(rb"([\x40-\x7f].?)", re.DOTALL)
-"""Found from the first run on, never the second byte of another."""
+"""Matches two-byte runs. Searching from the first run ensures that it never starts at a second byte."""
 
 
 class CorruptSketch(ValueError):
-    """The registers are not what a HyperLogLog has."""
+    """The bytes are not a valid HyperLogLog."""
 
 
 class NeedsDense(Exception):
-    """The runs cannot hold this, or not in so few bytes."""
+    """The value is too high for the sparse encoding, or the sketch would exceed hll-sparse-max-bytes."""
 
 
 def _value(code: int) -> int:
-    """What the registers of a run have, by its first byte."""
+    """Returns the register value of a run, given its first byte."""
     return ((code >> 2) & 0x1F) + 1 if code & _VALUES else 0
 
 
 _SKETCH_BYTES_MAX: Final = HEADER + 2 * REGISTERS
-"""A run takes two bytes at the most, and has a register at least."""
+"""The largest valid sparse sketch: each run has at most two bytes and covers at least one register."""
 
 _EXPANDED: Final = tuple(bytes((_value(code),)) * run for code, run in enumerate(_RUN_OF_BYTE))
-"""The registers that a byte stands for."""
+"""The expanded registers, one byte each, for each one-byte opcode."""
 
 
 def zeros(count: int) -> bytes:
-    """The run of so many zeros; nothing for none."""
+    """Encodes a run of `count` zero registers. Returns b"" for a count of 0."""
     if count > _SHORT_ZEROS_MAX:
         return bytes((_LONG_ZEROS | (count - 1) >> 8, (count - 1) & 0xFF))
     return bytes((count - 1,)) if count else b""
@@ -72,13 +72,13 @@ def _values(value: int, count: int) -> bytes:
 
 
 def _long_run(sketch: bytes | bytearray, at: int) -> int:
-    """The length of the two-byte run; a byte that is missing at the end counts as zero."""
+    """Returns the length of the two-byte run at `at`. A second byte missing at the end is read as 0."""
     low = sketch[at + 1] if at + 1 < len(sketch) else 0
     return ((sketch[at] & 0x3F) << 8 | low) + 1
 
 
 def codes(sketch: bytes | bytearray) -> Iterator[tuple[int, int, int]]:
-    """Each run: its first byte, its value and its length."""
+    """Yields (first byte, register value, length) for each run."""
     at = HEADER
     while at < len(sketch):
         code = sketch[at]
@@ -92,11 +92,11 @@ def codes(sketch: bytes | bytearray) -> Iterator[tuple[int, int, int]]:
 
 
 def count_values(sketch: bytes | bytearray) -> Counter[int]:
-    """How many registers have each value. Raises CorruptSketch when there are too many or too few."""
+    """Returns a histogram of register values. Raises CorruptSketch unless there are 16384 registers."""
     if len(sketch) > _SKETCH_BYTES_MAX:
         raise CorruptSketch
     body = sketch[HEADER:]
-    counts = Counter({0: sum(_long_run(piece, 0) for piece in _LONG_RUN.findall(body))})
+    counts = Counter({0: sum(_long_run(chunk, 0) for chunk in _LONG_RUN.findall(body))})
     for code, count in Counter(_LONG_RUN.sub(b"", body)).items():
         counts[_value(code)] += count * _RUN_OF_BYTE[code]
     if counts.total() != REGISTERS:
@@ -105,42 +105,43 @@ def count_values(sketch: bytes | bytearray) -> Counter[int]:
 
 
 def expand(sketch: bytes | bytearray) -> bytes:
-    """A byte for each register. Raises CorruptSketch."""
+    """Returns the registers as one byte each. Raises CorruptSketch."""
     count_values(sketch)
     return b"".join(
-        bytes(_long_run(piece, 0))
-        if piece and not _RUN_OF_BYTE[piece[0]]
-        else b"".join(map(_EXPANDED.__getitem__, piece))
-        for piece in _LONG_RUN.split(sketch[HEADER:])
+        bytes(_long_run(chunk, 0))
+        if chunk and not _RUN_OF_BYTE[chunk[0]]
+        else b"".join(map(_EXPANDED.__getitem__, chunk))
+        for chunk in _LONG_RUN.split(sketch[HEADER:])
     )
 
 
 class EditableSketch(bytearray):
-    """A sketch whose registers can be set. While it is sparse it has marks along its runs: to walk over all
-    of them for each element would take a tenth of a millisecond and more.
+    """A mutable sketch. While sparse, it keeps marks (a skip index) into its runs.
 
-    Only raise_register() may move its runs: who changes a string in place makes a plain bytearray of it.
+    Without the marks, walking all runs would take 0.1 ms or more per added element. Only raise_register() may
+    move the runs, so commands that edit the string in place must first convert it to a plain bytearray.
     """
 
-    __slots__ = ("_behind", "_steps")
+    __slots__ = ("_next_registers", "_steps")
 
     _steps: array[int]
-    """How many bytes the run at each mark begins behind that at the mark before..."""
-    _behind: array[int]
-    """...and the first register behind that run."""
+    """For each mark, the byte distance from the previous mark's run to this mark's run."""
+    _next_registers: array[int]
+    """For each mark, the index of the first register after its run."""
 
     def __init__(self, data: bytes | bytearray = b"") -> None:
         super().__init__(data)
         self.forget_marks()
 
     def forget_marks(self) -> None:
-        """For when its runs are replaced."""
-        self._steps = self._behind = _NO_MARKS
+        """Drops the marks. Call it after replacing the runs."""
+        self._steps = self._next_registers = _NO_MARKS
 
     def raise_register(self, index: int, value: int, bytes_max: int) -> bool:
-        """Sets a register unless it has this value or a higher one; whether it was set.
+        """Raises a register to `value` if it is lower. Returns whether it changed.
 
-        Raises NeedsDense when the sketch must become a dense one first, CorruptSketch.
+        Raises NeedsDense if the sketch must first be converted to the dense encoding, and CorruptSketch if it
+        is invalid.
         """
         if value > VALUE_MAX:
             raise NeedsDense
@@ -159,14 +160,17 @@ class EditableSketch(bytearray):
         return True
 
     def _find(self, index: int) -> tuple[int, int, int, int, int]:
-        """How many marks are before a register; the run before the one that has it (the first where there is
-        none); that run, its first register, its length."""
-        steps, behind = self._steps, self._behind
-        mark = bisect_right(behind, index)
+        """Locates the run that holds register `index`.
+
+        Returns the number of marks before it, the offset of the previous run (its own for the first run), its
+        own offset, its first register and its length.
+        """
+        steps, next_register = self._steps, self._next_registers
+        mark = bisect_right(next_register, index)
         previous = at = HEADER + sum(steps[:mark])
         first = 0
         if mark:
-            first = behind[mark - 1]
+            first = next_register[mark - 1]
             at += 1 if _RUN_OF_BYTE[self[at]] else 2
         run_of_byte, end, passed, marked = _RUN_OF_BYTE, len(self), 0, previous
         while at < end:
@@ -185,29 +189,29 @@ class EditableSketch(bytearray):
                 mark, passed, marked = mark + 1, 0, previous
         raise CorruptSketch
 
-    def _add_mark(self, mark: int, step: int, behind: int) -> None:
+    def _add_mark(self, mark: int, step: int, next_register: int) -> None:
         if not self._steps:
-            self._steps, self._behind = array("I"), array("I")
+            self._steps, self._next_registers = array("I"), array("I")
         elif mark < len(self._steps):
             self._steps[mark] -= step
         self._steps.insert(mark, step)
-        self._behind.insert(mark, behind)
+        self._next_registers.insert(mark, next_register)
 
     def _split(self, at: int, old_size: int, old: int, parts: tuple[int, int, int], bytes_max: int) -> None:
-        """Puts a register between what is left of its run on both sides."""
+        """Splits a run into the registers before the new value, the new value, and the registers after it."""
         before, value, after = parts
         if old:
-            made = _values(old, before) + _values(value, 1) + _values(old, after)
+            runs = _values(old, before) + _values(value, 1) + _values(old, after)
         else:
-            made = zeros(before) + _values(value, 1) + zeros(after)
-        size = len(self) + len(made) - old_size
-        if len(made) > old_size and size > bytes_max:
+            runs = zeros(before) + _values(value, 1) + zeros(after)
+        size = len(self) + len(runs) - old_size
+        if len(runs) > old_size and size > bytes_max:
             raise NeedsDense
-        self[at : at + old_size] = made
-        del self[size:]  # more only where a long run lacked its second byte
+        self[at : at + old_size] = runs
+        del self[size:]  # only has an effect if a two-byte run lacked its second byte
 
     def _join(self, at: int) -> int:
-        """Joins neighbours of one value, within a few runs from a place on; the last run it has looked at."""
+        """Merges adjacent runs of equal value within a few runs from `at`. Returns the offset reached."""
         for _ in range(_JOINS_TRIED):
             if at >= len(self):
                 break
@@ -224,19 +228,20 @@ class EditableSketch(bytearray):
         return at
 
     def _move_marks(self, mark: int, first: int, last: int, grown: int) -> None:
-        """Runs from `first` to `last` may be others now, and lose their marks; those behind have moved by so
-        many bytes."""
+        """Drops the marks between byte offsets `first` and `last`, and shifts later marks by `grown`
+        bytes.
+        """
         steps = self._steps
-        place = HEADER + sum(steps[:mark])
-        if mark and place == first:
+        offset = HEADER + sum(steps[:mark])
+        if mark and offset == first:
             mark -= 1
-            place -= steps[mark]
+            offset -= steps[mark]
         step, kept = 0, mark
         while kept < len(steps):
             step += steps[kept]
-            if place + step + grown > last:
+            if offset + step + grown > last:
                 steps[kept] = step + grown
                 break
             kept += 1
         if kept > mark:
-            del steps[mark:kept], self._behind[mark:kept]
+            del steps[mark:kept], self._next_registers[mark:kept]

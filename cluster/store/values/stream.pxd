@@ -23,31 +23,31 @@ cdef class Stream:
     cdef public dict groups
     cdef public object producers
 
-    @cython.locals(node=StreamNode, place=cython.Py_ssize_t, left=cython.Py_ssize_t)
-    cpdef list range_reply(self, Id low, Id high, Py_ssize_t most=*, bint reverse=*)
+    @cython.locals(node=StreamNode, index=cython.Py_ssize_t, remaining=cython.Py_ssize_t)
+    cpdef list range_reply(self, Id low, Id high, Py_ssize_t limit=*, bint reverse=*)
     @cython.locals(first=cython.Py_ssize_t, last=cython.Py_ssize_t)
-    cdef object _places(self, object low, object high, bint reverse)
+    cdef object _node_indexes(self, object low, object high, bint reverse)
     @cython.locals(node=StreamNode)
     cpdef object entry(self, Id id_)
     @cython.locals(node=StreamNode)
     cpdef Id last_live_id(self) except? 0
-    @cython.locals(node=StreamNode, more_bytes=cython.longlong, word=bytes)
+    @cython.locals(node=StreamNode, more_bytes=cython.longlong, item=bytes)
     cpdef append(self, Id id_, tuple items, object limits)
     @cython.locals(at=cython.Py_ssize_t)
     cdef _insert(self, StreamNode node)
-    @cython.locals(node=StreamNode, deleted=cython.longlong, whole=cython.longlong, living=cython.longlong)
+    @cython.locals(node=StreamNode, deleted=cython.longlong, whole_nodes=cython.longlong, live_count=cython.longlong)
     cpdef trim(self, Trim trim)
-    cdef bint _may_go(self, StreamNode node, Trim trim, long long gone) except -1
+    cdef bint _can_remove_node(self, StreamNode node, Trim trim, long long removed) except -1
     @cython.locals(deleted=cython.Py_ssize_t)
     cdef Py_ssize_t _trim_within(self, StreamNode node, Trim trim) except -1
     @cython.locals(node=StreamNode, low=cython.Py_ssize_t, high=cython.Py_ssize_t, middle=cython.Py_ssize_t)
-    cdef Py_ssize_t _place(self, Id id_) except -1
-    @cython.locals(node=StreamNode, place=cython.Py_ssize_t)
+    cdef Py_ssize_t _node_index(self, Id id_) except -1
+    @cython.locals(node=StreamNode, index=cython.Py_ssize_t)
     cdef bint _delete_one(self, Id id_) except -1
     @cython.locals(node=StreamNode)
     cdef _find_first(self)
     cpdef object entries_up_to(self, Id id_)
-    cpdef bint is_whole_from(self, Id id_)
+    cpdef bint has_no_gaps_from(self, Id id_)
     cpdef advance(self, Group group, Id id_)
 
 

@@ -1,8 +1,8 @@
-"""A stream: entries in the order of their ids, in nodes of about a hundred, as Redis keeps them.
+"""The stream type: entries ordered by id, grouped into nodes of about a hundred as in Redis.
 
-The nodes are Redis's to the byte (stream-node-max-entries, stream-node-max-bytes, deleted entries that stay
-until their node goes), because a client can see them: approximate trimming removes whole nodes, and DUMP
-shows them. Appending is O(1), finding an id O(log N).
+The nodes match Redis byte for byte (stream-node-max-entries, stream-node-max-bytes, and deleted entries that
+stay until their node is removed). Clients can observe them: approximate trimming removes whole nodes, and
+DUMP exposes them. Appending is O(1) and finding an id is O(log N).
 
 Source: https://redis.io/docs/latest/develop/data-types/streams/
 """
@@ -25,14 +25,14 @@ from starling.protocol.resp.types import Reply
 from starling.protocol.stream_id import ID_MAX
 
 NODE_BYTES_MAX: Final = 1 << 30
-"""What a node, and what one entry, may hold, whatever the options say."""
+"""The hard size limit of a node and of a single entry, regardless of configuration."""
 
 Items = tuple[bytes, ...]
-"""Fields and values in turn."""
+"""An entry's alternating fields and values."""
 
 
 class NodeLimits(Protocol):
-    """The directives of the same names; 0 is no limit."""
+    """The directives of the same names. 0 means no limit."""
 
     @property
     def stream_node_max_entries(self) -> int: ...
@@ -42,9 +42,9 @@ class NodeLimits(Protocol):
 
 
 class Trim:
-    """What to keep: at most `length_max` entries, or (where that is None) those from `id_min` on.
+    """A trim request: keep at most `length_max` entries or, if that is None, the entries from `id_min` on.
 
-    `exact` is False to remove whole nodes only, and no more than `limit` entries (0: as many as there are).
+    If `exact` is False, only whole nodes are removed, and at most `limit` entries (0 for no limit).
     """
 
     __slots__ = ("by_length", "exact", "id_min", "length_max", "limit")
@@ -58,10 +58,10 @@ class Trim:
 
 
 class Stream:
-    """`first_id` is 0 while there are no entries; `entries_added` counts what was ever appended.
+    """A stream. `first_id` is 0 while it is empty, and `entries_added` counts all entries ever appended.
 
-    `wakeups` counts what Redis wakes those for who wait for entries: one was appended, or a group destroyed.
-    `producers` is None until one names itself.
+    `wakeups` counts the events that wake blocked readers in Redis: an append or a destroyed group.
+    `producers` is None until an idempotent producer is used.
     """
 
     __slots__ = (
@@ -91,46 +91,48 @@ class Stream:
         return self.length
 
     def encoding(self) -> str:
-        """As OBJECT ENCODING names it."""
+        """Returns the name that OBJECT ENCODING reports."""
         return "stream"
 
     # Reading
 
     def range(
-        self, low: int, high: int, most: int = -1, *, reverse: bool = False
+        self, low: int, high: int, limit: int = -1, *, reverse: bool = False
     ) -> Iterator[tuple[int, Items]]:
-        """The entries between two ids, both included: all, or the first `most` where that is not negative;
-        in `reverse`, the highest first. The stream must not change meanwhile."""
-        for place in self._places(low, high, reverse):
-            if not most:
+        """Yields the entries with ids from `low` to `high` inclusive, highest first if `reverse`.
+
+        A non-negative `limit` caps their number. The stream must not change during the iteration.
+        """
+        for index in self._node_indexes(low, high, reverse):
+            if not limit:
                 break
-            found = self._nodes[place].entries(low, high, most, reverse)
+            found = self._nodes[index].entries(low, high, limit, reverse)
             yield from found
-            most -= len(found) if most > 0 else 0
+            limit -= len(found) if limit > 0 else 0
 
-    def range_reply(self, low: int, high: int, most: int = -1, reverse: bool = False) -> list[Reply]:
-        """The same entries as range() has, the way clients see them."""
-        shown: list[Reply] = []
-        for place in self._places(low, high, reverse):
-            left = most - len(shown) if most >= 0 else -1
-            if not left:
+    def reply(self, low: int, high: int, limit: int = -1, reverse: bool = False) -> list[Reply]:
+        """Returns the same entries as range(), formatted as an XRANGE reply."""
+        reply: list[Reply] = []
+        for index in self._node_indexes(low, high, reverse):
+            remaining = limit - len(reply) if limit >= 0 else -1
+            if not remaining:
                 break
-            node = self._nodes[place]
-            shown += node.range_reply(low, high, left, reverse)
-        return shown
+            node = self._nodes[index]
+            reply += node.reply(low, high, remaining, reverse)
+        return reply
 
-    def _places(self, low: int, high: int, reverse: bool) -> Sequence[int]:
-        """Of the nodes that may have entries between two ids."""
+    def _node_indexes(self, low: int, high: int, reverse: bool) -> Sequence[int]:
+        """Returns the indexes of the nodes that may hold ids from `low` to `high`."""
         if low > high or not self._nodes:
             return ()
-        first, last = self._place(low), self._place(high)
+        first, last = self._node_index(low), self._node_index(high)
         return range(last, first - 1, -1) if reverse else range(first, last + 1)
 
-    def _place(self, id_: int) -> int:
-        """The place of the node that an id belongs to: the last that does not begin above it.
+    def _node_index(self, id_: int) -> int:
+        """Returns the index of the node for an id: the last node whose first id is not greater.
 
-        The first node may also have entries below its own id: it stays when it has only deleted ones, and
-        then XSETID can go back.
+        The first node may also hold ids below its first id. It survives with only deleted entries, and XSETID
+        can then lower the last id.
         """
         nodes, low, high = self._nodes, 0, len(self._nodes)
         while high - low > 1:
@@ -143,35 +145,35 @@ class Stream:
         return low
 
     def entry(self, id_: int) -> Items | None:
-        """The entry of an id."""
+        """Returns the fields and values of the entry with this id, or None."""
         if not self._nodes:
             return None
-        node = self._nodes[self._place(id_)]
+        node = self._nodes[self._node_index(id_)]
         found = node.entries(id_, id_, 1)
         return found[0][1] if found else None
 
     def last_live_id(self) -> int:
-        """The id of the last entry; 0 when there is none."""
+        """Returns the id of the last entry that is not deleted, or 0 if there is none."""
         for node in reversed(self._nodes):
-            if node.living:
+            if node.live_count:
                 return node.outermost_id(True)
         return 0
 
     def lowest_id(self) -> int:
-        """The id of the first entry, deleted ones that are still there among them; ID_MAX for none at all."""
+        """Returns the first stored id, even if that entry is deleted, or ID_MAX if there are no nodes."""
         return self._nodes[0].first_id if self._nodes else ID_MAX
 
     def sorted_groups(self) -> list[tuple[bytes, Group]]:
-        """The groups by name, as Redis lists them."""
+        """Returns the consumer groups sorted by name, the order in which Redis lists them."""
         return sorted(self.groups.items())
 
     # Writing
 
     def append(self, id_: int, items: Items, limits: NodeLimits) -> None:
-        """Appends an entry whose id is above last_id. Raises OverflowError when it is too large."""
+        """Appends an entry, whose id must be above `last_id`. Raises OverflowError if it is too large."""
         more_bytes = 0
-        for word in items:
-            more_bytes += len(word)
+        for item in items:
+            more_bytes += len(item)
         if more_bytes > NODE_BYTES_MAX:
             raise OverflowError
         nodes = self._nodes
@@ -188,121 +190,125 @@ class Stream:
             self.first_id = id_
 
     def _insert(self, node: StreamNode) -> None:
-        """Puts a node where its id belongs: at the end, unless XSETID went back below one that has only
-        deleted entries. As in Redis, one of the same id gives way."""
-        nodes, at = self._nodes, self._place(node.first_id)
+        """Inserts a node in id order. As in Redis, it replaces a node with the same first id.
+
+        The node goes at the end unless XSETID lowered the last id below a node of only deleted entries.
+        """
+        nodes, at = self._nodes, self._node_index(node.first_id)
         if nodes and nodes[at].first_id == node.first_id:
             nodes[at] = node
         else:
             nodes.insert(at + (bool(nodes) and nodes[at].first_id < node.first_id), node)
 
     def delete(self, ids: Iterable[int]) -> int:
-        """Deletes entries; how many of them were there."""
+        """Deletes entries by id and returns how many existed."""
         deleted = 0
-        first_gone = False
+        first_deleted = False
         for id_ in ids:
             if self._delete_one(id_):
                 deleted += 1
-                first_gone = first_gone or id_ == self.first_id
+                first_deleted = first_deleted or id_ == self.first_id
                 self.max_deleted_id = max(self.max_deleted_id, id_)
-        if first_gone or not self.length:
+        if first_deleted or not self.length:
             self._find_first()
         return deleted
 
     def trim(self, trim: Trim) -> int:
-        """Removes entries from the beginning; how many."""
-        deleted = whole = 0
+        """Removes the oldest entries as `trim` requests, and returns how many were removed."""
+        deleted = whole_nodes = 0
         for node in self._nodes:
             if trim.by_length and self.length <= trim.length_max:
                 break
-            living = node.living
-            if trim.limit and deleted + living > trim.limit:
+            live_count = node.live_count
+            if trim.limit and deleted + live_count > trim.limit:
                 break
-            if not self._may_go(node, trim, 0):
+            if not self._can_remove_node(node, trim, 0):
                 if trim.exact:
                     deleted += self._trim_within(node, trim)
                 break
-            whole += 1
-            self.length -= living
-            deleted += living
-        if whole:
-            del self._nodes[:whole]
+            whole_nodes += 1
+            self.length -= live_count
+            deleted += live_count
+        if whole_nodes:
+            del self._nodes[:whole_nodes]
         if deleted or not self.length:
             self._find_first()
         return deleted
 
-    def shed(self, count: int) -> None:
-        """Lets go of up to so many entries, of which nobody will hear any more: first what is pending."""
+    def free_some(self, count: int) -> None:
+        """Frees up to `count` pending entries or, after those, stream entries, for the lazy-free queue."""
         for group in self.groups.values():
-            if group.shed(count):
+            if group.free_some(count):
                 return
         self.trim(Trim(max(0, self.length - count)))
 
-    def _may_go(self, node: StreamNode, trim: Trim, gone: int) -> bool:
-        """Whether a node can go as a whole when so many entries before it are `gone`."""
+    def _can_remove_node(self, node: StreamNode, trim: Trim, removed: int) -> bool:
+        """Returns whether the whole node can be trimmed, given that `removed` earlier entries will be too."""
         if trim.by_length:
-            return self.length - gone - node.living >= trim.length_max
+            return self.length - removed - node.live_count >= trim.length_max
         return node.last_id < trim.id_min
 
     def trimmable_ids(self, trim: Trim, *, acknowledged: bool) -> list[int]:
-        """What trim() would remove, or of the `acknowledged` entries only: it passes over the others."""
+        """Returns the ids that trim() would remove. With `acknowledged`, it skips entries a group still
+        needs.
+        """
         read_by_all = min((group.last_id for group in self.groups.values()), default=ID_MAX)
         found: list[int] = []
         for node in self._nodes:
             if trim.by_length and self.length - len(found) <= trim.length_max:
                 break
-            if (trim.limit and len(found) + node.living > trim.limit) or (
+            if (trim.limit and len(found) + node.live_count > trim.limit) or (
                 acknowledged and node.first_id > read_by_all
             ):
                 break
-            whole = self._may_go(node, trim, len(found))
-            if not whole and not trim.exact:
+            whole_nodes = self._can_remove_node(node, trim, len(found))
+            if not whole_nodes and not trim.exact:
                 break
             for id_, _ in node.entries():
                 if self.length - len(found) <= trim.length_max if trim.by_length else id_ >= trim.id_min:
                     break
                 if not (acknowledged and self.is_needed(id_)):
                     found.append(id_)
-            if not whole and not trim.by_length:
+            if not whole_nodes and not trim.by_length:
                 break
         return found
 
     def _trim_within(self, node: StreamNode, trim: Trim) -> int:
-        """Trims a node that does not go as a whole. It stays even without a living entry, as in Redis."""
+        """Trims part of a node. As in Redis, the node stays even if no live entry remains."""
         if trim.by_length:
             deleted = node.trim(self.length - trim.length_max, ID_MAX)
         else:
-            deleted = node.trim(node.living, trim.id_min)
+            deleted = node.trim(node.live_count, trim.id_min)
         self.length -= deleted
         return deleted
 
     def _delete_one(self, id_: int) -> bool:
         if not self._nodes:
             return False
-        place = self._place(id_)
-        node = self._nodes[place]
+        index = self._node_index(id_)
+        node = self._nodes[index]
         if not node.delete(id_):
             return False
-        if not node.living:
-            del self._nodes[place]
+        if not node.live_count:
+            del self._nodes[index]
         self.length -= 1
         return True
 
     def _find_first(self) -> None:
         self.first_id = 0
         for node in self._nodes:
-            if node.living:
+            if node.live_count:
                 self.first_id = node.outermost_id(False)
                 return
 
-    # What groups have read
+    # Consumer group progress
 
     def is_needed(self, id_: int) -> bool:
-        """Whether a group has yet to read an entry, or to acknowledge it."""
+        """Returns whether any group has yet to read or acknowledge the entry."""
         return any(id_ > group.last_id or group.pending.get(id_) for group in self.groups.values())
 
     def entries_up_to(self, id_: int) -> int | None:
-        """How many entries were ever added up to an id; None where deletions have made that unknowable."""
+        """Returns how many entries were ever added up to an id, or None if deletions make that unknown."""
         if not self.entries_added:
             return 0
         if id_ == self.last_id or (not self.length and id_ < self.last_id):
@@ -316,8 +322,8 @@ class Stream:
                 return self.entries_added - self.length + 1
         return None
 
-    def is_whole_from(self, id_: int) -> bool:
-        """Whether no entry from an id on has been deleted from within."""
+    def has_no_gaps_from(self, id_: int) -> bool:
+        """Returns whether XDEL has left no gap at or after this id."""
         return (
             not self.length
             or self.max_deleted_id == 0
@@ -326,40 +332,44 @@ class Stream:
         )
 
     def lag(self, group: Group) -> int | None:
-        """How many entries a group has not been delivered yet; None where that cannot be known."""
+        """Returns how many entries have not been delivered to a group yet, or None if that is unknown."""
         if not self.entries_added:
             return 0
-        if group.entries_read is not None and self.is_whole_from(group.last_id):
+        if group.entries_read is not None and self.has_no_gaps_from(group.last_id):
             return as_int64(self.entries_added - group.entries_read)
         read = self.entries_up_to(group.last_id)
         return None if read is None else self.entries_added - read
 
     def advance(self, group: Group, id_: int) -> None:
-        """Moves a group's last id forward to an entry that is delivered now."""
-        if group.entries_read is not None and self.is_whole_from(id_):
+        """Advances a group's last-delivered id and its read counter to an entry being delivered."""
+        if group.entries_read is not None and self.has_no_gaps_from(id_):
             group.entries_read = as_int64(group.entries_read + 1)
         elif self.entries_added:
             group.entries_read = self.entries_up_to(id_)
         group.last_id = id_
 
-    # Whole
+    # The whole stream
 
     def node_ids(self) -> list[int]:
-        """With which id each node begins: the keys of Redis's radix tree."""
+        """Returns the first id of each node. These are the keys of Redis's radix tree."""
         return [node.first_id for node in self._nodes]
 
     def copy(self) -> Stream:
-        """An independent stream of the same content."""
-        made = Stream()
-        made._nodes = [node.copy() for node in self._nodes]
-        made.length, made.entries_added = self.length, self.entries_added
-        made.first_id, made.last_id, made.max_deleted_id = self.first_id, self.last_id, self.max_deleted_id
-        made.groups = {name: group.copy() for name, group in self.groups.items()}
-        made.producers = None if self.producers is None else self.producers.copy()
-        return made
+        """Returns an independent stream with the same entries, groups and producers."""
+        result = Stream()
+        result._nodes = [node.copy() for node in self._nodes]
+        result.length, result.entries_added = self.length, self.entries_added
+        result.first_id, result.last_id, result.max_deleted_id = (
+            self.first_id,
+            self.last_id,
+            self.max_deleted_id,
+        )
+        result.groups = {name: group.copy() for name, group in self.groups.items()}
+        result.producers = None if self.producers is None else self.producers.copy()
+        return result
 
     def record(self) -> StreamRecord:
-        """The stream as RDB files hold it; shares the nodes."""
+        """Returns the stream as an RDB record, which shares the nodes with the stream."""
         return StreamRecord(
             self._nodes if self.producers is None else [self.producers.node(), *self._nodes],
             self.length,
@@ -372,30 +382,30 @@ class Stream:
 
     @classmethod
     def from_record(cls, record: StreamRecord) -> Stream:
-        """The stream of a record; takes over its nodes."""
-        made = cls()
+        """Builds a stream from an RDB record and takes ownership of its nodes."""
+        result = cls()
         for node in record.nodes:
             producers = Producers.from_node(node)
             if producers is None:
-                made._nodes.append(node)
+                result._nodes.append(node)
             else:
-                made.producers = producers
-        made.length, made.entries_added = record.length, record.entries_added
-        made.first_id, made.last_id = record.first_id, record.last_id
-        made.max_deleted_id = record.max_deleted_id
+                result.producers = producers
+        result.length, result.entries_added = record.length, record.entries_added
+        result.first_id, result.last_id = record.first_id, record.last_id
+        result.max_deleted_id = record.max_deleted_id
         for group in record.groups:
-            made.groups[group.name] = _group(group)
+            result.groups[group.name] = _group(group)
         if not record.counts_reads:
-            for restored in made.groups.values():
-                restored.entries_read = made.entries_up_to(restored.last_id)
-        return made
+            for restored in result.groups.values():
+                restored.entries_read = result.entries_up_to(restored.last_id)
+        return result
 
 
 def _is_full(node: StreamNode, more_bytes: int, limits: NodeLimits) -> bool:
     entries_max, bytes_max = limits.stream_node_max_entries, limits.stream_node_max_bytes
     if not 0 < bytes_max <= NODE_BYTES_MAX:
         bytes_max = NODE_BYTES_MAX
-    return 0 < entries_max <= node.count or not node.has_room(more_bytes, bytes_max)
+    return 0 < entries_max <= node.count or not node.fits(more_bytes, bytes_max)
 
 
 def _group_record(name: bytes, group: Group) -> StreamGroupRecord:
@@ -419,14 +429,14 @@ def _group_record(name: bytes, group: Group) -> StreamGroupRecord:
 
 def _group(record: StreamGroupRecord) -> Group:
     read = record.entries_read
-    made = Group(record.last_id, None if read is None else as_int64(read))
+    result = Group(record.last_id, None if read is None else as_int64(read))
     delivered = {id_: (at_ms, deliveries) for id_, at_ms, deliveries in record.pending}
     for each in record.consumers:
-        is_nobody = not each.name and each.seen_ms == made.unowned.seen_ms
-        consumer = made.unowned if is_nobody else made.add_consumer(each.name, each.seen_ms)
+        is_unowned = not each.name and each.seen_ms == result.unowned.seen_ms
+        consumer = result.unowned if is_unowned else result.add_consumer(each.name, each.seen_ms)
         for id_ in each.pending:
             at_ms, deliveries = delivered[id_]
-            pending = PendingEntry(consumer if each.name or at_ms else made.unowned, at_ms, deliveries)
+            pending = PendingEntry(consumer if each.name or at_ms else result.unowned, at_ms, deliveries)
             pending.consumer.pending.put(id_, pending)
-            made.pending.put(id_, pending)
-    return made
+            result.pending.put(id_, pending)
+    return result

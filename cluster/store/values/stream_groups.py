@@ -1,8 +1,8 @@
-"""Consumer groups: what of a stream has been delivered to whom, and has not been acknowledged.
+"""Stream consumer groups and their pending entries lists (delivered but not yet acknowledged).
 
-What consumers have given back (XNACK) is pending still, but nobody's. Redis 7.0 knows no such entries. For it
-they belong to a consumer without a name and were delivered at time 0: in files, in DUMP payloads and for
-replicas. So a redis-server can read them, and its consumers can claim them.
+An entry released with XNACK stays pending but has no owner. Redis 7.0 has no such state, so files, DUMP
+payloads and the replication stream show it as delivered at time 0 to a consumer with an empty name.
+redis-server can load that, and its consumers can claim the entry.
 """
 
 from __future__ import annotations
@@ -17,9 +17,9 @@ from starling.cluster.store.values.string import INT64_MAX
 
 
 class PendingEntry:
-    """An entry that a consumer got and has not acknowledged: when last (unix milliseconds), and how often.
+    """An unacknowledged entry: its consumer, last delivery time (unix milliseconds) and delivery count.
 
-    Only its group changes `consumer` and `delivered_ms`.
+    Only the Group may change `consumer` and `delivered_ms`.
     """
 
     __slots__ = ("consumer", "delivered_ms", "deliveries")
@@ -30,13 +30,16 @@ class PendingEntry:
         self.deliveries = deliveries
 
     def count(self) -> None:
-        """It has been delivered once more."""
+        """Increments the delivery count, saturating at INT64_MAX."""
         self.deliveries = min(self.deliveries + 1, INT64_MAX)
 
 
 class PendingList:
-    """Pending entries by id. To find, add and remove one is O(1): what is read and soon acknowledged needs no
-    order. That is worked out when it is first asked for, and kept while there are any."""
+    """A pending entries list (PEL), with O(1) lookup, insertion and removal by id.
+
+    Entries that are acknowledged promptly never need sorting, so the order is computed on first use and then
+    maintained until the list is empty.
+    """
 
     __slots__ = ("_by_id", "_order")
 
@@ -48,21 +51,19 @@ class PendingList:
         return len(self._by_id)
 
     def get(self, id_: int) -> PendingEntry | None:
-        """What is there, or None."""
         return self._by_id.get(id_)
 
     def __getitem__(self, id_: int) -> PendingEntry:
-        """What is there. Raises KeyError."""
         return self._by_id[id_]
 
     def put(self, id_: int, pending: PendingEntry) -> None:
-        """Adds one whose id is not there."""
+        """Adds a pending entry whose id must not be present yet."""
         self._by_id[id_] = pending
         if self._order is not None:
             self._order.add(id_)
 
     def pop(self, id_: int) -> PendingEntry:
-        """Removes what is there. Raises KeyError."""
+        """Removes and returns a pending entry. Raises KeyError if it is missing."""
         pending = self._by_id.pop(id_)
         if not len(self._by_id) & (len(self._by_id) - 1):
             tighten(self._by_id)
@@ -73,25 +74,24 @@ class PendingList:
         return pending
 
     def clear(self) -> None:
-        """Removes all."""
         self._by_id.clear()
         self._order = None
 
     def listed(self) -> Iterable[tuple[int, PendingEntry]]:
-        """All of them with their ids, as they have come. The list must not change meanwhile."""
+        """Returns (id, entry) pairs in insertion order. The list must not change during the iteration."""
         return self._by_id.items()
 
     def ids(self) -> list[int]:
-        """All ids, the lowest first."""
+        """Returns all ids in ascending order."""
         return sorted(self._by_id)
 
     def items(self, low: int = 0, high: int | None = None) -> Iterator[tuple[int, PendingEntry]]:
-        """Those between two ids, both included, the lowest first. The list must not change meanwhile."""
+        """Yields (id, entry) pairs from `low` to `high` inclusive, in order. The list must not change."""
         by_id = self._by_id
         return ((id_, by_id[id_]) for id_ in self._ordered().irange(low, high))
 
     def id_bounds(self) -> tuple[int, int]:
-        """The lowest and the highest id of a list that is not empty."""
+        """Returns the lowest and the highest id. The list must not be empty."""
         order = self._ordered()
         return order[0], order[-1]
 
@@ -102,7 +102,7 @@ class PendingList:
 
 
 class Consumer:
-    """A reader of a group. `seen_ms` is when it last asked for something (unix milliseconds)."""
+    """A consumer in a group. `seen_ms` is the unix time in milliseconds of its last request."""
 
     __slots__ = ("name", "pending", "seen_ms")
 
@@ -115,9 +115,9 @@ class Consumer:
 class Group:
     """A consumer group.
 
-    `last_id` is the last entry delivered, `entries_read` how many entries of the stream lie up to there,
-    counting those that are gone; None where that cannot be known. `unowned` stands for the owner of what has
-    been given back, and is none of the `consumers`.
+    `last_id` is the last delivered id. `entries_read` is the number of entries ever added up to that id, or
+    None if unknown. `unowned` is a placeholder consumer for entries released with XNACK, and is not in
+    `consumers`.
     """
 
     __slots__ = ("_by_age", "consumers", "entries_read", "last_id", "pending", "unowned")
@@ -131,29 +131,29 @@ class Group:
         self._by_age: SortedList | None = None
 
     def __del__(self) -> None:
-        # A consumer and what is pending for it lead to each other, and would wait for the cyclic collector.
+        # Consumers and their pending entries form reference cycles, which would wait for the garbage
+        # collector.
         for consumer in (self.unowned, *self.consumers.values()):
             consumer.pending.clear()
 
-    def shed(self, count: int) -> bool:
-        """Lets go of up to so many pending entries, of which nobody will hear any more; whether there were
-        any."""
+    def free_some(self, count: int) -> bool:
+        """Frees up to `count` pending entries for the lazy-free queue. Returns whether there were any."""
         ids = [id_ for id_, _ in islice(self.pending.listed(), count)]
         for id_ in ids:
             self.acknowledge(id_)
         return bool(ids)
 
     def sorted_consumers(self) -> list[Consumer]:
-        """The consumers by name, as Redis lists them."""
+        """Returns the consumers sorted by name, the order in which Redis lists them."""
         return [self.consumers[name] for name in sorted(self.consumers)]
 
     def add_consumer(self, name: bytes, now_ms: int) -> Consumer:
-        """Adds one that is not there yet."""
-        made = self.consumers[name] = Consumer(name, now_ms)
-        return made
+        """Adds a consumer that must not exist yet."""
+        result = self.consumers[name] = Consumer(name, now_ms)
+        return result
 
     def remove_consumer(self, name: bytes) -> int:
-        """Removes one that is there, with its pending entries; how many those were."""
+        """Removes an existing consumer and its pending entries. Returns how many entries it had."""
         consumer = self.consumers.pop(name)
         count = len(consumer.pending)
         for id_ in consumer.pending.ids():
@@ -161,7 +161,9 @@ class Group:
         return count
 
     def deliver(self, id_: int, consumer: Consumer, now_ms: int) -> PendingEntry:
-        """Makes an entry pending for a consumer, anew if it was pending already (XGROUP SETID went back)."""
+        """Makes an entry pending for a consumer. An entry already pending (after XGROUP SETID) starts
+        over.
+        """
         pending = self.pending.get(id_)
         if pending is not None:
             self.assign(id_, pending, consumer, now_ms)
@@ -175,7 +177,7 @@ class Group:
         return pending
 
     def assign(self, id_: int, pending: PendingEntry, consumer: Consumer, delivered_ms: int) -> None:
-        """Makes a pending entry this consumer's, as if delivered at that time."""
+        """Transfers a pending entry to a consumer and sets its delivery time."""
         if self._by_age is not None:
             self._by_age.remove((pending.delivered_ms, id_))
             self._by_age.add((delivered_ms, id_))
@@ -186,7 +188,7 @@ class Group:
             pending.consumer = consumer
 
     def acknowledge(self, id_: int) -> bool:
-        """Removes a pending entry; whether it was there."""
+        """Removes a pending entry. Returns whether it was pending."""
         pending = self.pending.get(id_)
         if pending is None:
             return False
@@ -197,10 +199,10 @@ class Group:
         return True
 
     def by_age(self) -> Iterator[tuple[int, PendingEntry]]:
-        """All that is pending: what nobody has, then the rest by when it was delivered. Nothing may change
-        meanwhile.
+        """Yields the pending entries: unowned ones first, then the rest from the oldest delivery on.
 
-        The order is worked out when it is first asked for, and kept from then on.
+        The order is computed on first use and maintained afterwards. The group must not change during the
+        iteration.
         """
         if self._by_age is None:
             self._by_age = SortedList((each.delivered_ms, id_) for id_, each in self.pending.listed())
@@ -211,13 +213,13 @@ class Group:
                 yield id_, pending
 
     def copy(self) -> Group:
-        """An independent group of the same content."""
-        made = Group(self.last_id, self.entries_read)
-        twins = [(self.unowned, made.unowned)]
-        twins += [(each, made.add_consumer(name, each.seen_ms)) for name, each in self.consumers.items()]
-        for consumer, twin in twins:
+        """Returns an independent group with the same consumers and pending entries."""
+        result = Group(self.last_id, self.entries_read)
+        pairs = [(self.unowned, result.unowned)]
+        pairs += [(each, result.add_consumer(name, each.seen_ms)) for name, each in self.consumers.items()]
+        for consumer, copied in pairs:
             for id_, pending in consumer.pending.listed():
-                same = PendingEntry(twin, pending.delivered_ms, pending.deliveries)
-                twin.pending.put(id_, same)
-                made.pending.put(id_, same)
-        return made
+                duplicate = PendingEntry(copied, pending.delivered_ms, pending.deliveries)
+                copied.pending.put(id_, duplicate)
+                result.pending.put(id_, duplicate)
+        return result

@@ -1,9 +1,9 @@
-"""What a stream remembers of its producers, so that a message that is sent again is not added again.
+"""Deduplication state for idempotent XADD, so that a retried message is not added twice.
 
-Each producer gives its messages ids of its own. The stream remembers for some time which entry came of which
-message. In files, in DUMP payloads and for replicas this is a node of deleted entries: the entry that came of
-a message stands there once more, with producer and message as its only field and value. Every redis-server
-loads such a node and shows nothing of it. No entry has the id 0-0, so the node can have it.
+Each producer gives its messages its own ids, and the stream remembers for a while which entry each message
+created. In files, DUMP payloads and full syncs this state is an extra stream node of deleted entries. Each
+has the id of the real entry, with the producer and message ids as its only field and value. Any redis-server
+loads such a node and hides it. The node has the id 0-0, which no real entry can have.
 
 Source: https://redis.io/docs/latest/develop/data-types/streams/idempotency/
 """
@@ -19,13 +19,13 @@ from starling.protocol.stream_id import HALF_BITS
 
 _NODE_ID: Final = 0
 _FIELDS: Final = (b"idmp-duration", b"idmp-maxsize", b"iids-added", b"iids-duplicates")
-"""Of the node's first entry, which has the settings and the counters."""
+"""The fields of the extra node's first entry, which holds the settings and counters."""
 
 
 class Producers:
-    """Messages are remembered for `duration_s` from their entries' ids on, the last `size_max` of a producer.
+    """Remembers each producer's last `size_max` messages, for `duration_s` after the time in their entry ids.
 
-    `added` and `duplicates` count what has ever been added so, and what was sent again.
+    `added` counts all idempotent additions, and `duplicates` all retries that were detected.
     """
 
     __slots__ = ("_entries", "added", "duplicates", "duration_s", "size_max")
@@ -38,13 +38,13 @@ class Producers:
         self._entries: dict[bytes, dict[bytes, int]] = {}
 
     def find(self, producer: bytes, message: bytes, now_ms: int) -> int | None:
-        """The id of the entry that came of a message, while it is remembered."""
+        """Returns the id of the entry that a message created, or None if the message is not remembered."""
         id_ = self._entries.get(producer, {}).get(message)
         return None if id_ is None or id_ < self._oldest(now_ms) else id_
 
     def remember(self, producer: bytes, message: bytes, id_: int, now_ms: int) -> None:
-        """This entry has come of that message just now."""
-        # Whoever has added something last stands last, so those who are to be forgotten stand first.
+        """Records that a producer's message has just created the entry `id_`."""
+        # Move the producer to the end, so that the producers that expire first are at the front.
         entries = self._entries[producer] = self._entries.pop(producer, {})
         entries.pop(message, None)
         entries[message] = id_
@@ -59,7 +59,9 @@ class Producers:
             del self._entries[first]
 
     def configure(self, duration_s: int, size_max: int) -> bool:
-        """Whether that is something new: then all messages are forgotten, as in Redis."""
+        """Applies new settings and returns whether they differ. As in Redis, a change forgets all
+        messages.
+        """
         if (duration_s, size_max) == (self.duration_s, self.size_max):
             return False
         self.duration_s, self.size_max = duration_s, size_max
@@ -67,45 +69,44 @@ class Producers:
         return True
 
     def tracked(self, now_ms: int) -> tuple[int, int]:
-        """Of how many producers messages are remembered, and how many messages."""
+        """Returns the number of producers and the number of messages that are currently remembered."""
         oldest = self._oldest(now_ms)
         alive = [sum(id_ >= oldest for id_ in entries.values()) for entries in self._entries.values()]
         return sum(map(bool, alive)), sum(alive)
 
     def _oldest(self, now_ms: int) -> int:
-        """The lowest id that is not too old."""
+        """Returns the lowest entry id that is still within the duration."""
         return max(0, now_ms - self.duration_s * 1000 + 1) << HALF_BITS
 
     def copy(self) -> Producers:
-        """An independent memory of the same content."""
-        made = Producers(self.duration_s, self.size_max)
-        made.added, made.duplicates = self.added, self.duplicates
-        made._entries = {producer: {**entries} for producer, entries in self._entries.items()}
-        return made
+        result = Producers(self.duration_s, self.size_max)
+        result.added, result.duplicates = self.added, self.duplicates
+        result._entries = {producer: {**entries} for producer, entries in self._entries.items()}
+        return result
 
     def node(self) -> StreamNode:
-        """All of this as a node of deleted entries."""
-        made = StreamNode(_NODE_ID, _FIELDS)
-        facts = (self.duration_s, self.size_max, self.added, self.duplicates)
-        pairs = zip(_FIELDS, (b"%d" % fact for fact in facts), strict=True)
-        made.append(_NODE_ID, tuple(chain.from_iterable(pairs)), deleted=True)
+        """Serializes the state as a stream node of deleted entries."""
+        result = StreamNode(_NODE_ID, _FIELDS)
+        numbers = (self.duration_s, self.size_max, self.added, self.duplicates)
+        pairs = zip(_FIELDS, (b"%d" % number for number in numbers), strict=True)
+        result.append(_NODE_ID, tuple(chain.from_iterable(pairs)), deleted=True)
         for producer, entries in self._entries.items():
             for message, id_ in entries.items():
-                made.append(id_, (producer, message), deleted=True)
-        return made
+                result.append(id_, (producer, message), deleted=True)
+        return result
 
     @classmethod
     def from_node(cls, node: StreamNode) -> Producers | None:
-        """What node() has made a node of; None for any other node."""
-        if node.first_id != _NODE_ID or node.names != _FIELDS or node.living:
+        """Decodes a node written by node(). Returns None for any other node."""
+        if node.first_id != _NODE_ID or node.names != _FIELDS or node.live_count:
             return None
         entries = [*node.entries(deleted=True)]
-        words = [2 * len(_FIELDS), *[2] * (len(entries) - 1)]
-        if [len(items) for _, items in entries] != words:
+        lengths = [2 * len(_FIELDS), *[2] * (len(entries) - 1)]
+        if [len(items) for _, items in entries] != lengths:
             return None
-        facts = [parse_integer(text) or 0 for text in entries[0][1][1::2]]
-        made = cls(facts[0], max(1, facts[1]))
-        made.added, made.duplicates = facts[2:]
+        numbers = [parse_integer(text) or 0 for text in entries[0][1][1::2]]
+        result = cls(numbers[0], max(1, numbers[1]))
+        result.added, result.duplicates = numbers[2:]
         for id_, (producer, message) in entries[1:]:
-            made._entries.setdefault(producer, {})[message] = id_
-        return made
+            result._entries.setdefault(producer, {})[message] = id_
+        return result

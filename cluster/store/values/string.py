@@ -1,4 +1,4 @@
-"""What can be said of a string: plain bytes, or a bytearray once a command has changed it in place."""
+"""Helpers for string values, which are bytes, or a bytearray after an in-place change."""
 
 from __future__ import annotations
 
@@ -13,24 +13,24 @@ _EMBEDDED_BYTES_MAX = 44
 
 
 class FloatResult(bytes):
-    """What INCRBYFLOAT has left when it is a whole number: Redis keeps it as text all the same."""
+    """An INCRBYFLOAT result that looks like an integer. Redis still reports its encoding as embstr."""
 
     __slots__ = ()
 
 
 class UnsharedInteger(bytes):
-    """A whole number that COPY has made: Redis shares small ones among keys, but not a copy."""
+    """An integer created by COPY. Redis shares small integers between keys, but not copied ones."""
 
     __slots__ = ()
 
 
 def as_int64(value: int) -> int:
-    """What is left of an integer in 64 bits with a sign: Redis's counters go round."""
+    """Wraps an integer to the signed 64-bit range, as Redis's counters do on overflow."""
     return (value - INT64_MIN) % (1 << 64) + INT64_MIN
 
 
 def is_integer(text: bytes) -> bool:
-    """Whether text is a signed 64-bit integer in its one canonical form."""
+    """Returns whether the text is a signed 64-bit integer in canonical decimal form."""
     try:
         parse_integer(text)
     except ValueError:
@@ -39,7 +39,7 @@ def is_integer(text: bytes) -> bool:
 
 
 def string_encoding(value: bytes | bytearray) -> str:
-    """As OBJECT ENCODING names it."""
+    """Returns the name that OBJECT ENCODING reports for a string."""
     if isinstance(value, bytearray) or len(value) > _EMBEDDED_BYTES_MAX:
         return "raw"
     return "int" if type(value) is not FloatResult and is_integer(value) else "embstr"

@@ -9,7 +9,13 @@ import tracemalloc
 import pytest
 
 import starling
-from starling.cluster.store.footprint import Footprint, estimated_bytes, footprint, footprint_in, shares
+from starling.cluster.store.footprint import (
+    Footprint,
+    estimated_bytes,
+    footprint,
+    footprint_in,
+    reference_count,
+)
 from starling.cluster.store.keyspace import Value
 from starling.cluster.store.table import KeyEntry, Slot
 from starling.cluster.store.values.hash import Hash
@@ -120,7 +126,7 @@ def test_it_is_what_python_has_allocated(words: str) -> None:
 def test_what_keys_share_is_shared_out() -> None:
     moment = int("1700000000000")
     entries = [Slot().add(b"key", b"value", 0, moment) for _ in range(10)]
-    count = shares(entries[0].access_ms)  # not within the assert, as pytest holds what it compares
+    count = reference_count(entries[0].access_ms)  # not within the assert, as pytest holds what it compares
     assert count == 11  # with our own
     assert total_of(entries[0]) < total_of(Slot().add(b"key", b"value", 0, int("1700000000001")))
 

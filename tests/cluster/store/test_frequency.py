@@ -7,15 +7,15 @@ from random import Random
 from starling.cluster.spec.options import Options
 from starling.cluster.store.clock import Clock
 from starling.cluster.store.frequency import (
+    FREQUENCY_MAX,
     MINUTE_MS,
-    MOST,
     count_uses,
     counts_uses,
     frequency,
-    raised,
+    incremented,
 )
 from starling.cluster.store.keyspace import Keyspace
-from starling.cluster.store.table import START, Slot
+from starling.cluster.store.table import INITIAL_FREQUENCY, Slot
 
 NOW_MS = 1_700_000_000_000
 
@@ -32,23 +32,23 @@ def test_which_policies_count() -> None:
 
 
 def test_the_first_use_always_counts() -> None:
-    assert raised(START, 10, Random(1)) == START + 1
-    assert raised(0, 10, Random(1)) == 1
+    assert incremented(INITIAL_FREQUENCY, 10, Random(1)) == INITIAL_FREQUENCY + 1
+    assert incremented(0, 10, Random(1)) == 1
 
 
 def test_the_counter_is_logarithmic() -> None:
     """Redis documents about 18 after 1000 hits, and 142 after 100,000, at a factor of 10."""
-    random, counter, after = Random(1), START, {}
+    random, counter, after = Random(1), INITIAL_FREQUENCY, {}
     for hit in range(1, 100_001):
-        counter = raised(counter, 10, random)
+        counter = incremented(counter, 10, random)
         after[hit] = counter
     assert 14 <= after[1000] <= 24
     assert 120 <= after[100_000] <= 165
 
 
 def test_the_counter_has_an_end() -> None:
-    assert raised(MOST, 0, Random(1)) == MOST
-    assert raised(MOST - 1, 0, Random(1)) == MOST
+    assert incremented(FREQUENCY_MAX, 0, Random(1)) == FREQUENCY_MAX
+    assert incremented(FREQUENCY_MAX - 1, 0, Random(1)) == FREQUENCY_MAX
 
 
 def test_time_takes_it_down() -> None:
@@ -62,7 +62,7 @@ def test_time_takes_it_down() -> None:
 
 
 def test_an_entry_from_before_the_policy_begins_as_a_new_one() -> None:
-    assert frequency(Slot().add(b"k", b"v", 0, NOW_MS), NOW_MS, 1) == START
+    assert frequency(Slot().add(b"k", b"v", 0, NOW_MS), NOW_MS, 1) == INITIAL_FREQUENCY
 
 
 def test_a_database_counts_only_under_such_a_policy() -> None:
@@ -78,10 +78,10 @@ def test_a_database_counts_only_under_such_a_policy() -> None:
     database.peek(b"k")
     entry = database.stored(b"k")
     assert entry is not None
-    assert frequency(entry, NOW_MS, 1) == START + 3
+    assert frequency(entry, NOW_MS, 1) == INITIAL_FREQUENCY + 3
     options.change({"maxmemory-policy": "allkeys-lru"})
     count_uses(database, options, Random(1))
     assert not counting(database)
     database.get(b"k")
-    assert frequency(entry, NOW_MS, 1) == START + 3
+    assert frequency(entry, NOW_MS, 1) == INITIAL_FREQUENCY + 3
     assert database.get(b"absent") is None

@@ -85,18 +85,18 @@ def test_what_was_scanned_goes_with_its_list_of_members() -> None:
     value.scan(0, 10)
     large = value.large()
     assert large is not None
-    large.shed(STEP_ELEMENTS)
+    large.free_some(STEP_ELEMENTS)
     assert len(value) == len(MEMBERS) - STEP_ELEMENTS
-    assert len(large.sampler(0)._held) == len(MEMBERS) - STEP_ELEMENTS
+    assert len(large.sampler(0)._members) == len(MEMBERS) - STEP_ELEMENTS
 
 
 def test_the_ends_of_fields_go_with_them() -> None:
     plain = Hash.from_items((member, member) for member in MEMBERS)
     value = ExpiringHash.of(plain, dict.fromkeys(MEMBERS, 9))
-    value.shed(STEP_ELEMENTS)
+    value.free_some(STEP_ELEMENTS)
     assert len(value) == len(value.expiries) == len(MEMBERS) - STEP_ELEMENTS
     for _ in range(STEPS - 1):
-        value.shed(STEP_ELEMENTS)
+        value.free_some(STEP_ELEMENTS)
     assert not value.expiries
     assert not value._heap
 

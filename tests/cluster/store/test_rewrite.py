@@ -1,7 +1,7 @@
 from __future__ import annotations
 
 from starling.cluster.store.dump import dump
-from starling.cluster.store.rewrite import ITEMS_A_COMMAND, rewrite
+from starling.cluster.store.rewrite import ITEMS_PER_COMMAND, rewrite
 from starling.protocol.aof import AofReader
 from tests.support.engine_harness import EngineHarness
 
@@ -18,7 +18,7 @@ def commands_of(served: EngineHarness) -> list[list[bytes]]:
 
 def test_the_commands_make_the_same_data() -> None:
     served = EngineHarness()
-    many = range(3 * ITEMS_A_COMMAND + 1)
+    many = range(3 * ITEMS_PER_COMMAND + 1)
     served.call("SET", "s", "v", "PX", 5000)
     served.call("RPUSH", "l", *many)
     served.call("SADD", "set", *many, "word")
@@ -38,7 +38,7 @@ def test_the_commands_make_the_same_data() -> None:
             assert {key: (dump(each.value), each.expire_ms) for key, each in slot.items()} == {
                 key: (dump(each.value), each.expire_ms) for key, each in same.items()
             }
-    assert max(map(len, found)) == 2 + 2 * ITEMS_A_COMMAND
+    assert max(map(len, found)) == 2 + 2 * ITEMS_PER_COMMAND
 
 
 def test_nothing_makes_nothing() -> None:

@@ -9,7 +9,7 @@ from sys import getrefcount, getsizeof
 
 import pytest
 
-from starling.cluster.store.table import IS_PACKED, START, Slot, gather
+from starling.cluster.store.table import INITIAL_FREQUENCY, IS_PACKED, Slot, gather
 from starling.cluster.store.values.hash import Hash
 from starling.cluster.store.values.list import List
 from starling.cluster.store.values.set import Set
@@ -53,7 +53,7 @@ def test_it_is_what_a_dict_is(seed: int) -> None:
             expected[key] = value
         elif rng.random() < 0.5:
             assert slot.pop(key).value == expected.pop(key)
-            slot.tighten()
+            slot.shrink()
         else:
             entry.value = value
             expected[key] = value
@@ -65,7 +65,7 @@ def test_it_is_what_a_dict_is(seed: int) -> None:
 
 def test_an_entry_s_numbers() -> None:
     entry = Slot().add(b"k", b"v", NOW_MS + 5, NOW_MS)
-    assert (entry.expire_ms, entry.access_ms, entry.frequency) == (NOW_MS + 5, NOW_MS, START)
+    assert (entry.expire_ms, entry.access_ms, entry.frequency) == (NOW_MS + 5, NOW_MS, INITIAL_FREQUENCY)
     entry.expire_ms, entry.access_ms, entry.frequency = 0, 1, 255
     assert (entry.value, entry.expire_ms, entry.access_ms, entry.frequency) == (b"v", 0, 1, 255)
 
@@ -154,7 +154,7 @@ def test_room_that_keys_have_left_is_given_up() -> None:
     before = getsizeof(slot)
     for at in range(9_990):
         slot.pop(b"key:%d" % at)
-    slot.tighten()
+    slot.shrink()
     assert getsizeof(slot) < before / 50
     assert list(slot) == [b"key:%d" % at for at in range(9_990, 10_000)]
 
@@ -183,14 +183,14 @@ def test_a_large_slot_is_what_a_small_one_is() -> None:
     for at in range(count - 10):
         assert slot.pop(b"key:%d" % at).value == b"%d" % at
         if not len(slot) & (len(slot) - 1):
-            slot.tighten()
+            slot.shrink()
     assert getsizeof(slot) < before / 20
     assert set(slot) == {b"key:%d" % at for at in range(count - 10, count)}
     assert slot.draw(Random(1), 1)[0] in slot
     slot.add(b"new", b"v", 0, 0)
-    assert len(slot.shed(4)) == 4
+    assert len(slot.free_some(4)) == 4
     assert len(slot) == 7
-    assert len(slot.shed(10)) == 7
+    assert len(slot.free_some(10)) == 7
     assert not slot
 
 

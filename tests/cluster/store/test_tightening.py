@@ -45,11 +45,11 @@ def drained_set() -> list[int]:
 def keys_that_have_expired() -> list[int]:
     index = ExpiryIndex()
     for name in NAMES:
-        index.note(name, Owner())
+        index.add(name, Owner())
     for name in index.due(2, len(NAMES)):
-        index.forget(name)
+        index.remove(name)
     assert not len(index)
-    return [getsizeof(part.owners) for part in index.parts]
+    return [getsizeof(part.entries) for part in index.parts]
 
 
 def acknowledged_entries() -> list[int]:

@@ -58,7 +58,7 @@ def nodes(draw: st.DrawFn) -> StreamNode:
 
 def fills(node: StreamNode, packed: bytes) -> bool:
     """Whether the node knows how large it is as a listpack."""
-    return node.has_room(7, len(packed) + 8) and not node.has_room(7, len(packed) + 7)
+    return node.fits(7, len(packed) + 8) and not node.fits(7, len(packed) + 7)
 
 
 @settings(max_examples=60)
@@ -70,7 +70,7 @@ def test_as_a_listpack_and_back(node: StreamNode) -> None:
     twin = unpack_node(node.first_id, packed)
     assert twin == node
     assert [*twin.entries()] == [*node.entries()]
-    assert (twin.names, twin.count, twin.living) == (node.names, node.count, node.living)
+    assert (twin.names, twin.count, twin.live_count) == (node.names, node.count, node.live_count)
 
 
 @pytest.mark.parametrize(
@@ -112,7 +112,7 @@ def test_against_a_plain_list(script: list[tuple[str, int]]) -> None:
         assert [node.outermost_id(last) for last in (False, True)] == ends
         shown = [[format_id(id_), [*items]] for id_, items in reversed(model) if id_ <= 12]
         assert node.range_reply(0, 12, 2, True) == shown[:2]
-        assert len(model) == node.living == node.count - len([*node.entries(deleted=True)])
+        assert len(model) == node.live_count == node.count - len([*node.entries(deleted=True)])
         assert fills(node, node.pack())
         assert not node.count or node.last_id == last_id
 
@@ -134,11 +134,11 @@ def test_a_copy_is_independent() -> None:
     assert twin == node
     twin.append(2, (b"f", b"b"))
     node.delete(1)
-    assert ([id_ for id_, _ in twin.entries()], node.living) == ([1, 2], 0)
+    assert ([id_ for id_, _ in twin.entries()], node.live_count) == ([1, 2], 0)
 
 
 def content(node: StreamNode) -> object:
-    return node.entries(), node.entries(deleted=True), node.names, node.last_id, node.living
+    return node.entries(), node.entries(deleted=True), node.names, node.last_id, node.live_count
 
 
 def test_a_damaged_listpack_is_refused_or_read_the_same_way_by_both_readers() -> None:

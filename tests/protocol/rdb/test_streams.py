@@ -31,7 +31,7 @@ def record(node: StreamNode) -> StreamRecord:
         StreamGroupRecord(b"g", ids[-1], None, pending, owned),
         StreamGroupRecord(b"h", 0, 7, [], []),
     ]
-    return StreamRecord([node], node.living, node.last_id, ids[0], 0, node.count, groups)
+    return StreamRecord([node], node.live_count, node.last_id, ids[0], 0, node.count, groups)
 
 
 @settings(max_examples=40)

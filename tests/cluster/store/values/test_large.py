@@ -8,14 +8,14 @@ from random import Random
 import pytest
 
 from starling.cluster.store.values.hash import Hash
-from starling.cluster.store.values.large import PARTS, WHOLE_MAX, Large
+from starling.cluster.store.values.large import PARTS, WHOLE_MAX, LargeCollection
 from starling.cluster.store.values.set import Set
 from starling.cluster.store.values.sorted_set import SortedSet
 
 MEMBERS = [b"%d" % number for number in range(WHOLE_MAX + 1)]
 
 
-def large_of(value: Hash | Set | SortedSet) -> Large:
+def large_of(value: Hash | Set | SortedSet) -> LargeCollection:
     large = value.large()
     assert large is not None
     return large
@@ -111,7 +111,7 @@ def test_parts_are_let_go_of_bit_by_bit(kind: type[Set] | type[SortedSet]) -> No
     value.scan(0, 10)
     large = large_of(value)
     for left in range(len(MEMBERS) - 400, 0, -400):
-        large.shed(400)
+        large.free_some(400)
         assert len(large) == sum(map(len, large.dicts)) == left
-    large.shed(400)
+    large.free_some(400)
     assert not len(large)

@@ -30,29 +30,29 @@ WORDS = list(
 FEW = 20
 
 
-def packed(words: Sequence[bytes | float]) -> Packed:
+def packed(elements: Sequence[bytes | float]) -> Packed:
     made = Packed()
-    assert made.splice(made.end(), 0, words)
+    assert made.replace_elements(made.end(), 0, elements)
     return made
 
 
 @pytest.mark.parametrize("start", range(0, len(WORDS), FEW))
 def test_each_word_comes_back_as_it_was(start: int) -> None:
-    words = WORDS[start : start + FEW]
-    made = packed(words)
-    assert made.words() == words
-    assert made.count() == len(words)
-    place = made.place(0)
-    for index, word in enumerate(words):
-        assert made.place(index) == place == made.find(word, 1)
-        assert made.word(place) == word
-        place = made.after(place)
-    assert place == made.end()
+    elements = WORDS[start : start + FEW]
+    made = packed(elements)
+    assert made.packed_elements() == elements
+    assert made.count() == len(elements)
+    position = made.position_of(0)
+    for index, element in enumerate(elements):
+        assert made.position_of(index) == position == made.find(element, 1)
+        assert made.element_at(position) == element
+        position = made.next_position(position)
+    assert position == made.end()
 
 
 def test_only_every_second_word_is_looked_at_for_a_field() -> None:
     made = packed([b"a", b"b", b"b", b"c"])
-    assert made.word(made.after(made.find(b"b", 2))) == b"c"
+    assert made.element_at(made.next_position(made.find(b"b", 2))) == b"c"
     assert made.find(b"c", 2) == made.find(b"d", 1) == Packed().find(b"a", 1) == -1
 
 
@@ -66,33 +66,35 @@ def test_words_are_replaced_anywhere_and_one_does_not_disturb_another() -> None:
         index = random.randint(0, len(model))
         gone = random.randint(0, min(3, len(model) - index))
         texts = random.choices(WORDS[:-2], k=random.randint(0, 3 if len(model) < FEW else 0))
-        made.splice(made.place(index), gone, texts)
+        made.replace_elements(made.position_of(index), gone, texts)
         model[index : index + gone] = texts
-        assert made.words() == model
+        assert made.packed_elements() == model
         assert made.count() == len(model)
-    all_packed[0].splice(all_packed[0].place(0), all_packed[0].count(), ())
-    assert (all_packed[0].words(), all_packed[0].count()) == ([], 0)
-    assert all_packed[1].words() == models[1]
+    all_packed[0].replace_elements(all_packed[0].position_of(0), all_packed[0].count(), ())
+    assert (all_packed[0].packed_elements(), all_packed[0].count()) == ([], 0)
+    assert all_packed[1].packed_elements() == models[1]
 
 
 def test_too_many_words_or_too_long_ones_are_refused_and_nothing_changes() -> None:
     made = packed([b"a", b"b"])
     for refused in ([b"x"] * 200, [b"x" * 9000]):
-        assert not made.splice(made.place(1), 1, refused)
-        assert made.words() == [b"a", b"b"]
+        assert not made.replace_elements(made.position_of(1), 1, refused)
+        assert made.packed_elements() == [b"a", b"b"]
 
 
 def test_members_with_scores_are_ranked_as_a_large_sorted_set_ranks_them() -> None:
-    places = sorted(
+    items = sorted(
         (score, member)
         for score in (float("-inf"), -1.5, 1.0, 2.5e300, float("inf"))
         for member in (b"", b"1", b"ab")
     )
-    made = packed([word for score, member in places for word in (member, score)])
-    ranking = Ranking(places)
-    for score, member in [*places, (0.5, b"a"), (1.0, b"aa"), (1.0, b"zz"), (1.0, b"0")]:
-        for behind in (False, True):
-            assert made.rank_of(score, member, behind) == ranking.rank(score, member, behind=behind)
+    made = packed([element for score, member in items for element in (member, score)])
+    ranking = Ranking(items)
+    for score, member in [*items, (0.5, b"a"), (1.0, b"aa"), (1.0, b"zz"), (1.0, b"0")]:
+        for inclusive in (False, True):
+            assert made.packed_rank(score, member, inclusive) == ranking.rank(
+                score, member, inclusive=inclusive
+            )
     for start, stop in ((0, 100), (3, 7), (7, 7), (0, -1), (40, 50)):
         assert made.scored(start, stop) == ranking.slice(start, stop)
-    assert made.number(made.after(made.place(0))) == float("-inf")
+    assert made.score_at(made.next_position(made.position_of(0))) == float("-inf")

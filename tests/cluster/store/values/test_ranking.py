@@ -33,7 +33,7 @@ def test_it_is_a_list_in_order(seed: int, most: int) -> None:
             del expected[start:stop]
         if step % 50 == 0:
             assert ranking.rank(*place) == bisect_left(expected, place)
-            assert ranking.rank(*place, behind=True) == bisect_right(expected, place)
+            assert ranking.rank(*place, inclusive=True) == bisect_right(expected, place)
             start, stop = rng.randrange(len(expected) + 2), rng.randrange(len(expected) + 2)
             wanted = [(member, score) for score, member in expected[start:stop]]
             assert ranking.slice(start, stop) == wanted
@@ -64,14 +64,14 @@ def test_members_live_as_long_as_they_are_there() -> None:
 
 @pytest.mark.parametrize("start", [0, 1000, 2048, 6000])
 def test_members_come_back_where_thousands_have_gone(start: int) -> None:
-    places = [(float(number // 7), b"%05d" % number) for number in range(9000)]
-    ranking = Ranking(places)
+    items = [(float(number // 7), b"%05d" % number) for number in range(9000)]
+    ranking = Ranking(items)
     ranking.remove_ranks(start, start + 3000)
-    left = places[:start] + places[start + 3000 :]
+    left = items[:start] + items[start + 3000 :]
     assert [ranking.rank(*place) for place in left] == list(range(6000))
-    for place in reversed(places[start : start + 3000]):
+    for place in reversed(items[start : start + 3000]):
         ranking.add(*place)
-    assert ranking.names(0, 9000) == [member for _, member in places]
+    assert ranking.names(0, 9000) == [member for _, member in items]
     ranking.remove_ranks(0, 9000)
     ranking.add(1.0, b"alone")
     assert ranking.slice(0, 5) == [(b"alone", 1.0)]

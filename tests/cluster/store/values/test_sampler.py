@@ -6,7 +6,7 @@ from random import Random
 from hypothesis import given
 from hypothesis import strategies as st
 
-from starling.cluster.store.values.sampler import SHARE_GONE_MAX, SLACK, Sampler
+from starling.cluster.store.values.sampler import REMOVED_DIVISOR, SLACK, Sampler
 
 member = st.integers(0, 8).map(lambda number: b"%d" % number)
 
@@ -68,8 +68,8 @@ def test_what_has_gone_is_not_kept_for_ever() -> None:
     for number in range(9_990):
         del source[b"%d" % number]
         sampler.remove(b"%d" % number)
-        assert len(sampler._gone) <= SLACK + len(sampler._held) // SHARE_GONE_MAX
-    assert len(sampler._held) <= 10 + SLACK + SLACK // SHARE_GONE_MAX + 10
+        assert len(sampler._removed) <= SLACK + len(sampler._members) // REMOVED_DIVISOR
+    assert len(sampler._members) <= 10 + SLACK + SLACK // REMOVED_DIVISOR + 10
 
 
 @given(

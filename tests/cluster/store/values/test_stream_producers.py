@@ -50,7 +50,7 @@ def test_old_messages_of_a_file_are_no_trouble() -> None:
 def test_as_a_node_and_back() -> None:
     producers = filled()
     node = unpack_node(0, producers.node().pack())
-    assert (node.living, node.count) == (0, 4)
+    assert (node.live_count, node.count) == (0, 4)
     for twin in (Producers.from_node(node), producers.copy()):
         assert twin is not None
         assert (twin.duration_s, twin.size_max, twin.added, twin.duplicates) == (10, 2, 3, 7)
