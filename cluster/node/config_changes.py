@@ -8,8 +8,8 @@ from starling.cluster.core.core import Core
 from starling.cluster.core.settings import Settings
 from starling.cluster.engine.write_acks import WriteAcks
 from starling.cluster.node.bus.bus import Bus
-from starling.cluster.node.clients.connections import Clients
 from starling.cluster.node.clients.ports import ClientPorts, StartError
+from starling.cluster.node.clients.registry import Clients
 from starling.cluster.node.driver import update_settings
 from starling.cluster.node.errors import RESOURCE_ERRORS, error_text
 from starling.cluster.node.log import Log

@@ -234,7 +234,7 @@ def _handle_signals(world: OsWorld, node: Node) -> None:
     received: list[signal.Signals] = []
 
     def end(number: signal.Signals, flags: str) -> None:
-        if not node.is_shutting_down:
+        if not node.shutdown_manager.is_waiting:
             received.clear()  # Any earlier shutdown was aborted.
         if number in received and number is signal.SIGINT:
             node.log("warning", "You insist... exiting now.")

@@ -6,36 +6,30 @@ the node through engine_host.py and the cluster core through core_host.py. Perio
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from functools import cached_property, partial
 from typing import TYPE_CHECKING
 
-from starling.cluster.core.admin_commands import (
-    DataLoaded,
-    KeysLoaded,
-    MarksLoaded,
-    ReplicationStatus,
-    SaveConfig,
-)
+from starling.cluster.core.admin_commands import DataLoaded, KeysLoaded, MarksLoaded, SaveConfig
 from starling.cluster.core.core import Core
-from starling.cluster.core.effects import Address, ClusterEvent
 from starling.cluster.core.settings import Settings
 from starling.cluster.engine.engine import Engine
 from starling.cluster.engine.write_acks import WriteAcks
-from starling.cluster.node import config_file
-from starling.cluster.node.acl_file import load_users, read_text
+from starling.cluster.node.acl_file import load_users
 from starling.cluster.node.background import Background
 from starling.cluster.node.bus.bus import Bus
-from starling.cluster.node.clients.connections import Clients
+from starling.cluster.node.clients.connections import ClientConnection
 from starling.cluster.node.clients.ports import ClientPorts, PortProtocol, StartError
+from starling.cluster.node.clients.registry import Clients
 from starling.cluster.node.config_changes import ConfigChanges
+from starling.cluster.node.core_host import NodeCoreHost
 from starling.cluster.node.cron import Cron
 from starling.cluster.node.driver import CoreDriver, update_settings
+from starling.cluster.node.engine_host import NodeEngineHost
 from starling.cluster.node.errors import ErrorLog
 from starling.cluster.node.log import Log
 from starling.cluster.node.nodes_conf import load_core
 from starling.cluster.node.open_slots import OpenSlots
-from starling.cluster.node.packet_filter import is_dropped
 from starling.cluster.node.persistence.aof import AofWriter
 from starling.cluster.node.persistence.aof_folder import AofFolder
 from starling.cluster.node.persistence.aof_rewrite import AofRewriter
@@ -47,19 +41,13 @@ from starling.cluster.node.replication.failover import FailoverCommand
 from starling.cluster.node.replication.replicas import ReplicaLinks
 from starling.cluster.node.replication.transfers import Transfers
 from starling.cluster.node.shutdown import Shutdown
-from starling.cluster.node.stray_keys import StrayKeys
 from starling.cluster.node.world import Endpoint, World
 from starling.cluster.replication.replication import Replication
-from starling.cluster.server.host import BusLink, Migration, Usage
-from starling.cluster.server.memory_accounting import Allocated
 from starling.cluster.server.server import Server
-from starling.cluster.session.session import Session
 from starling.cluster.spec.options import Options
 from starling.cluster.store.clock import Clock
 from starling.cluster.store.keyspace import Keyspace
-from starling.protocol.gossip.messages import Message
 from starling.protocol.position import AUX_FIELD
-from starling.protocol.resp.types import Reply
 
 if TYPE_CHECKING:
     from starling.cluster.node.monitoring.http import MetricsServer
@@ -84,24 +72,24 @@ class Node:
         """Creates the components, and loads nodes.conf in cluster mode. Raises StartError."""
         self.world = world
         self.options = options
-        self.executable = executable
-        self.config_path = config_path
-        self.os_name = os_name
-        self.pid = world.pid
-        self.run_id = f"{world.random.getrandbits(160):040x}"
+        self.engine_host = NodeEngineHost(
+            self, executable=executable, config_path=config_path, os_name=os_name
+        )
         self.log = Log(world.log, world.unix_ms, world.pid)
         self.log.level = options.loglevel
         self.log.role = "M"
         self.errors = ErrorLog(self.log, world.now_ms)
         world.on_error = self.errors.report
         self.clock = Clock(world.unix_ms(), world.stopwatch_ns, world.unix_ms)
-        self._background = Background(world, self.clock, self.after_requests)
+        self.background = Background(world, self.clock, self.after_requests)
         self.replication = Replication(options, world.random)
         self.settings = Settings()
         self.bus_port = options.bus_port()
         """The cluster bus port. It stays the same when CONFIG SET changes the client port."""
         update_settings(self.settings, options, self.bus_port)
-        self.core = self._load_core() if options.cluster_enabled else None
+        self.core: Core | None = None
+        if options.cluster_enabled:
+            self.core = load_core(world, self.log, options, self.settings, self.bus_port)
         self.server = self._build_server()
         load_users(self.server.users, world.files, options)
         self.engine = Engine(self.server)
@@ -114,39 +102,39 @@ class Node:
         """Restarts the process without a shutdown, after a delay in milliseconds."""
         self.aof = AofWriter(world, self.log, self.server, folder)
         self.aof_rewriter = AofRewriter(world, self.log, self.server, self.aof, self.rdb)
-        self._data_set = DataSet(self, folder)
+        self.data_set = DataSet(self, folder)
         self.clients = Clients(self)
         self.bus: Bus | None = None
         self.driver: CoreDriver | None = None
+        self.core_host = NodeCoreHost(self)
         self.replicas = ReplicaLinks(self)
         self.failover = FailoverCommand(self)
         self.transfers = Transfers(self)
-        self._shutdown = Shutdown(self)
+        self.shutdown_manager = Shutdown(self)
         self.ports = ClientPorts(world, options, self.log, self._acceptor)
         self.config_changes = ConfigChanges(self)
         self.cron = Cron(self)
-        self._is_starting = self.is_loaded = self._stopped = False
+        self._is_starting = self.is_loaded = self.is_stopped = False
 
     def _build_server(self) -> Server:
+        database_count = 1 if self.options.cluster_enabled else self.options.databases
         return Server(
             options=self.options,
             clock=self.clock,
             random=self.world.random,
-            databases=[Keyspace(self.clock, index) for index in range(self._database_count())],
+            databases=[Keyspace(self.clock, index) for index in range(database_count)],
             replication=self.replication,
             core=self.core,
-            host=self,
+            host=self.engine_host,
             started_ms=self.clock.now_ms,
         )
 
     # Startup
 
     def _acceptor(self, protocol: PortProtocol) -> Callable[[], Endpoint]:
-        return (
-            self._metrics_server.accept
-            if protocol == "HTTP"
-            else partial(self.clients.accept, protocol == "TLS")
-        )
+        if protocol == "HTTP":
+            return self._metrics_server.accept
+        return partial(ClientConnection, self.clients, by_tls=protocol == "TLS")
 
     @cached_property
     def _metrics_server(self) -> MetricsServer:
@@ -154,16 +142,6 @@ class Node:
         from starling.cluster.node.monitoring.http import MetricsServer
 
         return MetricsServer(self)
-
-    @cached_property
-    def _stray_keys(self) -> StrayKeys:
-        return StrayKeys(self.world, self.log, self.server, self.engine)
-
-    def _database_count(self) -> int:
-        return 1 if self.options.cluster_enabled else self.options.databases
-
-    def _load_core(self) -> Core:
-        return load_core(self.world, self.log, self.options, self.settings, self.bus_port)
 
     def start(
         self, on_listening: Callable[[], None] = lambda: None, on_loaded: Callable[[], None] = lambda: None
@@ -182,12 +160,12 @@ class Node:
             on_listening()
             self.log("warning", "Server initialized")
             self.config_changes.adjust_oom_score()
-            self._data_set.load(partial(self._started, on_loaded))
+            self.data_set.load(partial(self._started, on_loaded))
         except StartError:
             self._close_ports()
             raise
         self._is_starting = False
-        if not self._stopped:
+        if not self.is_stopped:
             self.cron.schedule()
 
     def _open_bus(self) -> None:
@@ -198,7 +176,7 @@ class Node:
                 "Redis port number too high for cluster mode. Cluster bus port number, which is usually "
                 "computed by adding 10000 to the Redis port, exceeds 65535."
             )
-        bus = Bus(self.world, self.log, self._from_bus)
+        bus = Bus(self.world, self.log, self.core_host.receive)
         bus.sendbuf_limit = self.options.cluster_link_sendbuf_limit
         bus.set_secrets(self.options.cluster_secret, by_tls=self.options.tls_cluster)
         try:
@@ -207,7 +185,7 @@ class Node:
             self.log("warning", f"Could not open cluster bus port {self.bus_port}: {error.strerror}")
             raise StartError(f"Failed listening on port {self.bus_port} (cluster), aborting.") from error
         self.bus = bus
-        self.driver = CoreDriver(self.world, self.core, bus, self, self.options.cluster_config_file)
+        self.driver = CoreDriver(self.world, self.core, bus, self.core_host, self.options.cluster_config_file)
 
     def _started(self, on_loaded: Callable[[], None], error: LoadError | None) -> None:
         """Completes startup after the data has been loaded, or has failed to load."""
@@ -217,7 +195,7 @@ class Node:
             self.fatal(str(error))
             return
         self.is_loaded = True
-        self._data_set.resume_history()
+        self.data_set.resume_history()
         if self.core is not None and self.driver is not None:
             if self.options.appendonly:
                 self.core.execute(self.world.now_ms(), MarksLoaded())
@@ -225,7 +203,7 @@ class Node:
             self.core.execute(self.world.now_ms(), DataLoaded(describe_data(self.server)))
             self._loaded_changes = self.server.dirty, self.rdb.last_save_ms
             self.driver.tick()
-            self.serving_changed()
+            self.core_host.serving_changed()
             self.write_acks.tick(self.world.now_ms())
         elif self.options.replicaof is not None:
             self.replicate_from(self.options.replicaof)
@@ -291,60 +269,12 @@ class Node:
         """
         return self.options.protected_mode and not self.server.users.default.needs_password
 
-    def _from_bus(self, source: Address, message: Message) -> None:
-        dropped = self.server.faults.dropped_packets
-        if dropped >= 0 and is_dropped(message, dropped):
-            return
-        # Ignore the bus until the data is loaded, so that other nodes do not rely on this one yet.
-        if self.driver is not None and self.is_loaded:
-            self.clock.refresh()
-            self.driver.receive(source, message)
-
-    def replication_status(self) -> ReplicationStatus:
-        """Returns the replication state that the core uses to rank and qualify election candidates."""
-        replication = self.replication
-        divergence = replication.divergence
-        return ReplicationStatus(
-            offset=divergence.good_offset if divergence.error else replication.offset,
-            diverged=bool(divergence.error),
-            # A replica that lacks data it once acknowledged must not be promoted.
-            link_up=replication.link_up and not replication.is_behind,
-            fresh_ms=self.world.now_ms() - (self.world.unix_ms() - replication.link.fresh_ms),
-            ping_period_ms=self.options.repl_ping_replica_period * 1000,
-            syncing=replication.syncing,
-            void=replication.data_discarded,
-            primary_is_comparing=replication.link.is_comparing,
-        )
-
-    def role_changed(self, primary: tuple[str, int] | None) -> None:
-        """Starts replicating from `primary`, or promotes this node if it is None."""
-        self.engine.when_idle(lambda: self.replicate_from(primary))
-        if primary is None:
-            self.engine.when_idle(self._stray_keys.promoted)
-
-    def slots_dropped(self, slots: tuple[int, ...]) -> None:
-        """Deletes the keys of slots that this node has lost."""
-        self.engine.when_idle(lambda: self._stray_keys.drop(slots))
-
-    def data_discarded(self) -> None:
-        """Empties the files after CLUSTER RESET, so that a restart does not load the former shard's keys."""
-        self.engine.when_idle(self.replication.forget_history)
-        self.engine.when_idle(self._data_set.discard_files)
-
-    def serving_changed(self) -> None:
-        """Re-routes postponed requests and shard channel subscribers after slot ownership or cluster state
-        changed.
-        """
-        if (
-            self.is_loaded
-            and self.core is not None
-            and not (self.core.is_comparing_data or self.core.me.is_replica)
-        ):
-            self.replication.pinned = None
-        self.server.refresh()
+    def replication_advanced(self) -> None:
+        """Completes the CLUSTER SETSLOT commands that the replicas have now acknowledged."""
         if self.open_slots is not None:
-            self.open_slots.update()
-        self.engine.serving_changed()
+            self.open_slots.check()
+
+    # Role changes
 
     def pause_writes(self, until_ms: int) -> None:
         """Pauses writes for a failover until the Unix time `until_ms`. 0 resumes them."""
@@ -356,104 +286,8 @@ class Node:
             self.server.unpause("failover")
             self.engine.retry_postponed()
 
-    def in_sync_changed(self) -> None:
-        """Re-checks everything that depends on the in-sync replica set: held replies, SETSLOT and postponed
-        writes.
-        """
-        self.write_acks.tick(self.world.now_ms())
-        self.replication_advanced()
-        self.engine.retry_postponed()
-
-    def replication_advanced(self) -> None:
-        """Completes the CLUSTER SETSLOT commands that the replicas have now acknowledged."""
-        if self.open_slots is not None:
-            self.open_slots.check()
-
-    def published(self, channel: bytes, message: bytes, *, sharded: bool) -> None:
-        """Delivers a message that was published on another node to local subscribers."""
-        pubsub = self.server.pubsub
-        (pubsub.publish_to_shard if sharded else pubsub.publish)(channel, message)
-
-    def cluster_event(self, epoch: int, event: ClusterEvent) -> None:
-        """Records an event for CLUSTER EVENTS."""
-        self.server.cluster_events.add(self.world.unix_ms(), epoch, event)
-
-    def fatal(self, text: str) -> None:
-        """Logs the message and stops with exit code 1, because the node cannot continue safely."""
-        self.log("warning", text)
-        self.stop(1)
-
-    # Role changes and shutdown
-
-    def usage(self) -> Usage:
-        return self.world.usage()
-
-    def reset_statistics(self) -> None:
-        self.world.reset_fork_stats()
-        self.clients.reset_statistics()
-        self.aof.delayed_syncs = self.errors.count = 0
-
-    def allocated(self, *, force: bool = False) -> Allocated:
-        return self.world.allocated(force=force)
-
-    def release_memory(self) -> None:
-        self.world.release_memory()
-
-    def stall(self, duration_us: int) -> None:
-        self.world.stall(duration_us)
-
-    def unix_us(self) -> int:
-        return self.world.unix_us()
-
-    def shutdown(self, *, save: bool | None, now: bool, force: bool, failover: bool = False) -> str | None:
-        return self._shutdown.begin(save=save, now=now, force=force, failover=failover)
-
-    def abort_shutdown(self) -> bool:
-        return self._shutdown.abort()
-
-    @property
-    def is_shutting_down(self) -> bool:
-        return self._shutdown.is_waiting
-
-    def on_shutdown_aborted(self, call: Callable[[], None]) -> None:
-        self._shutdown.on_abort(call)
-
-    @property
-    def is_stopped(self) -> bool:
-        return self._stopped
-
-    def save(self) -> str | None:
-        return self.rdb.save()
-
-    def save_in_background(self, *, may_wait: bool) -> str:
-        return self.rdb.request_bgsave(may_wait=may_wait, is_nested=self.engine.is_nested())
-
-    def all_flushed(self, *, by_stream: bool) -> None:
-        self.rdb.flushed(saves_now=not by_stream)
-
-    def rewrite_append_only_file(self) -> str:
-        return self.aof_rewriter.request_rewrite(is_nested=self.engine.is_nested())
-
-    def load_append_only_file(self) -> str | None:
-        return self._data_set.load_append_only_file()
-
-    def reload(self, *, saves: bool, flushes: bool) -> str | None:
-        return self._data_set.reload(saves=saves, flushes=flushes)
-
-    def soon(self, call: Callable[[], None]) -> None:
-        self.world.call_at(self.world.now_ms(), call)
-
-    def in_background(self, job: Iterator[object]) -> None:
-        self._background.add(job)
-
-    def migrate(self, session: Session, request: Migration) -> None:
-        self.transfers.start(session, request)
-
-    def setslot_done(self, session: Session, slot: int) -> Reply:
-        assert self.open_slots is not None
-        return self.open_slots.setslot_done(session, slot, may_wait=not self.engine.is_nested())
-
     def replicate_from(self, primary: tuple[str, int] | None) -> None:
+        """Makes this node a replica of `primary`, or a primary if that is None."""
         self.log.role = "M" if primary is None else "S"
         # Keep `replicaof` current for CONFIG GET and CONFIG REWRITE, so that the role can survive a restart.
         self.options.replicaof = primary
@@ -472,79 +306,6 @@ class Node:
         if self.open_slots is not None:
             self.open_slots.role_changed()
 
-    def begin_failover(self, target: tuple[str, int] | None, *, timeout_ms: int, forces: bool) -> None:
-        self.failover.begin(target, timeout_ms=timeout_ms, forces=forces)
-
-    def abort_failover(self) -> None:
-        self.failover.abort("Failover manually aborted")
-
-    def become_replica_link(self, session: Session, kind: str, argv: list[bytes]) -> Reply:
-        return self.replicas.attach(session, kind, argv)
-
-    def option_changed(self, name: str) -> None:
-        self.config_changes.apply(name)
-
-    def read_users(self) -> str:
-        return read_text(self.world.files, self.options.aclfile)
-
-    def write_users(self, text: str) -> None:
-        self.world.files.write_atomically(self.options.aclfile, text.encode(errors="surrogateescape"))
-
-    def secret(self, size_bytes: int) -> bytes:
-        return self.world.secret(size_bytes)
-
-    def rewrite_config(self, *, has_defaults: bool = False) -> str | None:
-        # Users from an ACL file are saved by ACL SAVE instead.
-        lines = () if self.options.aclfile else self.server.users.lines()
-        self.options.user = tuple(tuple(line.split(" ")) for line in lines)
-        return config_file.rewrite(
-            self.world.files, self.config_path, self.options, has_defaults=has_defaults
-        )
-
-    def crash(self, exit_code: int) -> None:
-        self.world.abort(exit_code)
-
-    def restart(self, delay_ms: int, *, gracefully: bool) -> bool:
-        if not gracefully:
-            self.on_restart(delay_ms)
-            return False
-        self.rewrite_config()  # This does nothing if there is no config file.
-        self.restart_delay_ms = delay_ms
-        if self.shutdown(save=None, now=True, force=False) is not None:
-            self.restart_delay_ms = None
-        return self.restart_delay_ms is not None
-
-    def close_bus_links(self, host: str, bus_port: int, *, to: bool, from_: bool) -> None:
-        if self.bus is not None:
-            self.bus.close_links(host, bus_port, to=to, from_=from_)
-
-    def bus_links(self) -> list[BusLink]:
-        return self.bus.describe() if self.bus is not None else []
-
-    def info_fields(self, section: str) -> dict[str, str | int]:
-        if section == "persistence":
-            files = self.rdb.info_fields() | self.aof_rewriter.info_fields()
-            return files | self.loading.info_fields()
-        if section == "clients":
-            return self.clients.traffic.buffer_fields()
-        if section == "server":
-            return {"shutdown_in_milliseconds": self._shutdown.left_ms} if self.is_shutting_down else {}
-        if section == "cluster":
-            lags: dict[str, str | int] = {
-                "cluster_loop_lag_ms": self.cron.lag_ms,
-                "cluster_loop_lag_max_ms": self.cron.lag_max_ms,
-            }
-            if self.driver is not None:
-                lags["cluster_config_save_status"] = "ok" if self.driver.is_config_saved else "err"
-            return (self.bus.stats.info_fields() if self.bus is not None else {}) | lags
-        clients = self.clients
-        return {
-            **clients.traffic.info_fields(),
-            "rejected_connections": clients.refused,
-            "background_errors": self.errors.count,
-            "client_output_buffer_limit_disconnections": clients.closed_for_output,
-        }
-
     def _rdb_aux(self) -> dict[bytes, bytes]:
         """Returns the replication fields for an RDB file. They include the selected database, because the
         stream that follows a snapshot does not repeat its last SELECT.
@@ -561,11 +322,21 @@ class Node:
             b"repl-offset": b"%d" % replication.offset,
         }
 
+    # Shutdown
+
+    def shutdown(self, *, save: bool | None, now: bool, force: bool, failover: bool = False) -> str | None:
+        return self.shutdown_manager.begin(save=save, now=now, force=force, failover=failover)
+
+    def fatal(self, text: str) -> None:
+        """Logs the message and stops with exit code 1, because the node cannot continue safely."""
+        self.log("warning", text)
+        self.stop(1)
+
     def stop(self, exit_code: int) -> None:
         """Saves nodes.conf, closes all connections and stops the process."""
-        if self._stopped:
+        if self.is_stopped:
             return
-        self._stopped = True
+        self.is_stopped = True
         self.replicas.flush()
         if self.core is not None and self.driver is not None and exit_code == 0:
             self.core.execute(self.world.now_ms(), SaveConfig())
@@ -573,7 +344,7 @@ class Node:
         if self.driver is not None:
             self.driver.stop()
         self.loading.stop()
-        self._background.stop()
+        self.background.stop()
         self._remove_files()
         self._close_ports()
         self.replicas.close()

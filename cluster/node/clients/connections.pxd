@@ -3,7 +3,8 @@ cimport cython
 from starling.cluster.engine.engine cimport Engine
 from starling.cluster.engine.held_replies cimport HeldReplies
 from starling.cluster.engine.write_acks cimport WriteAcks
-from starling.cluster.node.clients.memory cimport ClientMemory
+from starling.cluster.node.clients.output_limit cimport OutputLimit, counted_reply_bytes
+from starling.cluster.node.clients.registry cimport Clients
 from starling.cluster.node.clients.traffic cimport Traffic
 from starling.cluster.server.context cimport Context
 from starling.cluster.session.session cimport Session
@@ -12,16 +13,6 @@ from starling.protocol.resp.reader cimport RequestReader
 from starling.protocol.resp.writer cimport encode
 
 cdef long long PREPARED_NS, SLICE_NS
-
-
-cdef class Clients:
-    cdef public object host
-    cdef public ClientMemory memory
-    cdef public Traffic traffic
-    cdef public bint is_stream_due, is_reading_several
-    cdef public long long reply_bytes_max, prepared_ns
-    cdef dict __dict__
-    cdef object __weakref__
 
 
 @cython.final
@@ -35,11 +26,12 @@ cdef class ClientConnection:
     cdef public object _link
     cdef Clients _clients
     cdef Traffic _traffic
+    cdef OutputLimit _output_limit
     cdef WriteAcks _acks
     cdef HeldReplies _held
     cdef bytearray _out, _awaiting_stream
     cdef bint _by_tls, _was_connected, _waiting, _resumed
-    cdef long long _bytes_unread, _soft_since_ms, _began_offset, _slice_ends_ns, _unsent_before_bytes
+    cdef long long _bytes_unread, _began_offset, _slice_ends_ns, _unsent_before_bytes
     cdef object __weakref__
 
     cpdef received(self, bytes data)

@@ -7,33 +7,21 @@ unsent output of a client are bounded.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
-from typing import Protocol
+from collections.abc import Callable
 
-from starling.cluster.engine.engine import Engine
 from starling.cluster.engine.held_replies import HeldReplies
-from starling.cluster.engine.write_acks import WriteAcks
 from starling.cluster.node.clients.addresses import PROTECTED_MODE_ERROR, format_address, is_local
-from starling.cluster.node.clients.memory import ClientMemory
+from starling.cluster.node.clients.output_limit import OutputLimit, counted_reply_bytes
+from starling.cluster.node.clients.registry import Clients
 from starling.cluster.node.clients.setslot_batch import SetslotBatch
-from starling.cluster.node.clients.traffic import Traffic
-from starling.cluster.node.log import Log, Throttle
-from starling.cluster.node.world import Link, PortKind, World
+from starling.cluster.node.world import Link
 from starling.cluster.server.client_info import describe
 from starling.cluster.server.context import Context
-from starling.cluster.server.server import Server
-from starling.cluster.session.session import Kind, Session
-from starling.cluster.spec.options import Options
-from starling.cluster.store.clock import Clock
-from starling.protocol.resp.reader import Limits, ProtocolError, QueryBufferExceeded, RequestReader
+from starling.cluster.session.session import Kind
+from starling.protocol.resp.reader import ProtocolError, QueryBufferExceeded, RequestReader
 from starling.protocol.resp.types import LATER, NO_REPLY, Reply
 from starling.protocol.resp.writer import encode
 
-NO_LIMIT = 1 << 62
-UNCOUNTED_BYTES = 16 << 10
-"""This much pending output counts toward no limit, because Redis keeps it in a fixed-size buffer."""
-COUNTED_BYTES_MIN = 20504
-"""The size of the first reply block beyond that buffer, which Redis counts in full."""
 HELD_BYTES_PAUSE = 8 << 20
 """A client's requests are paused while this many bytes of its replies wait for replica acks."""
 UNSERVED_BYTES_PAUSE = 1 << 20
@@ -46,140 +34,6 @@ PREPARED_NS = 1_000_000
 """The minimum interval between two calls of before_requests()."""
 _REPLICA = Kind.REPLICA
 """Cached because looking up an enum member costs as much as looking up a key."""
-
-
-class ClientHost(Protocol):
-    """The part of the node that client connections use."""
-
-    world: World
-    log: Log
-    options: Options
-    clock: Clock
-    engine: Engine
-    write_acks: WriteAcks
-    server: Server
-
-    def before_requests(self) -> None:
-        """Checks that the node may still serve. Called before executing the requests of a read, at most once
-        per millisecond.
-        """
-
-    def after_requests(self) -> None:
-        """Flushes the effects of the executed requests. Called before their replies are written."""
-
-    def before_reply(self) -> None:
-        """Flushes the AOF buffer. Called before a delayed reply is sent."""
-
-    def is_protected(self) -> bool: ...
-
-
-class Clients:
-    """The registry of client connections, with the limits and counters that they share."""
-
-    def __init__(self, host: ClientHost) -> None:
-        self.host = host
-        self.log_throttled = Throttle(host.log, host.world.now_ms)
-        self.limits = Limits()
-        self.connections: dict[int, ClientConnection] = {}
-        self.memory = ClientMemory(host)
-        self.update_limits()
-        self.is_stream_due = False
-        """True while an executed write has not yet been sent to the replicas. Replies are held back until
-        then, because a client might read from a replica next, or this process might die after acknowledging
-        the write.
-        """
-        self._stream_waiters: list[ClientConnection] = []
-        self.prepared_ns = 0
-        """The stopwatch time of the last before_requests() call."""
-        self.is_reading_several = False
-        """True while the poller reads a batch of connections. after_requests() then runs once for the whole
-        batch.
-        """
-        host.world.around_reads(self._begin_reads, self._end_reads)
-        host.world.on_rejected = self._rejected
-        self.accepted = 0
-        self.traffic = Traffic()
-        self.reset_statistics()
-
-    def reset_statistics(self) -> None:
-        """Resets the counters for CONFIG RESETSTAT."""
-        self.refused = self.closed_for_output = 0
-        self.traffic.reset()
-
-    def too_many_error(self) -> bytes:
-        """Returns the error for a client that exceeds maxclients or the descriptor limit."""
-        if self.host.options.cluster_enabled:
-            return b"-ERR max number of clients + cluster connections reached\r\n"
-        return b"-ERR max number of clients reached\r\n"
-
-    def _rejected(self, kind: PortKind) -> bytes:
-        self.refused += 1
-        self.log_throttled(
-            "warning", f"Rejected a connection ({kind}): too many open files. Raise 'ulimit -n'."
-        )
-        return self.too_many_error() if kind == "clients" else b""
-
-    def _begin_reads(self) -> None:
-        self.is_reading_several = True
-
-    def _end_reads(self) -> None:
-        self.is_reading_several = False
-        self.host.after_requests()
-
-    def update_limits(self) -> None:
-        """Reloads the buffer limits from the options after CONFIG SET."""
-        self.limits.bulk_bytes = self.host.options.proto_max_bulk_len
-        self.limits.query_buffer_bytes = self.host.options.client_query_buffer_limit
-        hard_limits = [limits[0] for limits in self.host.options.client_output_buffer_limit.values()]
-        limit = min(filter(None, hard_limits), default=NO_LIMIT)
-        self.reply_bytes_max = limit if limit > COUNTED_BYTES_MIN else UNCOUNTED_BYTES
-        """Replies smaller than this cannot exceed any hard output limit, so the limit check is skipped for
-        them.
-        """
-        self.memory.update_limit(self)
-
-    def accept(self, by_tls: bool) -> ClientConnection:
-        return ClientConnection(self, by_tls=by_tls)
-
-    def of(self, session: Session) -> ClientConnection | None:
-        """Returns the connection of a session, if it has one."""
-        return self.connections.get(session.id)
-
-    def __iter__(self) -> Iterator[ClientConnection]:
-        return iter(list(self.connections.values()))
-
-    def wait_for_stream(self, connection: ClientConnection) -> None:
-        """Registers a connection whose replies wait for the next stream_flushed() call."""
-        self._stream_waiters.append(connection)
-
-    def stream_flushed(self) -> None:
-        """Sends the replies that were held back until the replicas had been sent the replication stream."""
-        self.is_stream_due = False
-        connections, self._stream_waiters = self._stream_waiters, []
-        for connection in connections:
-            connection.send_after_stream()
-
-    def tick(self) -> None:
-        """Closes idle clients, enforces soft output limits and samples traffic rates. Called once a
-        second.
-        """
-        self.traffic.sample(self.host.world.now_ms())
-        self.traffic.note_buffers([connection.buffers() for connection in self])
-        timeout_ms = self.host.options.timeout * 1000
-        now_ms = self.host.clock.now_ms
-        for connection in self:
-            session = connection.session
-            connection.check_output()
-            connection.note_progress()
-            may_idle = session.kind is not Kind.NORMAL or session.monitors or session.waiting is not None
-            if timeout_ms and not may_idle and now_ms - session.last_interaction_ms > timeout_ms:
-                self.host.log("verbose", "Closing idle client")
-                session.close()
-
-    def close_all(self) -> None:
-        """Closes all connections at shutdown."""
-        for connection in self:
-            connection.close()
 
 
 class ClientConnection:
@@ -197,10 +51,10 @@ class ClientConnection:
         "_held",
         "_link",
         "_out",
+        "_output_limit",
         "_reader",
         "_resumed",
         "_slice_ends_ns",
-        "_soft_since_ms",
         "_traffic",
         "_unsent_before_bytes",
         "_waiting",
@@ -225,7 +79,7 @@ class ClientConnection:
         self._waiting = False
         self._resumed = False
         self._bytes_unread = 0
-        self._soft_since_ms = 0
+        self._output_limit = OutputLimit()
         self._slice_ends_ns = 0
         self._unsent_before_bytes = 0
         self._held = HeldReplies()
@@ -414,21 +268,10 @@ class ClientConnection:
             return False
         unsent = self.output_bytes()
         if self.owed_bytes is None:
-            unsent += unwritten_bytes
-            is_more = unsent > UNCOUNTED_BYTES
-            unsent = max(unsent - UNCOUNTED_BYTES, COUNTED_BYTES_MIN) if is_more else 0
-        options = self._clients.host.options
-        hard, soft, soft_s = options.client_output_buffer_limit[_limit_class(self.session)]
-        if hard and self.session.kind is Kind.REPLICA:
-            # A reconnecting replica may be sent the whole backlog, so a lower limit would keep it from ever
-            # syncing.
-            hard = max(hard, options.repl_backlog_size)
-        if not soft or unsent < soft:
-            self._soft_since_ms = 0
-        elif not self._soft_since_ms:
-            self._soft_since_ms = self._clock.now_ms
-        too_long_ms = self._clock.now_ms - self._soft_since_ms if self._soft_since_ms else 0
-        if (hard and unsent >= hard) or too_long_ms > soft_s * 1000:
+            unsent = counted_reply_bytes(unsent + unwritten_bytes)
+        if self._output_limit.is_exceeded(
+            self._clients.host.options, self.session, unsent, self._clock.now_ms
+        ):
             self._clients.closed_for_output += 1
             description = describe(self.session.context, self.session).decode(errors="replace").rstrip()
             self._clients.host.log(
@@ -640,9 +483,3 @@ class ClientConnection:
         else:
             # Resume from a timer, because the caller may be iterating over a list of blocked requests.
             self._clients.host.world.call_at(self._clients.host.world.now_ms(), self._process_from_timer)
-
-
-def _limit_class(session: Session) -> str:
-    if session.kind is Kind.REPLICA:
-        return "slave"
-    return "pubsub" if session.kind is Kind.PUBSUB else "normal"

@@ -16,6 +16,7 @@ from typing import Protocol
 
 from starling.cluster.core.admin_commands import CommandRefused, HandOver
 from starling.cluster.core.core import Core
+from starling.cluster.node.config_changes import ConfigChanges
 from starling.cluster.node.log import Log
 from starling.cluster.node.world import Timer, World
 from starling.cluster.replication.primary import Replica
@@ -34,10 +35,9 @@ class HandoverHost(Protocol):
     log: Log
     replication: Replication
     core: Core | None
+    config_changes: ConfigChanges
 
     def after_requests(self) -> None: ...
-
-    def option_changed(self, name: str) -> None: ...
 
 
 class Handover:
@@ -61,7 +61,7 @@ class Handover:
         """Cancels the handover. A replica that has already been asked may still take over."""
         if self._timer is not None:
             self._timer.cancel()
-            self._node.option_changed("cluster-replica-no-failover")
+            self._node.config_changes.apply("cluster-replica-no-failover")
 
     def _call_in(self, wait_ms: int, call: Callable[[], None]) -> None:
         self._timer = self._node.world.call_at(self._node.world.now_ms() + wait_ms, call)

@@ -6,7 +6,7 @@ from typing import Protocol
 
 from starling.cluster.engine.engine import Engine
 from starling.cluster.engine.write_acks import WriteAcks
-from starling.cluster.node.clients.connections import Clients
+from starling.cluster.node.clients.registry import Clients
 from starling.cluster.node.log import Log
 from starling.cluster.node.persistence.loading import Loading
 from starling.cluster.node.persistence.rdb import RdbPersistence

@@ -35,8 +35,8 @@ def test_a_job_that_fails_is_not_tried_again_and_the_others_go_on() -> None:
             if fails:
                 raise ValueError
 
-    single.node.in_background(job("bad", fails=True))
-    single.node.in_background(job("good", fails=False))
+    single.node.engine_host.in_background(job("bad", fails=True))
+    single.node.engine_host.in_background(job("good", fails=False))
     with pytest.raises(ValueError):
         single.simulation.run_for(100)
     single.simulation.run_for(100)

@@ -32,7 +32,7 @@ def count(single, text):
     return sum(text in line for line in single.world.lines)
 
 
-@pytest.mark.parametrize("part", ["replicas", "write_acks", "failover", "aof_rewriter", "disk", "clients"])
+@pytest.mark.parametrize("part", ["replicas", "write_acks", "failover", "aof_rewriter", "rdb", "clients"])
 def test_a_failing_cron_step_skips_no_other(part):
     single = SingleNode(appendonly="yes")
     raw = single.connect()
@@ -60,7 +60,7 @@ def test_errors_are_all_counted_and_logged_at_a_limited_rate_with_a_traceback():
     single.simulation.run_for(LOG_INTERVAL_MS)
     assert count(single, "Unhandled error in cron (failover): RuntimeError('broken')") == 1
     assert count(single, "in broken") == 1
-    single.node.soon(broken)
+    single.node.engine_host.soon(broken)
     single.simulation.run_for(100)
     assert count(single, "Unhandled error in a callback") == 1
     assert count(single, "(99 more since the last report)") == 1
@@ -78,8 +78,8 @@ def test_a_bug_in_a_cron_step_fails_the_simulation():
 
 def test_a_failing_background_job_is_reported_and_the_others_finish():
     single, steps = SingleNode(), []
-    single.node.in_background(map(broken, [1]))
-    single.node.in_background(map(steps.append, range(3)))
+    single.node.engine_host.in_background(map(broken, [1]))
+    single.node.engine_host.in_background(map(steps.append, range(3)))
     single.simulation.run_for(100)
     assert steps == [0, 1, 2]
     assert count(single, "Unhandled error in a background job") == 1
@@ -135,10 +135,10 @@ def test_a_failed_role_change_is_retried():
     cluster.form(1)
     primary, replica = cluster.hosts
     cluster.until(lambda: replica.node.replication.link_up, 10_000)
-    primary.node.role_changed = broken
+    primary.node.core_host.role_changed = broken
     assert replica.call("CLUSTER", "FAILOVER", "TAKEOVER") == b"OK"
     cluster.until(lambda: primary.node.errors.count > 0, 10_000)
-    del primary.node.role_changed
+    del primary.node.core_host.role_changed
     cluster.until(lambda: primary.node.replication.link_up, 10_000)
 
 

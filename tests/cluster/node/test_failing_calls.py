@@ -82,7 +82,7 @@ class Workload:
 
 
 def is_idle(host):
-    fields = host.node.info_fields("persistence")
+    fields = host.node.engine_host.info_fields("persistence")
     return all(fields.get(name, 0) == value for name, value in IDLE.items())
 
 

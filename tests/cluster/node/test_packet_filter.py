@@ -19,7 +19,7 @@ def test_messages_of_the_kind_are_dropped_and_no_others(monkeypatch: pytest.Monk
     raw = single.connect()
     for number, arrived in ((b"0", 0), (b"1", 1), (b"-1", 2)):
         assert raw.send(b"DEBUG DROP-CLUSTER-PACKET-FILTER " + number + b"\r\n") == b"+OK\r\n"
-        single.node._from_bus(Address("10.0.0.2", 17000), PROBE)
+        single.node.core_host.receive(Address("10.0.0.2", 17000), PROBE)
         assert len(got) == arrived
 
 

@@ -34,7 +34,7 @@ def test_keys_of_a_slot_that_nobody_owns_are_dropped_at_once() -> None:
     for name in (b"{a}1", b"{a}2", b"b"):
         assert raw.send(encode_command([b"SET", name, b"x"])) == b"+OK\r\n"
     raw.send(b"CLUSTER DELSLOTS %d\r\n" % key_slot(b"a"))
-    single.node.slots_dropped((key_slot(b"a"),))
+    single.node.core_host.slots_dropped((key_slot(b"a"),))
     assert raw.send(b"DBSIZE\r\n") == b":1\r\n"
 
 
@@ -46,7 +46,7 @@ def test_the_loops_lag_is_measured() -> None:
     assert 2000 < single.node.cron.lag_ms <= 3000
     single.simulation.run_for(1000)
     assert single.node.cron.lag_ms == 0
-    fields = single.node.info_fields("cluster")
+    fields = single.node.engine_host.info_fields("cluster")
     assert fields["cluster_loop_lag_ms"] == 0
     assert 2000 < int(fields["cluster_loop_lag_max_ms"]) <= 3000
 
@@ -66,15 +66,15 @@ def test_the_core_counts_no_link_while_a_files_data_are_behind() -> None:
     node.replication.replicate_from("10.0.0.2", 7000, 0)
     node.replication.resume_as_replica("a" * 40, 500)
     node.replication.link.state = CONNECTED
-    found = [node.replication_status().link_up]
+    found = [node.core_host.replication_status().link_up]
     node.replication.partial_sync_accepted(500)
-    found.append(node.replication_status().link_up)
+    found.append(node.core_host.replication_status().link_up)
     assert found == [False, True]
 
 
 def test_a_start_that_fails_leaves_no_port_open() -> None:
     single = SingleNode(cluster_enabled="yes")
-    single.node.save()
+    single.node.engine_host.save()
     single.world.kill()
     single.disk.contents["dump.rdb"] = b"REDIS"
     with pytest.raises(StartError):

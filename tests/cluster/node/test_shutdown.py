@@ -26,7 +26,7 @@ def test_nobody_to_wait_for() -> None:
 def test_replicas_get_time_and_writes_wait() -> None:
     single, _replica = with_silent_replica()
     assert single.node.shutdown(save=None, now=False, force=False) is None
-    assert single.node.is_shutting_down
+    assert single.node.engine_host.is_shutting_down
     client = single.connect()
     assert client.send(b"SET b 1\r\n") == b""
     assert single.connect().send(b"GET a\r\n") == b"$1\r\n1\r\n"
@@ -56,11 +56,11 @@ def test_now_does_not_wait() -> None:
 
 def test_it_can_be_called_off() -> None:
     single, _replica = with_silent_replica()
-    assert not single.node.abort_shutdown()
+    assert not single.node.engine_host.abort_shutdown()
     single.node.shutdown(save=None, now=False, force=False)
     client = single.connect()
     assert client.send(b"SET b 1\r\n") == b""
-    assert single.node.abort_shutdown()
+    assert single.node.engine_host.abort_shutdown()
     assert client.take() == b"+OK\r\n"
     single.simulation.run_for(10_000)
     assert single.world.alive

@@ -15,7 +15,7 @@ def appending(**settings: str) -> SingleNode:
 
 
 def fields(single: SingleNode) -> dict[str, str | int]:
-    return single.node.info_fields("persistence")
+    return single.node.engine_host.info_fields("persistence")
 
 
 def test_a_write_is_in_the_file_before_its_reply_leaves() -> None:

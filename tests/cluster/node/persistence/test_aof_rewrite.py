@@ -43,7 +43,7 @@ def test_a_rewrite_leaves_one_base_and_one_increment(preamble: str) -> None:
     assert folder == {MANIFEST, *(f"appendonlydir/{each.name}" for each in manifest.files)}
     assert b"$1\r\nb\r\n" in single.disk.contents["appendonlydir/appendonly.aof.2.incr.aof"]
     assert restarted(single) == b"*2\r\n$1\r\n1\r\n$1\r\n2\r\n:3\r\n"
-    assert single.node.info_fields("persistence")["aof_base_size"]
+    assert single.node.engine_host.info_fields("persistence")["aof_base_size"]
 
 
 def test_a_crash_in_the_middle_loses_nothing() -> None:
@@ -86,7 +86,7 @@ def test_a_rewrite_that_fails_is_told_and_loses_nothing(monkeypatch: pytest.Monk
         patch.setattr(SimWorld, "fork_save", fail)
         for _ in range(3):
             assert raw.send(b"BGREWRITEAOF\r\n").startswith(b"-ERR Can't execute an AOF background rewriting")
-    fields = single.node.info_fields("persistence")
+    fields = single.node.engine_host.info_fields("persistence")
     assert fields["aof_last_bgrewrite_status"] == "err"
     assert fields["aof_rewrites_consecutive_failures"] == 0
     assert fields["aof_rewrites"] == 3
@@ -107,7 +107,7 @@ def test_a_base_can_be_written_with_the_file_switched_off() -> None:
 def test_the_end_waits_for_the_first_base() -> None:
     single = filled(appendonly="no")
     single.node.options.set("appendonly", ["yes"])
-    single.node.option_changed("appendonly")
+    single.node.engine_host.option_changed("appendonly")
     assert single.node.shutdown(save=False, now=True, force=False) == "Writing initial AOF, can't exit."
     assert single.node.shutdown(save=False, now=True, force=True) is None
 

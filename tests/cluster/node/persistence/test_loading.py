@@ -41,11 +41,11 @@ def test_the_loop_turns_between_slices() -> None:
     slow = Slow(single, 3)
     single.node.loading.begin(slow.work(), slow, slow.ends.append)
     assert single.node.loading.is_active
-    fields = single.node.info_fields("persistence")
+    fields = single.node.engine_host.info_fields("persistence")
     assert (fields["loading"], fields["async_loading"], fields["loading_loaded_perc"]) == (1, 0, "25.00")
     single.simulation.run_for(10)
     assert slow.ends == [None]
-    assert "loading_start_time" not in single.node.info_fields("persistence")
+    assert "loading_start_time" not in single.node.engine_host.info_fields("persistence")
     assert raw.send(b"PING\r\n") == b"+PONG\r\n"
 
 

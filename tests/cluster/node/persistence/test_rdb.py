@@ -16,12 +16,12 @@ def filled(**settings: str) -> SingleNode:
 
 def test_what_is_saved_is_loaded() -> None:
     single = filled()
-    assert single.node.save() is None
+    assert single.node.engine_host.save() is None
     assert single.node.server.dirty == 0
     single.world.kill()
     single.start()
     assert single.connect().send(b"MGET a b\r\n") == b"*2\r\n$1\r\n1\r\n$1\r\n2\r\n"
-    assert single.node.info_fields("persistence")["rdb_last_load_keys_loaded"] == 2
+    assert single.node.engine_host.info_fields("persistence")["rdb_last_load_keys_loaded"] == 2
     assert single.logged("Done loading RDB, keys loaded: 2")
 
 
@@ -62,7 +62,7 @@ def test_a_full_disk_is_told_and_nothing_is_lost() -> None:
     single = filled()
     single.disk.contents = FullDisk()
     assert single.connect().send(b"SAVE\r\n").startswith(b"-ERR")
-    fields = single.node.info_fields("persistence")
+    fields = single.node.engine_host.info_fields("persistence")
     assert fields["rdb_last_bgsave_status"] == "ok"
     assert fields["rdb_changes_since_last_save"] == 2
     assert single.node.shutdown(save=True, now=True, force=False) is not None
@@ -71,7 +71,7 @@ def test_a_full_disk_is_told_and_nothing_is_lost() -> None:
 
 def test_a_corrupt_file_stops_the_start_and_stays_as_it_is() -> None:
     single = filled()
-    single.node.save()
+    single.node.engine_host.save()
     single.world.kill()
     whole = single.disk.contents["dump.rdb"]
     for at in (0, len(whole) // 2, len(whole) - 9):
@@ -102,7 +102,7 @@ def test_a_save_may_be_scheduled_behind_a_rewrite_and_a_rewrite_behind_a_save() 
         b"-ERR Background save already in progress\r\n"
     )
     single.simulation.run_for(1000)
-    assert single.node.info_fields("persistence")["aof_rewrites"] == 2
+    assert single.node.engine_host.info_fields("persistence")["aof_rewrites"] == 2
 
 
 def test_in_a_transaction_nothing_is_forked_before_its_end() -> None:
@@ -113,7 +113,7 @@ def test_in_a_transaction_nothing_is_forked_before_its_end() -> None:
     )
     single.simulation.run_for(1000)
     assert single.node.rdb.saves == 1
-    assert single.node.info_fields("persistence")["aof_rewrites"] == 1
+    assert single.node.engine_host.info_fields("persistence")["aof_rewrites"] == 1
 
 
 @pytest.mark.parametrize("command", [b"BGSAVE\r\n", b"BGREWRITEAOF\r\n"])
@@ -122,11 +122,11 @@ def test_how_far_a_child_is_can_be_seen(command: bytes, preamble: str) -> None:
     single = filled(appendonly="yes", aof_use_rdb_preamble=preamble)
     raw = single.connect()
     raw.send(command, wait_ms=1)
-    fields = single.node.info_fields("persistence")
+    fields = single.node.engine_host.info_fields("persistence")
     assert (fields["current_save_keys_processed"], fields["current_save_keys_total"]) == (2, 2)
     assert fields["current_fork_perc"] == "100.00"
     raw.take(500)
-    assert "current_save_keys_total" not in single.node.info_fields("persistence")
+    assert "current_save_keys_total" not in single.node.engine_host.info_fields("persistence")
     assert b"\r\ncurrent_save_keys_total:0\r\n" in raw.send(b"INFO persistence\r\n")
 
 

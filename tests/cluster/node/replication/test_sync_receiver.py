@@ -174,7 +174,7 @@ def test_a_copy_with_a_right_checksum_that_does_not_load_leaves_nothing_to_go_on
     replication = single.node.replication
     assert replication.data_discarded
     assert replication.offset == 0
-    assert single.node.replication_status().void
+    assert single.node.core_host.replication_status().void
     voided = replication.id.encode()
     single.simulation.run_for(1100)
     assert primary.asked[-1] == voided != HISTORY

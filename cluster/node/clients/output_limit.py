@@ -1,0 +1,53 @@
+"""The rules of client-output-buffer-limit, with output counted as Redis counts it."""
+
+from __future__ import annotations
+
+from starling.cluster.session.session import Kind, Session
+from starling.cluster.spec.options import Options
+
+NO_LIMIT = 1 << 62
+UNCOUNTED_BYTES = 16 << 10
+"""This much pending output counts toward no limit, because Redis keeps it in a fixed-size buffer."""
+COUNTED_BYTES_MIN = 20504
+"""The size of the first reply block beyond that buffer, which Redis counts in full."""
+
+
+class OutputLimit:
+    """Checks one client's pending output against the hard and soft limits of its client class."""
+
+    __slots__ = ("_soft_since_ms",)
+
+    def __init__(self) -> None:
+        self._soft_since_ms = 0
+        """When the output reached the soft limit, or 0 while it is below that limit."""
+
+    def is_exceeded(self, options: Options, session: Session, pending_bytes: int, now_ms: int) -> bool:
+        """Whether the output has reached the hard limit, or has stayed at the soft limit for too long."""
+        hard, soft, soft_s = options.client_output_buffer_limit[_limit_class(session)]
+        if hard and session.kind is Kind.REPLICA:
+            # A reconnecting replica may be sent the whole backlog. With a lower limit it could never sync.
+            hard = max(hard, options.repl_backlog_size)
+        if not soft or pending_bytes < soft:
+            self._soft_since_ms = 0
+        elif not self._soft_since_ms:
+            self._soft_since_ms = now_ms
+        over_soft_ms = now_ms - self._soft_since_ms if self._soft_since_ms else 0
+        return 0 < hard <= pending_bytes or over_soft_ms > soft_s * 1000
+
+
+def counted_reply_bytes(size_bytes: int) -> int:
+    """Returns how much of a client's pending replies counts toward its limits."""
+    return max(size_bytes - UNCOUNTED_BYTES, COUNTED_BYTES_MIN) if size_bytes > UNCOUNTED_BYTES else 0
+
+
+def unchecked_reply_bytes(options: Options) -> int:
+    """Returns the size below which replies cannot reach any hard limit, so that the check can be skipped."""
+    hard_limits = [limits[0] for limits in options.client_output_buffer_limit.values()]
+    limit = min(filter(None, hard_limits), default=NO_LIMIT)
+    return limit if limit > COUNTED_BYTES_MIN else UNCOUNTED_BYTES
+
+
+def _limit_class(session: Session) -> str:
+    if session.kind is Kind.REPLICA:
+        return "slave"
+    return "pubsub" if session.kind is Kind.PUBSUB else "normal"

@@ -1,0 +1,148 @@
+"""The set of all client connections, with their shared limits, counters and periodic checks."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import TYPE_CHECKING, Protocol
+
+from starling.cluster.engine.engine import Engine
+from starling.cluster.engine.write_acks import WriteAcks
+from starling.cluster.node.clients.memory import ClientMemory
+from starling.cluster.node.clients.output_limit import unchecked_reply_bytes
+from starling.cluster.node.clients.traffic import Traffic
+from starling.cluster.node.log import Log, Throttle
+from starling.cluster.node.world import PortKind, World
+from starling.cluster.server.server import Server
+from starling.cluster.session.session import Kind, Session
+from starling.cluster.spec.options import Options
+from starling.cluster.store.clock import Clock
+from starling.protocol.resp.reader import Limits
+
+if TYPE_CHECKING:
+    from starling.cluster.node.clients.connections import ClientConnection
+
+
+class ClientHost(Protocol):
+    """The part of the node that client connections use."""
+
+    world: World
+    log: Log
+    options: Options
+    clock: Clock
+    engine: Engine
+    write_acks: WriteAcks
+    server: Server
+
+    def before_requests(self) -> None:
+        """Checks that the node may still serve. Called before executing the requests of a read, at most once
+        per millisecond.
+        """
+
+    def after_requests(self) -> None:
+        """Flushes the effects of the executed requests. Called before their replies are written."""
+
+    def before_reply(self) -> None:
+        """Flushes the AOF buffer. Called before a delayed reply is sent."""
+
+    def is_protected(self) -> bool: ...
+
+
+class Clients:
+    """Tracks the open connections by session id. Each ClientConnection adds and removes itself."""
+
+    def __init__(self, host: ClientHost) -> None:
+        self.host = host
+        self.log_throttled = Throttle(host.log, host.world.now_ms)
+        self.limits = Limits()
+        self.connections: dict[int, ClientConnection] = {}
+        self.memory = ClientMemory(host)
+        self.update_limits()
+        self.is_stream_due = False
+        """True while an executed write has not yet been sent to the replicas. Replies are held back until
+        then, because a client might read from a replica next, or this process might die after acknowledging
+        the write.
+        """
+        self._stream_waiters: list[ClientConnection] = []
+        self.prepared_ns = 0
+        """The stopwatch time of the last before_requests() call."""
+        self.is_reading_several = False
+        """True while the poller reads a batch of connections. after_requests() then runs once for the whole
+        batch.
+        """
+        host.world.around_reads(self._begin_reads, self._end_reads)
+        host.world.on_rejected = self._rejected
+        self.accepted = 0
+        self.traffic = Traffic()
+        self.reset_statistics()
+
+    def reset_statistics(self) -> None:
+        """Resets the counters for CONFIG RESETSTAT."""
+        self.refused = self.closed_for_output = 0
+        self.traffic.reset()
+
+    def too_many_error(self) -> bytes:
+        """Returns the error for a client that exceeds maxclients or the descriptor limit."""
+        if self.host.options.cluster_enabled:
+            return b"-ERR max number of clients + cluster connections reached\r\n"
+        return b"-ERR max number of clients reached\r\n"
+
+    def _rejected(self, kind: PortKind) -> bytes:
+        self.refused += 1
+        self.log_throttled(
+            "warning", f"Rejected a connection ({kind}): too many open files. Raise 'ulimit -n'."
+        )
+        return self.too_many_error() if kind == "clients" else b""
+
+    def _begin_reads(self) -> None:
+        self.is_reading_several = True
+
+    def _end_reads(self) -> None:
+        self.is_reading_several = False
+        self.host.after_requests()
+
+    def update_limits(self) -> None:
+        """Reloads the buffer limits from the options after CONFIG SET."""
+        self.limits.bulk_bytes = self.host.options.proto_max_bulk_len
+        self.limits.query_buffer_bytes = self.host.options.client_query_buffer_limit
+        self.reply_bytes_max = unchecked_reply_bytes(self.host.options)
+        self.memory.update_limit(self)
+
+    def of(self, session: Session) -> ClientConnection | None:
+        """Returns the connection of a session, if it has one."""
+        return self.connections.get(session.id)
+
+    def __iter__(self) -> Iterator[ClientConnection]:
+        return iter(list(self.connections.values()))
+
+    def wait_for_stream(self, connection: ClientConnection) -> None:
+        """Registers a connection whose replies wait for the next stream_flushed() call."""
+        self._stream_waiters.append(connection)
+
+    def stream_flushed(self) -> None:
+        """Sends the replies that were held back until the replicas had been sent the replication stream."""
+        self.is_stream_due = False
+        connections, self._stream_waiters = self._stream_waiters, []
+        for connection in connections:
+            connection.send_after_stream()
+
+    def tick(self) -> None:
+        """Closes idle clients, enforces soft output limits and samples traffic rates. Called once a
+        second.
+        """
+        self.traffic.sample(self.host.world.now_ms())
+        self.traffic.note_buffers([connection.buffers() for connection in self])
+        timeout_ms = self.host.options.timeout * 1000
+        now_ms = self.host.clock.now_ms
+        for connection in self:
+            session = connection.session
+            connection.check_output()
+            connection.note_progress()
+            may_idle = session.kind is not Kind.NORMAL or session.monitors or session.waiting is not None
+            if timeout_ms and not may_idle and now_ms - session.last_interaction_ms > timeout_ms:
+                self.host.log("verbose", "Closing idle client")
+                session.close()
+
+    def close_all(self) -> None:
+        """Closes all connections at shutdown."""
+        for connection in self:
+            connection.close()

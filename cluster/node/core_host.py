@@ -1,0 +1,106 @@
+"""Connects the cluster core to the rest of the node: bus input, replication status and effects."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from starling.cluster.core.admin_commands import ReplicationStatus
+from starling.cluster.core.effects import Address, ClusterEvent
+from starling.cluster.node.packet_filter import is_dropped
+from starling.cluster.node.stray_keys import StrayKeys
+from starling.protocol.gossip.messages import Message
+
+if TYPE_CHECKING:
+    from starling.cluster.node.server import Node
+
+
+class NodeCoreHost:
+    """Implements driver.CoreHost, which applies the core's decisions to the engine and to replication."""
+
+    def __init__(self, node: Node) -> None:
+        self._node = node
+        self._stray_keys = StrayKeys(node.world, node.log, node.server, node.engine)
+
+    def receive(self, source: Address, message: Message) -> None:
+        """Passes a bus message to the driver, unless DEBUG DROP-CLUSTER-PACKET-FILTER drops it."""
+        node = self._node
+        dropped = node.server.faults.dropped_packets
+        if dropped >= 0 and is_dropped(message, dropped):
+            return
+        # Ignore the bus until the data is loaded, so that other nodes do not rely on this one yet.
+        if node.driver is not None and node.is_loaded:
+            node.clock.refresh()
+            node.driver.receive(source, message)
+
+    def replication_status(self) -> ReplicationStatus:
+        """Returns the replication state that the core uses to rank and qualify election candidates."""
+        node = self._node
+        replication = node.replication
+        divergence = replication.divergence
+        return ReplicationStatus(
+            offset=divergence.good_offset if divergence.error else replication.offset,
+            diverged=bool(divergence.error),
+            # A replica that lacks data it once acknowledged must not be promoted.
+            link_up=replication.link_up and not replication.is_behind,
+            fresh_ms=node.world.now_ms() - (node.world.unix_ms() - replication.link.fresh_ms),
+            ping_period_ms=node.options.repl_ping_replica_period * 1000,
+            syncing=replication.syncing,
+            void=replication.data_discarded,
+            primary_is_comparing=replication.link.is_comparing,
+        )
+
+    def role_changed(self, primary: tuple[str, int] | None) -> None:
+        """Starts replicating from `primary`, or promotes this node if it is None."""
+        node = self._node
+        node.engine.when_idle(lambda: node.replicate_from(primary))
+        if primary is None:
+            node.engine.when_idle(self._stray_keys.promoted)
+
+    def slots_dropped(self, slots: tuple[int, ...]) -> None:
+        """Deletes the keys of slots that this node has lost."""
+        self._node.engine.when_idle(lambda: self._stray_keys.drop(slots))
+
+    def data_discarded(self) -> None:
+        """Empties the files after CLUSTER RESET, so that a restart does not load the former shard's keys."""
+        node = self._node
+        node.engine.when_idle(node.replication.forget_history)
+        node.engine.when_idle(node.data_set.discard_files)
+
+    def serving_changed(self) -> None:
+        """Re-routes postponed requests and shard channel subscribers after the cluster state has changed."""
+        node = self._node
+        if (
+            node.is_loaded
+            and node.core is not None
+            and not (node.core.is_comparing_data or node.core.me.is_replica)
+        ):
+            node.replication.pinned = None
+        node.server.refresh()
+        if node.open_slots is not None:
+            node.open_slots.update()
+        node.engine.serving_changed()
+
+    def in_sync_changed(self) -> None:
+        """Re-checks held replies, SETSLOT and postponed writes after the in-sync replica set has changed."""
+        node = self._node
+        node.write_acks.tick(node.world.now_ms())
+        node.replication_advanced()
+        node.engine.retry_postponed()
+
+    def published(self, channel: bytes, message: bytes, *, sharded: bool) -> None:
+        """Delivers a message that was published on another node to local subscribers."""
+        pubsub = self._node.server.pubsub
+        (pubsub.publish_to_shard if sharded else pubsub.publish)(channel, message)
+
+    def cluster_event(self, epoch: int, event: ClusterEvent) -> None:
+        """Records an event for CLUSTER EVENTS."""
+        self._node.server.cluster_events.add(self._node.world.unix_ms(), epoch, event)
+
+    def pause_writes(self, until_ms: int) -> None:
+        self._node.pause_writes(until_ms)
+
+    def log(self, level: str, text: str) -> None:
+        self._node.log(level, text)
+
+    def fatal(self, text: str) -> None:
+        self._node.fatal(text)

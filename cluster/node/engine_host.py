@@ -1,0 +1,180 @@
+"""The facade through which commands reach the process: files, connections, replication and shutdown."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from typing import TYPE_CHECKING
+
+from starling.cluster.node import config_file
+from starling.cluster.node.acl_file import read_text
+from starling.cluster.server.host import BusLink, Migration, Usage
+from starling.cluster.server.memory_accounting import Allocated
+from starling.cluster.session.session import Session
+from starling.protocol.resp.types import Reply
+
+if TYPE_CHECKING:
+    from starling.cluster.node.server import Node
+
+
+class NodeEngineHost:
+    """Implements `Host` by delegating to the node's components. server/host.py documents the methods."""
+
+    def __init__(self, node: Node, *, executable: str, config_path: str, os_name: str) -> None:
+        self._node = node
+        self.executable = executable
+        self.config_path = config_path
+        self.os_name = os_name
+        self.pid = node.world.pid
+        self.run_id = f"{node.world.random.getrandbits(160):040x}"
+
+    def log(self, level: str, text: str) -> None:
+        self._node.log(level, text)
+
+    def replicate_from(self, primary: tuple[str, int] | None) -> None:
+        self._node.replicate_from(primary)
+
+    def shutdown(self, *, save: bool | None, now: bool, force: bool, failover: bool) -> str | None:
+        return self._node.shutdown(save=save, now=now, force=force, failover=failover)
+
+    def usage(self) -> Usage:
+        return self._node.world.usage()
+
+    def reset_statistics(self) -> None:
+        node = self._node
+        node.world.reset_fork_stats()
+        node.clients.reset_statistics()
+        node.aof.delayed_syncs = node.errors.count = 0
+
+    def allocated(self, *, force: bool = False) -> Allocated:
+        return self._node.world.allocated(force=force)
+
+    def release_memory(self) -> None:
+        self._node.world.release_memory()
+
+    def stall(self, duration_us: int) -> None:
+        self._node.world.stall(duration_us)
+
+    def unix_us(self) -> int:
+        return self._node.world.unix_us()
+
+    def abort_shutdown(self) -> bool:
+        return self._node.shutdown_manager.abort()
+
+    @property
+    def is_shutting_down(self) -> bool:
+        return self._node.shutdown_manager.is_waiting
+
+    def on_shutdown_aborted(self, call: Callable[[], None]) -> None:
+        self._node.shutdown_manager.on_abort(call)
+
+    def save(self) -> str | None:
+        return self._node.rdb.save()
+
+    def save_in_background(self, *, may_wait: bool) -> str:
+        return self._node.rdb.request_bgsave(may_wait=may_wait, is_nested=self._node.engine.is_nested())
+
+    def all_flushed(self, *, by_stream: bool) -> None:
+        self._node.rdb.flushed(saves_now=not by_stream)
+
+    def rewrite_append_only_file(self) -> str:
+        return self._node.aof_rewriter.request_rewrite(is_nested=self._node.engine.is_nested())
+
+    def load_append_only_file(self) -> str | None:
+        return self._node.data_set.load_append_only_file()
+
+    def reload(self, *, saves: bool, flushes: bool) -> str | None:
+        return self._node.data_set.reload(saves=saves, flushes=flushes)
+
+    def soon(self, call: Callable[[], None]) -> None:
+        self._node.world.call_at(self._node.world.now_ms(), call)
+
+    def in_background(self, job: Iterator[object]) -> None:
+        self._node.background.add(job)
+
+    def migrate(self, session: Session, request: Migration) -> None:
+        self._node.transfers.start(session, request)
+
+    def setslot_done(self, session: Session, slot: int) -> Reply:
+        node = self._node
+        assert node.open_slots is not None
+        return node.open_slots.setslot_done(session, slot, may_wait=not node.engine.is_nested())
+
+    def begin_failover(self, target: tuple[str, int] | None, *, timeout_ms: int, forces: bool) -> None:
+        self._node.failover.begin(target, timeout_ms=timeout_ms, forces=forces)
+
+    def abort_failover(self) -> None:
+        self._node.failover.abort("Failover manually aborted")
+
+    def become_replica_link(self, session: Session, kind: str, argv: list[bytes]) -> Reply:
+        return self._node.replicas.attach(session, kind, argv)
+
+    def option_changed(self, name: str) -> None:
+        self._node.config_changes.apply(name)
+
+    def read_users(self) -> str:
+        return read_text(self._node.world.files, self._node.options.aclfile)
+
+    def write_users(self, text: str) -> None:
+        self._node.world.files.write_atomically(
+            self._node.options.aclfile, text.encode(errors="surrogateescape")
+        )
+
+    def secret(self, size_bytes: int) -> bytes:
+        return self._node.world.secret(size_bytes)
+
+    def rewrite_config(self, *, has_defaults: bool = False) -> str | None:
+        node = self._node
+        # Users from an ACL file are saved by ACL SAVE instead.
+        lines = () if node.options.aclfile else node.server.users.lines()
+        node.options.user = tuple(tuple(line.split(" ")) for line in lines)
+        return config_file.rewrite(
+            node.world.files, self.config_path, node.options, has_defaults=has_defaults
+        )
+
+    def crash(self, exit_code: int) -> None:
+        self._node.world.abort(exit_code)
+
+    def restart(self, delay_ms: int, *, gracefully: bool) -> bool:
+        node = self._node
+        if not gracefully:
+            node.on_restart(delay_ms)
+            return False
+        self.rewrite_config()  # This does nothing if there is no config file.
+        node.restart_delay_ms = delay_ms
+        if node.shutdown(save=None, now=True, force=False) is not None:
+            node.restart_delay_ms = None
+        return node.restart_delay_ms is not None
+
+    def close_bus_links(self, host: str, bus_port: int, *, to: bool, from_: bool) -> None:
+        if self._node.bus is not None:
+            self._node.bus.close_links(host, bus_port, to=to, from_=from_)
+
+    def bus_links(self) -> list[BusLink]:
+        return self._node.bus.describe() if self._node.bus is not None else []
+
+    def info_fields(self, section: str) -> dict[str, str | int]:
+        node = self._node
+        if section == "persistence":
+            files = node.rdb.info_fields() | node.aof_rewriter.info_fields()
+            return files | node.loading.info_fields()
+        if section == "clients":
+            return node.clients.traffic.buffer_fields()
+        if section == "server":
+            return (
+                {"shutdown_in_milliseconds": node.shutdown_manager.left_ms} if self.is_shutting_down else {}
+            )
+        if section == "cluster":
+            lags: dict[str, str | int] = {
+                "cluster_loop_lag_ms": node.cron.lag_ms,
+                "cluster_loop_lag_max_ms": node.cron.lag_max_ms,
+            }
+            if node.driver is not None:
+                lags["cluster_config_save_status"] = "ok" if node.driver.is_config_saved else "err"
+            return (node.bus.stats.info_fields() if node.bus is not None else {}) | lags
+        clients = node.clients
+        return {
+            **clients.traffic.info_fields(),
+            "rejected_connections": clients.refused,
+            "background_errors": node.errors.count,
+            "client_output_buffer_limit_disconnections": clients.closed_for_output,
+        }
