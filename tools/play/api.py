@@ -1,6 +1,6 @@
-"""What the page needs of whoever can harm the cluster on purpose: faults, a load and guided scenes.
+"""The interface between the dashboard and `--play`, which injects faults, writes data and plays scenes.
 
-All of it is ready for JSON. Nodes are named by their address, HOST:PORT.
+All types are JSON-serialisable. Nodes are identified by their address, HOST:PORT.
 """
 
 from __future__ import annotations
@@ -9,9 +9,11 @@ from typing import Literal, NotRequired, Protocol, TypedDict
 
 
 class Argument(TypedDict):
-    """The page asks for it before it acts: `node` is one node, `primary` one that is no replica, `nodes` some
-    of them with commas between, `number` a whole number up to `most`. `title` stands beside the field,
-    `default` in it."""
+    """An argument that the page collects before it runs an action.
+
+    The kinds are `node` (one node), `primary` (one primary), `nodes` (a comma-separated list) and `number`
+    (an integer up to `most`). `title` is the field's label and `default` its initial value.
+    """
 
     name: str
     kind: Literal["node", "primary", "nodes", "number"]
@@ -21,8 +23,9 @@ class Argument(TypedDict):
 
 
 class Action(TypedDict):
-    """A button. If its first argument is a `node` or a `primary`, it stands at the nodes; else beside the
-    scenes."""
+    """A button. It appears in a node's details if its first argument is a node, and with the scenes
+    otherwise.
+    """
 
     name: str
     title: str
@@ -31,8 +34,7 @@ class Action(TypedDict):
 
 
 class Scene(TypedDict):
-    """A guided scene: it is begun by the action `scene` with the argument `name`. Each of `captions` is one
-    step of it: a line that says what happens, or what to look at."""
+    """A guided scene, which the `scene` action starts by `name`. `captions` has one text for each step."""
 
     name: str
     title: str
@@ -40,15 +42,18 @@ class Scene(TypedDict):
 
 
 class Description(TypedDict):
-    """What does not change while the dashboard runs."""
+    """The available actions and scenes, which do not change while the dashboard runs."""
 
     actions: list[Action]
     scenes: list[Scene]
 
 
 class Load(TypedDict):
-    """Writes so far: those acknowledged, those of them that are lost, and those that had to wait for long.
-    `refusal` is why one fails now, if any does."""
+    """Counters of the background writers.
+
+    `writes` counts acknowledged writes, `lost` those that later went missing, and `late` those that were
+    slow. `refusal` is the error with which writes are currently failing, if any.
+    """
 
     is_running: bool
     writes: int
@@ -59,9 +64,12 @@ class Load(TypedDict):
 
 
 class Playing(TypedDict):
-    """A scene that is on: `step` counts its captions from 0. `text` has what is to be read at this step
-    besides, in paragraphs; one that begins with `## ` is a heading. While `is_busy`, what the caption says is
-    still happening. Then the action `next` goes on, until `is_over`, and `stop` ends it at any time."""
+    """The progress of the current scene.
+
+    `step` is the index of its caption. `text` holds further paragraphs for this step; one that starts with
+    `## ` is a heading. `is_busy` is true while the step is running. After that, the `next` action advances
+    until `is_over`. The `stop` action ends the scene at any time.
+    """
 
     name: str
     step: int
@@ -71,8 +79,11 @@ class Playing(TypedDict):
 
 
 class State(TypedDict):
-    """What changes. `offers` has the names of the actions that make sense for each node now, by the node's
-    address; `faults` a line for each fault that is on; `doing` is what is being done, or waited for."""
+    """The changing state of a play session.
+
+    `offers` maps each node's address to the actions that currently apply to it. `faults` describes each
+    active fault, and `doing` the operation in progress.
+    """
 
     load: Load | None
     scene: Playing | None
@@ -82,14 +93,17 @@ class State(TypedDict):
 
 
 class Play(Protocol):
-    """Called from several threads."""
+    """A play session, as the dashboard uses it. Its methods are called from several threads."""
 
     def describe(self) -> Description:
-        """Asked for when a page opens."""
+        """Returns the available actions and scenes."""
 
     def state(self) -> State:
-        """Asked for twice a second while a page is open: it must not wait."""
+        """Returns the current state. It is called twice a second while a page is open, so it must not
+        block.
+        """
 
     def act(self, name: str, arguments: dict[str, str]) -> None:
-        """Does an action, or begins it; the page goes on meanwhile. Raises AdminError, whose text the page
-        shows."""
+        """Runs or starts an action, while the page keeps updating. Raises AdminError, which the page
+        shows.
+        """

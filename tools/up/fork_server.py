@@ -1,8 +1,8 @@
-"""Starts nodes as copies of one process that has loaded all that a node needs.
+"""Starts nodes quickly by forking them from a process that has already imported the server.
 
-That process has no threads, no event loop and no connections, which copies could not use. It ends with who
-has started it; its nodes go on then. They differ from nodes that were started one by one in one thing: they
-share the seed of Python's hashes of strings.
+The fork server has no threads, event loop or connections, because a forked child could not use them. It exits
+with the process that started it, and its nodes keep running. The only difference from nodes started
+separately is that forked nodes share the seed of Python's string hash.
 """
 
 from __future__ import annotations
@@ -21,12 +21,12 @@ from threading import Lock
 from typing import Any, Protocol
 
 CAN_FORK = sys.platform == "linux"
-"""Libraries of macOS may crash in a process that was forked."""
+"""On macOS, system libraries may crash in a forked process."""
 _POLL_S = 0.002
 
 
 class Process(Protocol):
-    """A node's process, however it was started: what we use of subprocess.Popen."""
+    """The part of subprocess.Popen's interface that we use, so that forked nodes can implement it too."""
 
     @property
     def pid(self) -> int: ...
@@ -42,22 +42,24 @@ class Process(Protocol):
 
 
 class ForkServer:
-    """The process that forks, from now until close()."""
+    """Starts the fork server process and sends requests to it, until close() is called."""
 
     def __init__(self, environment: Mapping[str, str]) -> None:
         self._lock = Lock()
         self._process = subprocess.Popen(
-            # Without -P, a random.py in the user's folder would be taken for Python's.
+            # Without -P, a random.py in the current directory would shadow the standard library's module.
             [sys.executable, "-P", "-m", __name__],
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             env=environment,
-            start_new_session=True,  # it does not hear our Ctrl-C
+            start_new_session=True,  # Keep our Ctrl-C from reaching it.
         )
         atexit.register(self.close)
 
-    def ask(self, request: object) -> Any:
-        """What serve() answers. Raises BrokenPipeError when the process has ended."""
+    def send(self, request: object) -> Any:
+        """Sends a request to serve() and returns the reply. Raises BrokenPipeError if the server has
+        exited.
+        """
         assert self._process.stdin is not None
         assert self._process.stdout is not None
         with self._lock:
@@ -66,7 +68,7 @@ class ForkServer:
                 self._process.stdin.flush()
                 reply = self._process.stdout.readline()
             except BaseException:
-                # After Ctrl-C, an answer that nobody has read would be taken for that to the next request.
+                # After Ctrl-C, the unread reply would be mistaken for the reply to the next request.
                 self._process.kill()
                 self._process.wait()
                 raise
@@ -75,22 +77,22 @@ class ForkServer:
         return json.loads(reply)
 
     def start(self, args: Sequence[str], folder: Path, log: Path) -> ForkedNode:
-        """Starts a node in a session of its own, as this command would. Raises BrokenPipeError."""
-        return ForkedNode(self, self.ask([args, str(folder.absolute()), str(log.absolute())]))
+        """Forks a node in its own session, as if the command `args` had been run. Raises BrokenPipeError."""
+        return ForkedNode(self, self.send([args, str(folder.absolute()), str(log.absolute())]))
 
     def has_ended(self) -> bool:
-        """Whether somebody has killed it."""
+        """Whether the fork server has exited, which before close() means that it was killed."""
         return self._process.poll() is not None
 
     def close(self) -> None:
-        """Ends the process; its nodes go on."""
+        """Stops the fork server. Its nodes keep running."""
         atexit.unregister(self.close)
         with suppress(BrokenPipeError), self._process:
-            pass  # it ends with its input
+            pass  # The server exits when its stdin is closed.
 
 
 class ForkedNode:
-    """A Process that is the fork server's child, not ours."""
+    """A node process that is a child of the fork server, so its exit code has to be requested from there."""
 
     def __init__(self, server: ForkServer, pid: int) -> None:
         self.pid = pid
@@ -99,47 +101,57 @@ class ForkedNode:
         self._lock = Lock()
 
     def poll(self) -> int | None:
-        """The exit code, or minus the signal that has ended it; None while it runs."""
+        """Returns the exit code, the negated number of the fatal signal, or None while the node is
+        running.
+        """
         with self._lock:
             if self.returncode is None:
                 try:
-                    self.returncode = self._server.ask(self.pid)
+                    self.returncode = self._server.send(self.pid)
                 except BrokenPipeError:
-                    self.returncode = _code_of_an_orphan(self.pid)
+                    self.returncode = _poll_orphan(self.pid)
             return self.returncode
 
     def wait(self) -> int:
-        """The same, once it has ended."""
+        """Waits for the node to exit, and returns the same code as poll()."""
         while (code := self.poll()) is None:
             time.sleep(_POLL_S)
         return code
 
     def send_signal(self, sig: int) -> None:
-        """Does nothing when it has ended."""
+        """Sends a signal, unless the node has already exited."""
         if self.poll() is None:
             os.kill(self.pid, sig)
 
 
-def _code_of_an_orphan(pid: int) -> int | None:
-    """0 when it has ended: nobody can tell any more, and subprocess says so too."""
+def _poll_orphan(pid: int) -> int | None:
+    """Polls a node whose fork server is gone. Like subprocess, it returns 0 when the real exit code is
+    lost.
+    """
     try:
-        Path(f"/proc/{pid}/exe").readlink()  # a zombie has none
+        Path(f"/proc/{pid}/exe").readlink()  # This fails for a zombie too.
     except OSError:
         return 0
     return None
 
 
 def serve() -> list[str]:
-    """Answers requests until there are no more: a command, a folder and a log start a node there, and its pid
-    is the answer; that to a pid is the exit code. Returns in each new node too, with its command."""
+    """Answers requests on stdin until it is closed, and then returns an empty list.
+
+    A request [command, directory, log file] forks a node and is answered with its pid. A request that is a
+    pid is answered with that node's exit code, or null while it runs. In a forked child, this function
+    returns the node's command.
+    """
     while line := sys.stdin.readline():
         request = json.loads(line)
         if isinstance(request, list):
             args, folder, log = request
-            os.chdir(folder)  # a node is known by its folder, from its first moment
+            # Change directory before forking, because NodeDir.pid() recognises a node by its working
+            # directory.
+            os.chdir(folder)
             reply: int | None = os.fork()
             if not reply:
-                _settle(log)
+                _detach(log)
                 return list(args)
         else:
             pid, status = os.waitpid(request, os.WNOHANG)
@@ -148,8 +160,8 @@ def serve() -> list[str]:
     return []
 
 
-def _settle(log: str) -> None:
-    """A new process leaves all that it has of its parent."""
+def _detach(log: str) -> None:
+    """Detaches a forked node from its parent's session, and redirects its output to the log file."""
     os.setsid()
     for target, path, flags in (
         (0, os.devnull, os.O_RDONLY),
@@ -162,23 +174,23 @@ def _settle(log: str) -> None:
 
 
 def main() -> int:
-    """Returns the exit code of the fork server, and of each node."""
+    """Runs the fork server. In each forked child it runs the node instead. Returns the exit code."""
     from setproctitle import getthreadtitle, setproctitle, setthreadtitle
 
-    import starling.cluster.node.process  # noqa: F401 - what the copies need
-    from starling.tools import cli
+    # Imported before forking, so that all nodes share the loaded modules.
+    from starling.cluster.node.process import main as node_main
 
-    gc.freeze()  # the collector would write to all that the copies share
+    gc.freeze()  # Otherwise garbage collection would write to the memory pages that the nodes share.
     args = serve()
     if not args:
         return 0
     name = getthreadtitle()
     setproctitle(" ".join(args))
-    setthreadtitle(name)  # `killall python` finds it by this
-    # DEBUG RESTART starts it again by these.
+    setthreadtitle(name)  # Keep the process name, so that `killall python` still finds the node.
+    # DEBUG RESTART re-executes the node with these arguments.
     sys.orig_argv = args
-    sys.argv = [cli.__file__, *args[args.index("node") :]]
-    return cli.main()
+    sys.argv = [str(Path(__file__).parents[1] / "cli.py"), *args[args.index("node") :]]
+    return node_main(sys.argv[2:])
 
 
 if __name__ == "__main__":
