@@ -1,1 +1,1 @@
-"""Speed, as a ratio to redis-server."""
+"""`starling bench`: measures Starling side by side with redis-server."""

@@ -1,5 +1,7 @@
-"""What it costs to check a user's rights to keys: the same requests by the default user, who may do all, and
-by one with key patterns, on the same server.
+"""Measures the cost of ACL key permission checks.
+
+It sends the same requests to the same server as the unrestricted default user and as a user with key
+patterns.
 """
 
 from __future__ import annotations
@@ -14,19 +16,19 @@ from starling.tools.bench.servers import RunningServer, running
 
 
 def run_acl(plan: Plan) -> Rows:
-    """How many times as many requests a second the second is served as the first."""
+    """Measures the restricted user's throughput as a multiple of the default user's."""
     with ExitStack() as stack:
         servers = [stack.enter_context(running(program)) for program in plan.programs]
         for server in servers:
             fill_strings(server.client, KEYS)
         for command, args in {"SET": ["key:__rand_int__", "abc"], "GET": ["key:__rand_int__"]}.items():
             for suffix, pipeline in PIPELINES.items():
-                title = f"{command}, key patterns beside none{suffix}"
+                title = f"{command}, ACL key patterns vs. none{suffix}"
                 load = Load(title, [command, *args], plan.seconds, pipeline=pipeline)
                 yield from run_rounds(plan, servers, partial(_compare, load))
 
 
 def _compare(load: Load, server: RunningServer) -> list[Reading]:
     with ExitStack() as stack:
-        (plain,), (guarded,) = load(server), load(as_user(server, stack))
-    return [Reading(plain.title, guarded.value / plain.value, TIMES)]
+        (plain,), (restricted,) = load(server), load(as_user(server, stack))
+    return [Reading(plain.title, restricted.value / plain.value, TIMES)]

@@ -1,4 +1,4 @@
-"""The commonest commands, each sent alone and sixteen at a time."""
+"""Benchmarks the most common commands, unpipelined and at pipeline depth 16."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ COMMANDS: Final = {
 
 
 def run_commands(plan: Plan) -> Rows:
-    """On data that is there from the start, so that the first round meets what the last one does."""
+    """Measures each command on preloaded data, so that the first and the last round see the same data set."""
     with ExitStack() as stack:
         servers = [stack.enter_context(running(program)) for program in plan.programs]
         for server in servers:
@@ -43,7 +43,7 @@ def run_commands(plan: Plan) -> Rows:
 
 
 def make_data(client: Client, count: int) -> None:
-    """So many keys, counters, members and fields."""
+    """Creates `count` strings and counters, and a set, sorted set and hash with `count` elements each."""
     numbers = [f"{number:012}" for number in range(count)]
     fill_strings(client, count)
     fill(client, (("SET", f"counter:{number}", 1) for number in numbers))
@@ -54,12 +54,12 @@ def make_data(client: Client, count: int) -> None:
 
 
 def fill_queue(server: RunningServer, count: int) -> None:
-    """What so many RPOPs take."""
+    """Creates a list with enough elements for `count` RPOP commands."""
     server.client.call("DEL", "queue")
     fill_by(server.client, ("RPUSH", "queue"), repeat(("abc",), count))
 
 
 def fill_pool(server: RunningServer, count: int) -> None:
-    """What so many SPOPs take."""
+    """Creates a set with enough members for `count` SPOP commands."""
     server.client.call("DEL", "pool")
     fill_by(server.client, ("SADD", "pool"), ((f"member:{number}",) for number in range(count)))

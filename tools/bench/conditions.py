@@ -1,6 +1,7 @@
-"""SET and GET under other conditions: larger values, RESP3, fewer and more clients, full memory, an append
-only file, a replica, a user with key patterns, TLS, and in a cluster, where DEL stands for what may name
-several keys.
+"""Benchmarks SET and GET under varying conditions.
+
+The conditions are larger values, RESP3, fewer and more clients, full memory, an AOF, a replica, an ACL user
+with key patterns, TLS, and cluster mode. In cluster mode, DEL represents the multi-key commands.
 """
 
 from __future__ import annotations
@@ -29,15 +30,15 @@ _DATA_BYTES = 10_000_000
 _USER = ("bench", "secret")
 _RULES = ("on", f">{_USER[1]}", "~key:*", "%R~other:*", "&*", "+@all")
 
-Opening = Callable[[RunningServer, ExitStack], RunningServer]
-"""Prepares a server; what it starts for that ends with the stack."""
+Setup = Callable[[RunningServer, ExitStack], RunningServer]
+"""Prepares a running server for a condition. Anything that it starts is cleaned up by the ExitStack."""
 
 
-def _as_it_is(server: RunningServer, stack: ExitStack) -> RunningServer:  # noqa: ARG001 - an Opening
+def _no_setup(server: RunningServer, stack: ExitStack) -> RunningServer:  # noqa: ARG001 - a Setup
     return server
 
 
-def _in_resp3(server: RunningServer, stack: ExitStack) -> RunningServer:  # noqa: ARG001 - an Opening
+def _in_resp3(server: RunningServer, stack: ExitStack) -> RunningServer:  # noqa: ARG001 - a Setup
     return replace(server, access=("-3",))
 
 
@@ -48,41 +49,41 @@ def _with_replica(server: RunningServer, stack: ExitStack) -> RunningServer:
     return server
 
 
-def _with_little_memory(server: RunningServer, stack: ExitStack) -> RunningServer:  # noqa: ARG001 - an Opening
-    """There is room for about half of the keys."""
+def _with_little_memory(server: RunningServer, stack: ExitStack) -> RunningServer:  # noqa: ARG001 - a Setup
+    """Sets maxmemory so that about half of the keys fit."""
     limit = int(info(server.client, "memory")["used_memory"]) + _DATA_BYTES // 2
     server.client.call("CONFIG", "SET", "maxmemory", limit, "maxmemory-policy", "allkeys-lru")
     return server
 
 
-def as_user(server: RunningServer, stack: ExitStack) -> RunningServer:  # noqa: ARG001 - an Opening
-    """The same server for a user with key patterns."""
+def as_user(server: RunningServer, stack: ExitStack) -> RunningServer:  # noqa: ARG001 - a Setup
+    """Creates an ACL user with key patterns, and returns the server with that user's credentials."""
     server.client.call("ACL", "SETUSER", _USER[0], *_RULES)
     return replace(server, access=("--user", _USER[0], "-a", _USER[1]))
 
 
-def _by_tls(server: RunningServer, stack: ExitStack) -> RunningServer:
+def _with_tls(server: RunningServer, stack: ExitStack) -> RunningServer:
     files = tls_files(Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="starling-bench-"))))
     port = free_port()
     settings = files.options(port)
     wanted = [name for name in settings if name.endswith("-file")] + ["tls-port"]
     server.client.call("CONFIG", "SET", *(arg for name in wanted for arg in (name, settings[name])))
-    return replace(server, access=("-p", str(port), *files.words()))
+    return replace(server, access=("-p", str(port), *files.cli_args()))
 
 
-def _in_a_cluster(server: RunningServer, stack: ExitStack) -> RunningServer:  # noqa: ARG001 - an Opening
+def _in_a_cluster(server: RunningServer, stack: ExitStack) -> RunningServer:  # noqa: ARG001 - a Setup
     own_all_slots(server)
     return server
 
 
 @dataclass(frozen=True)
 class Condition:
-    """What differs from 50 clients who send values of 3 bytes to a server that keeps nothing."""
+    """A variation of the baseline, which is 50 clients, 3-byte values and a server without persistence."""
 
     label: str
-    opening: Opening = _as_it_is
+    setup: Setup = _no_setup
     options: tuple[str, ...] = ()
-    """The server's."""
+    """Extra command line arguments for the server."""
     commands: tuple[str, ...] = ("SET", "GET")
     clients: int = CLIENTS
     value_bytes: int = 3
@@ -95,18 +96,18 @@ CLIENT_SETUPS = (
     Condition("1000 clients", clients=1000),
 )
 SERVER_SETUPS = (
-    Condition("memory full", _with_little_memory, value_bytes=100),
+    Condition("at maxmemory", _with_little_memory, value_bytes=100),
     Condition("in cluster mode", _in_a_cluster, CLUSTER, ("SET", "GET", "DEL")),
 )
 DURABILITY = (
     Condition("appendfsync everysec", options=("--appendonly", "yes"), commands=("SET",)),
     Condition("one replica", _with_replica, commands=("SET",)),
 )
-SECURITY = (Condition("by a user with key patterns", as_user), Condition("by TLS", _by_tls))
+SECURITY = (Condition("ACL key patterns", as_user), Condition("TLS", _with_tls))
 
 
 def run_conditions(plan: Plan, conditions: tuple[Condition, ...]) -> Rows:
-    """Each with servers of its own."""
+    """Measures each condition on freshly started servers."""
     for condition in conditions:
         with ExitStack() as stack:
             yield from _run(plan, condition, stack)
@@ -118,14 +119,14 @@ def _run(plan: Plan, condition: Condition, stack: ExitStack) -> Rows:
     servers = []
     for program in plan.programs:
         server = stack.enter_context(running(program, *condition.options))
-        servers.append(condition.opening(server, stack))
+        servers.append(condition.setup(server, stack))
         fill_strings(server.client, keys, value)
     for command in condition.commands:
-        words = [command, "key:__rand_int__", *([value] if command == "SET" else [])]
+        args = [command, "key:__rand_int__", *([value] if command == "SET" else [])]
         for suffix, pipeline in PIPELINES.items():
             load = Load(
                 f"{command}, {condition.label}{suffix}",
-                words,
+                args,
                 plan.seconds,
                 pipeline=pipeline,
                 clients=condition.clients,

@@ -1,4 +1,4 @@
-"""For how long a slot takes no writes when its primary is killed."""
+"""Measures how long a slot rejects writes after its primary is killed."""
 
 from __future__ import annotations
 
@@ -19,31 +19,31 @@ from starling.tools.up.local import HOST
 
 NODE_TIMEOUT_MS = 1000
 ROUNDS_MAX = 3
-"""The cluster has three primaries, and each is killed once."""
+"""The cluster has three primaries, and each can be killed only once."""
 _POLL_S = 0.005
 
 
 def run_failover(plan: Plan) -> Rows:
-    """Clusters with a replica for each primary."""
+    """Measures failover in clusters that have one replica per primary."""
     with ExitStack() as stack:
         clusters = [stack.enter_context(cluster(each, 1, NODE_TIMEOUT_MS)) for each in plan.programs]
         yield from run_rounds(replace(plan, rounds=min(plan.rounds, ROUNDS_MAX)), clusters, read)
 
 
 def read(nodes: BenchCluster) -> list[Reading]:
-    """Kills the next of the first primaries and writes to its replica until that takes it."""
+    """Kills the next original primary, and times how long its replica takes to accept a write."""
     node_dir = next(node_dir for node_dir in nodes.local.node_dirs if node_dir.pid() is not None)
-    known = Cluster((HOST, node_dir.port))
-    primary = known.find(f"{HOST}:{node_dir.port}")
-    replica = known.client(known.replicas_of(primary)[0])
+    topology = Cluster((HOST, node_dir.port))
+    primary = topology.find(f"{HOST}:{node_dir.port}")
+    replica = topology.client(topology.replicas_of(primary)[0])
     key = next(key for key in map(str, count()) if key_slot(key.encode()) in primary.slots)
     wait_until("the replica to be ready", lambda: _problem(replica), WAIT_TIMEOUT_S)
     nodes.local.processes[node_dir.port].send_signal(signal.SIGKILL)
     began_s = time.monotonic()
     _write(replica, key)
     seconds = time.monotonic() - began_s
-    known.close()
-    return [Reading(f"from a kill to the next write, node-timeout {NODE_TIMEOUT_MS} ms", seconds, " s")]
+    topology.close()
+    return [Reading(f"SIGKILL to first accepted write, node timeout {NODE_TIMEOUT_MS} ms", seconds, " s")]
 
 
 def _problem(replica: Client) -> str:

@@ -1,4 +1,4 @@
-"""Latency at half load."""
+"""Measures latency at half of the maximum throughput."""
 
 from __future__ import annotations
 
@@ -16,13 +16,13 @@ from starling.tools.up.processes import environment
 
 REQUESTS = {"SET": ("SET", "key", "abc"), "GET": ("GET", "key")}
 DURATION_FACTOR = 2
-"""A percentile needs longer runs than an average."""
+"""Runs are this many times longer than usual, because a percentile needs more samples than an average."""
 ROUNDS_FACTOR = 5
-"""And more rounds: on a virtual machine the p99 of one and the same server differs tenfold between them."""
+"""There are this many times more rounds, because on a virtual machine p99 varies tenfold between rounds."""
 
 
 def run_latency(plan: Plan) -> Rows:
-    """All servers get the same rate: half of what the slowest can do for clients that wait."""
+    """Sends all servers the same request rate: half of the slowest server's unpipelined throughput."""
     with ExitStack() as stack:
         servers = [stack.enter_context(running(program)) for program in plan.programs]
         for name, args in REQUESTS.items():
@@ -40,7 +40,7 @@ def run_latency(plan: Plan) -> Rows:
 def paced(
     server: RunningServer, title: str, requests_per_s: float, seconds: float, request: Sequence[str]
 ) -> list[Reading]:
-    """p50 and p99. Raises AdminError."""
+    """Runs the fixed-rate client in a subprocess, and returns its p50 and p99 latency. Raises AdminError."""
     args = [str(server.port), str(requests_per_s), str(seconds), *request]
     with on_core(LOAD_CORE):
         ended = subprocess.run(
@@ -51,7 +51,7 @@ def paced(
             timeout=TIMEOUT_S,
         )
     if ended.returncode:
-        raise AdminError(f"the client has failed: {ended.stderr.strip().splitlines()[-1]}")
+        raise AdminError(f"the latency client failed: {ended.stderr.strip().splitlines()[-1]}")
     return [
         Reading(f"{title}: {name}", float(value), " ms")
         for name, value in zip(("p50", "p99"), ended.stdout.split(), strict=True)

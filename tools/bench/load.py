@@ -1,4 +1,4 @@
-"""Load on one server by redis-benchmark, with the CPU time that the server spends on it."""
+"""Generates load with redis-benchmark, and measures the CPU time that the server spends on it."""
 
 from __future__ import annotations
 
@@ -14,21 +14,21 @@ from starling.tools.bench.servers import LOAD_CORE, RunningServer, cpu_s, on_cor
 
 CLIENTS = 50
 KEYS = 100_000
-"""How many different keys, fields and members there are."""
-PIPELINES = {"": 1, ", 16 at a time": 16}
-"""What a title ends with, and how many requests a client sends before it waits."""
+"""The number of distinct keys, fields and members."""
+PIPELINES = {"": 1, ", pipeline 16": 16}
+"""Maps the suffix of a row's title to its pipeline depth."""
 TIMEOUT_S = 60
 _GROWTH_MAX = 20
 _BATCH_SIZE = 5000
 
 
 def no_preparation(server: RunningServer, count: int) -> None:
-    """Needs nothing before a run."""
+    """The default `prepare` hook of Load, which does nothing."""
 
 
 @dataclass(frozen=True)
 class _Run:
-    """So many requests; with the server's CPU time."""
+    """One run of redis-benchmark: the number of requests, the elapsed time, and the server's CPU time."""
 
     count: int
     seconds: float
@@ -36,11 +36,10 @@ class _Run:
 
 
 class Load:
-    """Requests of one kind, as many as it takes to last for `seconds`. How many that are is remembered for
-    each server.
+    """Benchmarks one command, with as many requests as it takes to run for `seconds`.
 
-    In `args`, `__rand_int__` becomes one of `keys` numbers. `prepare` is given the server and the number of
-    requests before each run.
+    The calibrated number of requests is remembered for each server. In `args`, `__rand_int__` is replaced by
+    one of `keys` numbers. `prepare` is called before each run with the server and the number of requests.
     """
 
     def __init__(
@@ -55,7 +54,7 @@ class Load:
         prepare: Callable[[RunningServer, int], None] = no_preparation,
     ) -> None:
         self._title = title
-        self._words = args
+        self._args = args
         self._seconds = seconds
         self._smallest = clients * pipeline
         self._options = ["-P", str(pipeline), "-c", str(clients), "-r", str(keys), "--csv"]
@@ -63,33 +62,38 @@ class Load:
         self._counts: dict[str, int] = {}
 
     def __call__(self, server: RunningServer) -> list[Reading]:
-        """One measurement. The shortest run, of one request or pipeline a client, is subtracted: by TLS, most
-        of it is handshakes. Raises AdminError when redis-benchmark fails."""
+        """Takes one measurement. Raises AdminError if redis-benchmark fails.
+
+        A minimal run, of one pipeline per client, is subtracted to remove the cost of connecting. With TLS,
+        that cost is mostly handshakes.
+        """
         first = self._run(server, self._smallest)
-        wanted = self._counts.get(server.name) or self._longer(first.count, first.seconds)
+        wanted = self._counts.get(server.name) or self._calibrate(first.count, first.seconds)
         while True:
             run = self._run(server, first.count + wanted)
             count, seconds = run.count - first.count, run.seconds - first.seconds
-            self._counts[server.name] = wanted = self._longer(count, seconds)
+            self._counts[server.name] = wanted = self._calibrate(count, seconds)
             if seconds >= self._seconds / 2:
                 cpu_s = max(run.cpu_s - first.cpu_s, 0.0)
                 return [Reading(self._title, count / seconds, cpu_s=cpu_s / count)]
 
-    def _longer(self, count: int, seconds: float) -> int:
-        """How many requests last as long as they should, when so many have lasted for `seconds`."""
+    def _calibrate(self, count: int, seconds: float) -> int:
+        """Estimates the number of requests that fill the target duration, given that `count` took
+        `seconds`.
+        """
         times = self._seconds / max(seconds, 0.001)
         return max(int(count * min(times, _GROWTH_MAX)), self._smallest)
 
     def _run(self, server: RunningServer, count: int) -> _Run:
         self._prepare(server, count)
         before_s = cpu_s(server.client)
-        args = ["-p", str(server.port), *server.access, "-n", str(count), *self._options, *self._words]
+        args = ["-p", str(server.port), *server.access, "-n", str(count), *self._options, *self._args]
         row = run_benchmark(args)
         return _Run(count, count / float(row["rps"]), cpu_s(server.client) - before_s)
 
 
 def run_benchmark(args: Sequence[str]) -> dict[str, str]:
-    """The one row that redis-benchmark gives for one kind of requests. Raises AdminError."""
+    """Runs redis-benchmark for one command and returns its CSV row. Raises AdminError."""
     try:
         with on_core(LOAD_CORE):
             ended = subprocess.run(
@@ -98,36 +102,36 @@ def run_benchmark(args: Sequence[str]) -> dict[str, str]:
     except FileNotFoundError as error:
         raise AdminError("redis-benchmark is not installed (Debian: apt install redis-tools)") from error
     except subprocess.TimeoutExpired as error:
-        # It waits for ever when its server goes away.
-        raise AdminError(f"redis-benchmark has not ended within {TIMEOUT_S} s") from error
+        # redis-benchmark hangs forever if its server goes away.
+        raise AdminError(f"redis-benchmark did not finish within {TIMEOUT_S} s") from error
     if ended.returncode:
         raise AdminError(f"redis-benchmark failed: {(ended.stderr or ended.stdout).strip()}")
     return read_csv(ended.stdout)
 
 
 def read_csv(text: str) -> dict[str, str]:
-    """The one row that a run of one test gives. Raises AdminError."""
+    """Parses the single result row of redis-benchmark's CSV output. Raises AdminError if there is none."""
     start = text.find('"test"')
     rows = list(csv.DictReader(text[start:].splitlines())) if start >= 0 else []
     if len(rows) != 1:
-        raise AdminError(f"redis-benchmark gave no figures: {text.strip()[-200:]}")
+        raise AdminError(f"redis-benchmark printed no results: {text.strip()[-200:]}")
     return rows[0]
 
 
 def fill(client: Client, requests: Iterable[Sequence[Arg]]) -> None:
-    """Sends requests, thousands at a time. Raises AdminError where one is refused."""
+    """Sends the requests in large pipelines. Raises AdminError if any of them fails."""
     left = iter(requests)
     while some := list(islice(left, _BATCH_SIZE)):
         client.call_all(some)
 
 
 def fill_strings(client: Client, count: int, value: str = "abc") -> None:
-    """So many strings, under the names that a load's `key:__rand_int__` becomes."""
+    """Creates `count` strings, with the names that `key:__rand_int__` expands to."""
     fill(client, (("SET", f"key:{number:012}", value) for number in range(count)))
 
 
 def fill_by(client: Client, command: Sequence[Arg], groups: Iterable[Sequence[Arg]]) -> None:
-    """Sends a command for one key, with thousands of groups of words behind it."""
+    """Fills one key by sending `command` repeatedly, each time followed by thousands of argument groups."""
     left = iter(groups)
     while some := list(islice(left, _BATCH_SIZE)):
         client.call(*command, *chain.from_iterable(some))

@@ -1,4 +1,4 @@
-"""Memory that a key takes: what the process holds, not what the server says of itself."""
+"""Measures memory per key as the operating system sees it, rather than as the server reports it."""
 
 from __future__ import annotations
 
@@ -16,14 +16,14 @@ _FIVE = range(5)
 
 
 def pss_bytes(pid: int) -> int:
-    """What a process and its children hold; pages that they share count once."""
+    """Returns the proportional set size of a process and its children, which counts shared pages once."""
     family = [pid, *map(int, Path(f"/proc/{pid}/task/{pid}/children").read_text().split())]
     kib = 0
     for member in family:
         try:
             text = Path(f"/proc/{member}/smaps_rollup").read_text()
         except OSError:
-            continue  # a child that has just ended
+            continue  # The child has just exited.
         kib += sum(int(line.split()[1]) for line in text.splitlines() if line.startswith("Pss:"))
     return kib * 1024
 
@@ -51,7 +51,7 @@ CONTENTS: dict[str, Callable[[Client, int], None]] = {
 
 
 def run_memory(plan: Plan) -> Rows:
-    """Each content in a server of its own. Once: it hardly differs from run to run."""
+    """Measures each data type on a fresh server. One round is enough, because the result barely varies."""
     for title, make in CONTENTS.items():
 
         def read(

@@ -1,9 +1,10 @@
-"""A client that does not wait: it sends each request at its time, however long the answers take, and counts
-their latency from that time. One that sent the next request only after an answer would send fewer just when
-the server is slow, and so count few of its pauses.
+"""An open-loop latency client, which sends requests at a fixed rate regardless of the replies.
 
-`python -m starling.tools.bench.paced PORT REQUESTS_PER_S SECONDS WORD...` prints p50 and p99 in ms. It is a
-process of its own, so that nothing else makes it late.
+Latency is counted from the time at which a request was due. A client that waited for each reply would send
+fewer requests exactly when the server is slow, and so under-count its pauses (coordinated omission).
+
+`python -m starling.tools.bench.paced PORT REQUESTS_PER_S SECONDS ARG...` prints p50 and p99 in ms. It runs as
+a separate process so that other work cannot delay it.
 """
 
 from __future__ import annotations
@@ -23,26 +24,26 @@ CONNECTIONS = 50
 
 
 def latencies_s(port: int, requests_per_s: float, seconds: float, args: Sequence[bytes]) -> list[float]:
-    """Of all requests, sorted. All must get the same answer. Raises OSError."""
+    """Returns the sorted latencies of all requests. Raises OSError, also if the replies are not identical."""
     request = encode_command(args)
     with socket.create_connection(("127.0.0.1", port)) as connection:
         connection.sendall(request)
-        answer = connection.recv(1 << 16)
+        reply = connection.recv(1 << 16)
     links = [socket.create_connection(("127.0.0.1", port)) for _ in range(CONNECTIONS)]
     try:
         for link in links:
             link.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            # Once it has answered, the server has accepted the connection: that is no part of a request.
+            # Wait for one reply, so that accepting the connection is not counted in the first request.
             link.sendall(request)
             link.recv(1 << 16)
-        return sorted(_send_all(links, request, answer, requests_per_s, int(requests_per_s * seconds)))
+        return sorted(_send_all(links, request, reply, requests_per_s, int(requests_per_s * seconds)))
     finally:
         for link in links:
             link.close()
 
 
 def _send_all(
-    links: Sequence[socket.socket], request: bytes, answer: bytes, requests_per_s: float, count: int
+    links: Sequence[socket.socket], request: bytes, reply: bytes, requests_per_s: float, count: int
 ) -> list[float]:
     clock = time.perf_counter
     found: list[float] = []
@@ -62,15 +63,15 @@ def _send_all(
         for number, _ in poll.poll(0):
             data = os.read(number, 1 << 16)
             now_s = clock()
-            answers, rest = divmod(len(data), len(answer))
-            if rest or data != answer * answers or not data:
-                raise ConnectionError(f"another answer than before: {data[:100]!r}")
-            found += [now_s - due_s[number].popleft() for _ in range(answers)]
+            replies, rest = divmod(len(data), len(reply))
+            if rest or data != reply * replies or not data:
+                raise ConnectionError(f"unexpected reply: {data[:100]!r}")
+            found += [now_s - due_s[number].popleft() for _ in range(replies)]
     return found
 
 
 def main(args: Sequence[str]) -> None:
-    """Prints what the module's text says."""
+    """Runs the client with command line arguments, and prints p50 and p99 in milliseconds."""
     gc.disable()
     port, requests_per_s, seconds, *request = args
     found_s = latencies_s(int(port), float(requests_per_s), float(seconds), [arg.encode() for arg in request])

@@ -1,8 +1,7 @@
-"""The longest that a server leaves a client waiting: pings about once a millisecond until stdin ends.
+"""Measures a server's longest pause by sending PING about once a millisecond until stdin is closed.
 
-`python -m starling.tools.bench.ping PORT` says when it begins, and in the end how long the longest answer
-took, in milliseconds. It is a process of its own, so that whoever drives the server does not make it look
-late.
+`python -m starling.tools.bench.ping PORT` prints one line when it starts, and the longest round trip in
+milliseconds when it ends. It runs as a separate process so that the benchmark's own work is not measured.
 """
 
 from __future__ import annotations
@@ -17,7 +16,7 @@ INTERVAL_S = 0.001
 
 
 def longest_ms(port: int, ended: Callable[[], bool]) -> float:
-    """Pings until `ended()`. Any answer counts: -LOADING too is one. Raises OSError."""
+    """Pings until `ended()` and returns the longest wait. Any reply counts, even -LOADING. Raises OSError."""
     longest_s = 0.0
     with socket.create_connection(("127.0.0.1", port)) as connection:
         connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)

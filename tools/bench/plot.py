@@ -1,4 +1,4 @@
-"""The plot of all ratios, as SVG."""
+"""Plots the ratios of the benchmark table as an SVG file."""
 
 from __future__ import annotations
 
@@ -12,34 +12,37 @@ from starling.tools.bench.table import PURE_PYTHON_RATIO, RATIO, Cells, Table
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
 
-_ALONE, _SIXTEEN = PIPELINES
+_UNPIPELINED, _PIPELINED = PIPELINES
 _INCHES_PER_LINE, _WIDTH_INCHES = 0.21, 12.0
 _MARKS = {
     "Starling": ("o", "#1f6fb4", "#1f6fb4"),
-    "Starling, 16 at a time": ("o", "#1f6fb4", "white"),
-    "interpreted": ("D", "#b08030", "#b08030"),
-    "interpreted, 16 at a time": ("D", "#b08030", "white"),
+    "Starling, pipeline 16": ("o", "#1f6fb4", "white"),
+    "pure Python": ("D", "#b08030", "#b08030"),
+    "pure Python, pipeline 16": ("D", "#b08030", "white"),
 }
-"""Shape, edge and face."""
+"""The shape, edge colour and fill colour of each series' marker."""
 _TICKS = (0.05, 0.1, 0.2, 0.5, 1, 2, 5)
 
 Lines = Mapping[str, Mapping[str, float]]
-"""What stands beside a line, and the ratios on it by the names of their marks."""
+"""Maps the label of each line of the plot to its ratios, by series name."""
 
 
 def lines_of(section: Sequence[Cells]) -> Lines:
-    """One line for each figure; what is sent sixteen at a time is on that of what is sent alone."""
+    """Returns one plot line per metric. A pipelined result shares the line of the unpipelined one."""
     lines: dict[str, dict[str, float]] = {}
     for cells in section[1:]:
-        title, suffix = cells[0].removesuffix(_SIXTEEN), _SIXTEEN if cells[0].endswith(_SIXTEEN) else _ALONE
-        for name, column in (("Starling", RATIO), ("interpreted", PURE_PYTHON_RATIO)):
+        title, suffix = (
+            cells[0].removesuffix(_PIPELINED),
+            _PIPELINED if cells[0].endswith(_PIPELINED) else _UNPIPELINED,
+        )
+        for name, column in (("Starling", RATIO), ("pure Python", PURE_PYTHON_RATIO)):
             if cells[column]:
                 lines.setdefault(title, {})[name + suffix] = float(cells[column])
     return lines
 
 
 def halves(table: Table) -> Iterator[dict[str, Lines]]:
-    """The sections in two columns of about the same height."""
+    """Splits the sections into two columns of about the same height."""
     all_lines = {title: lines for title, section in table.items() if (lines := lines_of(section))}
     heights = {title: len(lines) + 2 for title, lines in all_lines.items()}
     left: dict[str, Lines] = {}
@@ -52,7 +55,7 @@ def halves(table: Table) -> Iterator[dict[str, Lines]]:
 
 
 def save(path: Path, table: Table) -> None:
-    """Draws it; the same table gives the same bytes."""
+    """Draws the plot. The same table always produces the same bytes."""
     from matplotlib import rc_context
     from matplotlib.backends.backend_svg import FigureCanvasSVG
     from matplotlib.figure import Figure
@@ -69,7 +72,7 @@ def save(path: Path, table: Table) -> None:
         drawn = [axes.get_legend_handles_labels() for axes in figure.axes]
         marks = {name: mark for marks, names in drawn for mark, name in zip(marks, names, strict=True)}
         figure.legend(marks.values(), marks.keys(), loc="outside lower center", ncols=4, frameon=False)
-        figure.suptitle("Ratio to redis-server: right of 1, Starling is better")
+        figure.suptitle("Ratio to redis-server: above 1, Starling is better")
         figure.savefig(path, metadata={"Date": None})
 
 

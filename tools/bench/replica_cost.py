@@ -1,4 +1,4 @@
-"""What a write costs a replica. Where that is more than it costs the primary, the replica falls behind."""
+"""Measures a replica's CPU cost per write. A replica falls behind if this exceeds the primary's cost."""
 
 from __future__ import annotations
 
@@ -8,11 +8,11 @@ from starling.tools.bench.load import TIMEOUT_S, Load
 from starling.tools.bench.results import Plan, Reading, Rows, run_rounds
 from starling.tools.bench.servers import LOAD_CORE, RunningServer, cpu_s, info, replicate, running
 
-TITLE = "SET, 16 at a time: the replica's work"
+TITLE = "SET, pipeline 16: CPU time on the replica"
 
 
 def run_replica_cost(plan: Plan) -> Rows:
-    """The replica's CPU time until it has all, for each write."""
+    """Measures the CPU time that the replica uses until it has caught up, divided by the number of writes."""
     load = Load(TITLE, ["SET", "key:__rand_int__", "abc"], plan.seconds, pipeline=16)
     with ExitStack() as stack:
         primaries = [

@@ -1,4 +1,4 @@
-"""Runs sections of the benchmark, and ends them."""
+"""Runs a section of the benchmark, and handles its failures and interrupts."""
 
 from __future__ import annotations
 
@@ -13,17 +13,19 @@ from pathlib import Path
 from types import FrameType
 from typing import NoReturn
 
-from starling.hot_path import FORM
+from starling.hot_path import IS_COMPILED
 from starling.tools.bench.results import Plan, Row
 from starling.tools.bench.sections import Section
 from starling.tools.bench.servers import REFERENCE, redis_server
 
-_ENDINGS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 
 def run(section: Section, plan: Plan, report: Callable[[Row], None]) -> str:
-    """Tells each row as it comes. Whatever goes wrong ends this section only, and is the result, in one
-    line."""
+    """Runs a section and passes each row to `report` as soon as it is measured.
+
+    An exception ends only this section. Returns its message as one line, or "" on success.
+    """
     try:
         with closing(section.run(plan)) as rows:
             for row in rows:
@@ -36,35 +38,38 @@ def run(section: Section, plan: Plan, report: Callable[[Row], None]) -> str:
 
 
 def _is_interrupt(error: BaseException | None) -> bool:
-    """Whether it came up while something was ended because of Ctrl-C."""
+    """Whether the exception is a KeyboardInterrupt, or was raised while cleaning up after one."""
     return error is not None and (isinstance(error, KeyboardInterrupt) or _is_interrupt(error.__context__))
 
 
 @contextmanager
 def single_interrupt() -> Iterator[None]:
-    """Ctrl-C, SIGTERM and SIGHUP raise KeyboardInterrupt, but once: servers are being ended when the next
-    comes."""
+    """Turns the first SIGINT, SIGTERM or SIGHUP into KeyboardInterrupt and ignores later ones.
 
-    def end(number: int, frame: FrameType | None) -> NoReturn:  # noqa: ARG001 - what signal calls
-        for each in _ENDINGS:
+    A second signal would interrupt the cleanup that stops the servers.
+    """
+
+    def end(number: int, frame: FrameType | None) -> NoReturn:  # noqa: ARG001 - a signal handler
+        for each in _SIGNALS:
             signal.signal(each, signal.SIG_IGN)
         raise KeyboardInterrupt
 
-    before = [signal.signal(each, end) for each in _ENDINGS]
+    before = [signal.signal(each, end) for each in _SIGNALS]
     try:
         yield
     finally:
-        for each, handler in zip(_ENDINGS, before, strict=True):
+        for each, handler in zip(_SIGNALS, before, strict=True):
             signal.signal(each, handler)
 
 
 def machine() -> str:
-    """What figures depend on, in one line."""
+    """Describes the hardware and the software versions that the results depend on, in one line."""
     text = subprocess.run([*redis_server().command, "--version"], capture_output=True, text=True).stdout
     version = re.search(r"v=(\S+)", text)
+    build = "compiled" if IS_COMPILED else "pure-Python"
     return (
         f"{os.cpu_count()} cores ({_processor()}), {platform.system()}, Python {platform.python_version()}, "
-        f"Starling with its hot path {FORM}, {REFERENCE} {version[1] if version else 'of unknown version'}"
+        f"Starling's {build} build, {REFERENCE} {version[1] if version else 'of unknown version'}"
     )
 
 

@@ -1,4 +1,4 @@
-"""What a call of a Lua script costs: of the shortest, of one that locks use, and of a long one."""
+"""Measures the CPU cost of calling three Lua scripts: a minimal one, a lock release, and a long loop."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from starling.tools.bench.servers import RunningServer, running
 
 @dataclass(frozen=True)
 class Script:
-    """One that is called with a random key and one argument."""
+    """A Lua script that is called with a random key and one argument."""
 
     name: str
     text: str
@@ -22,7 +22,7 @@ class Script:
 SCRIPTS = (
     Script("EVALSHA, one GET", "return redis.call('GET', KEYS[1])"),
     Script(
-        "EVALSHA, release of a lock",
+        "EVALSHA, lock release",
         "if redis.call('GET', KEYS[1]) == ARGV[1] then return redis.call('DEL', KEYS[1]) end return 0",
     ),
     Script("EVALSHA, 1000 INCRs", "for _ = 1, 1000 do redis.call('INCR', 'n') end return 1"),
@@ -30,7 +30,7 @@ SCRIPTS = (
 
 
 def run_scripts(plan: Plan) -> Rows:
-    """CPU time a call."""
+    """Measures the server's CPU time per script call."""
     with ExitStack() as stack:
         servers = [stack.enter_context(running(program)) for program in plan.programs]
         for script in SCRIPTS:
@@ -45,6 +45,6 @@ def _cpu_of(load: Load, server: RunningServer) -> list[Reading]:
     return [Reading(each.title, each.cpu_s * 1e6, " us CPU") for each in load(server)]
 
 
-def take_locks(server: RunningServer, count: int) -> None:  # noqa: ARG001 - what Load calls
-    """Takes those again that the calls have released."""
+def take_locks(server: RunningServer, count: int) -> None:  # noqa: ARG001 - a Load hook
+    """Recreates the lock keys that the previous run released."""
     fill(server.client, (("SET", f"lock:{number:012}", "token") for number in range(KEYS)))

@@ -1,4 +1,4 @@
-"""What `starling bench` measures, by the names that --only takes."""
+"""The sections of `starling bench`, indexed by the names that `--only` accepts."""
 
 from __future__ import annotations
 
@@ -30,36 +30,36 @@ from starling.tools.bench.write_acks import run_write_acks
 
 @dataclass(frozen=True)
 class Section:
-    """Some rows of the table, and the time that they may take."""
+    """A group of rows in the benchmark table, with its time limit."""
 
     title: str
     run: Callable[[Plan], Rows]
     limit_s: float
 
 
-def _run_kept(plan: Plan) -> Rows:
+def _run_durability(plan: Plan) -> Rows:
     yield from run_conditions(plan, DURABILITY)
     yield from run_replica_cost(plan)
     yield from run_write_acks(plan)
 
 
-def _run_guarded(plan: Plan) -> Rows:
+def _run_security(plan: Plan) -> Rows:
     yield from run_conditions(plan, SECURITY)
     yield from run_acl(plan)
 
 
 SECTIONS = {
-    "requests": Section("Requests", run_commands, 160),
+    "requests": Section("Commands", run_commands, 160),
     "values": Section("Larger values", partial(run_conditions, conditions=VALUES), 45),
-    "clients": Section("Other clients", partial(run_conditions, conditions=CLIENT_SETUPS), 110),
-    "servers": Section("Other servers", partial(run_conditions, conditions=SERVER_SETUPS), 50),
-    "guarded": Section("Guarded", _run_guarded, 80),
-    "kept": Section("Kept writes", _run_kept, 50),
+    "clients": Section("Protocol and client count", partial(run_conditions, conditions=CLIENT_SETUPS), 110),
+    "servers": Section("Eviction and cluster mode", partial(run_conditions, conditions=SERVER_SETUPS), 50),
+    "guarded": Section("ACL and TLS", _run_security, 80),
+    "kept": Section("AOF and replication", _run_durability, 50),
     "scripts": Section("Scripts", run_scripts, 40),
     "latency": Section("Latency at half load", run_latency, 90),
-    "memory": Section("Memory a key", run_memory, 60),
-    "snapshots": Section("Snapshots and copies", run_snapshots, 90),
-    "slots": Section("Slots that move", run_slots, 50),
+    "memory": Section("Memory per key", run_memory, 60),
+    "snapshots": Section("Snapshots and full sync", run_snapshots, 90),
+    "slots": Section("Slot migration", run_slots, 50),
     "failover": Section("Failover", run_failover, 55),
-    "start": Section("Start", run_startup, 20),
+    "start": Section("Startup", run_startup, 20),
 }

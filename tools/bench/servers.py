@@ -1,4 +1,4 @@
-"""The servers that are measured: started on free ports in folders of their own, and gone afterwards."""
+"""Starts the servers under test on free ports in temporary directories, and cleans them up afterwards."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ CLUSTER = ("--cluster-enabled", "yes")
 
 @dataclass(frozen=True)
 class Program:
-    """A server by its name in the table, and the command that starts it with redis-server's arguments."""
+    """A server program: its name in the results, and a command that accepts redis-server's arguments."""
 
     name: str
     command: tuple[str, ...]
@@ -39,7 +39,7 @@ PURE_PYTHON = Program("interpreted", ("env", f"{VARIABLE}=interpreted", *NODE_CO
 
 
 def redis_server() -> Program:
-    """The one that is installed here. Raises AdminError."""
+    """Returns the redis-server that is on PATH. Raises AdminError if there is none."""
     path = shutil.which(REFERENCE)
     if path is None:
         raise AdminError("redis-server is not installed (Debian: apt install redis-server)")
@@ -48,7 +48,7 @@ def redis_server() -> Program:
 
 @dataclass(frozen=True)
 class RunningServer:
-    """A running server. `access` are the options by which redis-benchmark gets in."""
+    """A running server. `access` holds the extra options that redis-benchmark needs to connect to it."""
 
     program: Program
     port: int
@@ -58,14 +58,16 @@ class RunningServer:
 
     @property
     def name(self) -> str:
-        """The program's."""
+        """The name under which this server's results are recorded."""
         return self.program.name
 
 
 @contextmanager
 def on_core(core: int | None) -> Iterator[None]:
-    """Keeps what is started meanwhile, with all its threads, on one core, so that server and load do not
-    chase each other; where possible."""
+    """Pins the processes started inside the block to one CPU core, where the platform allows it.
+
+    This keeps the server and the load generator from competing for the same core.
+    """
     if core is None or not hasattr(os, "sched_setaffinity") or core not in os.sched_getaffinity(0):
         yield
         return
@@ -79,26 +81,28 @@ def on_core(core: int | None) -> Iterator[None]:
 
 @contextmanager
 def server_folder() -> Iterator[Path]:
-    """A temporary folder for servers. Whatever still runs there in the end is killed: children of servers,
-    and one that was being started when Ctrl-C came."""
+    """Yields a temporary directory for servers, and finally kills every process that still runs in it.
+
+    That catches the servers' children, and a server that was being started when Ctrl-C arrived.
+    """
     with tempfile.TemporaryDirectory(prefix="starling-bench-") as name:
         folder = Path(name).resolve()
         try:
             yield folder
         finally:
-            _end_strays(folder)
+            _kill_processes_in(folder)
 
 
-def _end_strays(folder: Path) -> None:
-    import psutil  # the other verbs need not wait for it
+def _kill_processes_in(folder: Path) -> None:
+    import psutil  # Imported here so that the other subcommands do not pay for loading it.
 
-    def lives_there(process: psutil.Process) -> bool:
+    def runs_there(process: psutil.Process) -> bool:
         try:
             return Path(process.cwd()).is_relative_to(folder)
         except (psutil.Error, OSError):
             return False
 
-    found = [process for process in psutil.process_iter() if lives_there(process)]
+    found = [process for process in psutil.process_iter() if runs_there(process)]
     for process in found:
         with suppress(psutil.Error):
             process.kill()
@@ -109,8 +113,10 @@ def _end_strays(folder: Path) -> None:
 def started(
     program: Program, options: Sequence[str] = (), core: int | None = SERVER_CORE
 ) -> Iterator[tuple[NodeDir, subprocess.Popen[bytes]]]:
-    """A server that may not listen yet. It keeps nothing, does not hear our Ctrl-C, and is killed in the
-    end."""
+    """Starts a server without persistence, and kills it when the block ends.
+
+    The server may not be listening yet when the block begins. It does not receive our Ctrl-C.
+    """
     with server_folder() as folder:
         node_dir = NodeDir(folder, free_port())
         args = [*program.command, "--port", str(node_dir.port), "--dir", str(folder), *_QUIET, *options]
@@ -133,7 +139,7 @@ def started(
 
 @contextmanager
 def running(program: Program, *options: str, core: int | None = SERVER_CORE) -> Iterator[RunningServer]:
-    """A server that answers."""
+    """Starts a server and waits until it answers PING."""
     with started(program, options, core) as (node_dir, process):
         client = Client((HOST, node_dir.port))
         try:
@@ -144,7 +150,7 @@ def running(program: Program, *options: str, core: int | None = SERVER_CORE) -> 
 
 
 def own_all_slots(server: RunningServer) -> None:
-    """Makes a cluster of one node."""
+    """Turns the server into a one-node cluster that owns all slots."""
     server.client.call("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
 
     def missing() -> str:
@@ -155,45 +161,45 @@ def own_all_slots(server: RunningServer) -> None:
 
 
 def info(client: Client, section: str) -> dict[str, str]:
-    """A section of INFO."""
+    """Returns the fields of one INFO section."""
     lines = client.text("INFO", section).splitlines()
     return dict(line.split(":", 1) for line in lines if ":" in line)
 
 
 def cpu_s(client: Client, *, with_children: bool = False) -> float:
-    """The CPU time that a server has used; with that of its children that have ended, if that is wanted."""
+    """Returns the CPU seconds that a server has used, optionally including its exited child processes."""
     fields = info(client, "cpu")
     names = ["user", "sys", *(["user_children", "sys_children"] if with_children else [])]
     return sum(float(fields[f"used_cpu_{name}"]) for name in names)
 
 
 def replicate(replica: RunningServer, primary: RunningServer) -> None:
-    """Makes a replica and waits until it has all."""
+    """Makes one server a replica of another, and waits for the full sync to finish."""
     replica.client.call("REPLICAOF", HOST, primary.port)
-    wait_until("the replica to follow", lambda: link_is_down(replica.client), WAIT_TIMEOUT_S)
+    wait_until("the replica to sync", lambda: link_is_down(replica.client), WAIT_TIMEOUT_S)
 
 
 def link_is_down(replica: Client) -> str:
-    """For wait_until: nothing once a replica follows its primary."""
+    """A condition for wait_until(): returns "" once the replica's link to its primary is up."""
     return "" if info(replica, "replication")["master_link_status"] == "up" else "the link is not up"
 
 
 @dataclass(frozen=True)
 class BenchCluster:
-    """A running cluster."""
+    """A running cluster of one program's nodes."""
 
     program: Program
     local: LocalCluster
 
     @property
     def name(self) -> str:
-        """The program's."""
+        """The name under which this cluster's results are recorded."""
         return self.program.name
 
 
 @contextmanager
 def cluster(program: Program, replicas: int, node_timeout_ms: int) -> Iterator[BenchCluster]:
-    """Three primaries, each with so many replicas."""
+    """Runs a cluster of three primaries with `replicas` replicas each."""
     options = {
         "save": "",
         "cluster-node-timeout": str(node_timeout_ms),

@@ -1,5 +1,6 @@
-"""How fast slots move, empty ones and ones with small keys: by redis-cli, which moves one at a time, and by
-`starling reshard`.
+"""Measures how fast slots migrate, both when they are empty and when they hold small keys.
+
+It compares redis-cli, which moves one slot at a time, with `starling reshard`.
 """
 
 from __future__ import annotations
@@ -31,7 +32,7 @@ NODE_TIMEOUT_MS = 15_000
 
 
 def run_slots(plan: Plan) -> Rows:
-    """Between the nodes of clusters of three, from the one with most to the one with fewest."""
+    """Moves slots in three-node clusters, from the node with the most slots to the one with the fewest."""
     with ExitStack() as stack:
         clusters = [stack.enter_context(cluster(each, 0, NODE_TIMEOUT_MS)) for each in plan.programs]
         for content in ("empty slots", f"slots with {KEYS // 16384} small keys each"):
@@ -53,46 +54,46 @@ Move = Callable[[Cluster, Member, Member], None]
 
 def _timed(nodes: BenchCluster, move: Move) -> float:
     wait_until("all nodes to agree about the last move", lambda: _problem(nodes), WAIT_TIMEOUT_S)
-    known = _known(nodes)
-    source, *_, target = sorted(known.primaries, key=lambda member: -len(member.slots))
+    topology = _topology(nodes)
+    source, *_, target = sorted(topology.primaries, key=lambda member: -len(member.slots))
     began_s = time.monotonic()
-    move(known, source, target)
+    move(topology, source, target)
     seconds = time.monotonic() - began_s
-    known.close()
+    topology.close()
     return seconds
 
 
-def _known(nodes: BenchCluster) -> Cluster:
+def _topology(nodes: BenchCluster) -> Cluster:
     return Cluster((HOST, nodes.local.layout.port))
 
 
 def _problem(nodes: BenchCluster) -> str:
-    known = _known(nodes)
-    health = check(known)
-    known.close()
+    topology = _topology(nodes)
+    health = check(topology)
+    topology.close()
     return "" if health.is_healthy else "; ".join(health.lines())
 
 
-def _by_redis_cli(known: Cluster, source: Member, target: Member) -> None:
+def _by_redis_cli(topology: Cluster, source: Member, target: Member) -> None:
     program = shutil.which("redis-cli")
     if program is None:
         raise AdminError("redis-cli is not installed (Debian: apt install redis-tools)")
-    where = f"{known.entry[0]}:{known.entry[1]}"
+    where = f"{topology.entry[0]}:{topology.entry[1]}"
     args = ["--cluster-from", source.id, "--cluster-to", target.id, "--cluster-slots", str(SLOTS)]
     command = [program, "--cluster", "reshard", where, *args, "--cluster-yes"]
-    # By a pipe, whose end is noticed at once: subprocess looks for a process's end only every 50 ms.
+    # Use a pipe, whose EOF is noticed at once. Without it, subprocess polls for the exit only every 50 ms.
     subprocess.run(command, stdout=subprocess.PIPE, check=True, timeout=TIMEOUT_S)
 
 
-def _by_starling(known: Cluster, source: Member, target: Member) -> None:
+def _by_starling(topology: Cluster, source: Member, target: Member) -> None:
     moving = plans.take({source.id: source.slots}, target.id, SLOTS)
-    move_slots(known, moving, progress(Console(quiet=True), keys=0, slots=SLOTS))
+    move_slots(topology, moving, progress(Console(quiet=True), keys=0, slots=SLOTS))
 
 
 def _fill(nodes: BenchCluster) -> None:
-    known = _known(nodes)
+    topology = _topology(nodes)
     keys = [f"key:{number}" for number in range(KEYS)]
-    for member in known.primaries:
+    for member in topology.primaries:
         own = [key for key in keys if key_slot(key.encode()) in member.slots]
-        fill(known.client(member), (("SET", key, "x" * 20) for key in own))
-    known.close()
+        fill(topology.client(member), (("SET", key, "x" * 20) for key in own))
+    topology.close()

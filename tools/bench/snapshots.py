@@ -1,6 +1,4 @@
-"""What a snapshot, loading it and a full copy to a replica cost: how long they take, for how long nobody is
-served, and how much memory they need.
-"""
+"""Measures BGSAVE, loading an RDB file and a full sync: their duration, longest pause and peak memory."""
 
 from __future__ import annotations
 
@@ -23,7 +21,7 @@ POLL_S = 0.02
 
 @contextmanager
 def pinged(port: int) -> Iterator[list[float]]:
-    """The longest wait for the answer to a PING, in ms, to be read behind the block."""
+    """Pings a server during the block. Afterwards, the yielded list holds the longest round trip in ms."""
     found: list[float] = []
     args = [sys.executable, "-P", "-m", "starling.tools.bench.ping", str(port)]
     with subprocess.Popen(
@@ -32,28 +30,30 @@ def pinged(port: int) -> Iterator[list[float]]:
         stdout=subprocess.PIPE,
         text=True,
         env=environment(),
-        start_new_session=True,  # it does not hear our Ctrl-C, but ends with its input
+        start_new_session=True,  # It does not receive our Ctrl-C, but exits when its stdin closes.
     ) as process:
         assert process.stdout is not None
-        process.stdout.readline()  # its interpreter has started, which is not to be measured
+        process.stdout.readline()  # Wait for it to start, so that its startup is not measured.
         yield found
         found.append(float(process.communicate(timeout=TIMEOUT_S)[0]))
 
 
 def watch(pids: list[int], is_over: Callable[[], bool]) -> tuple[float, float]:
-    """Waits for an end: how many seconds it took, and the most megabytes that the processes held meanwhile.
-    Raises TimeoutError."""
-    began_s, most = time.monotonic(), 0
+    """Waits until `is_over()`, and returns the seconds taken and the processes' peak memory in MB.
+
+    Raises TimeoutError.
+    """
+    began_s, peak = time.monotonic(), 0
     while not is_over():
         if time.monotonic() - began_s > TIMEOUT_S:
-            raise TimeoutError(f"not over after {TIMEOUT_S} s")
-        most = max(most, sum(map(pss_bytes, pids)))
+            raise TimeoutError(f"not finished after {TIMEOUT_S} s")
+        peak = max(peak, sum(map(pss_bytes, pids)))
         time.sleep(POLL_S)
-    return time.monotonic() - began_s, most / 1e6
+    return time.monotonic() - began_s, peak / 1e6
 
 
 def run_snapshots(plan: Plan) -> Rows:
-    """One program at a time, so that the two nodes of a full sync have the machine to themselves."""
+    """Measures one program at a time, so that the two nodes of a full sync have the machine to themselves."""
 
     def read(program: Program) -> list[Reading]:
         with running(program, core=None) as server, running(program, core=None) as replica:
@@ -64,39 +64,39 @@ def run_snapshots(plan: Plan) -> Rows:
 
 
 def background_save(server: RunningServer) -> list[Reading]:
-    """BGSAVE of what is there."""
+    """Measures a BGSAVE of the server's current data."""
     client, before_s = server.client, cpu_s(server.client, with_children=True)
     with pinged(server.port) as waits_ms:
         client.call("BGSAVE", timeout_s=TIMEOUT_S)
-        seconds, most_mb = watch(
+        seconds, peak_mb = watch(
             [server.pid], lambda: info(client, "persistence")["rdb_bgsave_in_progress"] == "0"
         )
     spent_s = cpu_s(client, with_children=True) - before_s
     return [
         Reading("BGSAVE", seconds, " s", spent_s),
         Reading("BGSAVE: longest pause", waits_ms[0], " ms"),
-        Reading("BGSAVE: most memory", most_mb, " MB"),
+        Reading("BGSAVE: peak memory", peak_mb, " MB"),
     ]
 
 
 def load(server: RunningServer) -> Reading:
-    """The file that BGSAVE has made."""
+    """Measures loading the RDB file that background_save() wrote."""
     before_s, began_s = cpu_s(server.client), time.monotonic()
     server.client.call("DEBUG", "RELOAD", "NOSAVE", timeout_s=TIMEOUT_S)
-    return Reading("load", time.monotonic() - began_s, " s", cpu_s(server.client) - before_s)
+    return Reading("RDB load", time.monotonic() - began_s, " s", cpu_s(server.client) - before_s)
 
 
 def full_sync(server: RunningServer, replica: RunningServer) -> list[Reading]:
-    """To an empty node; CPU time and memory of both."""
+    """Measures a full sync to an empty replica. CPU time and memory are summed over both nodes."""
     both = (server, replica)
     server.client.call("CONFIG", "SET", "repl-diskless-sync-delay", 0)
     before_s = sum(cpu_s(each.client, with_children=True) for each in both)
     with pinged(server.port) as waits_ms:
         replica.client.call("REPLICAOF", HOST, server.port)
-        seconds, most_mb = watch([each.pid for each in both], lambda: not link_is_down(replica.client))
+        seconds, peak_mb = watch([each.pid for each in both], lambda: not link_is_down(replica.client))
     spent_s = sum(cpu_s(each.client, with_children=True) for each in both) - before_s
     return [
         Reading("full sync", seconds, " s", spent_s),
         Reading("full sync: longest pause of the primary", waits_ms[0], " ms"),
-        Reading("full sync: most memory of both", most_mb, " MB"),
+        Reading("full sync: peak memory of both nodes", peak_mb, " MB"),
     ]

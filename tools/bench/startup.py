@@ -1,4 +1,4 @@
-"""How long a node takes from its start until it listens."""
+"""Measures how long a node takes from process start until it accepts connections."""
 
 from __future__ import annotations
 
@@ -19,12 +19,12 @@ _POLL_S = 0.001
 
 
 def run_startup(plan: Plan) -> Rows:
-    """One after the other, each alone on its core."""
+    """Starts the programs one after the other, so that each has its core to itself."""
     yield from run_rounds(replace(plan, rounds=plan.rounds * ROUNDS_FACTOR), plan.programs, read)
 
 
 def read(program: Program) -> list[Reading]:
-    """One start."""
+    """Measures one start of a program."""
     began_s = time.monotonic()
     with started(program) as (node_dir, process):
         _wait_until_listening(node_dir, process)
@@ -32,7 +32,7 @@ def read(program: Program) -> list[Reading]:
         client = Client((HOST, node_dir.port))
         spent_s = cpu_s(client)
         client.close()
-    return [Reading("until a node listens", seconds * 1000, " ms", spent_s)]
+    return [Reading("time until a node accepts connections", seconds * 1000, " ms", spent_s)]
 
 
 def _wait_until_listening(node_dir: NodeDir, process: subprocess.Popen[bytes]) -> None:

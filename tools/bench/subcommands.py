@@ -1,4 +1,4 @@
-"""`starling bench`: Starling and redis-server side by side on this machine."""
+"""The `starling bench` subcommand, which measures Starling and redis-server side by side on this machine."""
 
 from __future__ import annotations
 
@@ -25,41 +25,48 @@ from starling.tools.output import say
 app = typer.Typer()
 
 _QUICK = 2 / 15
-"""Of the time that the sections have."""
-_WITH_INTERPRETED = 2
-"""So many times as long they may take with a third server, which is the slowest."""
+"""The fraction of each section's time limit that applies with --quick."""
+_WITH_PURE_PYTHON = 2
+"""The factor on the time limits when the pure-Python build, the slowest server, is measured too."""
 
 
 def _names(text: str) -> list[str]:
-    """What --only names, in the order of the table."""
+    """Parses --only, and returns the section names in table order."""
     wanted = [name.strip() for name in text.split(",")] if text else list(SECTIONS)
     unknown = [name for name in wanted if name not in SECTIONS]
     if unknown:
-        raise typer.BadParameter(f"there is no {unknown[0]!r}, but {', '.join(SECTIONS)}")
+        raise typer.BadParameter(f"unknown section {unknown[0]!r}; choose from {', '.join(SECTIONS)}")
     return [name for name in SECTIONS if name in wanted]
 
 
 @app.command()
 def bench(
     only: Annotated[
-        str, typer.Option(metavar="NAME,...", help=f"Some sections: {', '.join(SECTIONS)}.")
+        str, typer.Option(metavar="NAME,...", help=f"Run only these sections: {', '.join(SECTIONS)}.")
     ] = "",
     quick: Annotated[
-        bool, typer.Option("--quick", help="One short round of each: whether it works, not how fast it is.")
+        bool, typer.Option("--quick", help="Run one short round per row. The results are only a rough check.")
     ] = False,
     interpreted: Annotated[
-        bool, typer.Option("--interpreted", help="Measure the interpreted hot path beside the compiled one.")
+        bool, typer.Option("--interpreted", help="Also measure the pure-Python build.")
     ] = False,
     write: Annotated[
         Path | None,
         typer.Option(
             metavar="PAGE",
-            help="Put the table into this Markdown page, and a plot beside it, section by section.",
+            help="Write the table between the markers of this Markdown page, and an SVG plot next to it.",
         ),
     ] = None,
-    as_json: Annotated[bool, typer.Option("--json", help="Print all readings as JSON, in the end.")] = False,
+    as_json: Annotated[
+        bool, typer.Option("--json", help="Print the readings of all rounds as JSON instead of the table.")
+    ] = False,
 ) -> None:
-    """Measures Starling and redis-server in turns, and prints the medians of their ratios."""
+    """Benchmark Starling against redis-server on this machine.
+
+    The servers are measured alternately over several rounds, and each row shows the round with the median
+    ratio. The ratio is Starling / redis-server for throughput and redis-server / Starling for time and
+    memory, so above 1 always means that Starling is better.
+    """
     names = _names(only)
     if write is not None:
         table.require_page(write)
@@ -70,7 +77,7 @@ def bench(
     report(machine())
     report(table.line(table.COLUMNS if len(programs) > 2 else table.COLUMNS[: table.PURE_PYTHON_RATIO - 1]))
     readings = {}
-    share = (_QUICK if quick else 1) * (_WITH_INTERPRETED if PURE_PYTHON in programs else 1)
+    share = (_QUICK if quick else 1) * (_WITH_PURE_PYTHON if PURE_PYTHON in programs else 1)
     with single_interrupt():
         for name in names:
             deadline_s = time.monotonic() + SECTIONS[name].limit_s * share
@@ -82,13 +89,13 @@ def bench(
 
 
 def _ignore(line: str) -> None:
-    """Says nothing."""
+    """Discards a line of output."""
 
 
 def _measure(
     section: Section, plan: Plan, report: Callable[[str], None]
 ) -> tuple[dict[str, object], list[table.Cells]]:
-    """One section, as JSON and as lines of the table."""
+    """Runs one section, and returns its results both as JSON data and as lines of the table."""
     rows: list[Row] = []
     lines = [table.heading(section.title, f"{datetime.now(UTC):%Y-%m-%d}")]
     report(f"\n{section.title}")

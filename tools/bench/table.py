@@ -1,44 +1,56 @@
-"""The table of all figures: lines on the terminal as they come, and the same in Markdown, in a page."""
+"""Formats the benchmark results as a table, for the terminal and for a Markdown page."""
 
 from __future__ import annotations
 
+import math
 import re
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TypeAlias
 
 from starling.tools.admin.client import AdminError
-from starling.tools.bench.results import Row
+from starling.tools.bench.results import Row, ratio
 from starling.tools.bench.servers import PURE_PYTHON, REFERENCE, STARLING
 
 Cells: TypeAlias = tuple[str, ...]
-"""A line of the table, as text."""
+"""One line of the table, as the text of its cells."""
 Table: TypeAlias = Mapping[str, Sequence[Cells]]
-"""Its sections by their titles; the first line of each is its heading."""
+"""Maps each section's title to its lines. The first line of a section is its heading."""
 
-COLUMNS: Cells = ("", STARLING.name, REFERENCE, "ratio", "CPU ratio", PURE_PYTHON.name, "ratio")
+COLUMNS: Cells = ("", STARLING.name, REFERENCE, "ratio", "CPU ratio", "pure Python", "ratio")
 RATIO, PURE_PYTHON_RATIO = 3, 6
 _WIDTHS = (58, 14, 14, 7, 11, 14, 7)
 BEGIN, END = "<!-- figures: written by starling bench --write -->", "<!-- end of figures -->"
 
 
 def cells(row: Row) -> Cells:
-    """The medians of a row."""
+    """Formats the row's median round. Each ratio is the quotient of the figures exactly as they are printed.
+
+    The CPU ratio, whose operands are not printed, is the median over all rounds.
+    """
+    ours, theirs, pure = (_rounded(row.value(name)) for name in (STARLING.name, REFERENCE, PURE_PYTHON.name))
     return (
         row.title,
-        *(_figure(row.middle(name), row.unit) for name in (STARLING.name, REFERENCE)),
-        _ratio(row.ratio(STARLING.name)),
+        _figure(ours, row.unit),
+        _figure(theirs, row.unit),
+        _ratio(ratio(ours, theirs, row.unit)),
         _ratio(row.cpu_ratio(STARLING.name)),
-        _figure(row.middle(PURE_PYTHON.name), row.unit),
-        _ratio(row.ratio(PURE_PYTHON.name)),
+        _figure(pure, row.unit),
+        _ratio(ratio(pure, theirs, row.unit)),
     )
 
 
+def _decimals(value: float) -> int:
+    """Returns the number of decimal places that shows at least three significant digits."""
+    return max(0, 2 - math.floor(math.log10(abs(value)))) if value else 2
+
+
+def _rounded(value: float | None) -> float | None:
+    return None if value is None else round(value, _decimals(value))
+
+
 def _figure(value: float | None, unit: str) -> str:
-    if value is None:
-        return ""
-    digits = 0 if value >= 100 else 1 if value >= 10 else 2
-    return f"{value:,.{digits}f}{unit}"
+    return "" if value is None else f"{value:,.{_decimals(value)}f}{unit}"
 
 
 def _ratio(value: float | None) -> str:
@@ -46,23 +58,23 @@ def _ratio(value: float | None) -> str:
 
 
 def line(of: Cells) -> str:
-    """For the terminal."""
+    """Formats a line of the table for the terminal."""
     first, *others = zip(of, _WIDTHS, strict=False)
     return f"{first[0]:<{first[1]}}{''.join(f'{cell:>{width}}' for cell, width in others)}".rstrip()
 
 
 def heading(title: str, date: str) -> Cells:
-    """The first line of a section, with the day on which it was measured."""
+    """Returns the heading line of a section, with the date of the measurement."""
     return (f"**{title}**", date, *[""] * (len(COLUMNS) - 2))
 
 
 def remark(text: str) -> Cells:
-    """A line that tells why there are no more figures."""
+    """Returns a line that explains why a section ended early."""
     return (text.replace("|", "/"), *[""] * (len(COLUMNS) - 1))
 
 
 def require_page(path: Path) -> None:
-    """Raises AdminError where there is no page with the two markers: better before a run than after it."""
+    """Raises AdminError unless the page exists and has both markers. Call it before a long run."""
     _split(path)
 
 
@@ -73,13 +85,15 @@ def _split(path: Path) -> tuple[str, str, str]:
         raise AdminError(f"{path} cannot be read: {error.strerror}") from error
     found, end, after = rest.partition(END)
     if not begin or not end:
-        raise AdminError(f"{path} has no lines `{BEGIN}` and `{END}`, between which the table is to stand")
+        raise AdminError(f"{path} must contain the markers `{BEGIN}` and `{END}` around the table")
     return before, found, after
 
 
 def merged(path: Path, machine: str, new: Table, titles: Sequence[str]) -> Table:
-    """The table of a page with new sections, in the order of `titles`. What was measured on another machine,
-    or with other versions, is dropped."""
+    """Merges new sections into the page's table, and orders the sections by `titles`.
+
+    Existing results from another machine or other software versions are dropped.
+    """
     found = _split(path)[1]
     old = _read(found) if machine in found else {}
     both = {**old, **new}
@@ -99,10 +113,10 @@ def _read(text: str) -> Table:
 
 
 def write(path: Path, machine: str, table: Table) -> None:
-    """Puts the table, and the plot that lies beside the page, between its markers."""
+    """Writes the table, and a link to its plot, between the markers of the page."""
     before, _, after = _split(path)
     lines = [each for section in table.values() for each in section]
-    # Nobody measures the interpreted form each time.
+    # Omit the columns of the pure-Python build unless it was measured.
     width = len(COLUMNS) if any(each[PURE_PYTHON_RATIO] for each in lines) else PURE_PYTHON_RATIO - 1
     ruler = ("---", *["--:"] * (len(COLUMNS) - 1))
     rows = [f"| {' | '.join(each[:width])} |" for each in (COLUMNS, ruler, *lines)]
@@ -111,5 +125,5 @@ def write(path: Path, machine: str, table: Table) -> None:
 
 
 def plot_of(path: Path) -> Path:
-    """Where the plot of a page lies."""
+    """Returns the path of a page's plot."""
     return path.with_suffix(".svg")

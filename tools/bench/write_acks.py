@@ -1,5 +1,6 @@
-"""Writes that are answered when a replica has them: `cluster-write-acks`, beside WAIT behind each write to a
-redis-server.
+"""Benchmarks writes that are acknowledged only once a replica has them.
+
+Starling uses `cluster-write-acks`. For comparison, each write to redis-server is followed by WAIT.
 """
 
 from __future__ import annotations
@@ -28,31 +29,31 @@ from starling.tools.bench.servers import (
 )
 from starling.tools.up.local import HOST
 
-TITLE = "SET, answered when a replica has it"
+TITLE = "SET, acknowledged by a replica"
 _ACKS = ("--cluster-write-acks", "1", "--cluster-write-acks-timeout-ms", "5000")
 _SET = encode_command([b"SET", b"key", b"x" * 100])
 _WAIT = encode_command([b"WAIT", b"1", b"1000"])
 
 
 def run_write_acks(plan: Plan) -> Rows:
-    """Each server with a replica, and 50 clients that wait for each answer."""
+    """Measures each server with one replica and 50 unpipelined clients."""
     with ExitStack() as stack:
         servers = [_with_replica(program, stack) for program in plan.programs]
         yield from run_rounds(plan, servers, lambda server: [read(server, plan.seconds)])
 
 
 def read(server: RunningServer, seconds: float) -> Reading:
-    """How many writes are answered. Raises AdminError."""
+    """Measures the rate of acknowledged writes. Raises AdminError."""
     request, lines = (_SET + _WAIT, 2) if server.name == REFERENCE else (_SET, 1)
     before_s = cpu_s(server.client)
     count = write_for(server.port, request, lines, seconds)
     if not count:
-        raise AdminError(f"{server.name} has answered nothing")
+        raise AdminError(f"{server.name} acknowledged no writes")
     return Reading(TITLE, count / seconds, cpu_s=(cpu_s(server.client) - before_s) / count)
 
 
 class Writer(asyncio.Protocol):
-    """One client. `request` is answered by so many lines."""
+    """A client that repeats `request`, each time after receiving the `lines` lines of its reply."""
 
     def __init__(self, request: bytes, lines: int) -> None:
         self._request = request
@@ -60,7 +61,7 @@ class Writer(asyncio.Protocol):
         self._due = 0
         self._transport: asyncio.WriteTransport
         self.answered = 0
-        self.complaint = ""
+        self.error = ""
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast("asyncio.WriteTransport", transport)
@@ -74,9 +75,9 @@ class Writer(asyncio.Protocol):
         self._transport.abort()
 
     def data_received(self, data: bytes) -> None:
-        # A 0 is WAIT's answer when no replica has the write.
+        # WAIT replies 0 when no replica has the write.
         if b"-" in data or b":0" in data:
-            self.complaint = data.decode(errors="replace").strip()
+            self.error = data.decode(errors="replace").strip()
         self._due -= data.count(b"\r\n")
         if not self._due:
             self.answered += 1
@@ -84,7 +85,9 @@ class Writer(asyncio.Protocol):
 
 
 def write_for(port: int, request: bytes, lines: int, seconds: float) -> int:
-    """How many requests were answered. Raises AdminError where one was refused, and OSError."""
+    """Writes for `seconds` and returns the number of replies. Raises AdminError on a failed write, or
+    OSError.
+    """
 
     async def run() -> list[Writer]:
         loop, writers = asyncio.get_running_loop(), []
@@ -94,36 +97,40 @@ def write_for(port: int, request: bytes, lines: int, seconds: float) -> int:
         await asyncio.sleep(seconds)
         for writer in writers:
             writer.close()
-        await asyncio.sleep(0.1)  # for the transports to end
+        await asyncio.sleep(0.1)  # Let the transports finish closing.
         return writers
 
     writers = uvloop.run(run())
     for writer in writers:
-        if writer.complaint:
-            raise AdminError(f"a write was refused: {writer.complaint}")
+        if writer.error:
+            raise AdminError(f"a write was refused: {writer.error}")
     return sum(writer.answered for writer in writers)
 
 
 def _with_replica(program: Program, stack: ExitStack) -> RunningServer:
-    """A primary with all slots, and with a replica in sync."""
+    """Starts a primary that owns all slots and has one replica in sync."""
     options = (*CLUSTER, *(() if program.name == REFERENCE else _ACKS))
     server = stack.enter_context(running(program, *options))
     replica = stack.enter_context(running(program, *options, core=LOAD_CORE))
     own_all_slots(server)
     replica.client.call("CLUSTER", "MEET", HOST, server.port)
     node_id = server.client.text("CLUSTER", "MYID")
-    wait_until("the two to meet", lambda: _refusal(replica, "CLUSTER", "REPLICATE", node_id), WAIT_TIMEOUT_S)
+    wait_until(
+        "the replica to meet its primary",
+        lambda: _error_of(replica, "CLUSTER", "REPLICATE", node_id),
+        WAIT_TIMEOUT_S,
+    )
     wait_until("a replica to have a write", lambda: _missing(server), WAIT_TIMEOUT_S)
     return server
 
 
 def _missing(server: RunningServer) -> str:
-    return _refusal(server, "SET", "key", "value") or (
+    return _error_of(server, "SET", "key", "value") or (
         "" if server.client.call("WAIT", 1, 100) else "no replica has it"
     )
 
 
-def _refusal(server: RunningServer, *args: str) -> str:
+def _error_of(server: RunningServer, *args: str) -> str:
     try:
         server.client.call(*args)
     except (ServerError, UnreachableError) as error:

@@ -1,4 +1,6 @@
-"""Sections are tested with nodes of ours only, one of which plays redis-server: none has to be installed."""
+"""Fixtures for the benchmark tests. A Starling node stands in for redis-server, so none has to be
+installed.
+"""
 
 from __future__ import annotations
 
@@ -23,14 +25,14 @@ needs_redis_benchmark = pytest.mark.skipif(
 
 @pytest.fixture
 def plan(monkeypatch: pytest.MonkeyPatch) -> Plan:
-    """One short round of one server, with little data."""
+    """Returns a plan for one short round on one server, with little data."""
     for module in (conditions, commands, load, scripts, acl):
         monkeypatch.setattr(module, "KEYS", 100)
     return Plan((REDIS_STAND_IN,), 1, 0.01, 100)
 
 
 class LocalClient(Client):
-    """Of a server without sockets."""
+    """A Client that calls an in-process server, without sockets."""
 
     def __init__(self) -> None:
         super().__init__(("127.0.0.1", 1))

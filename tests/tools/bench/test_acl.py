@@ -7,12 +7,12 @@ from tests.tools.bench.conftest import needs_redis_benchmark
 
 
 @needs_redis_benchmark
-def test_how_many_times_as_many_requests_a_user_with_patterns_is_served(plan: Plan) -> None:
+def test_acl_throughput_is_a_multiple_of_the_default_users(plan: Plan) -> None:
     rows = list(run_acl(plan))
     assert [row.title for row in rows] == [
-        f"{command}, key patterns beside none{suffix}"
+        f"{command}, ACL key patterns vs. none{suffix}"
         for command in ("SET", "GET")
-        for suffix in ("", ", 16 at a time")
+        for suffix in ("", ", pipeline 16")
     ]
     for row in rows:
-        assert (row.unit, 0 < (row.middle(REFERENCE) or 0) < 100) == ("x", True)
+        assert (row.unit, 0 < (row.value(REFERENCE) or 0) < 100) == ("x", True)

@@ -9,7 +9,7 @@ from starling.tools.bench.servers import RunningServer
 from tests.tools.bench.conftest import REDIS_STAND_IN, LocalClient, needs_redis_benchmark
 
 
-def test_each_request_finds_what_it_needs() -> None:
+def test_every_command_finds_its_data() -> None:
     client = LocalClient()
     make_data(client, 20)
     server = RunningServer(REDIS_STAND_IN, 7000, client)
@@ -23,8 +23,8 @@ def test_each_request_finds_what_it_needs() -> None:
 
 
 @needs_redis_benchmark
-def test_each_is_sent_alone_and_sixteen_at_a_time(plan: Plan, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_each_command_runs_unpipelined_and_at_depth_16(plan: Plan, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(commands, "COMMANDS", {"PING": COMMANDS["PING"], "SPOP": COMMANDS["SPOP"]})
     assert [row.title for row in run_commands(plan)] == [
-        "PING", "PING, 16 at a time", "SPOP", "SPOP, 16 at a time"
+        "PING", "PING, pipeline 16", "SPOP", "SPOP, pipeline 16"
     ]  # fmt: skip

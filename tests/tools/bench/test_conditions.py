@@ -22,11 +22,11 @@ from tests.tools.bench.conftest import needs_redis_benchmark
     "condition", [*VALUES, *CLIENT_SETUPS, *SERVER_SETUPS, *DURABILITY, *SECURITY], ids=lambda one: one.label
 )
 def test_requests_are_served_under_each_condition(plan: Plan, condition: Condition) -> None:
-    """redis-benchmark fails at the first one that is refused."""
-    # A thousand clients take a second to connect, each time.
+    """redis-benchmark fails on the first error reply, so finishing shows that all requests succeeded."""
+    # Limit the clients, because a thousand take a second to connect on every run.
     rows = list(run_conditions(plan, (replace(condition, clients=min(condition.clients, 50)),)))
     assert [row.title for row in rows] == [
         f"{command}, {condition.label}{suffix}"
         for command in condition.commands
-        for suffix in ("", ", 16 at a time")
+        for suffix in ("", ", pipeline 16")
     ]

@@ -10,7 +10,7 @@ from starling.tools.bench.servers import REFERENCE
 
 
 @pytest.mark.e2e
-def test_one_primary_after_the_other_is_killed(plan: Plan) -> None:
+def test_each_round_kills_another_primary(plan: Plan) -> None:
     (row,) = run_failover(replace(plan, rounds=2))
     assert len(row.rounds) == 2
     assert all(each[REFERENCE].value * 1000 >= NODE_TIMEOUT_MS / 2 for each in row.rounds)

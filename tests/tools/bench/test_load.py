@@ -1,6 +1,7 @@
 from __future__ import annotations
 
 import shutil
+import socket
 from collections.abc import Sequence
 
 import pytest
@@ -20,8 +21,8 @@ CONNECTING_S = 0.3
 CPU_S = 0.000004
 
 
-def test_what_connecting_takes_is_no_part_of_a_figure(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Of a server with 100,000 requests a second."""
+def test_connection_time_is_excluded_from_the_result(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The fake server handles 100,000 requests per second, after a fixed delay for connecting."""
     counts: list[int] = []
 
     def run(args: Sequence[str]) -> dict[str, str]:
@@ -39,17 +40,17 @@ def test_what_connecting_takes_is_no_part_of_a_figure(monkeypatch: pytest.Monkey
         assert reading.cpu_s == pytest.approx(CPU_S, rel=0.01)
     assert prepared == counts
     assert counts[-1] == pytest.approx(50_000, rel=0.01)
-    # The second figure took two runs: it is known how many requests last for long enough.
+    # The second measurement needed only two runs, because the request count was already calibrated.
     assert counts[-2] == 50
 
 
 @pytest.mark.parametrize("text", ["", "WARNING: Could not fetch server CONFIG\n", CSV.splitlines()[0]])
-def test_no_figures(text: str) -> None:
-    with pytest.raises(AdminError, match="no figures"):
+def test_output_without_a_result_row_is_an_error(text: str) -> None:
+    with pytest.raises(AdminError, match="printed no results"):
         read_csv(text)
 
 
-def test_figures_are_found_after_a_warning() -> None:
+def test_result_row_is_found_after_a_warning() -> None:
     assert read_csv("WARNING: something\n" + CSV)["test"] == "GET"
 
 
@@ -66,14 +67,17 @@ def test_a_failure_is_reported() -> None:
 
 
 @pytest.mark.skipif(shutil.which("redis-benchmark") is None, reason="no redis-benchmark")
-def test_a_server_that_is_gone_does_not_hang_us(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_hanging_redis_benchmark_times_out(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(load, "TIMEOUT_S", 0.05)
-    with pytest.raises(AdminError, match="has not ended"):
-        run_benchmark(["-p", "1", "-h", "127.255.255.254", "-t", "get"])
+    with (
+        socket.create_server(("127.0.0.1", 0)) as silent,
+        pytest.raises(AdminError, match="did not finish"),
+    ):
+        run_benchmark(["-p", str(silent.getsockname()[1]), "-t", "get"])
 
 
-def test_data_is_sent_in_parts(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(load, "_AT_ONCE", 10)
+def test_data_is_sent_in_batches(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(load, "_BATCH_SIZE", 10)
     client = LocalClient()
     fill(client, (("SET", f"key:{number}", number) for number in range(25)))
     assert client.call("DBSIZE") == 25

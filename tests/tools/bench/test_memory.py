@@ -11,20 +11,20 @@ from starling.tools.bench.servers import REFERENCE
 from tests.tools.bench.conftest import LocalClient
 
 
-def test_what_a_process_holds() -> None:
+def test_pss_of_this_process_is_measured() -> None:
     assert pss_bytes(os.getpid()) > 1_000_000
 
 
 @pytest.mark.parametrize("title", CONTENTS)
-def test_so_many_keys(title: str) -> None:
+def test_each_data_set_has_the_requested_number_of_keys(title: str) -> None:
     client = LocalClient()
     CONTENTS[title](client, 30)
     assert client.call("DBSIZE") == 30
 
 
-def test_bytes_a_key(plan: Plan, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_bytes_per_key_are_measured_in_one_round(plan: Plan, monkeypatch: pytest.MonkeyPatch) -> None:
     title = "string of 100 bytes"
     monkeypatch.setattr(memory, "CONTENTS", {title: CONTENTS[title]})
     (row,) = run_memory(Plan(plan.programs, 3, 0.1, 30_000))
-    assert 100 < (row.middle(REFERENCE) or 0) < 1000
+    assert 100 < (row.value(REFERENCE) or 0) < 1000
     assert len(row.rounds) == 1

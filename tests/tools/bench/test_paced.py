@@ -14,7 +14,7 @@ PAUSE_S = 0.3
 
 
 def serve(listener: socket.socket, answers: list[bytes], pauses_at: int) -> None:
-    """Answers all connections in one thread, as a server does, and pauses once. Ends with the second."""
+    """Serves two connections in sequence on one thread, and pauses once before reply number `pauses_at`."""
     served = 0
     for _ in range(2):
         link, _ = listener.accept()
@@ -42,14 +42,14 @@ def ask(answers: list[bytes], pauses_at: int = 0) -> list[float]:
             server.join()
 
 
-def test_all_that_was_due_during_a_pause_has_waited() -> None:
-    """A client that waits for each answer would have one late answer only."""
+def test_every_request_due_during_a_pause_counts_as_delayed() -> None:
+    """A client that waited for each reply would record only one slow request."""
     found_s = ask([b"+PONG\r\n"], pauses_at=20)
     assert len(found_s) == 100
     assert found_s[-1] >= PAUSE_S * 0.9
     assert sum(latency_s > PAUSE_S / 3 for latency_s in found_s) >= 15
 
 
-def test_another_answer_is_an_error() -> None:
-    with pytest.raises(ConnectionError, match="another answer"):
+def test_unexpected_reply_is_an_error() -> None:
+    with pytest.raises(ConnectionError, match="unexpected reply"):
         ask([b"+PONG\r\n", b"+PONG\r\n", b"-LOADING wait\r\n"])

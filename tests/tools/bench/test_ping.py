@@ -30,7 +30,7 @@ def pinged(delays_s: list[float], pings: int) -> float:
             server.join()
 
 
-def test_the_longest_wait_is_told_whatever_the_answer() -> None:
+def test_longest_wait_counts_error_replies_too() -> None:
     assert pinged([0, SLOW_S, 0], 3) >= SLOW_S * 1000
 
 

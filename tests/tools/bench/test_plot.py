@@ -9,16 +9,16 @@ TABLE = {
     "Requests": [
         ("**Requests**", *NOTHING),
         ("SET", "", "", "1.10", "", "", "0.40"),
-        ("SET, 16 at a time", "", "", "0.90", "", "", ""),
-        ("the rest is left out", *NOTHING),
+        ("SET, pipeline 16", "", "", "0.90", "", "", ""),
+        ("remaining rows skipped", *NOTHING),
     ],
     "Start": [("**Start**", *NOTHING), ("until a node listens", "", "", "0.05", "", "", "")],
 }
 
 
-def test_a_line_has_all_ratios_of_a_request() -> None:
+def test_one_plot_line_holds_all_ratios_of_a_command() -> None:
     assert lines_of(TABLE["Requests"]) == {
-        "SET": {"Starling": 1.1, "interpreted": 0.4, "Starling, 16 at a time": 0.9}
+        "SET": {"Starling": 1.1, "pure Python": 0.4, "Starling, pipeline 16": 0.9}
     }
 
 
@@ -32,9 +32,9 @@ def test_the_same_table_gives_the_same_svg(tmp_path: Path) -> None:
         save(tmp_path / name, TABLE)
     text = (tmp_path / "one.svg").read_text()
     assert text == (tmp_path / "two.svg").read_text()
-    for words in ("until a node listens", "Starling, 16 at a time", "interpreted"):
-        assert words in text
+    for label in ("until a node listens", "Starling, pipeline 16", "pure Python"):
+        assert label in text
 
 
-def test_a_table_without_figures_can_be_drawn(tmp_path: Path) -> None:
+def test_table_without_results_can_be_drawn(tmp_path: Path) -> None:
     save(tmp_path / "none.svg", {"Start": [("**Start**", *NOTHING)]})

@@ -10,4 +10,4 @@ from tests.tools.bench.conftest import needs_redis_benchmark
 def test_the_replica_is_measured(plan: Plan) -> None:
     (row,) = run_replica_cost(plan)
     assert row.unit == " us CPU"
-    assert (row.middle(REFERENCE) or 0) > 0
+    assert (row.value(REFERENCE) or 0) > 0

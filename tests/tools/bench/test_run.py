@@ -18,17 +18,17 @@ PLAN = Plan((REDIS_STAND_IN,), 1, 0.1, 1)
 @pytest.mark.parametrize(
     ("error", "reason"), [(AdminError("no luck\ntoday"), "no luck today"), (KeyError(), "KeyError")]
 )
-def test_a_failure_is_told_and_ends_nothing_else(error: Exception, reason: str) -> None:
+def test_failure_is_returned_and_keeps_the_earlier_rows(error: Exception, reason: str) -> None:
     def rows(plan: Plan) -> Generator[Row, None, None]:
         yield Row("first", "/s", [])
         raise error
 
-    told: list[Row] = []
-    assert run(Section("any", rows, 1), PLAN, told.append) == reason
-    assert [row.title for row in told] == ["first"]
+    reported: list[Row] = []
+    assert run(Section("any", rows, 1), PLAN, reported.append) == reason
+    assert [row.title for row in reported] == ["first"]
 
 
-def test_what_a_section_has_started_ends_before_an_interrupt_goes_on() -> None:
+def test_section_is_cleaned_up_before_an_interrupt_propagates() -> None:
     ended = []
 
     def rows(plan: Plan) -> Generator[Row, None, None]:
@@ -45,7 +45,7 @@ def test_what_a_section_has_started_ends_before_an_interrupt_goes_on() -> None:
     assert ended
 
 
-def test_a_failure_to_end_does_not_hide_an_interrupt() -> None:
+def test_cleanup_failure_does_not_hide_an_interrupt() -> None:
     def rows(plan: Plan) -> Generator[Row, None, None]:
         try:
             yield Row("first", "/s", [])
@@ -58,7 +58,7 @@ def test_a_failure_to_end_does_not_hide_an_interrupt() -> None:
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM, signal.SIGHUP])
-def test_a_second_interrupt_does_not_disturb_the_end(number: signal.Signals) -> None:
+def test_second_interrupt_is_ignored_during_cleanup(number: signal.Signals) -> None:
     before = signal.getsignal(number)
     with pytest.raises(KeyboardInterrupt), single_interrupt():
         try:
@@ -69,7 +69,7 @@ def test_a_second_interrupt_does_not_disturb_the_end(number: signal.Signals) -> 
     assert signal.getsignal(number) is before
 
 
-def test_the_machine_has_a_line(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_machine_description_is_one_line(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("starling.tools.bench.run.redis_server", lambda: REDIS_STAND_IN)
     assert "\n" not in machine()
     assert "redis-server 7." in machine()

@@ -7,5 +7,5 @@ def test_the_whole_run_takes_a_quarter_of_an_hour_at_most() -> None:
     assert sum(section.limit_s for section in SECTIONS.values()) <= 15 * 60
 
 
-def test_titles_tell_sections_apart() -> None:
+def test_section_titles_are_unique() -> None:
     assert len({section.title for section in SECTIONS.values()}) == len(SECTIONS)

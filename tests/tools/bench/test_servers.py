@@ -36,16 +36,16 @@ def test_a_server_and_its_children_are_gone_when_the_block_is_left() -> None:
     assert psutil.wait_procs([child], timeout=10)[0] == [child]
 
 
-def test_nothing_goes_on_living_in_a_folder_that_goes() -> None:
+def test_stray_processes_are_killed_with_the_server_folder() -> None:
     with server_folder() as folder:
-        # Its parent knows nothing of it, as when it was being started when Ctrl-C came.
+        # Start an untracked process, like a server that was being started when Ctrl-C arrived.
         subprocess.run(["sh", "-c", "sleep 60 & echo $! >pid"], cwd=folder, check=True)
         stray = psutil.Process(int((folder / "pid").read_text()))
     assert not stray.is_running() or stray.status() == psutil.STATUS_ZOMBIE
     assert not folder.exists()
 
 
-def test_a_server_that_does_not_start_says_why() -> None:
+def test_failed_start_reports_the_log() -> None:
     with (
         pytest.raises(AdminError, match="did not start: no such luck"),
         running(Program("other", ("sh", "-c", "echo no such luck; exit 1"))),
@@ -60,7 +60,7 @@ def test_without_redis_server(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.skipif(not hasattr(os, "sched_setaffinity"), reason="no affinity here")
-def test_only_what_is_started_meanwhile_stays_on_a_core() -> None:
+def test_cpu_affinity_applies_only_inside_the_block() -> None:
     before = os.sched_getaffinity(0)
     core = min(before)
     with on_core(core):

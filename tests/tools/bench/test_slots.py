@@ -21,4 +21,4 @@ def test_each_tool_moves_slots_without_and_with_keys(plan: Plan, monkeypatch: py
         "slots with 1 small keys each, redis-cli",
         "slots with 1 small keys each, starling reshard",
     ]
-    assert all((row.middle(REFERENCE) or 0) > 0 for row in rows)
+    assert all((row.value(REFERENCE) or 0) > 0 for row in rows)

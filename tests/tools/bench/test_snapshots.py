@@ -15,16 +15,16 @@ def test_a_save_a_load_and_a_full_sync(plan: Plan) -> None:
     assert [row.title for row in rows] == [
         "BGSAVE",
         "BGSAVE: longest pause",
-        "BGSAVE: most memory",
-        "load",
+        "BGSAVE: peak memory",
+        "RDB load",
         "full sync",
         "full sync: longest pause of the primary",
-        "full sync: most memory of both",
+        "full sync: peak memory of both nodes",
     ]
-    assert all((row.middle(REFERENCE) or 0) > 0 for row in rows)
+    assert all((row.value(REFERENCE) or 0) > 0 for row in rows)
 
 
-def test_what_does_not_end_is_given_up(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_watch_times_out(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(snapshots, "TIMEOUT_S", 0.05)
     with pytest.raises(TimeoutError):
         watch([os.getpid()], lambda: False)

@@ -15,6 +15,6 @@ def test_time_and_cpu_time_until_a_node_listens(plan: Plan) -> None:
         assert 0 < each[REFERENCE].cpu_s * 1000 < each[REFERENCE].value * 2
 
 
-def test_a_node_that_ends_says_why() -> None:
+def test_failed_start_reports_the_log() -> None:
     with pytest.raises(AdminError, match="did not start: no such luck"):
         read(Program("other", ("sh", "-c", "echo no such luck")))

@@ -33,7 +33,7 @@ def failing(plan: Plan) -> Generator[Row, None, None]:
 
 @pytest.fixture(autouse=True)
 def redis_server(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """A node of ours plays it, whether or not one is installed."""
+    """Puts a `redis-server` script on PATH that runs a Starling node, whether or not Redis is installed."""
     program = tmp_path / "bin" / "redis-server"
     program.parent.mkdir()
     program.write_text(f'#!/bin/sh\nexec {shlex.join(NODE_COMMAND)} "$@"\n')
@@ -55,23 +55,23 @@ def test_a_failing_section_does_not_end_the_others(capsys: pytest.CaptureFixture
     text = capsys.readouterr().out
     assert text.count("PING") == 3
     assert text.index("\nNot\n") < text.index("no luck today") < text.index("\nLast\n")
-    assert "interpreted  ratio" not in text
+    assert "pure Python  ratio" not in text
 
 
 @pytest.mark.usefixtures("sections")
-def test_some_sections_only(capsys: pytest.CaptureFixture[str]) -> None:
+def test_only_selects_sections(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["bench", "--quick", "--only", "last,lucky"]) == 0
     text = capsys.readouterr().out
     assert "\nNot\n" not in text
     assert text.index("\nLucky\n") < text.index("\nLast\n")
     assert main(["bench", "--only", "unlucky"]) == 2
-    assert "there is no 'unlucky', but lucky, not, last" in " ".join(
+    assert "unknown section 'unlucky'; choose from lucky, not, last" in " ".join(
         capsys.readouterr().err.replace("│", " ").split()
     )
 
 
 @pytest.mark.usefixtures("sections")
-def test_the_interpreted_form_has_columns_of_its_own(
+def test_pure_python_build_has_its_own_columns(
     capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(subcommands, "IS_COMPILED", True)
@@ -112,7 +112,7 @@ def test_without_redis_server(capsys: pytest.CaptureFixture[str], redis_server: 
 
 @pytest.mark.e2e
 @pytest.mark.parametrize("section", ["snapshots", "failover"])
-def test_nothing_stays_behind_after_ctrl_c(tmp_path: Path, section: str) -> None:
+def test_ctrl_c_leaves_no_processes_or_files(tmp_path: Path, section: str) -> None:
     folder = tmp_path / "temporary"
     folder.mkdir()
     process = subprocess.Popen(
@@ -124,16 +124,17 @@ def test_nothing_stays_behind_after_ctrl_c(tmp_path: Path, section: str) -> None
     while len(list(folder.glob("starling-bench-*/**/node.log"))) < 2:
         assert time.monotonic() < deadline_s
         time.sleep(0.02)
-    for _ in range(2):  # impatient people press it twice
+    for _ in range(2):  # Impatient users press it twice.
         process.send_signal(signal.SIGINT)
         time.sleep(0.05)
     process.communicate(timeout=60)
-    assert process.returncode in (130, -signal.SIGINT)  # the second may come when Python ends
+    # The second signal may arrive while Python is exiting.
+    assert process.returncode in (130, -signal.SIGINT)
     assert not list(folder.glob("starling-bench-*"))
-    assert not [each.pid for each in psutil.process_iter() if _is_at_home(each, folder)]
+    assert not [each.pid for each in psutil.process_iter() if _runs_in(each, folder)]
 
 
-def _is_at_home(process: psutil.Process, folder: Path) -> bool:
+def _runs_in(process: psutil.Process, folder: Path) -> bool:
     try:
         return str(folder) in process.cwd()
     except psutil.Error:

@@ -3,10 +3,12 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
+from hypothesis import example, given
+from hypothesis import strategies as st
 
 from starling.tools.admin.client import AdminError
 from starling.tools.bench.results import Reading, Row
-from starling.tools.bench.servers import REFERENCE, STARLING
+from starling.tools.bench.servers import PURE_PYTHON, REFERENCE, STARLING
 from starling.tools.bench.table import (
     BEGIN,
     COLUMNS,
@@ -36,16 +38,34 @@ def page(tmp_path: Path) -> Path:
     return path
 
 
-def test_a_row_as_text() -> None:
+def test_row_is_formatted() -> None:
     found = cells(row("SET", 54_321.9, 50_000))
     assert found == ("SET", "54,322/s", "50,000/s", "1.09", "0.50", "", "")
-    assert cells(row("start", 0.4567, 12.34, " s"))[1:4] == ("0.46 s", "12.3 s", "27.02")
+    assert cells(row("start", 0.4567, 12.34, " s"))[1:4] == ("0.457 s", "12.3 s", "26.91")
     assert line(found).split() == ["SET", "54,322/s", "50,000/s", "1.09", "0.50"]
     assert line(COLUMNS).index(REFERENCE) + len(REFERENCE) == line(found).index("50,000/s") + len("50,000/s")
 
 
-def test_sections_take_their_places_in_a_page(page: Path) -> None:
-    """Also one by one, over several runs."""
+@given(
+    st.lists(st.tuples(*[st.floats(0.001, 2e6)] * 3), min_size=1, max_size=6), st.sampled_from(["/s", " ms"])
+)
+@example([(80.0, 40.0, 8.0), (10.0, 1.0, 9.0), (6.0, 6.0, 1.0)], "/s")
+def test_each_ratio_is_the_quotient_of_the_printed_figures(
+    rounds: list[tuple[float, float, float]], unit: str
+) -> None:
+    names = (STARLING.name, REFERENCE, PURE_PYTHON.name)
+    readings = [
+        {name: Reading("SET", value, unit) for name, value in zip(names, values, strict=True)}
+        for values in rounds
+    ]
+    _, *figures, ratio, _, pure_figure, pure_ratio = cells(Row("SET", unit, readings))
+    ours, theirs, pure = (float(text.removesuffix(unit).replace(",", "")) for text in (*figures, pure_figure))
+    for value, printed in ((ours, ratio), (pure, pure_ratio)):
+        assert printed == f"{value / theirs if unit == '/s' else theirs / value:.2f}"
+
+
+def test_sections_are_merged_into_the_page_in_order(page: Path) -> None:
+    """Sections can be written one at a time, over several runs."""
     scripts = [heading("Scripts", "2026-01-02"), cells(row("EVAL", 1, 2))]
     write(page, MACHINE, merged(page, MACHINE, {"Scripts": scripts}, TITLES))
     requests = [heading("Requests", "2026-01-03"), cells(row("SET", 3, 2)), remark("a | b")]
@@ -65,7 +85,7 @@ def test_sections_take_their_places_in_a_page(page: Path) -> None:
     ]
 
 
-def test_figures_of_another_machine_are_dropped(page: Path) -> None:
+def test_results_from_another_machine_are_dropped(page: Path) -> None:
     section = [heading("Start", "2026-01-02")]
     write(page, MACHINE, {"Start": section})
     found = merged(page, "4 cores", {"Scripts": [heading("Scripts", "2026-01-03")]}, TITLES)
@@ -76,5 +96,5 @@ def test_a_page_without_the_markers_is_refused(tmp_path: Path) -> None:
     with pytest.raises(AdminError, match="cannot be read"):
         require_page(tmp_path / "none.md")
     (tmp_path / "page.md").write_text(f"{BEGIN}\n")
-    with pytest.raises(AdminError, match="between which the table is to stand"):
+    with pytest.raises(AdminError, match="must contain the markers"):
         require_page(tmp_path / "page.md")

@@ -20,7 +20,9 @@ Serve = Callable[..., int]
 
 @pytest.fixture
 def answering() -> Iterator[Serve]:
-    """Starts a server that gives the same answer, in so many parts, to whatever is sent; its port."""
+    """Yields a function that starts a server and returns its port. The server answers anything with
+    `parts`.
+    """
     with contextlib.ExitStack() as stack:
 
         def serve(*parts: bytes) -> int:
@@ -51,17 +53,17 @@ def answer(link: socket.socket, parts: tuple[bytes, ...]) -> None:
     ("lines", "parts"),
     [(1, [b"-NOREPLICAS Not enough good replicas to write.\r\n"]), (2, [b"+OK\r\n", b":0\r\n"])],
 )
-def test_a_refused_write_is_no_write(answering: Serve, lines: int, parts: list[bytes]) -> None:
+def test_rejected_write_is_an_error(answering: Serve, lines: int, parts: list[bytes]) -> None:
     with pytest.raises(AdminError, match="refused: "):
         write_for(answering(*parts), b"SET a 1\r\n", lines, SECONDS)
 
 
-def test_a_write_and_a_wait_are_one(answering: Serve) -> None:
+def test_set_and_wait_count_as_one_write(answering: Serve) -> None:
     assert write_for(answering(b"+O", b"K\r\n", b":1\r\n"), b"SET a 1\r\n", 2, SECONDS) > 0
 
 
 @pytest.mark.e2e
 @pytest.mark.parametrize("program", [STARLING, REDIS_STAND_IN], ids=["cluster-write-acks", "WAIT"])
-def test_a_primary_with_a_replica(plan: Plan, program: Program) -> None:
+def test_acknowledged_writes_are_measured_with_a_real_replica(plan: Plan, program: Program) -> None:
     (row,) = run_write_acks(replace(plan, programs=(program,), seconds=SECONDS))
-    assert (row.middle(program.name) or 0) > 0
+    assert (row.value(program.name) or 0) > 0
