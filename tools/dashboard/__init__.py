@@ -1,1 +1,1 @@
-"""A living cluster as a page in the browser."""
+"""`starling dashboard`: a live view of a cluster in the browser."""

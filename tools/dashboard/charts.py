@@ -1,4 +1,4 @@
-"""What the nodes have counted in the last minutes."""
+"""Keeps the last few minutes of node metrics for the dashboard's charts."""
 
 from __future__ import annotations
 
@@ -10,31 +10,32 @@ from starling.tools.live.rows import NodeRow
 
 _KEPT_S = 180
 _GAP_S = 5
-"""After so long without a point nobody had looked. A shorter pause is that of a busy machine."""
+"""A longer gap between points means that no page was open. A shorter one is caused by a busy machine."""
 _LINES_MAX = 10
-"""Nobody can tell more of them apart, and to draw fifty takes a third of a second."""
+"""More lines cannot be told apart, and drawing fifty takes a third of a second."""
 
 
 class Charts:
-    """The primaries' requests/s and memory, a point a second. The page has no memory of its own: it does not
-    grow, and loses nothing when it is loaded again."""
+    """The request rate and memory of each primary, sampled once a second.
+
+    The history is kept here and not in the browser, so the page does not grow and loses nothing on reload.
+    """
 
     def __init__(self) -> None:
         self._points: deque[tuple[int, dict[str, tuple[int | None, int | None]]]] = deque()
 
     def add(self, now_s: int, rows: Sequence[NodeRow]) -> None:
-        """Takes a point for each primary with slots, once a second."""
+        """Records a point for each primary that owns slots, at most once a second."""
         points = self._points
         while points and points[0][0] <= now_s - _KEPT_S:
             points.popleft()
         if points and points[-1][0] < now_s - _GAP_S:
-            points.append((now_s - 1, {}))  # Else a line would lead from there to here.
+            points.append((now_s - 1, {}))  # An empty point breaks the lines across the gap.
         if not points or points[-1][0] != now_s:
             points.append((now_s, {row.id: (row.requests, row.memory_bytes) for row in rows if row.slots}))
 
     def to_json(self) -> dict[str, Any]:
-        """Ready for JSON: the times, and a line through them for those nodes that have most, with null where
-        they have no point."""
+        """Returns the timestamps and, per metric, a series for each of the top nodes, with None for gaps."""
         points = [points for _, points in self._points]
         return {
             "times": [at_s for at_s, _ in self._points],

@@ -1,6 +1,6 @@
-"""What open pages are sent: the latest of each part of the picture.
+"""Distributes the latest value of each part of the page state to the open browser pages.
 
-A page that is slow, or was asleep, misses what came between and gets the latest: nothing piles up for it.
+A page that is slow or was suspended skips intermediate values and gets the latest, so no queue builds up.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from typing import Any
 
 
 class Feed:
-    """Parts by name, each with the number of the change that brought it. `readers` counts open pages."""
+    """Holds each named part with the sequence number of its last change. `readers` counts the open pages."""
 
     def __init__(self) -> None:
         self._changed = threading.Condition()
@@ -22,18 +22,20 @@ class Feed:
         self.readers = 0
 
     def publish(self, parts: Mapping[str, Any]) -> None:
-        """Takes the parts, ready for JSON; those that are as they were are no news."""
+        """Stores JSON-serialisable parts, and wakes the readers if any part has changed."""
         texts = {name: json.dumps(part, separators=(",", ":")) for name, part in parts.items()}
         with self._changed:
-            news = {name: text for name, text in texts.items() if self._parts.get(name, (0, ""))[1] != text}
-            if news:
+            changes = {
+                name: text for name, text in texts.items() if self._parts.get(name, (0, ""))[1] != text
+            }
+            if changes:
                 self._number += 1
-                self._parts |= {name: (self._number, text) for name, text in news.items()}
+                self._parts |= {name: (self._number, text) for name, text in changes.items()}
                 self._changed.notify_all()
 
     @contextmanager
     def reading(self) -> Iterator[None]:
-        """A page is open."""
+        """Counts a page as open for the duration of the block."""
         with self._changed:
             self.readers += 1
         try:
@@ -43,9 +45,11 @@ class Feed:
                 self.readers -= 1
 
     def after(self, number: int, timeout_s: float) -> tuple[int, dict[str, str]]:
-        """The parts that have changed after a number, as JSON, and the number to ask with next. Waits for
-        news, but no longer than so; then there are none."""
+        """Returns the current sequence number and the JSON of each part that has changed after `number`.
+
+        It waits up to `timeout_s` for a change, and returns no parts if there is none.
+        """
         with self._changed:
             self._changed.wait_for(lambda: self._number > number, timeout_s)
-            news = {name: text for name, (changed, text) in self._parts.items() if changed > number}
-            return self._number, news
+            changes = {name: text for name, (changed, text) in self._parts.items() if changed > number}
+            return self._number, changes

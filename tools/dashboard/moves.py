@@ -1,4 +1,4 @@
-"""Slots that are on their way from one primary to another."""
+"""Tracks slot migrations in progress for the dashboard."""
 
 from __future__ import annotations
 
@@ -14,28 +14,29 @@ from starling.tools.admin.topology import parse_nodes
 from starling.tools.live.monitor import NodeStatus
 
 _MEMBERS_MAX = 200
-"""A node tells only of itself which slots are open, in a line for each member. With more of them it costs too
-much to ask all nodes."""
+"""Larger clusters are not polled for migrations. A node reports open slots only in its own CLUSTER NODES
+reply, which has a line for every member, so polling all nodes would be too expensive.
+"""
 _SHOWN_S = 5.0
-"""Between some slots and the next a move has none open, for a moment."""
+"""Keep showing a migration this long, because no slot is open for a moment between two batches."""
 
 
 class _Open(NamedTuple):
-    """Slots of a node that are open now, by whom they go to, and the keys that are left in them."""
+    """A node's migrating slots and the number of keys left in them, both indexed by the target's id."""
 
     slots: dict[str, list[int]]
     keys: Counter[str]
 
 
 class Moves:
-    """`poll` is called by the nodes' threads, each for its own node."""
+    """The migrations in progress. Each node's polling thread calls poll() for its own node."""
 
     def __init__(self) -> None:
         self._open: dict[str, _Open] = {}
         self._seen_s: dict[tuple[str, str], float] = {}
 
     def poll(self, node: NodeStatus, client: Client) -> None:
-        """Raises AdminError."""
+        """Reads a primary's migrating slots and their key counts. Raises AdminError."""
         if node.number("cluster_known_nodes") > _MEMBERS_MAX or node.fields.get("role") == "slave":
             return
         lines = client.text("CLUSTER", "NODES").splitlines()
@@ -49,7 +50,7 @@ class Moves:
         self._seen_s |= {(me.id, target_id): time.monotonic() for target_id in found.slots}
 
     def to_json(self, events: Sequence[ClusterEvent]) -> list[dict[str, Any]]:
-        """Ready for JSON: for each two nodes what is open, and how many slots have gone the same way."""
+        """Returns, for each source and target, the open slots, their keys, and how many slots have moved."""
         now_s = time.monotonic()
         found = []
         for (source_id, target_id), seen_s in list(self._seen_s.items()):
@@ -69,7 +70,7 @@ class Moves:
 
 
 def _moved(events: Sequence[ClusterEvent], source_id: str, target_id: str) -> int:
-    """Of the event that goes on as long as slots move the same way."""
+    """Returns the number of slots in the ongoing slot-move event between two nodes, or 0 if there is none."""
     since_ms = time.time() * 1000 - MERGE_WINDOW_MS
     for event in reversed(events):
         is_same_way = (event.fields.get("from"), event.fields.get("node")) == (source_id, target_id)

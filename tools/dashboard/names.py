@@ -1,4 +1,4 @@
-"""Names that are short enough for a picture."""
+"""Shortens node addresses for use as labels on the dashboard."""
 
 from __future__ import annotations
 
@@ -10,15 +10,15 @@ from starling.tools.admin.client import Address, show
 
 
 def short_names(addresses: Collection[Address]) -> dict[Address, str]:
-    """What tells each address from the others, in whole words: `7001`, `redis-1`, `12:7001`."""
-    words = {address: re.findall(r"[^.:]+|[.:]", show(address)) for address in addresses}
+    """Reduces each address to the part that distinguishes it, such as `7001`, `redis-1` or `12:7001`."""
+    tokens = {address: re.findall(r"[^.:]+|[.:]", show(address)) for address in addresses}
     if len({port for _, port in addresses}) == len(addresses):
         return {address: str(address[1]) for address in addresses}
-    head = _common(words.values())
-    tail = _common(each[head:][::-1] for each in words.values())
-    return {address: "".join(each[head : len(each) - tail]) for address, each in words.items()}
+    head = _common(tokens.values())
+    tail = _common(each[head:][::-1] for each in tokens.values())
+    return {address: "".join(each[head : len(each) - tail]) for address, each in tokens.items()}
 
 
 def _common(texts: Iterable[Sequence[str]]) -> int:
-    """How many words all have in common at their beginning."""
+    """Returns the length of the longest common prefix of the sequences."""
     return sum(1 for _ in takewhile(lambda column: len(set(column)) == 1, zip(*texts, strict=False)))

@@ -1,4 +1,4 @@
-"""All that the page shows, as parts that are ready for JSON."""
+"""Assembles everything that the dashboard shows into named, JSON-serialisable parts."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ _EVENTS_SHOWN = 50
 
 
 class PageState:
-    """Follows the cluster that `entry` belongs to. Raises AdminError when it does not tell of one."""
+    """Monitors the cluster that `entry` belongs to. Raises AdminError if `entry` is not a reachable node."""
 
     def __init__(
         self, entry: Address, connect: Callable[[Address], Client], play: Play | None = None
@@ -32,15 +32,17 @@ class PageState:
         self._moves = Moves()
         self._charts = Charts()
         self._play = play
-        self.monitor = ClusterMonitor(entry, connect, self._ask_more)
+        self.monitor = ClusterMonitor(entry, connect, self._on_poll)
 
-    def _ask_more(self, node: NodeStatus, client: Client) -> None:
+    def _on_poll(self, node: NodeStatus, client: Client) -> None:
         self._rumors.poll(node, client)
         self._moves.poll(node, client)
 
     def parts(self) -> dict[str, Any]:
-        """By name. What a page needs to understand the others comes first. The curves have a point for each
-        second in which this is called."""
+        """Returns the parts by name, with `cluster` first because the page needs it to draw the others.
+
+        Each call also samples the charts, so they have a point for every second in which this was called.
+        """
         monitor, rows = self.monitor, rows_of(self.monitor)
         self._charts.add(int(time.time()), rows)
         short = short_names([row.node for row in rows])
@@ -82,14 +84,20 @@ class PageState:
         }
 
     def _beside(self, member: Member, members: Mapping[str, Member]) -> str:
-        """The primary with whose slots a node has to do: it serves them, is a copy, or had them before."""
+        """Returns the id of the primary next to which a node is drawn.
+
+        That is the node itself if it owns slots, else its primary, else the node that took over its shard's
+        slots.
+        """
         own = (member.id, member.primary_id or "")
-        takers = (
+        successors = (
             event.fields["node"]
             for event in reversed(self.monitor.events)
             if event.slots and event.fields.get("from") in own
         )
-        found = (node_id for node_id in chain(own, takers) if node_id in members and members[node_id].slots)
+        found = (
+            node_id for node_id in chain(own, successors) if node_id in members and members[node_id].slots
+        )
         return next(found, member.id)
 
     def _events(self, names: Mapping[str, str]) -> list[dict[str, Any]]:

@@ -1,4 +1,4 @@
-"""How rumors travel: who told whom, put together from what each node has heard (CLUSTER RUMORS)."""
+"""Reconstructs how each gossip rumor spread from node to node, using every node's CLUSTER RUMORS reply."""
 
 from __future__ import annotations
 
@@ -12,35 +12,40 @@ from starling.tools.admin.client import Address, Client, ServerError
 from starling.tools.live.monitor import NodeStatus
 
 _KEPT = 500
-"""More than all nodes tell at once: what one tells last must not push out what another has yet to tell."""
+"""This exceeds what the nodes report in one poll, so that a rumor is not dropped before all have
+reported it.
+"""
 _SHOWN = 20
 _SETTLING_S = 1.0
-"""All nodes are asked at the same moment: what they say of one rumor comes within this time."""
+"""All nodes are polled at the same moment, so their reports of one rumor arrive within this time."""
 
 _Key: TypeAlias = tuple[str, str, int]
 
 
-class Telling(NamedTuple):
-    """A node has heard a rumor; nobody told it where the rumor began."""
+class Delivery(NamedTuple):
+    """One node's receipt of a rumor. `sender` is empty for the node where the rumor originated."""
 
-    hearer: str
-    teller: str
+    receiver: str
+    sender: str
     at_ms: int
 
 
 @dataclass
 class Rumor:
-    """A rumor and its way so far. `fields` are those of CLUSTER RUMORS; `due_s` is when it may be shown, and
-    `alive` how many nodes answered then."""
+    """A rumor and its deliveries so far.
+
+    `fields` comes from CLUSTER RUMORS. `due_s` is the time from which the rumor may be shown, and `alive` is
+    the number of nodes that were responding at that time.
+    """
 
     fields: dict[str, Any]
     due_s: float
     alive: int = 0
-    tellings: dict[str, Telling] = field(default_factory=dict)
+    deliveries: dict[str, Delivery] = field(default_factory=dict)
 
 
 class Rumors:
-    """The latest rumors. `poll` reads on from where a node was left; it is called by the nodes' threads."""
+    """Collects the latest rumors. Each node's polling thread calls poll() for its own node."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
@@ -48,64 +53,69 @@ class Rumors:
         self._rumors: dict[_Key, Rumor] = {}
 
     def poll(self, node: NodeStatus, client: Client) -> None:
-        """Raises AdminError."""
+        """Reads the rumors that a node has received since the previous call. Raises AdminError."""
         last_id = self._last_ids.get(node.address, 0)
         if last_id < 0:
             return
         try:
-            hearer, rows = client.call_all([("CLUSTER", "MYID"), ("CLUSTER", "RUMORS", last_id)])
+            receiver, rows = client.call_all([("CLUSTER", "MYID"), ("CLUSTER", "RUMORS", last_id)])
         except ServerError:
-            self._last_ids[node.address] = -1  # As any redis-server.
+            self._last_ids[node.address] = -1  # redis-server has no CLUSTER RUMORS, so do not ask again.
             return
         for row in rows:
             fields = {name.decode(): _text(value) for name, value in zip(row[::2], row[1::2], strict=True)}
             self._last_ids[node.address] = fields.pop("id")
-            self._add(hearer.decode(), fields)
+            self._add(receiver.decode(), fields)
 
-    def _add(self, hearer: str, fields: dict[str, Any]) -> None:
-        telling = Telling(hearer, fields.pop("from", ""), fields.pop("time"))
+    def _add(self, receiver: str, fields: dict[str, Any]) -> None:
+        delivery = Delivery(receiver, fields.pop("from", ""), fields.pop("time"))
         key = (fields["rumor"], fields["node"], fields["version"])
         with self._lock:
             if key not in self._rumors:
                 self._rumors[key] = Rumor(fields, time.monotonic() + _SETTLING_S)
                 if len(self._rumors) > _KEPT:
                     del self._rumors[next(iter(self._rumors))]
-            self._rumors[key].tellings.setdefault(hearer, telling)
+            self._rumors[key].deliveries.setdefault(receiver, delivery)
 
     def to_json(self, names: Mapping[str, str], alive: int) -> list[dict[str, Any]]:
-        """Ready for JSON: the latest of each kind about each node, in order, and who heard it from whom after
-        how many ms. `alive` is how many nodes answer now."""
+        """Returns the latest rumor of each kind about each node, oldest first.
+
+        Each lists which node received it from which, and after how many milliseconds. `alive` is the number
+        of nodes that currently respond.
+        """
         with self._lock:
             due = [rumor for rumor in self._rumors.values() if rumor.due_s <= time.monotonic()]
             latest: dict[tuple[str, str], Rumor] = {}
-            for rumor in sorted(due, key=_begun_ms):
+            for rumor in sorted(due, key=_origin_ms):
                 rumor.alive = rumor.alive or alive
-                if not self._goes_along(rumor):
+                if not self._is_redundant(rumor):
                     about = (rumor.fields["rumor"], rumor.fields["node"])
                     latest.pop(about, None)
                     latest[about] = rumor
-            return [_shown(rumor, names) for rumor in list(latest.values())[-_SHOWN:]]
+            return [_to_json(rumor, names) for rumor in list(latest.values())[-_SHOWN:]]
 
-    def _goes_along(self, rumor: Rumor) -> bool:
-        """Whether it only says that a node is alive, and another one tells more of the same moment."""
+    def _is_redundant(self, rumor: Rumor) -> bool:
+        """Whether this is a mere liveness rumor that accompanies a slot claim of the same node and
+        version.
+        """
         fields = rumor.fields
         return fields["rumor"] == "member" and ("claim", fields["node"], fields["version"]) in self._rumors
 
 
-def _begun_ms(rumor: Rumor) -> int:
-    return min(telling.at_ms for telling in rumor.tellings.values())
+def _origin_ms(rumor: Rumor) -> int:
+    return min(delivery.at_ms for delivery in rumor.deliveries.values())
 
 
-def _shown(rumor: Rumor, names: Mapping[str, str]) -> dict[str, Any]:
-    fields, begun_ms = rumor.fields, _begun_ms(rumor)
-    tellings = sorted(rumor.tellings.values(), key=lambda telling: telling.at_ms)
+def _to_json(rumor: Rumor, names: Mapping[str, str]) -> dict[str, Any]:
+    fields, origin_ms = rumor.fields, _origin_ms(rumor)
+    deliveries = sorted(rumor.deliveries.values(), key=lambda delivery: delivery.at_ms)
     return {
         "key": f"{fields['rumor']} {fields['node']} {fields['version']}",
         "kind": fields["rumor"],
-        "text": _sentence(fields, names),
-        "time": begun_ms,
-        "alive": max(rumor.alive, len(tellings)),
-        "tellings": [(one.hearer, one.teller, one.at_ms - begun_ms) for one in tellings],
+        "text": _describe(fields, names),
+        "time": origin_ms,
+        "alive": max(rumor.alive, len(deliveries)),
+        "tellings": [(one.receiver, one.sender, one.at_ms - origin_ms) for one in deliveries],
     }
 
 
@@ -113,7 +123,7 @@ def _text(value: Any) -> Any:
     return value.decode() if isinstance(value, bytes) else value
 
 
-def _sentence(fields: Mapping[str, Any], names: Mapping[str, str]) -> str:
+def _describe(fields: Mapping[str, Any], names: Mapping[str, str]) -> str:
     def name(node_id: str) -> str:
         return names.get(node_id, node_id[:8])
 
@@ -122,10 +132,10 @@ def _sentence(fields: Mapping[str, Any], names: Mapping[str, str]) -> str:
         case "fail":
             return f"{node} is dead"
         case "doubt":
-            return f"{node} does not answer me"
+            return f"{node} is suspected (PFAIL)"
         case "claim" if "primary" in fields:
             return f"{node} is a replica of {name(fields['primary'])}"
         case "claim":
-            return f"{node} has {fields['slots']} slots"
+            return f"{node} owns {fields['slots']} slots"
         case _:
             return f"{node} is alive"

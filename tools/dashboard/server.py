@@ -1,13 +1,13 @@
-"""Serves the page and its stream of events on this machine only, to pages of our own only.
+"""The dashboard's HTTP server. It listens on localhost only, and rejects requests from other web sites.
 
-    GET  /          the page, and the files that it names
-    GET  /stream    server-sent events: a part of the picture each, when it changes
-    GET  /slot?of=  one slot looked at closely, by its number or a key
-    POST /play      an action: {"name": ..., "arguments": {...}}
+    GET  /          the page and its static files
+    GET  /stream    server-sent events, one for each part of the page state that changes
+    GET  /slot?of=  the details of one slot, given its number or a key
+    POST /play      runs an action: {"name": ..., "arguments": {...}}
 
-A web site that is open in the same browser can send requests here too. It cannot make the browser name
-another host than its own in `Host`, even if its name leads here; `Origin` tells where a request comes from;
-and only our page knows the token without which nothing is done.
+Another site that is open in the same browser can also send requests to this port. Three checks stop it. The
+`Host` header must be local, which defeats DNS rebinding. `Origin`, if present, must match it. Actions require
+a token that only our own page knows.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ from starling.tools.play.api import Play
 
 HOST = "127.0.0.1"
 _HOSTS = {"127.0.0.1", "localhost", "::1"}
-"""By any port: it may be forwarded here by ssh."""
+"""The accepted hosts in the `Host` header. Any port is accepted, because ssh may forward another one here."""
 _REQUEST_BYTES_MAX = 65536
 _STALL_S = 10.0
 _POLICY = "default-src 'none'; connect-src 'self'; img-src 'self'; script-src 'self'; style-src 'self'"
@@ -46,7 +46,7 @@ _HEADERS = {
 
 
 def _read_page() -> dict[str, bytes]:
-    """The files of the page by their paths. Nothing else is served."""
+    """Returns the page's static files by URL path. No other file is ever served."""
     folder = resources.files("starling.tools.dashboard") / "page"
     files = {f"/{file.name}": file.read_bytes() for file in folder.iterdir() if file.is_file()}
     files["/"] = files.pop("/index.html")
@@ -54,8 +54,11 @@ def _read_page() -> dict[str, bytes]:
 
 
 class PageServer(ThreadingHTTPServer):
-    """A thread for each request, and for each open page. `inspect_slot` gives a slot closely, ready for JSON. Port 0
-    is any free one. Raises AdminError where the port can't be had."""
+    """Serves each request, and each open page's stream, in its own thread.
+
+    `inspect_slot` returns the details of a slot as JSON data. Port 0 picks a free port. Raises AdminError if
+    the port cannot be bound.
+    """
 
     daemon_threads = True
 
@@ -75,15 +78,15 @@ class PageServer(ThreadingHTTPServer):
         try:
             super().__init__((HOST, port), _Request)
         except OSError as error:
-            raise AdminError(f"port {port} (the page) cannot be used: {error.strerror}") from error
+            raise AdminError(f"port {port} (dashboard) cannot be used: {error.strerror}") from error
 
     @property
     def url(self) -> str:
-        """Where the page is."""
+        """The URL of the dashboard."""
         return f"http://{HOST}:{self.server_port}/"
 
     def handle_error(self, request: object, client_address: object) -> None:
-        """A page that goes while it is answered is no error."""
+        """Ignores socket errors, which only mean that the browser closed the connection."""
         if not isinstance(sys.exception(), OSError):
             super().handle_error(request, client_address)  # type: ignore[arg-type]
 
@@ -109,18 +112,18 @@ class _Request(BaseHTTPRequestHandler):
             body = self.server.files[path]
             if path == "/" and self.server.play is not None:
                 body = body.replace(b'name="token" content=""', b'name="token" content="%b"' % self._token)
-            self._answer(HTTPStatus.OK, body, kind)
+            self._respond(HTTPStatus.OK, body, kind)
         else:
-            self._refuse(HTTPStatus.NOT_FOUND, "There is no such page")
+            self._refuse(HTTPStatus.NOT_FOUND, "Not found")
 
     def do_POST(self) -> None:
         if not self._is_ours():
             return
         play = self.server.play
         if self.path != "/play" or play is None:
-            self._refuse(HTTPStatus.NOT_FOUND, "This page only looks: it was not started to play")
+            self._refuse(HTTPStatus.NOT_FOUND, "The dashboard is read-only; start it with --play")
         elif not compare_digest(self.headers.get("X-Token", "").encode(), self._token):
-            self._refuse(HTTPStatus.FORBIDDEN, "The dashboard has been started again: reload the page")
+            self._refuse(HTTPStatus.FORBIDDEN, "The dashboard was restarted: reload the page")
         else:
             self._act(play)
 
@@ -132,7 +135,7 @@ class _Request(BaseHTTPRequestHandler):
         host, origin = self.headers.get("Host", ""), self.headers.get("Origin")
         is_ours = urlsplit(f"//{host}").hostname in _HOSTS and origin in (None, f"http://{host}")
         if not is_ours:
-            self._refuse(HTTPStatus.FORBIDDEN, "Open the dashboard by http://localhost or http://127.0.0.1")
+            self._refuse(HTTPStatus.FORBIDDEN, "Open the dashboard at http://localhost or http://127.0.0.1")
         return is_ours
 
     def _stream(self) -> None:
@@ -141,7 +144,7 @@ class _Request(BaseHTTPRequestHandler):
         with self.server.feed.reading(), suppress(OSError):
             while not self.server.has_ended.is_set():
                 number, parts = self.server.feed.after(number, 1.0)
-                # A comment where there is no news: so a page that is gone is noticed.
+                # Send an SSE comment when nothing has changed, so that a closed page is detected.
                 lines = [f"event: {name}\ndata: {text}\n\n" for name, text in parts.items()] or [":\n\n"]
                 self.wfile.write("".join(lines).encode())
 
@@ -151,28 +154,28 @@ class _Request(BaseHTTPRequestHandler):
         except AdminError as error:
             self._refuse(HTTPStatus.CONFLICT, str(error))
         else:
-            self._answer(HTTPStatus.OK, json.dumps(found).encode(), "application/json")
+            self._respond(HTTPStatus.OK, json.dumps(found).encode(), "application/json")
 
     def _act(self, play: Play) -> None:
         length = self.headers.get("Content-Length", "")
         if not length.isdecimal() or int(length) > _REQUEST_BYTES_MAX:
-            self._refuse(HTTPStatus.BAD_REQUEST, "How long is the request?")
+            self._refuse(HTTPStatus.BAD_REQUEST, "Content-Length is missing or too large")
             return
         try:
-            asked = json.loads(self.rfile.read(int(length)))
-            arguments = {str(name): str(value) for name, value in asked["arguments"].items()}
-            play.act(str(asked["name"]), arguments)
-        except AdminError as error:  # Some are ValueErrors as well.
+            request = json.loads(self.rfile.read(int(length)))
+            arguments = {str(name): str(value) for name, value in request["arguments"].items()}
+            play.act(str(request["name"]), arguments)
+        except AdminError as error:  # This comes first because some AdminErrors are also ValueErrors.
             self._refuse(HTTPStatus.CONFLICT, str(error))
         except (AttributeError, KeyError, TypeError, ValueError) as error:
-            self._refuse(HTTPStatus.BAD_REQUEST, f"The request can't be read: {error!r}")
+            self._refuse(HTTPStatus.BAD_REQUEST, f"Invalid request: {error!r}")
         else:
-            self._answer(HTTPStatus.OK, b"", "text/plain")
+            self._respond(HTTPStatus.OK, b"", "text/plain")
 
     def _refuse(self, status: HTTPStatus, reason: str) -> None:
-        self._answer(status, f"{reason}\n".encode(), "text/plain")
+        self._respond(status, f"{reason}\n".encode(), "text/plain")
 
-    def _answer(self, status: HTTPStatus, body: bytes, kind: str) -> None:
+    def _respond(self, status: HTTPStatus, body: bytes, kind: str) -> None:
         self._begin(status, kind, {"Content-Length": f"{len(body)}"})
         self.wfile.write(body)
 
@@ -183,4 +186,4 @@ class _Request(BaseHTTPRequestHandler):
         self.end_headers()
 
     def log_message(self, *_: object) -> None:
-        """The terminal is for the user."""
+        """Suppresses the access log, which would clutter the user's terminal."""

@@ -1,4 +1,4 @@
-"""One slot, looked at closely: its keys, which of them were used just now, and the slots around it."""
+"""Collects the details of one slot: its keys, how many were used recently, and its neighbours' key counts."""
 
 from __future__ import annotations
 
@@ -16,20 +16,23 @@ _AROUND = 20
 
 
 def inspect_slot(monitor: ClusterMonitor, text: str) -> dict[str, Any]:
-    """What its primary says of a slot, ready for JSON. `text` is its number or a key in it (`{7}` is the key
-    7). Of at most 100 keys it asks how much memory they take and when they were used. Raises AdminError."""
+    """Queries a slot's primary, and returns the slot's details as JSON data. Raises AdminError.
+
+    `text` is a slot number or a key; use `{7}` for the key 7. Memory and idle time are sampled from at most
+    100 keys.
+    """
     slot = int(text) if text.isdecimal() else key_slot(text.encode())
     if slot >= SLOT_COUNT:
         raise AdminError(f"Slots are numbered from 0 to {SLOT_COUNT - 1}")
     owner = next((member for member in monitor.members if slot in member.slots), None)
     if owner is None:
-        raise AdminError(f"Nobody serves slot {slot}")
+        raise AdminError(f"No node serves slot {slot}")
     around = range(max(0, slot - _AROUND), min(SLOT_COUNT, slot + _AROUND + 1))
     client = monitor.client(owner)
     try:
         (keys,) = client.call_all([("CLUSTER", "GETKEYSINSLOT", slot, _KEYS_MAX)])
         counts = client.call_all([("CLUSTER", "COUNTKEYSINSLOT", each) for each in around])
-        # A key may be gone meanwhile, and with an LFU policy nodes do not know when a key was used.
+        # Tolerate errors: a key may be gone by now, and OBJECT IDLETIME fails under an LFU policy.
         sizes = client.pipeline([("MEMORY", "USAGE", key) for key in keys])
         idle = client.pipeline([("OBJECT", "IDLETIME", key) for key in keys])
     finally:

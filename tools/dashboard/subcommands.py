@@ -1,4 +1,4 @@
-"""`starling dashboard`."""
+"""The `starling dashboard` subcommand."""
 
 from __future__ import annotations
 
@@ -28,27 +28,29 @@ def dashboard(
     where: Annotated[
         str | None, typer.Argument(metavar="[HOST:PORT]", help="Any node of the cluster.", show_default=False)
     ] = None,
-    port: Annotated[int, typer.Option(min=0, max=65535, help="The page's port on this machine.")] = 8379,
+    port: Annotated[
+        int, typer.Option(min=0, max=65535, help="Local port on which to serve the dashboard.")
+    ] = 8379,
     play: Annotated[
         bool,
         typer.Option(
             "--play",
-            help="The page may harm the cluster, which has to run on this machine. Without HOST:PORT one is "
-            "started for this.",
+            help="Allow injecting faults from the dashboard. The cluster must run on this machine. Without "
+            "HOST:PORT, a temporary cluster is started.",
         ),
     ] = False,
     *,
     access: Access,
 ) -> None:
-    """Shows the cluster live, as a page in the browser: slots, nodes, gossip and what happens to them."""
+    """Show a cluster live in the browser: slots, nodes, gossip and events."""
     if where is None and not play:
-        raise AdminError("HOST:PORT says which cluster to show; --play starts one to play with")
+        raise AdminError("pass the HOST:PORT of a node, or --play to start a temporary cluster")
     entry = parse_address(where) if where else None
     if not play:
         assert entry is not None
         _serve(port, entry, access, None)
         return
-    # The other verbs need not wait for this.
+    # Import here, so that the other subcommands do not pay for loading it.
     from starling.tools.play.session import play_session
 
     for number in (signal.SIGTERM, signal.SIGHUP):
@@ -58,7 +60,7 @@ def dashboard(
 
 
 def _serve(port: int, entry: Address, access: Access, play: Play | None) -> None:
-    """Until Ctrl-C."""
+    """Serves the dashboard until Ctrl-C."""
     from starling.tools.dashboard.feed import Feed
     from starling.tools.dashboard.page_state import PageState
     from starling.tools.dashboard.server import PageServer
@@ -69,7 +71,7 @@ def _serve(port: int, entry: Address, access: Access, play: Play | None) -> None
     server = PageServer(port, Feed(), partial(inspect_slot, page_state.monitor), play)
     threading.Thread(target=server.serve_forever, daemon=True).start()
     try:
-        say(f"The cluster is shown at {server.url}")
+        say(f"The dashboard is running at {server.url}")
         while True:
             page_state.monitor.is_idle = not server.feed.readers
             if server.feed.readers:

@@ -1,1 +1,1 @@
-"""Playing with a cluster on this machine: `starling dashboard --play`."""
+"""`starling dashboard --play`: fault injection and guided scenes on a cluster on this machine."""

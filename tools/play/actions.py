@@ -1,4 +1,4 @@
-"""What a page can do to a cluster: each action is a step or two of a scenario."""
+"""The actions that the dashboard offers with --play. Each one expands to one or two chaos scenario steps."""
 
 from __future__ import annotations
 
@@ -12,8 +12,11 @@ PRIMARY: Argument = {"name": "node", "kind": "primary"}
 
 
 class ActionSpec(NamedTuple):
-    """`lines` are those of a scenario, with the arguments' names in braces; `new` is the number that the next
-    node will have. `valid_states` says of which nodes it can be asked: those that are running, paused or dead."""
+    """The definition of one action.
+
+    `lines` are scenario lines with argument names in braces; `{new}` is the number that the next added node
+    will get. `valid_states` lists the node states (running, paused, dead) in which the action is offered.
+    """
 
     title: str
     hint: str
@@ -21,10 +24,10 @@ class ActionSpec(NamedTuple):
     lines: tuple[str, ...]
     valid_states: frozenset[str] = frozenset()
     needs_own_cluster: bool = False
-    """Only in a cluster that was started to play with."""
+    """Whether the action is available only in a cluster that --play started itself."""
 
     def to_json(self, name: str) -> Action:
-        """As the page wants it."""
+        """Returns the action in the form that the dashboard expects."""
         return {"name": name, "title": self.title, "hint": self.hint, "arguments": self.arguments}
 
 
@@ -36,49 +39,50 @@ RUNNING, PAUSED, DEAD = "running", "paused", "dead"
 _ALIVE = frozenset({RUNNING})
 ACTIONS = {
     "kill": ActionSpec(
-        "Kill", "kill -9: the process ends at once and tells nobody", [NODE], ("kill {node}",), _ALIVE
+        "Kill", "SIGKILL: the process exits at once, without warning", [NODE], ("kill {node}",), _ALIVE
     ),
     "pause": ActionSpec(
-        "Stop", "SIGSTOP: it stands still, as a machine that hangs", [NODE], ("pause {node}",), _ALIVE
+        "Pause", "SIGSTOP: the node freezes, like a machine that hangs", [NODE], ("pause {node}",), _ALIVE
     ),
     "resume": ActionSpec(
-        "Wake", "SIGCONT: it goes on, and does not know that it slept", [NODE], ("resume {node}",),
+        "Wake", "SIGCONT: the node resumes, unaware that it was paused", [NODE], ("resume {node}",),
         frozenset({PAUSED}),
     ),
     "restart": ActionSpec(
-        "Restart", "Kills it if it runs, and starts it with what it has on disk", [NODE], ("restart {node}",),
+        "Restart", "Kill the node if it runs, and start it from its files", [NODE], ("restart {node}",),
         frozenset({RUNNING, PAUSED, DEAD}),
     ),
     "move-slots": ActionSpec(
-        "Move slots", "To the primary with the fewest; clients go on",
+        "Move slots", "Move slots to the primary with the fewest",
         [PRIMARY, _number("count", "slots", 500, SLOT_COUNT)], ("move-slots {count} {node}",), _ALIVE,
     ),
     "add-replica": ActionSpec(
-        "Add a replica", "An empty node joins and copies this one", [PRIMARY], ("add-node {node}",), _ALIVE,
-        needs_own_cluster=True,
+        "Add a replica", "Add an empty node as a replica of this one", [PRIMARY], ("add-node {node}",),
+        _ALIVE, needs_own_cluster=True,
     ),
     "add-shard": ActionSpec(
-        "Add a primary", "Two empty nodes join: a primary without slots, and its replica", [],
+        "Add a primary", "Add two empty nodes: a primary without slots, and its replica", [],
         ("add-node", "add-node node {new}"), needs_own_cluster=True,
     ),
     "remove": ActionSpec(
-        "Remove", "It leaves the cluster; its slots go to others first", [NODE], ("remove-node {node}",),
-        _ALIVE, needs_own_cluster=True,
+        "Remove", "Move its slots away and remove it", [NODE],
+        ("remove-node {node}",), _ALIVE, needs_own_cluster=True,
     ),
     "partition": ActionSpec(
-        "Cut the network", "These nodes and all others no longer reach each other; clients reach all",
-        [{"name": "nodes", "kind": "nodes", "title": "on one side"}], ("partition {nodes}",), needs_own_cluster=True,
+        "Partition the network", "Cut these nodes off from the others; clients still reach all nodes",
+        [{"name": "nodes", "kind": "nodes", "title": "on one side"}], ("partition {nodes}",),
+        needs_own_cluster=True,
     ),
     "delay": ActionSpec(
-        "Slow the network down", "What nodes send to each other arrives so much later",
+        "Add latency", "Delay all traffic between nodes",
         [_number("ms", "ms", 50, 10_000)], ("delay {ms}",), needs_own_cluster=True,
     ),
     "drop": ActionSpec(
-        "Lose packets", "This part of what nodes send to each other is lost",
+        "Drop packets", "Drop this share of the traffic between nodes",
         [_number("percent", "%", 5, 100)], ("drop {percent}e-2",), needs_own_cluster=True,
     ),
-    "rebalance": ActionSpec("Spread slots evenly", "Over all primaries; clients go on", [], ("rebalance",)),
+    "rebalance": ActionSpec("Rebalance", "Spread the slots evenly over all primaries", [], ("rebalance",)),
     "heal": ActionSpec(
-        "Heal", "Undoes all faults, waits until the cluster is well, and counts what is lost", [], ("heal",)
+        "Heal", "Undo all faults, wait for a healthy cluster, and count lost writes", [], ("heal",)
     ),
 }  # fmt: skip

@@ -1,4 +1,4 @@
-"""Plays with a cluster for a page: faults by hand, guided scenes, and a load whose losses are counted."""
+"""Runs a play session for the dashboard: manual faults, guided scenes, and writers that detect data loss."""
 
 from __future__ import annotations
 
@@ -26,34 +26,37 @@ _CHECK = "check the writes"
 
 
 def course() -> list[Page]:
-    """The guided scenes, in order."""
+    """Returns the guided scenes of docs/course, in order."""
     return [read_page(path) for path in sorted(COURSE.glob("[0-9]*.md"))]
 
 
 @dataclass
 class Scene:
-    """One that is on. `step` counts its parts, `said` has what has come of the present one."""
+    """The scene being played. `step` is the index of its current part, and `output` that part's log lines."""
 
     page: Page
     step: int = 0
-    said: list[str] = field(default_factory=list)
+    output: list[str] = field(default_factory=list)
     is_busy: bool = True
     is_over: bool = False
 
 
 class ClusterPlay:
-    """A context manager: within it a load runs. At its end, a cluster that was not started for this is
-    healed. One thing is done at a time."""
+    """Applies the dashboard's actions to a cluster, one at a time.
+
+    It is a context manager, inside which the background writers run. On exit it heals the cluster, unless the
+    cluster was started for this session.
+    """
 
     def __init__(self, cluster: RunningCluster, pages: Sequence[Page]) -> None:
         self._cluster = cluster
         self._is_own = is_own = isinstance(cluster, Cluster)
-        self._deeds = {
+        self._actions = {
             name: action for name, action in ACTIONS.items() if is_own or not action.needs_own_cluster
         }
         self._pages = {page.name: page for page in pages if is_own}
         self._load = Load(cluster)
-        self._player = Player(cluster, self._hear)
+        self._player = Player(cluster, self._record_output)
         self._scene: Scene | None = None
         self._doing = ""
         self._lock = threading.Lock()
@@ -61,7 +64,7 @@ class ClusterPlay:
 
     def __enter__(self) -> Self:
         self._load.begin()
-        threading.Thread(target=self._check_now_and_then, daemon=True).start()
+        threading.Thread(target=self._check_periodically, daemon=True).start()
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -71,21 +74,21 @@ class ClusterPlay:
                 self._cluster.heal()
         self._load.end()
 
-    def _check_now_and_then(self) -> None:
-        """What was written would fill the memory."""
+    def _check_periodically(self) -> None:
+        """Periodically verifies and deletes the written keys, which would otherwise fill the memory."""
         while not self._has_ended.wait(_CHECK_EVERY_S):
             if not self._faults():
-                with suppress(AdminError), self._turn(_CHECK):
+                with suppress(AdminError), self._exclusive(_CHECK):
                     self._load.check()
 
     @contextmanager
-    def _turn(self, what: str, patience_s: float = 2.0) -> Iterator[None]:
-        has_turn = self._lock.acquire(timeout=patience_s)
-        if not has_turn and self._doing == _CHECK:
-            # Who plays has not asked for a check, so one is no reason to refuse anything.
-            has_turn = self._lock.acquire(timeout=TIMEOUT_S)
-        if not has_turn:
-            raise AdminError(f"not now: '{self._doing}' is still going on")
+    def _exclusive(self, what: str, timeout_s: float = 2.0) -> Iterator[None]:
+        has_lock = self._lock.acquire(timeout=timeout_s)
+        if not has_lock and self._doing == _CHECK:
+            # The user did not ask for the periodic check, so wait for it rather than refuse the action.
+            has_lock = self._lock.acquire(timeout=TIMEOUT_S)
+        if not has_lock:
+            raise AdminError(f"busy: '{self._doing}' is still in progress")
         self._doing = what
         try:
             yield
@@ -93,14 +96,14 @@ class ClusterPlay:
             self._doing = ""
             self._lock.release()
 
-    def _hear(self, line: str) -> None:
+    def _record_output(self, line: str) -> None:
         if self._scene is not None:
-            self._scene.said.append(line)
+            self._scene.output.append(line)
 
     def describe(self) -> Description:
-        """As the page wants it."""
+        """Returns the available actions and scenes."""
         return {
-            "actions": [action.to_json(name) for name, action in self._deeds.items()],
+            "actions": [action.to_json(name) for name, action in self._actions.items()],
             "scenes": [
                 {"name": page.name, "title": page.title, "captions": [part.caption for part in page.parts]}
                 for page in self._pages.values()
@@ -108,7 +111,7 @@ class ClusterPlay:
         }
 
     def state(self) -> State:
-        """As the page wants it."""
+        """Returns the current state of the session for the dashboard."""
         load = self._load
         return {
             "load": {
@@ -122,7 +125,7 @@ class ClusterPlay:
             "scene": self._playing(),
             "offers": {
                 show(node.admin.address): [
-                    name for name, action in self._deeds.items() if _condition(node) in action.valid_states
+                    name for name, action in self._actions.items() if _state_of(node) in action.valid_states
                 ]
                 for node in list(self._cluster.nodes)
             },
@@ -137,91 +140,94 @@ class ClusterPlay:
         return {
             "name": scene.page.name,
             "step": scene.step,
-            "text": [*scene.said, *closing],
+            "text": [*scene.output, *closing],
             "is_busy": scene.is_busy,
             "is_over": scene.is_over,
         }
 
     def _faults(self) -> list[str]:
-        """Those that are on, in words."""
+        """Returns a description of each active fault."""
         nodes, faults = list(self._cluster.nodes), self._cluster.faults
-        found = [f"{node.port} is {_condition(node)}" for node in nodes if _condition(node) != RUNNING]
+        found = [f"{node.port} is {_state_of(node)}" for node in nodes if _state_of(node) != RUNNING]
         if sides := set(faults.sides.values()):
             ports = [
                 " ".join(str(node.port) for node in nodes if faults.sides.get(node.address) == side)
                 for side in sides
             ]
-            found.append(f"the network is cut: {' | '.join(ports)}")
+            found.append(f"network partition: {' | '.join(ports)}")
         if faults.delay_s:
-            found.append(f"what nodes send arrives {1000 * faults.delay_s:.0f} ms later")
+            found.append(f"traffic between nodes is delayed by {1000 * faults.delay_s:.0f} ms")
         if faults.loss:
-            found.append(f"{faults.loss:.0%} of what nodes send is lost")
+            found.append(f"{faults.loss:.0%} of the traffic between nodes is dropped")
         return found
 
     def act(self, name: str, arguments: dict[str, str]) -> None:
-        """Returns when it is done. Raises AdminError."""
+        """Runs an action and returns when it has finished. Raises AdminError."""
         if name == "scene":
             self._begin_scene(arguments.get("name", ""))
         elif name == "next":
-            self._go_on()
+            self._next_step()
         elif name == "stop":
             self._scene = None
-            with self._turn("heal", TIMEOUT_S):
+            with self._exclusive("heal", TIMEOUT_S):
                 self._heal()
-        elif action := self._deeds.get(name):
-            with self._turn(action.title):
-                words = {
-                    one["name"]: self._word(one, arguments.get(one["name"], "")) for one in action.arguments
+        elif action := self._actions.get(name):
+            with self._exclusive(action.title):
+                values = {
+                    one["name"]: self._scenario_argument(one, arguments.get(one["name"], ""))
+                    for one in action.arguments
                 }
-                words["new"] = str(len(self._cluster.nodes) + 1)
-                for step in read_scenario([line.format(**words) for line in action.lines]):
+                values["new"] = str(len(self._cluster.nodes) + 1)
+                for step in read_scenario([line.format(**values) for line in action.lines]):
                     self._play_step(step)
         else:
             raise AdminError(f"there is no action '{name}'")
 
-    def _word(self, asked: Argument, given: str) -> str:
-        """An argument as a scenario has it."""
-        if asked["kind"] == "number":
-            if not given.isdecimal() or int(given) > asked["most"]:
-                raise AdminError(f"'{given}' is no whole number from 0 to {asked['most']}")
-            return given
-        if not given:
+    def _scenario_argument(self, spec: Argument, value: str) -> str:
+        """Validates an argument from the dashboard and converts it to scenario syntax."""
+        if spec["kind"] == "number":
+            if not value.isdecimal() or int(value) > spec["most"]:
+                raise AdminError(f"'{value}' is not an integer from 0 to {spec['most']}")
+            return value
+        if not value:
             raise AdminError("choose a node first")
         numbers = {show(node.admin.address): str(at) for at, node in enumerate(self._cluster.nodes, 1)}
-        names = given.split(",")
+        names = value.split(",")
         if unknown := [name for name in names if name not in numbers]:
-            raise AdminError(f"'{unknown[0]}' is no node that can be played with")
+            raise AdminError(f"'{unknown[0]}' is not a node of this cluster")
         return " ".join(f"node {numbers[name]}" for name in names)
 
     def _begin_scene(self, name: str) -> None:
         if name not in self._pages:
             raise AdminError(f"there is no scene '{name}'")
         assert isinstance(self._cluster, Cluster)
-        with self._turn("bring the cluster back to how it was at the start"):
+        with self._exclusive("reset the cluster"):
             self._scene = scene = Scene(self._pages[name])
             self._load.end()
-            with self._told(scene):
+            with self._running(scene):
                 self._cluster.reset()
                 self._load.begin()
                 self._play_part(scene)
 
-    def _go_on(self) -> None:
-        with self._turn("play the scene"):
+    def _next_step(self) -> None:
+        with self._exclusive("play the scene"):
             if (scene := self._scene) is None or scene.is_over:
-                raise AdminError("no scene is on that could go on")
+                raise AdminError("no scene is in progress")
             scene.step += 1
-            scene.said = []
-            with self._told(scene):
+            scene.output = []
+            with self._running(scene):
                 self._play_part(scene)
 
     @contextmanager
-    def _told(self, scene: Scene) -> Iterator[None]:
-        """What goes wrong ends the scene, and stands below its caption."""
+    def _running(self, scene: Scene) -> Iterator[None]:
+        """Marks the scene as busy during the block. An AdminError ends the scene and is shown below its
+        caption.
+        """
         scene.is_busy = True
         try:
             yield
         except AdminError as error:
-            scene.said.append(f"This did not work: {error}")
+            scene.output.append(f"The step failed: {error}")
             scene.is_over = True
             raise
         finally:
@@ -245,5 +251,5 @@ class ClusterPlay:
         self._load.check()
 
 
-def _condition(node: Node) -> str:
+def _state_of(node: Node) -> str:
     return RUNNING if node.is_running else PAUSED if node.is_paused else DEAD

@@ -1,4 +1,4 @@
-"""Clients that write to a cluster while somebody plays with it, for as long as that takes."""
+"""Background clients that keep writing to the cluster during a play session, to detect lost writes."""
 
 from __future__ import annotations
 
@@ -6,12 +6,14 @@ from starling.tools.testing.running import RunningCluster
 from starling.tools.testing.writes import Writes
 
 INTERVAL_S = 0.05
-"""Of each client; there is one for each primary."""
+"""The interval between the writes of each client. There is one client per primary."""
 
 
 class Load:
-    """Its figures are those since begin(). They may be read by any thread; who calls the methods takes care
-    that no other does."""
+    """Runs the background writers, and counts their writes since begin().
+
+    Any thread may read the properties, but callers must not call the methods concurrently.
+    """
 
     def __init__(self, cluster: RunningCluster) -> None:
         self._cluster = cluster
@@ -20,36 +22,36 @@ class Load:
 
     @property
     def is_running(self) -> bool:
-        """Whether anybody writes."""
+        """Whether the writers are running."""
         return bool(self._unchecked)
 
     @property
     def acknowledged(self) -> int:
-        """How many writes were."""
+        """The number of acknowledged writes."""
         return sum(writes.acknowledged for writes in self._rounds)
 
     @property
     def late(self) -> int:
-        """How many of these came too late, as Writes has it."""
+        """The number of acknowledged writes that count as late; see Writes.late."""
         return sum(writes.late for writes in self._rounds)
 
     @property
     def lost(self) -> int:
-        """How many of them were missing when they were read again."""
+        """The number of acknowledged writes that were missing when they were read back."""
         return sum(len(writes.lost) for writes in self._rounds)
 
     @property
     def refusal(self) -> str:
-        """Why a client gets no write through now, as Writes has it."""
+        """The error with which writes are currently failing, or "" if they succeed."""
         return self._rounds[-1].refusal if self._rounds else ""
 
     @property
     def longest_gap_s(self) -> float:
-        """For how long a client got no write through, at worst."""
+        """The longest time for which a client had no write acknowledged."""
         return max((writes.longest_gap_s for writes in self._rounds), default=0.0)
 
     def begin(self) -> None:
-        """Counts from 0. Raises AdminError when the cluster takes no writes."""
+        """Resets the counters and starts writing. Raises AdminError if the cluster rejects writes."""
         self.end()
         self._rounds = []
         self._write()
@@ -61,8 +63,10 @@ class Load:
         self._unchecked.append(writes)
 
     def check(self) -> None:
-        """Waits for the cluster to be well, reads again what was written until now, and deletes it, while
-        the clients go on with other keys. Raises AdminError."""
+        """Waits for a healthy cluster, then verifies and deletes everything written so far.
+
+        The clients keep writing to new keys in the meantime. Raises AdminError.
+        """
         self._cluster.wait_ok()
         written = list(self._unchecked)
         self._write()
@@ -73,7 +77,7 @@ class Load:
             writes.clear()
 
     def end(self) -> None:
-        """Nobody writes any more, and what was written is deleted where that is possible."""
+        """Stops the writers and deletes their keys where possible."""
         for writes in self._unchecked:
             writes.end()
             writes.clear()

@@ -1,4 +1,6 @@
-"""What `starling dashboard --play` plays with: a cluster of its own, or one that runs on this machine."""
+"""Sets up the cluster for `starling dashboard --play`: a temporary one, or one that is already running
+here.
+"""
 
 from __future__ import annotations
 
@@ -18,35 +20,37 @@ from starling.tools.testing.running import RunningCluster
 
 @contextmanager
 def play_session(where: Address | None, access: Access) -> Iterator[tuple[Address, ClusterPlay]]:
-    """An address of the cluster, and what the page may do to it. At the end a cluster of its own is gone, and
-    another one is healed. Raises AdminError."""
+    """Yields the address of a node and the controller for the cluster. Raises AdminError.
+
+    On exit, a temporary cluster is deleted and an existing cluster is healed.
+    """
     if find_spec("redis") is None:
         raise AdminError("redis-py is missing: pip install 'PATH-TO-STARLING[testing]'")
-    kind = _own() if where is None else _found(where, access)
-    with kind as cluster, ClusterPlay(cluster, course()) as play:
+    context = _temporary_cluster() if where is None else _existing_cluster(where, access)
+    with context as cluster, ClusterPlay(cluster, course()) as play:
         yield cluster.nodes[0].admin.address, play
         if where is not None:
             say("Healing the cluster ...")
 
 
 @contextmanager
-def _own() -> Iterator[Cluster]:
+def _temporary_cluster() -> Iterator[Cluster]:
     with tempfile.TemporaryDirectory(prefix="starling-play-") as folder:
-        say("Starting nine nodes to play with ...")
+        say("Starting a temporary cluster of nine nodes ...")
         with Cluster(Path(folder)) as cluster:
             yield cluster
 
 
 @contextmanager
-def _found(where: Address, access: Access) -> Iterator[RunningCluster]:
+def _existing_cluster(where: Address, access: Access) -> Iterator[RunningCluster]:
     cluster = find_cluster(where, access)
     say(
-        f"The page can kill and stop the nodes of {show(where)}, and move its slots. What a node has only in "
-        "memory is lost when it is killed."
+        f"The dashboard can kill and pause the nodes of {show(where)}, and move its slots. Data that is only "
+        "in memory is lost when a node is killed."
     )
-    say("Meanwhile clients write keys that begin with starling:writes: and are deleted at the end.")
+    say("Background clients write keys with the prefix starling:writes: and delete them on exit.")
     try:
         yield cluster
-        say("All its nodes run again.")
+        say("All nodes are running again.")
     finally:
         cluster.close()

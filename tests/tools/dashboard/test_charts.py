@@ -8,7 +8,7 @@ def row(node_id: str, slots: int | None, requests: int | None) -> NodeRow:
     return NodeRow(node_id, ("h", 1), None, "ok", slots, 0, 100, requests, None)
 
 
-def test_a_line_for_each_primary_through_all_times() -> None:
+def test_each_primary_has_a_series_over_all_timestamps() -> None:
     charts = Charts()
     charts.add(1, [row("a", 10, 5), row("b", None, 7)])
     charts.add(1, [row("a", 10, 6)])
@@ -20,13 +20,13 @@ def test_a_line_for_each_primary_through_all_times() -> None:
     }
 
 
-def test_lines_are_of_those_who_have_most() -> None:
+def test_only_the_top_nodes_are_charted() -> None:
     charts = Charts()
     charts.add(1, [row(f"{number:02}", 10, number) for number in range(30)])
     assert list(charts.to_json()["requests"]) == [f"{number}" for number in range(20, 30)]
 
 
-def test_what_nobody_measured_is_a_gap_and_what_is_old_is_gone() -> None:
+def test_unsampled_time_is_a_gap_and_old_points_are_dropped() -> None:
     charts = Charts()
     for now_s in (1, 100, 102, 200):
         charts.add(now_s, [row("a", 10, now_s)])
@@ -35,7 +35,7 @@ def test_what_nobody_measured_is_a_gap_and_what_is_old_is_gone() -> None:
     assert page_state["requests"] == {"a": [None, 100, 102, None, 200]}
 
 
-def test_it_does_not_grow() -> None:
+def test_history_is_bounded() -> None:
     charts = Charts()
     for now_s in range(1000):
         charts.add(now_s, [row("a", 10, 1)])

@@ -10,15 +10,15 @@ from starling.tools.live.monitor import NodeStatus
 from tests.tools.admin.fake_cluster import HOST, FakeCluster, three_primaries
 
 
-def ask(moves: Moves, fake: FakeCluster, **fields: str) -> None:
+def poll(moves: Moves, fake: FakeCluster, **fields: str) -> None:
     moves.poll(NodeStatus((HOST, 1), fields), fake.client((HOST, 1)))
 
 
-def test_what_is_open_and_what_has_gone_the_same_way(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_open_and_moved_slots_are_reported_per_source_and_target(monkeypatch: pytest.MonkeyPatch) -> None:
     fake, moves = three_primaries(), Moves()
     a, b = fake.nodes[1].id, fake.nodes[2].id
     fake.nodes[1].migrating = {1: b, 2: b}
-    ask(moves, fake)
+    poll(moves, fake)
     ages_s = {b: 5, "another": 0}
     events = [
         ClusterEvent(
@@ -31,14 +31,14 @@ def test_what_is_open_and_what_has_gone_the_same_way(monkeypatch: pytest.MonkeyP
     events[0].last_ms -= 10_000
     assert moves.to_json(events) == [expected | {"moved": 0}]
     fake.nodes[1].migrating = {}
-    ask(moves, fake)
+    poll(moves, fake)
     assert moves.to_json([]) == [expected | {"open": [], "keys": 0, "moved": 0}]
     monkeypatch.setattr("starling.tools.dashboard.moves._SHOWN_S", 0)
     assert moves.to_json([]) == []
 
 
-def test_who_is_not_asked() -> None:
+def test_replicas_and_large_clusters_are_not_polled() -> None:
     fake, moves = three_primaries(), Moves()
-    ask(moves, fake, role="slave")
-    ask(moves, fake, cluster_known_nodes="1000")
+    poll(moves, fake, role="slave")
+    poll(moves, fake, cluster_known_nodes="1000")
     assert not fake.log

@@ -16,5 +16,5 @@ from starling.tools.dashboard.names import short_names
         ([("::1", 7000)], ["7000"]),
     ],
 )
-def test_what_tells_them_apart(addresses: list[tuple[str, int]], names: list[str]) -> None:
+def test_short_names_keep_the_distinguishing_part(addresses: list[tuple[str, int]], names: list[str]) -> None:
     assert list(short_names(addresses).values()) == names

@@ -5,7 +5,7 @@ from tests.tools.admin.fake_cluster import HOST
 from tests.tools.live.helpers import four_nodes, wait_for
 
 
-def test_the_parts() -> None:
+def test_parts_describe_the_cluster() -> None:
     fake = four_nodes()
     fake.nodes[2].flags.add("fail")
     fake.add_event(1, 1000, "fail", node=fake.nodes[2].id)
@@ -37,7 +37,7 @@ def test_the_parts() -> None:
     assert found["moves"] == found["rumors"] == []
 
 
-def test_what_the_last_node_said_does_not_outlive_it() -> None:
+def test_state_is_silent_once_the_last_node_dies() -> None:
     fake = four_nodes()
     page_state = PageState((HOST, 1), fake.client)
     try:
@@ -50,7 +50,7 @@ def test_what_the_last_node_said_does_not_outlive_it() -> None:
         page_state.monitor.stop()
 
 
-def test_who_stands_beside_whom() -> None:
+def test_nodes_are_drawn_beside_their_primary_or_successor() -> None:
     fake = four_nodes()
     a, b = fake.nodes[2], fake.nodes[3]
     b.slots |= a.slots

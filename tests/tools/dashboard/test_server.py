@@ -16,8 +16,8 @@ from starling.tools.play.api import Description, State
 from starling.tools.testing.node import MisuseError
 
 
-class Played:
-    """Remembers what was asked for."""
+class FakePlay:
+    """A fake play session that records the actions it receives."""
 
     def __init__(self) -> None:
         self.acts: list[tuple[str, dict[str, str]]] = []
@@ -41,12 +41,12 @@ def inspect_slot(text: str) -> dict[str, Any]:
 
 
 @pytest.fixture
-def play() -> Played:
-    return Played()
+def play() -> FakePlay:
+    return FakePlay()
 
 
 @pytest.fixture
-def server(play: Played) -> Iterator[PageServer]:
+def server(play: FakePlay) -> Iterator[PageServer]:
     with PageServer(0, Feed(), inspect_slot, play) as served:
         thread = threading.Thread(target=served.serve_forever, args=(0.01,))
         thread.start()
@@ -55,7 +55,7 @@ def server(play: Played) -> Iterator[PageServer]:
         thread.join()
 
 
-def ask(
+def fetch(
     server: PageServer, path: str, method: str = "GET", body: str | None = None, **headers: str
 ) -> tuple[int, str]:
     connection = http.client.HTTPConnection(HOST, server.server_port, timeout=10)
@@ -68,19 +68,19 @@ def ask(
 
 
 def token(server: PageServer) -> str:
-    found = re.search(r'name="token" content="([^"]+)"', ask(server, "/")[1])
+    found = re.search(r'name="token" content="([^"]+)"', fetch(server, "/")[1])
     assert found is not None
     return found[1]
 
 
-def test_files_of_the_page_and_nothing_else(server: PageServer) -> None:
-    assert ask(server, "/")[0] == 200
-    assert [ask(server, path)[0] for path in ("/../server.py", "/%2e%2e/server.py", "/x")] == [404] * 3
+def test_only_the_pages_files_are_served(server: PageServer) -> None:
+    assert fetch(server, "/")[0] == 200
+    assert [fetch(server, path)[0] for path in ("/../server.py", "/%2e%2e/server.py", "/x")] == [404] * 3
 
 
-def test_a_slot(server: PageServer) -> None:
-    assert ask(server, "/slot?of=%7Ba%7D+b") == (200, '{"slot": "{a} b"}')
-    assert ask(server, "/slot?of=x") == (409, "no such slot\n")
+def test_slot_details_are_served(server: PageServer) -> None:
+    assert fetch(server, "/slot?of=%7Ba%7D+b") == (200, '{"slot": "{a} b"}')
+    assert fetch(server, "/slot?of=x") == (409, "no such slot\n")
 
 
 @pytest.mark.parametrize(
@@ -95,11 +95,11 @@ def test_a_slot(server: PageServer) -> None:
         ({"Origin": "null"}, 403),
     ],
 )
-def test_other_sites_get_nothing(server: PageServer, headers: dict[str, str], status: int) -> None:
-    assert ask(server, "/", **headers)[0] == status
+def test_foreign_host_or_origin_is_rejected(server: PageServer, headers: dict[str, str], status: int) -> None:
+    assert fetch(server, "/", **headers)[0] == status
 
 
-def test_the_stream_has_what_changes(server: PageServer) -> None:
+def test_stream_sends_each_change(server: PageServer) -> None:
     connection = http.client.HTTPConnection(HOST, server.server_port, timeout=10)
     connection.request("GET", "/stream")
     answer = connection.getresponse()
@@ -111,12 +111,12 @@ def test_the_stream_has_what_changes(server: PageServer) -> None:
     connection.close()
 
 
-def test_an_action_needs_the_token(server: PageServer, play: Played) -> None:
+def test_an_action_needs_the_token(server: PageServer, play: FakePlay) -> None:
     body = json.dumps({"name": "kill", "arguments": {"node": "127.0.0.1:7000"}})
-    assert ask(server, "/play", "POST", body)[0] == 403
-    assert ask(server, "/play", "POST", body, X_Token="x")[0] == 403
+    assert fetch(server, "/play", "POST", body)[0] == 403
+    assert fetch(server, "/play", "POST", body, X_Token="x")[0] == 403
     assert not play.acts
-    assert ask(server, "/play", "POST", body, X_Token=token(server)) == (200, "")
+    assert fetch(server, "/play", "POST", body, X_Token=token(server)) == (200, "")
     assert play.acts == [("kill", {"node": "127.0.0.1:7000"})]
 
 
@@ -124,14 +124,14 @@ def test_an_action_needs_the_token(server: PageServer, play: Played) -> None:
     ("body", "status", "text"),
     [
         ('{"name": "fly", "arguments": {}}', 409, "there is no 'fly'\n"),
-        ('{"name": "kill"}', 400, "The request can't be read: KeyError('arguments')\n"),
+        ('{"name": "kill"}', 400, "Invalid request: KeyError('arguments')\n"),
         ("[]", 400, None),
         ("{", 400, None),
         (" " * 70000, 400, None),
     ],
 )
 def test_actions_that_are_refused(server: PageServer, body: str, status: int, text: str | None) -> None:
-    answer = ask(server, "/play", "POST", body, X_Token=token(server))
+    answer = fetch(server, "/play", "POST", body, X_Token=token(server))
     assert answer == (status, text or answer[1])
 
 
@@ -142,9 +142,9 @@ def test_a_port_in_use_is_named(server: PageServer) -> None:
         PageServer(server.server_port, Feed(), inspect_slot)
 
 
-def test_without_play_it_only_looks() -> None:
+def test_dashboard_is_read_only_without_play() -> None:
     with PageServer(0, Feed(), inspect_slot) as server:
         threading.Thread(target=server.serve_forever, args=(0.01,)).start()
-        assert 'name="token" content=""' in ask(server, "/")[1]
-        assert ask(server, "/play", "POST", "{}", X_Token=server.token)[0] == 404
+        assert 'name="token" content=""' in fetch(server, "/")[1]
+        assert fetch(server, "/play", "POST", "{}", X_Token=server.token)[0] == 404
         server.shutdown()

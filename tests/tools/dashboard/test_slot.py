@@ -10,15 +10,15 @@ from tests.tools.admin.fake_cluster import FakeCluster
 from tests.tools.live.helpers import four_nodes, monitored
 
 
-def looked(fake: FakeCluster, text: str) -> dict[str, Any]:
+def inspected(fake: FakeCluster, text: str) -> dict[str, Any]:
     with monitored(fake) as monitor:
         return inspect_slot(monitor, text)
 
 
-def test_keys_their_memory_and_use() -> None:
+def test_keys_memory_and_recent_use_are_reported() -> None:
     fake = four_nodes()
     fake.idle_s = {b"1:0": 0, b"1:1": 10, b"1:2": 11}
-    found = looked(fake, "1")
+    found = inspected(fake, "1")
     assert found.pop("around")[:4] == [(0, 5), (1, 5), (2, 5), (3, 0)]
     assert found == {
         "slot": 1,
@@ -31,21 +31,21 @@ def test_keys_their_memory_and_use() -> None:
     }
 
 
-def test_slots_around_it_that_are_others() -> None:
-    around = looked(four_nodes(), "5461")["around"]
+def test_neighbouring_slots_of_other_nodes_have_no_count() -> None:
+    around = inspected(four_nodes(), "5461")["around"]
     assert around[0] == (5441, None)
     assert around[20:] == [(slot, 0) for slot in range(5461, 5482)]
 
 
 def test_a_slot_is_found_by_its_key() -> None:
-    assert looked(four_nodes(), "user:1")["slot"] == 10778
-    assert looked(four_nodes(), "{7}")["slot"] == looked(four_nodes(), "a{7}")["slot"]
+    assert inspected(four_nodes(), "user:1")["slot"] == 10778
+    assert inspected(four_nodes(), "{7}")["slot"] == inspected(four_nodes(), "a{7}")["slot"]
 
 
-def test_slots_that_are_none_and_that_nobody_serves() -> None:
+def test_invalid_and_uncovered_slots_are_errors() -> None:
     fake = four_nodes()
     with pytest.raises(AdminError, match="numbered from 0 to 16383"):
-        looked(fake, "16384")
+        inspected(fake, "16384")
     fake.nodes[1].slots.discard(7)
-    with pytest.raises(AdminError, match="Nobody serves slot 7"):
-        looked(fake, "7")
+    with pytest.raises(AdminError, match="No node serves slot 7"):
+        inspected(fake, "7")

@@ -24,8 +24,8 @@ def play(starling_cluster: Cluster) -> Iterator[ClusterPlay]:
 
 
 @pytest.mark.parametrize("name", [page.name for page in PAGES])
-def test_what_a_caption_says_does_happen(play: ClusterPlay, name: str) -> None:
-    """Each part of a scene fails when what it waits for does not come."""
+def test_each_scene_of_the_course_plays_without_losing_writes(play: ClusterPlay, name: str) -> None:
+    """A step fails if the outcome that it waits for does not happen, so this checks the captions' claims."""
     play.act("scene", {"name": name})
     while (scene := play.state()["scene"]) and not scene["is_over"]:
         play.act("next", {})
@@ -39,16 +39,16 @@ def test_what_a_caption_says_does_happen(play: ClusterPlay, name: str) -> None:
     assert play.state()["faults"] == []
 
 
-def test_faults_by_hand(play: ClusterPlay, starling_cluster: Cluster) -> None:
+def test_manual_faults_are_listed_and_healed(play: ClusterPlay, starling_cluster: Cluster) -> None:
     one, other, *rest = starling_cluster.nodes
     play.act("partition", {"nodes": ",".join(show(node.admin.address) for node in (one, other))})
     play.act("delay", {"ms": "20"})
     play.act("drop", {"percent": "5"})
     ports = " ".join(str(node.port) for node in rest)
     assert play.state()["faults"] == [
-        f"the network is cut: {one.port} {other.port} | {ports}",
-        "what nodes send arrives 20 ms later",
-        "5% of what nodes send is lost",
+        f"network partition: {one.port} {other.port} | {ports}",
+        "traffic between nodes is delayed by 20 ms",
+        "5% of the traffic between nodes is dropped",
     ]
     play.act("heal", {})
     assert play.state()["faults"] == []
@@ -60,20 +60,22 @@ def test_faults_by_hand(play: ClusterPlay, starling_cluster: Cluster) -> None:
     ("name", "arguments", "reason"),
     [
         ("fly", {}, "there is no action 'fly'"),
-        ("kill", {"node": "127.0.0.1:1"}, "'127.0.0.1:1' is no node that can be played with"),
+        ("kill", {"node": "127.0.0.1:1"}, "'127.0.0.1:1' is not a node of this cluster"),
         ("partition", {}, "choose a node first"),
-        ("delay", {"ms": "-1"}, "'-1' is no whole number from 0 to 10000"),
-        ("drop", {"percent": "200"}, "'200' is no whole number from 0 to 100"),
+        ("delay", {"ms": "-1"}, "'-1' is not an integer from 0 to 10000"),
+        ("drop", {"percent": "200"}, "'200' is not an integer from 0 to 100"),
         ("scene", {"name": "6"}, "there is no scene '6'"),
-        ("next", {}, "no scene is on that could go on"),
+        ("next", {}, "no scene is in progress"),
     ],
 )
-def test_what_is_refused(play: ClusterPlay, name: str, arguments: dict[str, str], reason: str) -> None:
+def test_invalid_actions_are_rejected(
+    play: ClusterPlay, name: str, arguments: dict[str, str], reason: str
+) -> None:
     with pytest.raises(AdminError, match=reason):
         play.act(name, arguments)
 
 
-def test_who_plays_waits_for_a_check_of_the_writes(
+def test_action_waits_for_the_periodic_write_check(
     starling_cluster: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     has_begun = threading.Event()
@@ -87,19 +89,19 @@ def test_who_plays_waits_for_a_check_of_the_writes(
     with ClusterPlay(starling_cluster, []) as play:
         assert has_begun.wait(30)
         play.act("delay", {"ms": "20"})
-        assert play.state()["faults"] == ["what nodes send arrives 20 ms later"]
+        assert play.state()["faults"] == ["traffic between nodes is delayed by 20 ms"]
 
 
-def test_a_claim_that_does_not_come_true_ends_the_scene(starling_cluster: Cluster) -> None:
+def test_failing_step_ends_the_scene(starling_cluster: Cluster) -> None:
     steps = read_scenario(["kill primary-of a", "no-failover 30"])
     page = Page("wrong", "Wrong", [Part("Nobody takes over.", steps)] * 2, ["## Why"])
     with ClusterPlay(starling_cluster, [page]) as play:
-        with pytest.raises(AdminError, match="others serve what"):
+        with pytest.raises(AdminError, match="unexpected failover of"):
             play.act("scene", {"name": "wrong"})
         scene = play.state()["scene"]
         assert scene is not None
         assert scene["is_over"]
-        assert scene["text"][-2].startswith("This did not work: others serve what")
+        assert scene["text"][-2].startswith("The step failed: unexpected failover of")
         play.act("stop", {})
         assert play.state()["scene"] is None
         assert play.state()["faults"] == []

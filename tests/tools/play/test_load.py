@@ -9,7 +9,7 @@ from starling.tools.play.load import Load
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("testing")]
 
 
-def test_what_was_written_is_counted_checked_and_deleted(starling_cluster: Cluster) -> None:
+def test_writes_are_counted_verified_and_deleted(starling_cluster: Cluster) -> None:
     load = Load(starling_cluster)
     load.begin()
     with starling_cluster.client() as client:
@@ -34,7 +34,7 @@ def test_what_was_written_is_counted_checked_and_deleted(starling_cluster: Clust
     assert load.acknowledged > 10
 
 
-def test_why_no_write_gets_through_is_known(starling_cluster: Cluster) -> None:
+def test_current_write_error_is_reported(starling_cluster: Cluster) -> None:
     load = Load(starling_cluster)
     load.begin()
     assert load.refusal == ""

@@ -24,8 +24,10 @@ pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("testing")]
 
 @contextmanager
 def playground(folder: Path) -> Iterator[list[int]]:
-    """`starling dashboard --play` until its terminal closes: the pids of its nodes. It has nothing to
-    complain of."""
+    """Runs `starling dashboard --play` and yields the pids of its nodes.
+
+    Afterwards it sends SIGHUP, as a closing terminal would, and checks for a clean exit with empty stderr.
+    """
     command = [sys.executable, "-m", "starling.tools.cli", "dashboard", "--play", "--port", f"{free_port()}"]
     own = environment() | {"TMPDIR": str(folder)}
     with subprocess.Popen(
@@ -41,26 +43,28 @@ def playground(folder: Path) -> Iterator[list[int]]:
         assert process.stderr.read() == ""
 
 
-def test_a_cluster_of_its_own_ends_with_it(tmp_path: Path) -> None:
+def test_temporary_cluster_is_deleted_on_exit(tmp_path: Path) -> None:
     with playground(tmp_path) as pids:
         assert len(pids) == 9
     assert not list(tmp_path.glob("starling-play-*"))
     assert not any(psutil.pid_exists(pid) for pid in pids)
 
 
-def test_the_terminal_is_not_filled_when_all_nodes_die(tmp_path: Path) -> None:
+def test_stderr_stays_empty_when_all_nodes_die(tmp_path: Path) -> None:
     with playground(tmp_path) as pids:
         for pid in pids:
             os.kill(pid, signal.SIGKILL)
-        time.sleep(3)  # The clients try again all the time.
+        time.sleep(3)  # The clients keep retrying during this time.
 
 
-def test_what_another_cluster_has_to_expect(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_existing_cluster_gets_a_warning_and_no_scenes(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     cluster = RunningCluster(tmp_path)
     try:
         with play_session((HOST, cluster.port), NO_AUTH) as (entry, play):
             assert entry == (HOST, cluster.port)
             assert play.describe()["scenes"] == []
-            assert "What a node has only in memory is lost" in capsys.readouterr().out
+            assert "Data that is only in memory is lost" in capsys.readouterr().out
     finally:
         cluster.stop()

@@ -1,4 +1,4 @@
-// Each node has a colour of its own, and keeps it. White text can be read on all of them.
+// Assigns each node a stable colour. White text is readable on all of these colours.
 
 const COLOURS = [
   "#3b7de9",
@@ -14,9 +14,9 @@ const COLOURS = [
   "#6570d6",
   "#3c8db3",
 ];
-const places = new Map();
+const indexes = new Map();
 
 export function colour(id) {
-  if (!places.has(id)) places.set(id, places.size);
-  return COLOURS[places.get(id) % COLOURS.length];
+  if (!indexes.has(id)) indexes.set(id, indexes.size);
+  return COLOURS[indexes.get(id) % COLOURS.length];
 }

@@ -1,4 +1,4 @@
-// Makes elements. Text is never read as HTML: keys and hosts may hold anything.
+// DOM and formatting helpers. Text is never parsed as HTML, because keys and host names are untrusted.
 
 const SVG = "http://www.w3.org/2000/svg";
 
@@ -17,7 +17,7 @@ export const html = (name, attributes = {}, ...children) =>
 export const svg = (name, attributes = {}, ...children) =>
   filled(document.createElementNS(SVG, name), attributes, children);
 
-/** Sets an attribute, if that changes anything: else the browser would paint it again. */
+/** Sets an attribute only if its value changes, to avoid a needless repaint. */
 export function put(element, name, value) {
   if (element.getAttribute(name) !== `${value}`) element.setAttribute(name, value);
 }
@@ -26,12 +26,12 @@ export const byId = id => document.getElementById(id);
 
 const UNITS = ["", "k", "M", "G", "T"];
 
-/** Three digits at most: 999, 1.2k, 15k. */
+/** Formats a number with at most three digits: 999, 1.2k, 15k. */
 export function short(number, step = 1000) {
   if (number === null || number === undefined) return "–";
-  let place = 0;
-  for (; number >= 999.5 && place < UNITS.length - 1; place++) number /= step;
-  return (place && number < 9.95 ? number.toFixed(1) : Math.round(number)) + UNITS[place];
+  let unit = 0;
+  for (; number >= 999.5 && unit < UNITS.length - 1; unit++) number /= step;
+  return (unit && number < 9.95 ? number.toFixed(1) : Math.round(number)) + UNITS[unit];
 }
 
 export const bytes = number => (number === null ? "–" : `${short(number, 1024)}B`);

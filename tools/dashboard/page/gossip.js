@@ -1,46 +1,46 @@
-// Rumors as they travel, much slower than they do: a line for each telling, a halo for who has heard.
+// Replays in slow motion how rumors spread: a line for each hop, and a halo on each node reached.
 
 import { byId, html, put, svg } from "./dom.js";
-import { way } from "./layout.js";
-import { placed } from "./ring.js";
+import { curveBetween } from "./layout.js";
+import { currentLayout } from "./ring.js";
 import { on } from "./stream.js";
 
 const STEP_MS = 450;
 const READ_MS = 1500;
 const WAITING_MAX = 3;
-const picture = byId("whispers");
+const layer = byId("rumor-paths");
 const now = byId("now");
-/** Those that were told already; none before the first time. */
+/** The keys of the rumors already received, or null before the first update. */
 let known = null;
 let waiting = [];
 let playing = 0;
 let names = new Map();
-/** What is drawn of the rumor on its way. */
+/** The SVG elements of the rumor that is being replayed. */
 let drawn = [];
 
-/** How many tellings a node is away from where the rumor began. */
+/** Maps each node to its number of hops from the rumor's origin. */
 function steps(rumor) {
-  const teller = new Map(rumor.tellings.map(([hearer, from]) => [hearer, from]));
+  const sender = new Map(rumor.tellings.map(([receiver, from]) => [receiver, from]));
   const away = id => {
     let step = 0;
-    for (let at = id; teller.get(at) && step <= teller.size; at = teller.get(at)) step++;
+    for (let at = id; sender.get(at) && step <= sender.size; at = sender.get(at)) step++;
     return step;
   };
-  return new Map(rumor.tellings.map(([hearer]) => [hearer, away(hearer)]));
+  return new Map(rumor.tellings.map(([receiver]) => [receiver, away(receiver)]));
 }
 
 const reach = ({ tellings, alive }) => `${tellings.length} of ${alive} nodes in ${tellings.at(-1)[2]} ms`;
 
-/** Puts what is drawn where the nodes are: they may move meanwhile. */
-function place() {
-  for (const { halo, line, hearer, teller } of drawn) {
-    const to = placed.places.get(hearer);
-    const isThere = to && (!line || placed.places.has(teller));
+/** Aligns the rumor's elements with the nodes, which may move during a replay. */
+function position() {
+  for (const { halo, line, receiver, sender } of drawn) {
+    const to = currentLayout.positions.get(receiver);
+    const isThere = to && (!line || currentLayout.positions.has(sender));
     halo.style.display = isThere ? "" : "none";
     if (!isThere) continue;
     halo.style.transform = `translate(${to.at[0]}px, ${to.at[1]}px)`;
     put(halo, "r", to.radius + 5);
-    if (line) put(line, "d", way(placed, teller, hearer));
+    if (line) put(line, "d", curveBetween(currentLayout, sender, receiver));
   }
 }
 
@@ -48,20 +48,20 @@ function play(rumor) {
   clearTimeout(playing);
   const away = steps(rumor);
   const last = Math.max(...away.values());
-  drawn = rumor.tellings.map(([hearer, teller]) => {
+  drawn = rumor.tellings.map(([receiver, sender]) => {
     const halo = svg("circle", { class: "halo" });
-    const line = teller ? svg("path", { class: "telling", pathLength: 1 }) : null;
-    halo.style.animationDelay = `${away.get(hearer) * STEP_MS}ms`;
-    if (line) line.style.animationDelay = `${(away.get(hearer) - 1) * STEP_MS}ms`;
-    return { halo, line, hearer, teller };
+    const line = sender ? svg("path", { class: "hop", pathLength: 1 }) : null;
+    halo.style.animationDelay = `${away.get(receiver) * STEP_MS}ms`;
+    if (line) line.style.animationDelay = `${(away.get(receiver) - 1) * STEP_MS}ms`;
+    return { halo, line, receiver, sender };
   });
-  place();
-  picture.replaceChildren(...drawn.flatMap(({ halo, line }) => (line ? [line, halo] : [halo])));
-  picture.dataset.kind = rumor.kind;
-  const first = names.get(rumor.tellings[0][0]) ?? "somebody";
+  position();
+  layer.replaceChildren(...drawn.flatMap(({ halo, line }) => (line ? [line, halo] : [halo])));
+  layer.dataset.kind = rumor.kind;
+  const first = names.get(rumor.tellings[0][0]) ?? "an unknown node";
   now.replaceChildren(
     html("q", {}, rumor.text),
-    html("small", {}, `${first} said so first; it reached ${reach(rumor)}`),
+    html("small", {}, `started at ${first} and reached ${reach(rumor)}`),
   );
   playing = setTimeout(next, last * STEP_MS + READ_MS);
 }
@@ -69,18 +69,18 @@ function play(rumor) {
 function next() {
   playing = 0;
   drawn = [];
-  picture.replaceChildren();
+  layer.replaceChildren();
   now.replaceChildren();
   if (waiting.length) play(waiting.shift());
 }
 
 on("cluster", cluster => {
   names = new Map(cluster.nodes.map(node => [node.id, node.name]));
-  place();
+  position();
 });
 
 on("rumors", rumors => {
-  const news = known ? rumors.filter(rumor => !known.has(rumor.key)) : [];
+  const fresh = known ? rumors.filter(rumor => !known.has(rumor.key)) : [];
   known = new Set(rumors.map(rumor => rumor.key));
   byId("rumors").replaceChildren(
     ...rumors.toReversed().map(rumor => {
@@ -88,15 +88,15 @@ on("rumors", rumors => {
         waiting = [];
         play(rumor);
       };
-      const told = html(
+      const button = html(
         "button",
         { onclick: again },
         html("q", {}, rumor.text),
         html("small", {}, reach(rumor)),
       );
-      return html("li", { "data-kind": rumor.kind }, told);
+      return html("li", { "data-kind": rumor.kind }, button);
     }),
   );
-  waiting = [...waiting, ...news].slice(-WAITING_MAX);
+  waiting = [...waiting, ...fresh].slice(-WAITING_MAX);
   if (!playing && waiting.length) play(waiting.shift());
 });

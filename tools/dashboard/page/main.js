@@ -1,7 +1,7 @@
-// The head of the page, and the story below.
+// The page's entry point. It draws the header, with the cluster state and totals, and the event list.
 
-import "./closely.js";
-import "./curves.js";
+import "./charts.js";
+import "./details.js";
 import "./gossip.js";
 import "./ring.js";
 import { byId, bytes, count, html, short } from "./dom.js";
@@ -21,7 +21,7 @@ function showState() {
   const [tone, text] = !isConnected
     ? ["bad", "No connection to the dashboard: is it still running?"]
     : !cluster?.nodes.some(node => node.state)
-      ? ["warn", "Waiting for what the nodes tell"]
+      ? ["warn", "Waiting for the nodes to respond"]
       : cluster.state === "silent"
         ? ["bad", "No node answers"]
         : cluster.state === "ok"
@@ -42,14 +42,14 @@ on("cluster", value => {
   cluster = value;
   showState();
   if (cluster.tells) return;
-  for (const place of document.querySelectorAll(".none")) {
-    place.textContent = "Only Starling's nodes tell of this, not those of redis-server.";
+  for (const placeholder of document.querySelectorAll(".none")) {
+    placeholder.textContent = "Only Starling nodes report this; redis-server does not.";
   }
 });
 
 on("figures", figures => {
   const primaries = cluster.nodes.filter(node => node.slots.length).map(node => figures[node.id] ?? {});
-  // Null when nobody tells: that is not 0.
+  // The sum is null if no node reports the metric, so that it is not shown as 0.
   const sum = name =>
     primaries.reduce((total, each) => ((each[name] ?? null) === null ? total : total + each[name]), null);
   const totals = {

@@ -1,4 +1,4 @@
-// What --play adds: guided scenes, faults by hand, and what has become of the clients' writes.
+// The panel that --play adds: guided scenes, manual faults, and the counters of the background writers.
 
 import { byId, html } from "./dom.js";
 import { on } from "./stream.js";
@@ -14,34 +14,34 @@ const refused = html("p", { class: "warn" });
 const about = html(
   "small",
   {},
-  "Clients write to each primary all the time. A write is late when the cluster keeps it waiting for more than a second.",
+  "Clients write to every primary continuously. A write is late when it takes more than a second.",
 );
 const tools = html("div", { class: "tools" });
 
 let plays = { actions: [], scenes: [] };
 let state = null;
 let cluster = { nodes: [] };
-let chosen = null;
+let selected = null;
 
-/** Does what the button stands for, once: who clicks twice does not mean two steps. */
-async function act(button, name, given = {}) {
+/** Sends an action to the server. The button is disabled meanwhile, so a double click acts only once. */
+async function act(button, name, values = {}) {
   refusal.textContent = "";
   button.disabled = true;
-  const answer = await fetch("play", {
+  const response = await fetch("play", {
     method: "POST",
     headers: { "X-Token": token },
-    body: JSON.stringify({ name, arguments: given }),
+    body: JSON.stringify({ name, arguments: values }),
   }).catch(() => null);
-  if (!answer?.ok) refusal.textContent = answer ? await answer.text() : "The dashboard does not answer";
-  // Others than those in forms are replaced as soon as the page hears of what they have done.
-  button.disabled = Boolean(answer?.ok && !button.form);
+  if (!response?.ok) refusal.textContent = response ? await response.text() : "The dashboard does not respond";
+  // Only buttons in forms are enabled again. The others are replaced when the new state arrives.
+  button.disabled = Boolean(response?.ok && !button.form);
 }
 
-/** Text with `code` in it, as the pages of the course have it. */
-const words = text => text.split("`").map((part, place) => (place % 2 ? html("code", {}, part) : part));
+/** Renders text from the course, turning `backticks` into <code> elements. */
+const withCode = text => text.split("`").map((part, index) => (index % 2 ? html("code", {}, part) : part));
 
 function paragraph(text) {
-  return text.startsWith("## ") ? html("h3", {}, text.slice(3)) : html("p", {}, ...words(text));
+  return text.startsWith("## ") ? html("h3", {}, text.slice(3)) : html("p", {}, ...withCode(text));
 }
 
 function field(argument) {
@@ -58,18 +58,18 @@ function field(argument) {
   return [`${argument.title}:`, ...cluster.nodes.map(node => html("label", {}, box(node), node.name))];
 }
 
-/** A button, with fields for what else it needs to know. */
+/** Returns an action's form: a button, and a field for each argument that is not in `known`. */
 function control(action, known = {}) {
-  const asked = action.arguments.filter(argument => !(argument.name in known));
+  const missing = action.arguments.filter(argument => !(argument.name in known));
   const send = event => {
     event.preventDefault();
-    const given = new FormData(event.target);
+    const values = new FormData(event.target);
     act(event.target.querySelector("button"), action.name, {
       ...known,
-      ...Object.fromEntries(asked.map(({ name }) => [name, given.getAll(name).join(",")])),
+      ...Object.fromEntries(missing.map(({ name }) => [name, values.getAll(name).join(",")])),
     });
   };
-  const fields = asked.flatMap(field);
+  const fields = missing.flatMap(field);
   const form = html(
     "form",
     { title: action.hint, onsubmit: send },
@@ -88,23 +88,23 @@ function showTools() {
 
 let offered = "";
 function showActions() {
-  const place = byId("actions");
-  const names = (chosen && state?.offers[chosen.address]) ?? [];
-  const key = `${chosen?.address} ${chosen?.primary} ${names}`;
-  if (!place || (key === offered && place.childElementCount)) return;
+  const container = byId("actions");
+  const names = (selected && state?.offers[selected.address]) ?? [];
+  const key = `${selected?.address} ${selected?.primary} ${names}`;
+  if (!container || (key === offered && container.childElementCount)) return;
   offered = key;
   const possible = plays.actions.filter(
-    action => names.includes(action.name) && !(chosen.primary && action.arguments[0].kind === "primary"),
+    action => names.includes(action.name) && !(selected.primary && action.arguments[0].kind === "primary"),
   );
-  place.replaceChildren(
-    ...possible.map(action => control(action, { [action.arguments[0].name]: chosen.address })),
+  container.replaceChildren(
+    ...possible.map(action => control(action, { [action.arguments[0].name]: selected.address })),
   );
 }
 
 function showScenes() {
   const begin = scene =>
     html("button", { onclick: event => act(event.target, "scene", { name: scene.name }) }, scene.title);
-  const choice = `choose a node to harm it${plays.scenes.length ? ", or a guided scene" : ""}`;
+  const choice = `select a node to inject a fault${plays.scenes.length ? ", or start a guided scene" : ""}`;
   guide.replaceChildren(
     html("h2", {}, "Play ", html("small", {}, choice)),
     html("div", { class: "scenes" }, ...plays.scenes.map(begin)),
@@ -122,7 +122,7 @@ function showScene(playing) {
   next.disabled = playing.is_busy;
   guide.replaceChildren(
     html("h2", {}, title, html("small", {}, ` ${playing.step + 1} of ${captions.length}`)),
-    html("p", { class: "caption", "aria-live": "polite" }, ...words(captions[playing.step])),
+    html("p", { class: "caption", "aria-live": "polite" }, ...withCode(captions[playing.step])),
     html(
       "p",
       {},
@@ -130,7 +130,7 @@ function showScene(playing) {
       html("button", { onclick: event => act(event.target, "stop") }, playing.is_over ? "Other scenes" : "End the scene"),
     ),
     doing,
-    html("div", { class: "said" }, ...playing.text.map(paragraph)),
+    html("div", { class: "output" }, ...playing.text.map(paragraph)),
   );
 }
 
@@ -176,7 +176,7 @@ on("plays", value => {
     about,
     refused,
     faults,
-    html("details", {}, html("summary", {}, "Faults by hand"), tools),
+    html("details", {}, html("summary", {}, "Manual faults"), tools),
   );
   shown = "";
   showTools();
@@ -203,7 +203,7 @@ on("cluster", value => {
   if (!isSame) showTools();
 });
 
-on("chosen", node => {
-  chosen = node;
+on("selected-node", node => {
+  selected = node;
   showActions();
 });

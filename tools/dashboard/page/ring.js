@@ -1,25 +1,25 @@
-// The ring of slots with the nodes around it, and what is on its way between them.
+// Draws the ring of slots, the nodes around it, and the slot migrations between them.
 
 import { colour } from "./colours.js";
 import { byId, count, html, put, svg } from "./dom.js";
-import { angleOf, layout, point, SLOTS, slotAt, slotsIn, way } from "./layout.js";
-import { now, on, tell } from "./stream.js";
+import { angleOf, layout, point, SLOTS, slotAt, slotsIn, curveBetween } from "./layout.js";
+import { now, on, publish } from "./stream.js";
 
-const picture = byId("nodes");
+const drawing = byId("nodes");
 const bands = svg("g", { class: "bands" });
 const alarm = svg("path", { class: "alarm" });
 const open = svg("g", { class: "open" });
 const links = svg("path", { class: "links" });
 const nodes = svg("g");
 const needle = svg("path", { class: "needle" });
-picture.append(bands, alarm, open, needle, links, nodes);
+drawing.append(bands, alarm, open, needle, links, nodes);
 
-/** What stands where now. */
-export let placed = layout([]);
+/** The current positions of the ring and the nodes. */
+export let currentLayout = layout([]);
 const SERVING = new Set(["ok", "", "loading", "syncing"]);
 
 function arc(radius, first, last) {
-  // A hair's breadth is left between neighbours.
+  // Leave a hairline gap between adjacent ranges.
   const gap = Math.min(0.003, (last + 1 - first) * 0.00002);
   const [from, to] = [angleOf(first) + gap, angleOf(last + 1) - gap];
   const half = (from + to) / 2;
@@ -42,8 +42,8 @@ function unserved(cluster) {
   return found;
 }
 
-/** Elements stay as long as what they show does: a click may begin before a change and end after it. */
-function kept(group, made) {
+/** Updates a group's children by key. Reusing elements keeps a click working across a redraw. */
+function reconcile(group, made) {
   const before = new Map([...group.children].map(element => [element.dataset.key, element]));
   const drawn = made.map(({ key, make }) => {
     const element = before.get(key) ?? make();
@@ -51,18 +51,18 @@ function kept(group, made) {
     return element;
   });
   for (const element of before.values()) if (!drawn.includes(element)) element.remove();
-  drawn.forEach((element, place) => {
-    const there = group.children[place] ?? null;
+  drawn.forEach((element, index) => {
+    const there = group.children[index] ?? null;
     if (there !== element) group.insertBefore(element, there);
   });
   return drawn;
 }
 
 function drawBands(cluster) {
-  const { outer, inner } = placed.ring;
+  const { outer, inner } = currentLayout.ring;
   const owners = cluster.nodes.filter(node => node.slots.length);
-  const drawn = kept(bands, [
-    { key: "", make: () => svg("path", { class: "nobody" }) },
+  const drawn = reconcile(bands, [
+    { key: "", make: () => svg("path", { class: "unassigned" }) },
     ...owners.map(node => ({
       key: node.id,
       make: () => svg("path", { class: "band", stroke: colour(node.id) }),
@@ -71,8 +71,8 @@ function drawBands(cluster) {
   put(bands, "stroke-width", outer - inner);
   put(drawn[0], "d", arcs((outer + inner) / 2, unserved(cluster)));
   const dead = [];
-  owners.forEach((node, place) => {
-    const element = drawn[place + 1];
+  owners.forEach((node, index) => {
+    const element = drawn[index + 1];
     const isServed = SERVING.has(node.state);
     put(element, "d", arcs((outer + inner) / 2, node.slots));
     element.classList.toggle("dead", !isServed);
@@ -85,8 +85,8 @@ function drawBands(cluster) {
 function makeNode(node, radius, role) {
   const size = Math.min(radius * 0.6, (radius * 2.4) / node.name.length);
   const isOdd = node.state && node.state !== "ok";
-  const choose = () => tell("closely", { node: node.id });
-  const words = `${node.address}: ${role}, ${node.state}`;
+  const choose = () => publish("selection", { node: node.id });
+  const label = `${node.address}: ${role}, ${node.state}`;
   const element = svg(
     "g",
     {
@@ -95,11 +95,11 @@ function makeNode(node, radius, role) {
       "data-state": node.state,
       role: "button",
       tabindex: 0,
-      "aria-label": words,
+      "aria-label": label,
       onclick: choose,
       onkeydown: event => event.key === "Enter" && choose(),
     },
-    svg("title", {}, words),
+    svg("title", {}, label),
     svg("circle", { r: (radius - 2.5).toFixed(1), fill: colour(node.id), stroke: colour(node.id) }),
     svg("text", { "font-size": size.toFixed(1), y: size * (isOdd ? 0.05 : 0.36) }, node.name),
   );
@@ -109,10 +109,10 @@ function makeNode(node, radius, role) {
 }
 
 function drawNodes(cluster) {
-  const drawn = kept(
+  const drawn = reconcile(
     nodes,
     cluster.nodes.map(node => {
-      const { radius } = placed.places.get(node.id);
+      const { radius } = currentLayout.positions.get(node.id);
       const role = node.primary ? "replica" : "primary";
       return {
         key: [node.id, node.name, role, node.state, radius].join(),
@@ -120,27 +120,27 @@ function drawNodes(cluster) {
       };
     }),
   );
-  cluster.nodes.forEach((node, place) => {
-    const [x, y] = placed.places.get(node.id).at;
-    drawn[place].style.transform = `translate(${x.toFixed(1)}px, ${y.toFixed(1)}px)`;
+  cluster.nodes.forEach((node, index) => {
+    const [x, y] = currentLayout.positions.get(node.id).at;
+    drawn[index].style.transform = `translate(${x.toFixed(1)}px, ${y.toFixed(1)}px)`;
   });
 }
 
 on("cluster", cluster => {
   cluster.nodes.forEach(node => colour(node.id));
-  placed = layout(cluster.nodes, picture.clientWidth || undefined);
+  currentLayout = layout(cluster.nodes, drawing.clientWidth || undefined);
   drawBands(cluster);
   drawNodes(cluster);
-  const lines = placed.links.map(pair => pair.map(id => placed.places.get(id).at).join("L"));
+  const lines = currentLayout.links.map(pair => pair.map(id => currentLayout.positions.get(id).at).join("L"));
   put(links, "d", lines.map(line => `M${line}`).join(""));
-  document.documentElement.style.setProperty("--inner", placed.ring.inner / 500);
+  document.documentElement.style.setProperty("--inner", currentLayout.ring.inner / 500);
 });
 
-new ResizeObserver(() => now("cluster") && tell("cluster", now("cluster"))).observe(picture);
+new ResizeObserver(() => now("cluster") && publish("cluster", now("cluster"))).observe(drawing);
 
 on("moves", moves => {
-  const { outer, inner } = placed.ring;
-  const known = moves.filter(({ from, to }) => placed.places.has(from) && placed.places.has(to));
+  const { outer, inner } = currentLayout.ring;
+  const known = moves.filter(({ from, to }) => currentLayout.positions.has(from) && currentLayout.positions.has(to));
   put(open, "stroke-width", outer - inner);
   open.replaceChildren(
     ...known.map(({ to, open }) =>
@@ -149,16 +149,16 @@ on("moves", moves => {
   );
   const drawn = known.map(({ from, to }) => ({
     key: `${from} ${to}`,
-    make: () => svg("path", { class: "way", stroke: colour(to) }),
+    make: () => svg("path", { class: "migration", stroke: colour(to) }),
   }));
-  kept(byId("ways"), drawn).forEach((element, place) => {
-    put(element, "d", way(placed, known[place].from, known[place].to));
+  reconcile(byId("migrations"), drawn).forEach((element, index) => {
+    put(element, "d", curveBetween(currentLayout, known[index].from, known[index].to));
   });
   const name = id => now("cluster").nodes.find(node => node.id === id).name;
   byId("moves").replaceChildren(
     ...known.map(move => {
       const left = move.open.length
-        ? `, ${slotsIn(move.open)} on the way with ${count(move.keys, "key")}`
+        ? `, ${slotsIn(move.open)} migrating with ${count(move.keys, "key")}`
         : "";
       return html(
         "li",
@@ -169,16 +169,16 @@ on("moves", moves => {
   );
 });
 
-on("closely", chosen => {
-  const { outer, inner } = placed.ring;
-  const ends = [inner - 14, outer + 4].map(radius => point(radius, angleOf((chosen?.slot ?? 0) + 0.5)));
-  needle.setAttribute("d", chosen?.slot === undefined ? "" : `M${ends[0]}L${ends[1]}`);
+on("selection", selection => {
+  const { outer, inner } = currentLayout.ring;
+  const ends = [inner - 14, outer + 4].map(radius => point(radius, angleOf((selection?.slot ?? 0) + 0.5)));
+  needle.setAttribute("d", selection?.slot === undefined ? "" : `M${ends[0]}L${ends[1]}`);
 });
 
-picture.addEventListener("click", event => {
-  const { left, top, width } = picture.getBoundingClientRect();
+drawing.addEventListener("click", event => {
+  const { left, top, width } = drawing.getBoundingClientRect();
   const [x, y] = [event.clientX - left, event.clientY - top].map(each => (each / width) * 1000 - 500);
   const radius = Math.hypot(x, y);
-  const isOnRing = placed.ring.inner - 4 < radius && radius < placed.ring.outer + 4;
-  if (isOnRing) tell("closely", { slot: slotAt(x, y) });
+  const isOnRing = currentLayout.ring.inner - 4 < radius && radius < currentLayout.ring.outer + 4;
+  if (isOnRing) publish("selection", { slot: slotAt(x, y) });
 });

@@ -1,51 +1,51 @@
-// Where the scripts of this page meet: each part of the picture is told when it changes.
+// A small publish/subscribe hub for the page's modules, fed by the server's event stream.
 
-const ears = new Map();
+const listeners = new Map();
 const latest = new Map();
 
-/** Calls `hear` with each new value of a part, and at once with the latest if there is one. */
-export function on(name, hear) {
-  if (!ears.has(name)) ears.set(name, []);
-  ears.get(name).push(hear);
-  if (latest.has(name)) hear(latest.get(name));
+/** Calls `listener` with each new value of a part, and immediately with the current value if there is one. */
+export function on(name, listener) {
+  if (!listeners.has(name)) listeners.set(name, []);
+  listeners.get(name).push(listener);
+  if (latest.has(name)) listener(latest.get(name));
 }
 
-export function tell(name, value) {
+export function publish(name, value) {
   latest.set(name, value);
-  for (const hear of ears.get(name) ?? []) hear(value);
+  for (const listener of listeners.get(name) ?? []) listener(value);
 }
 
-/** The value of a part as it is now. */
+/** Returns the current value of a part. */
 export const now = name => latest.get(name);
 
 const PARTS = ["cluster", "figures", "curves", "moves", "events", "rumors", "plays", "play"];
 let source = null;
 
-/** Nobody looks at a hidden page: it asks for nothing, and leaves its connection to others. */
-function follow() {
+/** Keeps the event stream open only while the page is visible, so a hidden tab uses no connection. */
+function connect() {
   source?.close();
   source = null;
   if (document.hidden) return;
   source = new EventSource("stream");
-  for (const name of PARTS) source.addEventListener(name, event => take(name, event.data));
-  source.onopen = () => tell("connected", true);
-  source.onerror = () => tell("connected", false);
+  for (const name of PARTS) source.addEventListener(name, event => enqueue(name, event.data));
+  source.onopen = () => publish("connected", true);
+  source.onerror = () => publish("connected", false);
 }
 
-// Parts come together. Each gets a frame of its own: to draw all in one would take longer than a frame may.
+// Several parts arrive together. Draw one per animation frame, because drawing all would overrun a frame.
 const waiting = new Map();
 
-function take(name, text) {
-  if (!waiting.size) requestAnimationFrame(tellNext);
+function enqueue(name, text) {
+  if (!waiting.size) requestAnimationFrame(publishNext);
   waiting.set(name, text);
 }
 
-function tellNext() {
+function publishNext() {
   const [[name, text]] = waiting;
   waiting.delete(name);
-  if (waiting.size) requestAnimationFrame(tellNext);
-  tell(name, JSON.parse(text));
+  if (waiting.size) requestAnimationFrame(publishNext);
+  publish(name, JSON.parse(text));
 }
 
-document.addEventListener("visibilitychange", follow);
-follow();
+document.addEventListener("visibilitychange", connect);
+connect();

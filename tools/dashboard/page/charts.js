@@ -1,20 +1,20 @@
-// Small curves of what the primaries do, each in the colour of its slots.
+// The charts of request rate and memory. Each primary's line has the colour of its slots.
 
 import { colour } from "./colours.js";
 import { byId, short } from "./dom.js";
 import { now, on } from "./stream.js";
 
-class Curves {
+class Chart {
   constructor(id, step) {
-    this.place = byId(id);
-    this.note = this.place.parentElement.querySelector("small");
+    this.container = byId(id);
+    this.note = this.container.parentElement.querySelector("small");
     this.step = step;
     this.ids = "";
-    // 1, 2 and 5 with zeros, or powers of two.
+    // The allowed axis increments: 1, 2 or 5 times a power of ten, or powers of two for bytes.
     this.steps = Array.from({ length: 40 }, (_, at) =>
       step === 1024 ? 2 ** at : [1, 2, 5][at % 3] * 10 ** Math.floor(at / 3),
     );
-    new ResizeObserver(() => this.chart?.setSize(this.size())).observe(this.place);
+    new ResizeObserver(() => this.chart?.setSize(this.size())).observe(this.container);
   }
 
   show(times, lines) {
@@ -22,15 +22,15 @@ class Curves {
     const data = [times, ...ids.map(id => lines[id])];
     const primaries = now("cluster").nodes.filter(node => node.slots.length);
     const isMore = primaries.length > ids.length;
-    this.note.textContent = isMore ? `of the ${ids.length} primaries that have most` : "";
+    this.note.textContent = isMore ? `top ${ids.length} primaries` : "";
     if (this.ids === ids.join()) return this.chart.setData(data);
     this.ids = ids.join();
     this.chart?.destroy();
-    this.chart = new uPlot(this.options(ids), data, this.place);
+    this.chart = new uPlot(this.options(ids), data, this.container);
   }
 
   size() {
-    return { width: this.place.clientWidth, height: this.place.clientHeight };
+    return { width: this.container.clientWidth, height: this.container.clientHeight };
   }
 
   options(ids) {
@@ -57,18 +57,18 @@ class Curves {
     };
   }
 
-  forget() {
+  invalidate() {
     this.ids = "";
   }
 }
 
 const time = at => new Date(at * 1000).toLocaleTimeString("en-GB");
-const charts = { requests: new Curves("requests", 1000), memory: new Curves("memory", 1024) };
+const charts = { requests: new Chart("requests", 1000), memory: new Chart("memory", 1024) };
 
 on("curves", curves => {
   for (const name in charts) charts[name].show(curves.times, curves[name]);
 });
 
 matchMedia("(prefers-color-scheme: dark)").addEventListener("change", () => {
-  for (const name in charts) charts[name].forget();
+  for (const name in charts) charts[name].invalidate();
 });

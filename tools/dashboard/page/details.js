@@ -1,0 +1,126 @@
+// The details panel in the centre of the ring, which shows the selected node or slot.
+
+import { colour } from "./colours.js";
+import { byId, bytes, count, html, short } from "./dom.js";
+import { slotsIn } from "./layout.js";
+import { now, on, publish } from "./stream.js";
+
+const REFRESH_MS = 2000;
+const panel = byId("details");
+let selection = null;
+let cluster = { nodes: [] };
+let timer = 0;
+
+const close = () => publish("selection", null);
+const closeButton = () => html("button", { class: "close", "aria-label": "Close", onclick: close }, "×");
+const metric = (title, value) => html("div", {}, html("dt", {}, title), html("dd", {}, value));
+const nodeOf = address => cluster.nodes.find(node => node.address === address);
+
+function showNode(figures) {
+  const node = cluster.nodes.find(each => each.id === selection.node);
+  if (!node) return close();
+  const found = figures[node.id] ?? {};
+  const primary = cluster.nodes.find(each => each.id === node.primary);
+  const values = [
+    metric("state", node.state || "not polled yet"),
+    primary ? metric("replica of", primary.name) : metric("slots", slotsIn(node.slots).toLocaleString("en")),
+    metric("keys", short(found.keys)),
+    metric("memory", bytes(found.memory_bytes ?? null)),
+    metric("requests/s", short(found.requests)),
+  ];
+  if (primary) values.push(metric("replication lag", bytes(found.lag_bytes ?? null)));
+  byId("figures").replaceChildren(...values);
+}
+
+function openNode(node) {
+  panel.replaceChildren(
+    closeButton(),
+    html("h2", {}, html("span", { class: "dot", "data-colour": node.id }), node.address),
+    html("dl", { id: "figures" }),
+    html("div", { id: "actions" }),
+  );
+  panel.querySelector(".dot").style.background = colour(node.id);
+}
+
+function around(found) {
+  const most = Math.max(1, ...found.around.map(([, keys]) => keys ?? 0));
+  return found.around.map(([slot, keys]) => {
+    const title = `slot ${slot}: ${keys === null ? "owned by another node" : count(keys, "key")}`;
+    const bar = html("i");
+    bar.style.height = `${Math.ceil((100 * (keys ?? 0)) / most)}%`;
+    bar.style.background = colour(nodeOf(found.owner)?.id);
+    const choose = () => publish("selection", { slot });
+    return html(
+      "button",
+      { title, "aria-label": title, "aria-pressed": slot === found.slot, onclick: choose },
+      bar,
+    );
+  });
+}
+
+function showSlot(found) {
+  const more = found.keys - found.some.length;
+  const lately =
+    found.used_lately === null
+      ? "unknown"
+      : `${found.used_lately}${found.keys > found.asked ? ` of ${found.asked}` : ""}`;
+  panel.replaceChildren(
+    closeButton(),
+    html(
+      "h2",
+      {},
+      `Slot ${found.slot}`,
+      html("small", {}, ` served by ${nodeOf(found.owner)?.name ?? found.owner}`),
+    ),
+    html(
+      "dl",
+      {},
+      metric("keys", short(found.keys)),
+      metric("memory", bytes(found.bytes)),
+      metric("used in the last 10 s", lately),
+    ),
+    html("p", { class: "keys" }, found.some.join("  ") + (more > 0 ? `  and ${more} more` : "")),
+    html("div", { class: "around", "aria-label": "Keys in neighbouring slots" }, ...around(found)),
+  );
+}
+
+async function fetchSlot() {
+  const requested = selection;
+  const response = await fetch(`slot?${new URLSearchParams({ of: requested.slot ?? requested.find })}`).catch(
+    () => null,
+  );
+  const text = await response?.text();
+  if (requested !== selection || text === undefined) return;
+  if (!response.ok) return panel.replaceChildren(closeButton(), html("p", {}, text));
+  const found = JSON.parse(text);
+  if (requested.slot === undefined) return publish("selection", { slot: found.slot });
+  showSlot(found);
+}
+
+on("selection", value => {
+  selection = value;
+  clearInterval(timer);
+  panel.hidden = !selection;
+  byId("about").hidden = Boolean(selection);
+  const node = cluster.nodes.find(each => each.id === selection?.node);
+  if (node) openNode(node);
+  else if (selection) {
+    timer = setInterval(() => document.hidden || fetchSlot(), REFRESH_MS);
+    fetchSlot();
+  }
+  publish("selected-node", node ?? null);
+  if (node) showNode(now("figures") ?? {});
+});
+
+on("cluster", value => {
+  cluster = value;
+  if (selection?.node) publish("selected-node", cluster.nodes.find(node => node.id === selection.node) ?? null);
+});
+on("figures", figures => selection?.node && showNode(figures));
+
+byId("find").addEventListener("submit", event => {
+  event.preventDefault();
+  const text = event.target.elements.what.value;
+  if (text) publish("selection", { find: text });
+});
+document.addEventListener("keydown", event => event.key === "Escape" && close());
