@@ -1,1 +1,1 @@
-"""What people run."""
+"""The `starling` command line tool and its subcommands."""

@@ -1,4 +1,4 @@
-"""The verbs that look at data files without a server: check-aof and check-rdb."""
+"""The subcommands that check data files without a server: check-aof and check-rdb."""
 
 from __future__ import annotations
 
@@ -20,16 +20,16 @@ def _now_ms() -> int:
 
 
 @app.command("check-aof")
-def check_aof_verb(
-    path: Annotated[Path, typer.Argument(help="A manifest, the folder that has it, or one file.")],
-    fix: Annotated[bool, typer.Option("--fix", help="Cut away what cannot be loaded at the end.")] = False,
+def check_aof_command(
+    path: Annotated[Path, typer.Argument(help="An AOF manifest, its directory, or a single AOF file.")],
+    fix: Annotated[bool, typer.Option("--fix", help="Truncate a damaged tail of the last file.")] = False,
     truncate_to_timestamp: Annotated[
         int | None,
-        typer.Option("--truncate-to-timestamp", help="Cut away what was written after this unix time."),
+        typer.Option("--truncate-to-timestamp", help="Truncate everything written after this Unix time."),
     ] = None,
-    yes: Annotated[bool, typer.Option("--yes", help="Do not ask.")] = False,
+    yes: Annotated[bool, typer.Option("--yes", help="Do not ask for confirmation.")] = False,
 ) -> None:
-    """Checks an append only file, and repairs it: what redis-check-aof does."""
+    """Check an append only file and optionally repair it, like redis-check-aof."""
     checker = Checker(say, lambda text: yes or typer.confirm(text), _now_ms(), fix, truncate_to_timestamp)
     try:
         checker.check(path)
@@ -39,7 +39,7 @@ def check_aof_verb(
 
 
 @app.command("check-rdb")
-def check_rdb_verb(path: Annotated[Path, typer.Argument(help="An RDB file.")]) -> None:
-    """Checks an RDB file: what redis-check-rdb does."""
+def check_rdb_command(path: Annotated[Path, typer.Argument(help="The RDB file to check.")]) -> None:
+    """Check an RDB file, like redis-check-rdb."""
     if check_rdb(path, _now_ms(), say).error is not None:
         raise typer.Exit(1)

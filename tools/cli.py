@@ -1,4 +1,7 @@
-"""The `starling` command. `starling node` becomes a node at once; the other verbs are in tools.verbs."""
+"""The entry point of the `starling` command.
+
+`starling node` starts a node directly. All other subcommands are in tools/subcommands.py.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +12,8 @@ def main(argv: list[str] | None = None) -> int:
     """Runs the command line and returns the exit code."""
     args = sys.argv[1:] if argv is None else argv
     if args[:1] == ["node"]:
-        # A node's arguments are redis-server's, `--help` and all; and it starts without typer's import time.
+        # Bypass typer: a node takes redis-server's arguments, including `--help`, and starts faster without
+        # it.
         from starling.cluster.node.process import main as node_main
 
         return node_main(args[1:])

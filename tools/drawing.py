@@ -1,4 +1,4 @@
-"""Plots need matplotlib, which only the optional part `sim` of the package brings."""
+"""Checks for matplotlib, which plots need and which only the `sim` extra installs."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from starling.tools.admin.client import AdminError
 
 
 def require_matplotlib() -> None:
-    """Raises AdminError where it is missing: better before a run than after it."""
+    """Raises AdminError if matplotlib is missing. Call it before a long run whose results will be plotted."""
     try:
         import matplotlib.figure  # noqa: F401
     except ImportError as error:

@@ -1,4 +1,4 @@
-"""Where the verbs print: as wide as the terminal, and wide enough for a table elsewhere."""
+"""Console output for the subcommands. It uses the terminal's width, or 120 columns when redirected."""
 
 from __future__ import annotations
 
@@ -15,10 +15,10 @@ _errors = Console(highlight=False, emoji=False, soft_wrap=True, stderr=True)
 
 
 def say(line: str) -> None:
-    """One line, as it is."""
+    """Prints one line to stdout, without interpreting markup."""
     out.print(line, markup=False)
 
 
 def print_error(line: str) -> None:
-    """One line on stderr, as it is."""
+    """Prints one line to stderr, without interpreting markup."""
     _errors.print(line, markup=False)

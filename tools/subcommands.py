@@ -1,4 +1,4 @@
-"""What `starling` can do besides `node`: one typer application; each room of tools adds its own verbs."""
+"""The typer application behind `starling`. It collects the subcommands of each package in tools."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from starling.tools.output import print_error
 from starling.tools.top.subcommands import app as top_app
 from starling.tools.up.subcommands import app as up_app
 
-_SIM = "Simulates clusters of production cores, from one seed, on virtual time."
+_SIM = "Simulate clusters deterministically, running the production code on virtual time."
 
 app = typer.Typer(
     name="starling",
@@ -37,19 +37,19 @@ app.add_typer(check_files_app)
 app.add_typer(typer.Typer(), name="sim", help=_SIM)
 
 
-@app.command("node", help="One node; its arguments are those of redis-server.")
+@app.command("node", help="Run one node. It takes the same arguments as redis-server.")
 def node() -> None:
-    """Stands in the help only: tools.cli goes to the node before this module is loaded."""
+    """A placeholder for the help text. tools/cli.py starts a node without loading this module."""
 
 
 def run(args: list[str]) -> int:
-    """Runs one verb; a failure is one line on stderr."""
+    """Runs one subcommand and returns its exit code. A failure is reported as one line on stderr."""
     if args[:1] == ["sim"]:
-        # It loads the whole server, for which the other verbs need not wait.
+        # The simulator imports the whole server, so load it only when it is used.
         from starling.tools.sim.subcommands import app as sim_app
 
         app.add_typer(sim_app, name="sim", help=_SIM)
-    # redis-py's clients log each attempt that fails, dozens a second: the terminal is for what a verb says.
+    # Silence redis-py, which logs every failed attempt, dozens per second, and would bury the output.
     logging.getLogger("redis").addHandler(logging.NullHandler())
     try:
         app(args=args, prog_name="starling")

@@ -29,7 +29,7 @@ def folder(tmp_path: Path) -> Path:
 
 
 def check(path: Path, *, fix: bool = False, until_s: int | None = None, answer: bool = True) -> list[str]:
-    """What is told; the failure in the end, if it fails."""
+    """Runs the checker and returns its output lines, followed by a FAILED line if it raised."""
     lines: list[str] = []
     try:
         Checker(lines.append, lambda _: answer, NOW_MS, fix, until_s).check(path)
@@ -38,7 +38,7 @@ def check(path: Path, *, fix: bool = False, until_s: int | None = None, answer: 
     return lines
 
 
-def test_a_sound_folder(folder: Path) -> None:
+def test_valid_multi_part_aof(folder: Path) -> None:
     lines = check(folder)
     assert lines == check(folder / "a.manifest")
     assert lines[:2] == ["Start checking Multi Part AOF", "Start to check BASE AOF (RDB format)."]
@@ -49,7 +49,7 @@ def test_a_sound_folder(folder: Path) -> None:
     assert "INCR AOF a.2.incr.aof is empty" in check(folder)
 
 
-def test_a_single_file_with_an_rdb_part(folder: Path) -> None:
+def test_single_file_with_an_rdb_preamble(folder: Path) -> None:
     path = folder / "old.aof"
     path.write_bytes((folder / "a.1.base.rdb").read_bytes() + GET)
     assert check(path)[-1] == "AOF old.aof is valid"
@@ -58,7 +58,7 @@ def test_a_single_file_with_an_rdb_part(folder: Path) -> None:
 
 
 @pytest.mark.parametrize("rest", [GET[:-1], MULTI + GET, b"xx", b"*1\r\n$4\r\nPINGPONG"])
-def test_a_bad_end_is_cut_away_if_wanted(folder: Path, rest: bytes) -> None:
+def test_damaged_tail_is_truncated_only_with_fix_and_confirmation(folder: Path, rest: bytes) -> None:
     path = folder / "a.2.incr.aof"
     whole = path.read_bytes()
     path.write_bytes(whole + rest)
@@ -74,7 +74,7 @@ def test_a_bad_end_is_cut_away_if_wanted(folder: Path, rest: bytes) -> None:
     assert path.read_bytes() == whole
 
 
-def test_only_the_last_file_is_cut(folder: Path) -> None:
+def test_only_the_last_file_is_truncated(folder: Path) -> None:
     path = folder / "a.1.incr.aof"
     path.write_bytes(GET[:-1])
     assert "not the last file" in check(folder, fix=True)[-1]
@@ -82,7 +82,7 @@ def test_only_the_last_file_is_cut(folder: Path) -> None:
     assert "not the last file" in check(folder / "a.manifest", fix=True)[-1]
 
 
-def test_back_to_a_moment(folder: Path) -> None:
+def test_truncate_to_timestamp(folder: Path) -> None:
     assert check(folder, until_s=200)[-1] == "All AOF files and manifest are valid"
     assert "Successfully truncated AOF a.2.incr.aof to timestamp 150" in check(folder, until_s=150)
     assert (folder / "a.2.incr.aof").read_bytes() == b"#TS:100\r\n" + GET
@@ -91,7 +91,7 @@ def test_back_to_a_moment(folder: Path) -> None:
     assert "because it is not the last file" in check(folder, until_s=80)[-1]
 
 
-def test_what_is_no_append_only_file(folder: Path, tmp_path_factory: pytest.TempPathFactory) -> None:
+def test_invalid_manifest_or_path_is_reported(folder: Path, tmp_path_factory: pytest.TempPathFactory) -> None:
     (folder / "a.manifest").write_bytes(b"file a seq 1 type z\n")
     assert check(folder)[-1] == "FAILED a.manifest: Unknown AOF file type at line 1"
     (folder / "a.manifest").write_bytes(b"# nothing\n")

@@ -20,7 +20,7 @@ def file(tmp_path: Path) -> Path:
     return path
 
 
-def test_a_sound_file_is_told_about(file: Path) -> None:
+def test_valid_file_is_summarised(file: Path) -> None:
     lines: list[str] = []
     found = check_rdb(file, NOW_MS + 5000, lines.append)
     assert (found.error, found.keys, found.expires, found.expired) == (None, 3, 2, 1)
@@ -30,7 +30,7 @@ def test_a_sound_file_is_told_about(file: Path) -> None:
     assert lines[-3:] == ["[info] 3 keys read", "[info] 2 expires", "[info] 1 already expired"]
 
 
-def test_each_cut_is_found(file: Path) -> None:
+def test_truncated_file_is_detected(file: Path) -> None:
     whole = file.read_bytes()
     for size in range(0, len(whole), 7):
         file.write_bytes(whole[:size])
@@ -41,7 +41,7 @@ def test_each_cut_is_found(file: Path) -> None:
         assert f"[offset {error.offset}] {error.reason}" in lines
 
 
-def test_what_follows_is_an_error_unless_it_may(file: Path) -> None:
+def test_trailing_data_is_an_error_unless_allowed(file: Path) -> None:
     size = file.stat().st_size
     file.write_bytes(file.read_bytes() + b"more")
     assert check_rdb(file, NOW_MS, lambda _: None).error is not None
@@ -49,7 +49,7 @@ def test_what_follows_is_an_error_unless_it_may(file: Path) -> None:
     assert (found.error, found.end) == (None, size)
 
 
-def test_a_checksum_is_not_said_to_be_right_where_there_is_none(file: Path) -> None:
+def test_disabled_checksum_is_not_reported_as_ok(file: Path) -> None:
     whole = file.read_bytes()
     unchecked = f"[offset {len(whole)}] RDB file was saved with checksum disabled: no check performed."
     for data, expected in ((whole, f"[offset {len(whole)}] Checksum OK"), (whole[:-8] + bytes(8), unchecked)):

@@ -20,7 +20,7 @@ def test_a_nodes_arguments_pass_untouched(monkeypatch: pytest.MonkeyPatch) -> No
     assert seen == [["--help", "-", "--port", "7000"]]
 
 
-def test_a_node_starts_without_what_only_the_verbs_need() -> None:
+def test_node_starts_without_importing_the_subcommands_dependencies() -> None:
     code = (
         "import sys, starling.tools.cli, starling.cluster.node.process;"
         "print(*sorted({'typer', 'rich', 'redis'} & {name.split('.')[0] for name in sys.modules}))"

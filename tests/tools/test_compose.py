@@ -1,4 +1,4 @@
-"""docker-compose.yml and the Dockerfile: no engine runs here, so their structure is checked."""
+"""Checks the structure of docker-compose.yml and the Dockerfile, without running a container engine."""
 
 from __future__ import annotations
 
@@ -68,8 +68,8 @@ SCHEMA = {
         "volumes": {"type": "object", "additionalProperties": {"type": ["object", "null"]}},
     },
 }
-"""The part of the Compose specification that the file uses: a key that is not in it is a mistake or has to be
-added.
+"""The subset of the Compose specification that the file uses. Any other key is a typo, or must be added
+here.
 """
 
 
@@ -87,7 +87,7 @@ def test_the_structure_is_that_of_the_compose_specification(compose: dict[str, A
     jsonschema.validate(compose, SCHEMA)
 
 
-def test_what_is_named_is_declared(compose: dict[str, Any]) -> None:
+def test_referenced_volumes_networks_and_services_are_declared(compose: dict[str, Any]) -> None:
     services = compose["services"]
     used = [volume.split(":")[0] for service in services.values() for volume in service.get("volumes", [])]
     assert sorted(used) == sorted(compose["volumes"]), "each node has a volume of its own"
@@ -106,10 +106,10 @@ def test_six_nodes_listen_where_they_are_published_and_checked(compose: dict[str
         assert service["ports"] == [f"127.0.0.1:{port}:{port}"]
         check = service["healthcheck"]["test"][-1]
         assert f"('127.0.0.1', {port})" in check
-        exec(check.rpartition(";")[0])  # what it imports is there
+        exec(check.rpartition(";")[0])  # Check that the health check's imports work.
 
 
-def test_nobody_gets_in_without_a_password(compose: dict[str, Any]) -> None:
+def test_every_service_requires_a_password(compose: dict[str, Any]) -> None:
     for service in compose["services"].values():
         assert service["environment"]["REDISCLI_AUTH"].startswith("${STARLING_PASSWORD:?")
     for service in nodes(compose).values():
@@ -125,9 +125,9 @@ def test_create_names_every_node_and_waits_for_it(compose: dict[str, Any]) -> No
     ports = {name: shlex.split(service["command"])[2] for name, service in nodes(compose).items()}
     assert named == ports
     assert set(create["depends_on"]) == set(ports)
-    verbs = re.findall(r"starling ([a-z-]+)", create["command"][0])
-    assert verbs == ["check", "create"]
-    assert set(verbs) <= set(getattr(typer.main.get_command(app), "commands", {}))
+    subcommands = re.findall(r"starling ([a-z-]+)", create["command"][0])
+    assert subcommands == ["check", "create"]
+    assert set(subcommands) <= set(getattr(typer.main.get_command(app), "commands", {}))
 
 
 def test_the_image_has_every_package_and_starts_a_node() -> None:

@@ -8,7 +8,7 @@ from starling.tools.admin.client import AdminError
 from starling.tools.drawing import require_matplotlib
 
 
-def test_without_matplotlib_it_says_what_to_install(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_missing_matplotlib_names_the_extra_to_install(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(sys.modules, "matplotlib.figure", None)
     with pytest.raises(AdminError, match=r"starling-kv\[sim\]"):
         require_matplotlib()

@@ -8,18 +8,18 @@ import pytest
 from starling.tools.admin.client import AdminError
 from starling.tools.cli import main
 
-VERBS = ["up", "down", "node", "create", "check", "info", "fix", "reshard", "rebalance"]
-VERBS += ["add-node", "del-node", "failover", "call", "events", "top", "bench", "chaos", "sim"]
+SUBCOMMANDS = ["up", "down", "node", "create", "check", "info", "fix", "reshard", "rebalance"]
+SUBCOMMANDS += ["add-node", "del-node", "failover", "call", "events", "top", "bench", "chaos", "sim"]
 
 
-def test_help_names_every_verb(capsys: pytest.CaptureFixture[str]) -> None:
+def test_help_lists_every_subcommand(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["--help"]) == 0
     text = capsys.readouterr().out
-    for verb in VERBS:
-        assert f" {verb} " in text
+    for subcommand in SUBCOMMANDS:
+        assert f" {subcommand} " in text
 
 
-def test_only_the_simulator_waits_for_the_server_to_load() -> None:
+def test_importing_the_subcommands_does_not_import_the_server() -> None:
     code = "import sys, starling.tools.subcommands; sys.exit('starling.cluster' in sys.modules)"
     subprocess.run([sys.executable, "-c", code], check=True)
 

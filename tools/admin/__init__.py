@@ -1,1 +1,1 @@
-"""Verbs that look after a running cluster."""
+"""Subcommands that administer a running cluster, like `redis-cli --cluster`."""

@@ -1,4 +1,4 @@
-"""How a verb gets into the nodes: as whom, and whether by TLS. The options are redis-cli's."""
+"""The authentication and TLS options that the subcommands share. They match redis-cli's options."""
 
 from __future__ import annotations
 
@@ -18,67 +18,77 @@ _KIND = inspect.Parameter.KEYWORD_ONLY
 
 
 def tls_context(
-    authority: Path | None, certificate: Path | None, key: Path | None, *, takes_any: bool = False
+    ca_file: Path | None, certificate: Path | None, key: Path | None, *, insecure: bool = False
 ) -> ssl.SSLContext:
-    """Raises AdminError. As in redis-cli it is the certificate that is checked, not the name in it."""
+    """Builds a client TLS context. Like redis-cli, it verifies the certificate but not the host name.
+
+    Raises AdminError if a file cannot be loaded.
+    """
     try:
-        context = ssl.create_default_context(cafile=authority)
+        context = ssl.create_default_context(cafile=ca_file)
         context.check_hostname = False
-        if takes_any:
+        if insecure:
             context.verify_mode = ssl.CERT_NONE
         if certificate is not None:
             context.load_cert_chain(certificate, key)
     except OSError as error:
-        raise AdminError(f"the certificates can't be used: {error}") from error
+        raise AdminError(f"cannot load the TLS certificates: {error}") from error
     return context
 
 
 USER: TypeAlias = Annotated[
-    str | None, typer.Option(help="The nodes' ACL user; else the default one.", show_default=False)
+    str | None, typer.Option(help="Authenticate as this ACL user instead of `default`.", show_default=False)
 ]
 PASSWORD: TypeAlias = Annotated[
     str | None,
-    typer.Option("--password", "-a", help="The nodes' password; else REDISCLI_AUTH.", show_default=False),
+    typer.Option(
+        "--password", "-a", help="Password for the nodes. Defaults to $REDISCLI_AUTH.", show_default=False
+    ),
 ]
 
 
 def login_of(user: str | None, password: str | None) -> tuple[str, ...]:
-    """What stands behind AUTH. The password is the one that redis-cli would use as well, where none is given.
-    Raises AdminError."""
+    """Returns the arguments for AUTH. As in redis-cli, the password defaults to REDISCLI_AUTH.
+
+    Raises AdminError if a user is given without a password.
+    """
     secret = password if password is not None else os.environ.get("REDISCLI_AUTH")
     if user is not None and secret is None:
-        raise AdminError("a user needs a password: give --password, or set REDISCLI_AUTH")
+        raise AdminError("a user needs a password: pass --password or set REDISCLI_AUTH")
     return tuple(arg for arg in (user, secret) if arg is not None)
 
 
 def access(
     user: USER = None,
     password: PASSWORD = None,
-    tls: Annotated[bool, typer.Option("--tls", help="Connect by TLS.")] = False,
+    tls: Annotated[bool, typer.Option("--tls", help="Connect over TLS.")] = False,
     cacert: Annotated[
-        Path | None, typer.Option(help="Who signs the nodes' certificates; else whom this machine trusts.")
+        Path | None,
+        typer.Option(help="CA certificate file for verifying the nodes. Defaults to the system's CAs."),
     ] = None,
-    cert: Annotated[Path | None, typer.Option(help="The certificate to show to the nodes.")] = None,
-    key: Annotated[Path | None, typer.Option(help="Its private key.")] = None,
-    insecure: Annotated[bool, typer.Option("--insecure", help="Take any certificate.")] = False,
+    cert: Annotated[
+        Path | None, typer.Option(help="Client certificate file to present to the nodes.")
+    ] = None,
+    key: Annotated[Path | None, typer.Option(help="Private key file of the client certificate.")] = None,
+    insecure: Annotated[bool, typer.Option("--insecure", help="Skip TLS certificate verification.")] = False,
 ) -> Access:
-    """Raises AdminError."""
+    """Builds the connection settings from command line options. Raises AdminError if they are invalid."""
     login = login_of(user, password)
     if not tls and (cacert or cert or key or insecure):
-        raise AdminError("certificates are for TLS: give --tls as well")
-    return Access(login, tls_context(cacert, cert, key, takes_any=insecure) if tls else None)
+        raise AdminError("--cacert, --cert, --key and --insecure require --tls")
+    return Access(login, tls_context(cacert, cert, key, insecure=insecure) if tls else None)
 
 
-def with_access(verb: Callable[..., None]) -> Callable[..., None]:
-    """The verb with the options above in place of its parameter `access`."""
+def with_access(subcommand: Callable[..., None]) -> Callable[..., None]:
+    """Decorates a subcommand, replacing its `access` parameter with the options of access()."""
     options = inspect.signature(access, eval_str=True).parameters
-    signature = inspect.signature(verb, eval_str=True)
+    signature = inspect.signature(subcommand, eval_str=True)
     own = {name: parameter for name, parameter in signature.parameters.items() if name != "access"}
 
-    @functools.wraps(verb)
-    def run(**given: Any) -> None:
-        chosen = {name: given.pop(name) for name in options}
-        verb(**given, access=access(**chosen))
+    @functools.wraps(subcommand)
+    def run(**kwargs: Any) -> None:
+        access_options = {name: kwargs.pop(name) for name in options}
+        subcommand(**kwargs, access=access(**access_options))
 
     parameters = [parameter.replace(kind=_KIND) for parameter in (*own.values(), *options.values())]
     run.__signature__ = signature.replace(parameters=parameters)  # type: ignore[attr-defined]

@@ -1,4 +1,4 @@
-"""Whether a cluster is sound, by redis-cli's verdicts: one view of the slots, none open, all covered."""
+"""Runs the checks of `redis-cli --cluster check`: nodes agree on the slots, none is open, all are covered."""
 
 from __future__ import annotations
 
@@ -10,8 +10,11 @@ from starling.tools.admin.topology import Cluster, Member
 
 @dataclass
 class Health:
-    """What a check found. `failed` are nodes that the others have given up, `lost` are others that should
-    answer and do not."""
+    """The result of a cluster check.
+
+    `failed` holds the nodes that are marked FAIL, and `lost` the other nodes that should respond but do not.
+    Both map a node id to a message.
+    """
 
     agreed: bool
     open_slots: dict[int, list[str]]
@@ -21,11 +24,11 @@ class Health:
 
     @property
     def is_healthy(self) -> bool:
-        """Agreed, closed, covered, and every node that should answer does."""
+        """Whether the nodes agree, every slot is covered and closed, and no node is unexpectedly down."""
         return self.agreed and not self.open_slots and not self.uncovered and not self.lost
 
     def lines(self) -> list[str]:
-        """The verdicts as redis-cli words them."""
+        """Returns the report, in redis-cli's wording."""
         found = [
             "[OK] All nodes agree about slots configuration."
             if self.agreed
@@ -46,10 +49,10 @@ class Health:
 
 
 def check(cluster: Cluster) -> Health:
-    """Looks at every node's view."""
+    """Checks the cluster, using every reachable node's CLUSTER NODES output."""
     covered: set[int] = set().union(*(member.slots for member in cluster.primaries))
     signatures = {_signature(view) for view in cluster.views.values()}
-    # A cluster can be sound without a node that has failed, but whoever looks after it has to know.
+    # A node that is marked FAIL does not make the cluster unhealthy, but the operator must be warned of it.
     marks = {
         node_id: member.flags & {"fail", "noaddr", "handshake"} for node_id, member in cluster.absent.items()
     }

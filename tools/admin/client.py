@@ -1,6 +1,4 @@
-"""A blocking RESP client, one connection to one node, with pipelines; the admin verbs need nothing else of a
-node.
-"""
+"""A minimal blocking RESP client for the admin tools: one connection to one node, with pipelining."""
 
 from __future__ import annotations
 
@@ -16,11 +14,11 @@ Address: TypeAlias = tuple[str, int]
 
 
 class AdminError(Exception):
-    """A verb cannot go on; the text is one line for the user."""
+    """A subcommand cannot continue. The message is a single line that is shown to the user."""
 
 
 class UnreachableError(AdminError):
-    """No connection, or it broke."""
+    """The connection to a node could not be established, timed out or broke."""
 
 
 class ServerError(AdminError):
@@ -32,17 +30,17 @@ class ServerError(AdminError):
 
     @property
     def code(self) -> str:
-        """The first word: MOVED, BUSYKEY, ERR."""
+        """The error prefix, such as MOVED, BUSYKEY or ERR."""
         return self.reply.split(" ", 1)[0]
 
 
 def show(address: Address) -> str:
-    """HOST:PORT, as it is typed."""
+    """Formats an address as HOST:PORT."""
     return f"{address[0]}:{address[1]}"
 
 
 def parse_address(text: str) -> Address:
-    """Reads HOST:PORT (an IPv6 host may hold colons). Raises AdminError."""
+    """Parses HOST:PORT, where the host may be an IPv6 address. Raises AdminError if it is malformed."""
     host, colon, port = text.rpartition(":")
     is_number = port.isdecimal() and len(port) <= 5
     if not colon or not host or not is_number or not 0 < int(port) < 65536:
@@ -51,29 +49,33 @@ def parse_address(text: str) -> Address:
 
 
 def numeric(address: Address) -> list[Address]:
-    """The same with each number that the host's name has here, those of IPv4 first: more nodes listen there.
-    Nothing when it has none."""
+    """Resolves the host name and returns one address per IP, or an empty list if it does not resolve.
+
+    IPv4 addresses come first, because nodes are more likely to listen on them.
+    """
     try:
         found = socket.getaddrinfo(*address, type=socket.SOCK_STREAM)
-    except (socket.gaierror, UnicodeError):  # Python says the latter of a name that is too long
+    except (socket.gaierror, UnicodeError):  # Python raises UnicodeError for a name that is too long.
         return []
-    return sorted(((str(place[0]), address[1]) for *_, place in found), key=lambda one: ":" in one[0])
+    return sorted(((str(sockaddr[0]), address[1]) for *_, sockaddr in found), key=lambda one: ":" in one[0])
 
 
 class Access(NamedTuple):
-    """How to get into a node. `login` is what stands behind AUTH: nothing, a password, or a user and a
-    password."""
+    """Credentials and TLS settings for connecting to a node.
+
+    `login` holds the arguments of AUTH: nothing, a password, or a user and a password.
+    """
 
     login: tuple[str, ...] = ()
     tls: ssl.SSLContext | None = None
 
 
 NO_AUTH = Access()
-"""Nobody is asked for anything."""
+"""Connects without a password and without TLS."""
 
 
 class Client:
-    """Connects at the first call, and again after a break."""
+    """A connection to one node. It connects on the first call, and reconnects after a connection error."""
 
     def __init__(self, address: Address, access: Access = NO_AUTH, *, timeout_s: float = 5.0) -> None:
         self.address = address
@@ -83,19 +85,22 @@ class Client:
         self._reader = hiredis.Reader()
 
     def call(self, *args: Arg, timeout_s: float | None = None) -> Any:
-        """One command's reply: bytes, int, None or a list. Raises ServerError and UnreachableError."""
+        """Sends one command and returns its reply: bytes, an int, None or a list.
+
+        Raises ServerError for an error reply and UnreachableError for a connection problem.
+        """
         (reply,) = self.pipeline([args], timeout_s=timeout_s)
         if isinstance(reply, ServerError):
             raise reply
         return reply
 
     def text(self, *args: Arg) -> str:
-        """As `call`, for a reply that is text."""
+        """Like call(), but returns the reply as a string."""
         reply = self.call(*args)
         return reply.decode(errors="replace") if isinstance(reply, bytes) else str(reply)
 
     def pipeline(self, requests: Sequence[Sequence[Arg]], *, timeout_s: float | None = None) -> list[Any]:
-        """All replies of several commands sent at once; an error reply is a ServerError in the list."""
+        """Pipelines the commands and returns their replies. An error reply is returned as a ServerError."""
         if not requests:
             return []
         try:
@@ -116,7 +121,7 @@ class Client:
             raise UnreachableError(f"{show(self.address)} does not speak RESP: {error}") from error
 
     def call_all(self, requests: Sequence[Sequence[Arg]]) -> list[Any]:
-        """All replies of several commands sent at once. Raises the first ServerError among them."""
+        """Like pipeline(), but raises the first error reply as a ServerError."""
         replies = self.pipeline(requests)
         for reply in replies:
             if isinstance(reply, ServerError):
@@ -124,14 +129,14 @@ class Client:
         return replies
 
     def ends(self) -> tuple[Address, Address] | None:
-        """Where the connection begins, here, and where it leads; None when there is none."""
+        """Returns the socket's local and remote addresses, or None if the client is not connected."""
         if self._socket is None:
             return None
         ours, theirs = self._socket.getsockname(), self._socket.getpeername()
         return (ours[0], ours[1]), (theirs[0], theirs[1])
 
     def close(self) -> None:
-        """Drops the connection, if there is one."""
+        """Closes the connection if it is open."""
         if self._socket is not None:
             self._socket.close()
             self._socket = None
@@ -149,8 +154,8 @@ class Client:
         return self._socket
 
     def _check_login(self, reply: Any) -> None:
-        # A server without a password refuses AUTH; redis-cli warns and goes on, so that one option serves all
-        # nodes.
+        # A server without a password rejects AUTH. Like redis-cli, continue in that case, so that one
+        # --password option works for all nodes.
         if isinstance(reply, ServerError) and "without any password configured" not in reply.reply:
             self.close()
             raise reply
@@ -165,5 +170,5 @@ class Client:
 
 
 def _pack(args: Sequence[Arg]) -> bytes:
-    packed: bytes = hiredis.pack_command(tuple(args))  # type: ignore[arg-type]  # the stub: one word
+    packed: bytes = hiredis.pack_command(tuple(args))  # type: ignore[arg-type]  # wrong in the stub
     return packed

@@ -22,7 +22,9 @@ _READS: dict[bytes, tuple[Arg, ...]] = {
     b"hash": ("HGETALL",),
     b"zset": ("ZRANGE", 0, -1, "WITHSCORES"),
 }
-"""DUMP payloads of equal values differ with the encoding, the hash table order and the RDB version."""
+"""The command that reads each type. DUMP is unsuitable for comparing values, because its payload depends on
+the encoding, the hash table order and the RDB version.
+"""
 
 
 class OnConflict(StrEnum):
@@ -49,7 +51,7 @@ class Conflict(NamedTuple):
 
 
 class ConflictError(AdminError):
-    """Both copies of these keys were kept, and their slots stay open."""
+    """Some keys differ between two nodes. Both copies of each were kept, and their slots stay open."""
 
     def __init__(self, conflicts: Sequence[Conflict], entry: Address) -> None:
         shown = ", ".join(map(str, conflicts[:_KEYS_SHOWN]))
@@ -64,13 +66,15 @@ class ConflictError(AdminError):
 
 
 def read_copy(client: Client, database: int, key: bytes) -> tuple[bytes, bool, Any] | None:
-    """One node's copy in comparable form: type, whether it expires, and content. None if it has none."""
+    """Reads a node's copy of a key for comparison, as (type, has a TTL, value). Returns None if it is
+    missing.
+    """
     try:
-        kind, ttl_ms = _ask(client, database, ("TYPE", key), ("PTTL", key))
+        kind, ttl_ms = _send_with_asking(client, database, ("TYPE", key), ("PTTL", key))
         if kind == b"none":
             return None
         command, *arguments = _READS.get(kind, ("DUMP",))
-        (content,) = _ask(client, database, (command, key, *arguments))
+        (content,) = _send_with_asking(client, database, (command, key, *arguments))
     except ServerError as error:
         # A client has deleted the key, and perhaps created another, since it was listed.
         if error.code in ("ASK", "WRONGTYPE"):
@@ -83,6 +87,6 @@ def read_copy(client: Client, database: int, key: bytes) -> tuple[bytes, bool, A
     return kind, ttl_ms >= 0, content
 
 
-def _ask(client: Client, database: int, *requests: Sequence[Arg]) -> list[Any]:
+def _send_with_asking(client: Client, database: int, *requests: Sequence[Arg]) -> list[Any]:
     asking = [each for request in requests for each in (("ASKING",), request)]
     return checked(in_database(client, database, asking))[1::2]

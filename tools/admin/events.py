@@ -1,4 +1,4 @@
-"""Reads CLUSTER EVENTS from all nodes of a cluster, once or again and again."""
+"""Reads CLUSTER EVENTS from all nodes of a cluster, either once or continuously."""
 
 from __future__ import annotations
 
@@ -12,77 +12,83 @@ from starling.tools.admin.topology import Cluster, Member, parse_nodes
 from starling.tools.output import print_error
 
 TIMEOUT_S = 2.0
-"""For so long a host that has vanished holds up the news of the others."""
+"""The per-node timeout. It bounds how long an unreachable host delays the events of the other nodes."""
 _POLL_S = 0.5
 _HELD_MAX_S = 5.0
-_ASKED_AT_ONCE = 32
+_MAX_THREADS = 32
 
 
 class EventReader:
-    """The nodes of a cluster, each read on from where it was left. The ids that a node gives to events rise
-    over its restarts too: one that comes back is simply read on. `names` has the nodes' addresses by id."""
+    """Polls every node of a cluster for the events that it has recorded since the previous poll.
+
+    A node's event ids keep increasing across restarts, so a restarted node needs no special handling. `names`
+    maps node ids to addresses.
+    """
 
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
-        self._pool = ThreadPoolExecutor(_ASKED_AT_ONCE)
+        self._pool = ThreadPoolExecutor(_MAX_THREADS)
         self._last_ids: dict[Address, int] = {}
-        self._silent: set[Address] = set()
-        self._has_heard = False
+        self._unreachable: set[Address] = set()
+        self._has_responded = False
         self.names: dict[str, str] = {}
-        self._learn(next(iter(cluster.views.values())))
+        self._add_members(next(iter(cluster.views.values())))
 
-    def _learn(self, members: list[Member]) -> None:
-        # Not by id: a node that was reset is known by its old one as well, for a while.
+    def _add_members(self, members: list[Member]) -> None:
+        # Track nodes by address, not by id: for a while after CLUSTER RESET, a node is listed under two ids.
         for member in members:
             if all(member.address):
                 self._last_ids.setdefault(member.address, 0)
                 self.names[member.id] = show(member.address)
 
     def read(self) -> list[Observation]:
-        """What the nodes have to tell since the last time. Who does not answer is complained of once, and
-        asked again the next time. Raises AdminError when nobody has ever answered."""
+        """Returns the events that the nodes have recorded since the previous call.
+
+        A node that does not respond causes one warning and is tried again on the next call. Raises AdminError
+        if no node has ever responded.
+        """
         clients = [self._cluster.client(address) for address in self._last_ids]
-        answers = self._pool.map(_ask, clients, self._last_ids.values())
+        answers = self._pool.map(_poll_node, clients, self._last_ids.values())
         found: list[Observation] = []
-        tellers = []
+        reporters = []
         for client, answer in zip(clients, list(answers), strict=True):
             if isinstance(answer, AdminError):
-                if client.address not in self._silent:
+                if client.address not in self._unreachable:
                     print_error(f"[WARNING] {answer}")
-                self._silent.add(client.address)
+                self._unreachable.add(client.address)
                 continue
-            self._silent.discard(client.address)
-            self._has_heard = True
+            self._unreachable.discard(client.address)
+            self._has_responded = True
             if answer:
                 self._last_ids[client.address] = answer[-1].id
                 found += answer
             if any("address" in one.fields for one in answer):
-                tellers.append(client)
-        if not self._has_heard:
-            raise AdminError("no node tells of events")
-        self._follow_members(found, tellers)
+                reporters.append(client)
+        if not self._has_responded:
+            raise AdminError("no node answers CLUSTER EVENTS, which only Starling supports")
+        self._refresh_members(found, reporters)
         return found
 
-    def _follow_members(self, news: list[Observation], tellers: list[Client]) -> None:
-        """Who has come, or has another address, is asked there from now on."""
-        for one in news:
+    def _refresh_members(self, new: list[Observation], reporters: list[Client]) -> None:
+        """Refreshes the member list, so that nodes that joined or changed address are polled from now on."""
+        for one in new:
             if "address" in one.fields:
                 self.names.setdefault(one.fields["node"], one.fields["address"])
-        for client in tellers:
+        for client in reporters:
             try:
-                self._learn(parse_nodes(client.text("CLUSTER", "NODES"), client.address))
+                self._add_members(parse_nodes(client.text("CLUSTER", "NODES"), client.address))
             except AdminError:
-                continue  # It has died since it told us; so did others.
+                continue  # This node died after reporting the change, so try the next one.
             return
 
 
 def read_observations(client: Client, last_id: int) -> list[Observation]:
-    """What one node tells since its event `last_id`. Raises AdminError."""
+    """Returns the events that one node has recorded after its event `last_id`. Raises AdminError."""
     node_id, rows = client.call_all([("CLUSTER", "MYID"), ("CLUSTER", "EVENTS", "SINCE", last_id)])
     return [parse_observation(node_id.decode(), row) for row in rows]
 
 
-def _ask(client: Client, last_id: int) -> list[Observation] | AdminError:
+def _poll_node(client: Client, last_id: int) -> list[Observation] | AdminError:
     try:
         return read_observations(client, last_id)
     except AdminError as error:
@@ -90,18 +96,21 @@ def _ask(client: Client, last_id: int) -> list[Observation] | AdminError:
 
 
 def stream_events(reader: EventReader, *, follow: bool) -> Iterator[ClusterEvent]:
-    """What has happened, and with `follow` what goes on to happen. That is told when nothing more has come
-    for a moment: by then all who saw it have said so."""
-    told = Timeline()
-    yield from told.add(reader.read())
+    """Yields the past events and, with `follow`, new events as they happen.
+
+    New events are held back until a poll returns nothing more. By then every node that observed an event has
+    reported it, so the reports can be merged into one line.
+    """
+    timeline = Timeline()
+    yield from timeline.add(reader.read())
     held: list[Observation] = []
     due_s = 0.0
     while follow:
         time.sleep(_POLL_S)
-        news = reader.read()
+        new = reader.read()
         if not held:
             due_s = time.monotonic() + _HELD_MAX_S
-        held += news
-        if not news or time.monotonic() >= due_s:
-            yield from told.add(held)
+        held += new
+        if not new or time.monotonic() >= due_s:
+            yield from timeline.add(held)
             held = []

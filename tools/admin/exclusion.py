@@ -1,11 +1,12 @@
-"""Keeps a repair apart from moves of slots, and from other repairs.
+"""Prevents `starling fix` from running at the same time as a slot migration or another `fix`.
 
-To `fix`, a move that is under way looks like one that was interrupted. It would take back slots whose keys
-the other tool goes on sending, and whichever node loses the slot in the end deletes what it has of it.
+To `fix`, a migration in progress looks like an interrupted one. It would take back slots whose keys the other
+tool is still sending, and the node that finally loses a slot deletes its keys in that slot.
 
-A tool gives its connections to the primaries a name, and then looks for those of others: of two that begin
-together at least one sees the other. The name ends with the process, so a tool that is killed holds up
-nobody, and redis-server has it too. Where CLIENT may not be used, the tools go on unguarded.
+Each tool names its connections to the primaries with CLIENT SETNAME, and then looks for other tools in CLIENT
+LIST. If two tools start together, at least one sees the other. The name disappears with the process, so a
+killed tool blocks nothing, and the method also works with redis-server. If the CLIENT command is not
+permitted, the tools run without this protection.
 """
 
 from __future__ import annotations
@@ -18,36 +19,38 @@ from starling.tools.admin.client import AdminError, Client, show
 from starling.tools.admin.topology import Cluster
 from starling.tools.admin.waiting import wait_until
 
-Work = Literal["move", "repair"]
+Operation = Literal["move", "repair"]
 
-_EXCLUDED: dict[Work, tuple[Work, ...]] = {"move": ("repair",), "repair": ("move", "repair")}
+_EXCLUDED: dict[Operation, tuple[Operation, ...]] = {"move": ("repair",), "repair": ("move", "repair")}
 _TIMEOUT_S = 3.0
-"""A node may not have noticed yet that a tool has gone."""
+"""How long to wait for another tool to exit. A node may not have noticed its closed connection yet."""
 
 
 @contextmanager
-def exclusive_operation(cluster: Cluster, work: Work) -> Iterator[None]:
-    """Raises AdminError when another tool is at work that does not go together with this."""
+def exclusive_operation(cluster: Cluster, operation: Operation) -> Iterator[None]:
+    """Registers an operation for the duration of the block. Raises AdminError if a conflicting one is
+    running.
+    """
     clients = [cluster.client(member) for member in cluster.primaries]
     try:
-        _name(clients, f"starling-{work}")
-        wait_until("another tool to end", lambda: _rival(clients, work), _TIMEOUT_S)
+        _set_name(clients, f"starling-{operation}")
+        wait_until("another tool to finish", lambda: _find_conflict(clients, operation), _TIMEOUT_S)
         yield
     finally:
-        _name(clients, "")
+        _set_name(clients, "")
 
 
-def _name(clients: list[Client], name: str) -> None:
+def _set_name(clients: list[Client], name: str) -> None:
     for client in clients:
         with suppress(AdminError):
             client.call("CLIENT", "SETNAME", name)
 
 
-def _rival(clients: list[Client], work: Work) -> str:
+def _find_conflict(clients: list[Client], operation: Operation) -> str:
     for client in clients:
         with suppress(AdminError):
             listed = client.text("CLIENT", "LIST")
-            for other in _EXCLUDED[work]:
-                if listed.count(f" name=starling-{other} ") > (1 if other == work else 0):
+            for other in _EXCLUDED[operation]:
+                if listed.count(f" name=starling-{other} ") > (1 if other == operation else 0):
                     return f"a {other} of slots is under way at {show(client.address)}. Nothing was changed"
     return ""

@@ -1,12 +1,12 @@
-"""Repairs what an interrupted move of slots leaves behind: open slots, and slots without an owner.
+"""Repairs the state left by an interrupted slot migration: open slots, and slots without an owner.
 
-Clients may be writing meanwhile. They find a key only at the slot's owner, or by ASK at the node to which the
-owner is migrating; a key anywhere else looks deleted to them, and they create it anew. So a slot whose keys
-are on two nodes always goes forwards, to the other node, which makes those keys visible in the first step.
-SETSLOT STABLE is sent only once no node but the owner has keys.
+Clients may be writing during the repair. They find a key only at the slot's owner, or through ASK at the node
+to which the owner is migrating. A key anywhere else looks deleted to them, and they recreate it. A slot whose
+keys are on two nodes is therefore always moved forward, to the other node, because the first step of that
+move makes those keys visible. SETSLOT STABLE is sent only when no node except the owner has keys.
 
-Each round reads the cluster's state and takes one step for every slot. The repair ends with a round that
-finds nothing to do.
+Each round reads the cluster's state and takes one step for every slot. The repair ends when a round finds
+nothing to do.
 """
 
 from __future__ import annotations
@@ -29,10 +29,10 @@ from starling.tools.admin.transfer import SLOTS_AT_ONCE, Transfer, set_slots
 
 Report = Callable[[str], None]
 Holders = dict[int, list[Member]]
-"""For each slot the primaries that have keys of it, the one with most keys first."""
+"""Maps each slot to the primaries that have keys in it, ordered from most keys to fewest."""
 
 _ROUNDS_MIN = 8
-"""A slot needs a round for each node that has keys of it, and fewer than this many besides."""
+"""The round limit is this plus the number of primaries, since a slot needs a round per node with its keys."""
 
 
 def fix(
@@ -43,9 +43,12 @@ def fix(
     with_unreachable_primaries: bool = False,
     on_conflict: OnConflict = OnConflict.KEEP_BOTH,
 ) -> None:
-    """Closes every open slot and finds an owner for every uncovered one, following failovers that happen
-    meanwhile. Raises ConflictError after repairing all other slots. Raises AdminError while another tool
-    moves slots, and if an owner of slots can't be reached, unless it is to lose them."""
+    """Closes every open slot and assigns every uncovered slot, tolerating failovers during the repair.
+
+    Raises ConflictError, after repairing all other slots, if a key has two different copies. Raises
+    AdminError if another tool is moving slots, or if a slot owner is unreachable and
+    `with_unreachable_primaries` is not set.
+    """
     with exclusive_operation(cluster, "repair"):
         cluster.reload()
         if not with_unreachable_primaries and (reason := _owner_down(cluster, [*cluster.absent.values()])):
@@ -67,7 +70,9 @@ class _Repair:
         self._report = report
         self._forced = forced
         self._watched: set[int] = set()
-        """Every slot that was open or uncovered. A node may keep keys of one and lose its IMPORTING state."""
+        """Every slot that was ever seen open or uncovered. Slots stay in this set because a node can lose its
+        IMPORTING state and still hold keys of the slot.
+        """
         self._successors: dict[str, str] = {}
         self._reported: set[str] = set()
 
@@ -78,19 +83,19 @@ class _Repair:
             self._cluster.reload()
         raise UnstableClusterError("slots keep being opened: is another tool moving slots?")
 
-    def _say(self, text: str) -> None:
+    def _report_once(self, text: str) -> None:
         if text not in self._reported:
             self._reported.add(text)
             self._report(text)
 
     def _round(self) -> bool:
-        """Whether there was anything to do."""
+        """Takes one repair step for every slot. Returns whether there was anything to do."""
         cluster = self._cluster
-        self._require_settled()
+        self._require_stable()
         health = check(cluster)
         self._watched.update(health.open_slots)
         if health.uncovered:
-            # First, because MIGRATE is refused while the cluster is down.
+            # Cover the slots first, because MIGRATE is refused while the cluster is down.
             self._cover(sorted(health.uncovered))
             return True
         blocked = {conflict.slot for conflict in self._transfer.conflicts.values()}
@@ -99,8 +104,8 @@ class _Repair:
         moves: dict[tuple[str, str], list[int]] = {}
         idle = []
         for slot, holding in holders.items():
-            if way := self._way(slot, holding):
-                moves.setdefault(way, []).append(slot)
+            if route := self._route(slot, holding):
+                moves.setdefault(route, []).append(slot)
             elif slot in health.open_slots:
                 idle.append(slot)
         self._move(moves)
@@ -108,9 +113,12 @@ class _Repair:
             self._close(idle)
         return bool(moves or idle)
 
-    def _require_settled(self) -> None:
-        """A primary that has been replaced and does not know it yet must not be given work: its keys are out
-        of date, and a new epoch would let it take the slots back."""
+    def _require_stable(self) -> None:
+        """Raises UnstableClusterError if a slot owner is unreachable or two primaries claim the same slot.
+
+        A primary that has been replaced and does not know it yet must not take part in the repair: its keys
+        are stale, and a new epoch would let it take the slots back.
+        """
         cluster = self._cluster
         listed = [member for members in cluster.views.values() for member in members]
         if not self._forced and (reason := _owner_down(cluster, listed)):
@@ -121,7 +129,10 @@ class _Repair:
                     raise UnstableClusterError(f"{one.title} and {other.title} both claim slot {slot}")
 
     def _find_successors(self, holders: Holders) -> None:
-        """On Redis, MIGRATING goes on naming a target that has failed over. Its successor has the keys."""
+        """Finds the successor of each migration target that has failed over, by looking for the slot's keys.
+
+        This is needed on Redis, where the MIGRATING state keeps naming the failed node.
+        """
         cluster = self._cluster
         for owner in cluster.primaries:
             for slot, target_id in owner.migrating.items():
@@ -130,27 +141,32 @@ class _Repair:
                 if others and gone and "fail" in gone.flags and not cluster.replicas_of(gone):
                     self._successors.setdefault(target_id, others[0].id)
 
-    def _way(self, slot: int, holding: Sequence[Member]) -> tuple[str, str] | None:
-        """The ids of the source and the target, if the slot has to move."""
+    def _route(self, slot: int, holding: Sequence[Member]) -> tuple[str, str] | None:
+        """Returns the ids of the source and the target if the slot has to move, or None if it can stay."""
         claiming = [member for member in self._cluster.primaries if slot in member.slots]
         owner = max(claiming, key=lambda member: (slot in member.migrating, member.epoch))
         others = [member.id for member in holding if member.id != owner.id]
         target = self._target(slot, owner)
         if target and (slot in target.slots or target.id in others):
             return owner.id, target.id
-        # Starling refuses to change the target of an open slot, so other holders come after this one.
+        # Starling refuses to change the target of an open slot, so finish this migration before collecting
+        # keys from other nodes.
         if target and (others or slot in target.importing) and self._accepts_writes(target):
             return owner.id, target.id
         return (owner.id, others[0]) if others else None
 
     def _accepts_writes(self, member: Member) -> bool:
-        """Replicas that are down count: one may return at any moment, and clients then write here."""
+        """Whether a primary has enough replicas to accept writes.
+
+        Replicas that are down count too: one may return at any moment, and clients can then write to this
+        primary.
+        """
         cluster = self._cluster
         down = [one for one in cluster.absent.values() if one.primary_id == member.id]
         return not shortage(cluster.client(member), len(cluster.replicas_of(member)) + len(down))
 
     def _target(self, slot: int, owner: Member) -> Member | None:
-        """The current primary of the shard to which the owner is migrating the slot."""
+        """Returns the current primary of the shard to which the owner is migrating the slot, if any."""
         cluster = self._cluster
         named = owner.migrating.get(slot, "")
         by_id = {member.id: member for member in cluster.members}
@@ -160,7 +176,7 @@ class _Repair:
         if node_id in cluster.absent and not self._forced:
             raise UnstableClusterError(
                 f"slot {slot} is migrating to {cluster.absent[node_id].title}, which can't be reached and "
-                "may have some of its keys: start it. --with-unreachable-primaries goes on without those keys"
+                "may have some of its keys: start it. --with-unreachable-primaries continues without them"
             )
         target = by_id.get(node_id)
         if target and not target.is_primary:
@@ -169,29 +185,31 @@ class _Repair:
 
     def _move(self, moves: dict[tuple[str, str], list[int]]) -> None:
         cluster = self._cluster
-        ways = [
+        routes = [
             (cluster.find(source), cluster.find(target), some) for (source, target), some in moves.items()
         ]
-        for source, target, slots in ways:
-            self._say(
-                f"slots {show_ranges(slots)}: going on with the move from {source.title} to {target.title}"
+        for source, target, slots in routes:
+            self._report_once(
+                f"slots {show_ranges(slots)}: resuming the migration from {source.title} to {target.title}"
             )
-            # All are opened before any is drained: until then clients do not see the target's keys.
+            # Open all slots before draining any, because clients cannot see the target's keys until then.
             self._transfer.open(slots, source, target)
-        for source, target, slots in ways:
+        for source, target, slots in routes:
             if target.epoch <= source.epoch and not target.slots.isdisjoint(slots):
-                # The target claims a slot already. If the source's claim won, it would delete the keys.
+                # The target already claims one of the slots. Make its claim win, or it would delete its keys.
                 require_serving(cluster, target)
                 cluster.client(target).call("CLUSTER", "BUMPEPOCH")
             for start in range(0, len(slots), SLOTS_AT_ONCE):
                 self._transfer.run(slots[start : start + SLOTS_AT_ONCE], source, target)
 
     def _close(self, slots: list[int]) -> None:
-        """Closes slots of which only the owner has keys. The owner is closed a round before the importers,
-        or an interruption would leave clients in a circle of redirects. It migrates only to a node that takes
-        no writes here, so that one stays empty."""
+        """Sends SETSLOT STABLE for slots in which only the owner has keys.
+
+        The owner is closed one round before the importing nodes, or an interruption would leave clients in a
+        redirect loop. If the owner is migrating such a slot, its target accepts no writes and so stays empty.
+        """
         cluster = self._cluster
-        # The nodes were read one after the other, so a move or a failover may have begun in between.
+        # The nodes were read one after the other, so a migration or a failover may have begun in between.
         self._require_unchanged()
         migrating = {slot for one in cluster.primaries for slot in one.migrating if slot in one.slots}
         for member in cluster.primaries:
@@ -204,7 +222,7 @@ class _Repair:
                 set_slots(cluster.client(member), marked, "STABLE")
         for member in cluster.primaries:
             for slot in sorted(member.slots.intersection(slots)):
-                self._say(f"slot {slot}: it stays with {member.title}")
+                self._report_once(f"slot {slot}: closed, still owned by {member.title}")
 
     def _require_unchanged(self) -> None:
         for member in self._cluster.members:
@@ -216,8 +234,8 @@ class _Repair:
         self._require_abandoned(set(slots))
         holders = _holders(cluster, slots)
         self._watched.update(slot for slot in slots if len(holders[slot]) > 1)
-        for owner, taken in _takers(cluster, holders):
-            self._say(f"slots {show_ranges(taken)}: nobody owned them, now {owner.title} does")
+        for owner, taken in _choose_owners(cluster, holders):
+            self._report_once(f"slots {show_ranges(taken)}: uncovered, now assigned to {owner.title}")
             requests: list[tuple[str | int, ...]] = []
             for slot in taken:
                 requests.append(("CLUSTER", "SETSLOT", slot, "NODE", owner.id))
@@ -232,8 +250,11 @@ class _Repair:
             self._progress.add(slots=len(taken))
 
     def _require_abandoned(self, slots: set[int]) -> None:
-        """During a failover, the old primary can be a replica already when the new one was still a replica
-        as we read it. Giving the shard's slots to others then would delete all its keys."""
+        """Raises UnstableClusterError if the slots only look uncovered because a failover is in progress.
+
+        The old primary may already have been a replica when we read it, while the new primary was still a
+        replica. Assigning the shard's slots to other nodes at that point would delete all its keys.
+        """
         cluster = self._cluster
         replicas = {member.id for member in cluster.members if not member.is_primary}
         for members in cluster.views.values():
@@ -244,8 +265,11 @@ class _Repair:
 
 
 def _owner_down(cluster: Cluster, listed: Sequence[Member]) -> str:
-    """A primary that is down looks as if nobody owned its slots. To give them to others would lose the data
-    that it has, and its replicas', which may be about to take over."""
+    """Returns an error message if a slot owner is unreachable, or "" if all are reachable.
+
+    The slots of a primary that is down look uncovered. Reassigning them would lose the data on that primary
+    and on its replicas, which may be about to take over.
+    """
     for member in listed:
         if member.slots and member.id not in cluster.views:
             return (
@@ -267,12 +291,12 @@ def _holders(cluster: Cluster, slots: Sequence[int]) -> Holders:
     return holders
 
 
-def _takers(cluster: Cluster, holders: Holders) -> list[tuple[Member, list[int]]]:
-    """Who gets the slots that nobody owns.
+def _choose_owners(cluster: Cluster, holders: Holders) -> list[tuple[Member, list[int]]]:
+    """Chooses an owner for each uncovered slot, and returns each new owner with its slots.
 
-    A slot with keys goes to the node that has them. If several have, it goes to the second largest holder,
-    from which it then migrates to the largest, so that clients see the keys of both. Empty slots are dealt in
-    ranges, to even out the primaries that accept writes.
+    A slot with keys goes to the node that has them. If several nodes have keys, it goes to the second largest
+    holder and then migrates to the largest, so that clients see the keys of both. Empty slots are assigned in
+    contiguous ranges, to even out the primaries that accept writes.
     """
     primaries = cluster.primaries
     taken: dict[str, list[int]] = {member.id: [] for member in primaries}
@@ -283,8 +307,8 @@ def _takers(cluster: Cluster, holders: Holders) -> list[tuple[Member, list[int]]
     shares = [0] * len(primaries)
     unfit = [bool(shortage(cluster.client(one), len(cluster.replicas_of(one)))) for one in primaries]
     for _ in empty:
-        poorest = min(range(len(sizes)), key=lambda number: (unfit[number], sizes[number] + shares[number]))
-        shares[poorest] += 1
+        smallest = min(range(len(sizes)), key=lambda number: (unfit[number], sizes[number] + shares[number]))
+        shares[smallest] += 1
     left = iter(empty)
     for some, share in zip(taken.values(), shares, strict=True):
         some += islice(left, share)

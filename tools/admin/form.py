@@ -1,4 +1,4 @@
-"""Makes a cluster of empty nodes; `starling create` and `starling up` both do it here."""
+"""Forms a cluster from empty nodes. Both `starling create` and `starling up` use this module."""
 
 from __future__ import annotations
 
@@ -13,29 +13,29 @@ from starling.tools.admin.waiting import WaitTimeoutError, wait_until
 
 
 def require_empty(client: Client) -> None:
-    """Raises AdminError when a node is no cluster node, is in a cluster, or has keys."""
-    place = show(client.address)
+    """Raises AdminError if the node is not in cluster mode, already belongs to a cluster, or has keys."""
+    address = show(client.address)
     try:
         info = cluster_info(client)
     except ServerError as error:
         if "cluster support disabled" in error.reply:
-            raise AdminError(f"{place} is not configured as a cluster node") from error
+            raise AdminError(f"{address} is not configured as a cluster node") from error
         raise
     if info["cluster_known_nodes"] != "1" or info["cluster_slots_assigned"] != "0":
-        raise AdminError(f"{place} is not empty: it already knows other nodes or owns slots")
-    # DBSIZE is refused by a node with cluster-write-acks that has no replica.
+        raise AdminError(f"{address} is not empty: it already knows other nodes or owns slots")
+    # Use INFO, because a node with cluster-write-acks and no replica refuses DBSIZE.
     if "keys=" in client.text("INFO", "keyspace"):
-        raise AdminError(f"{place} is not empty: it has keys")
+        raise AdminError(f"{address} is not empty: it has keys")
 
 
 def cluster_info(client: Client) -> dict[str, str]:
-    """CLUSTER INFO's fields."""
+    """Returns the fields of a node's CLUSTER INFO reply."""
     lines = client.text("CLUSTER", "INFO").splitlines()
     return {name: value for name, colon, value in (line.partition(":") for line in lines) if colon}
 
 
 def view(client: Client) -> list[Member]:
-    """CLUSTER NODES of one node."""
+    """Returns a node's view of the cluster: its parsed CLUSTER NODES reply, with the node itself first."""
     return parse_nodes(client.text("CLUSTER", "NODES"), client.address)
 
 
@@ -47,26 +47,29 @@ def form(
     meet_timeout_s: float | None = None,
     report: Callable[[str], None] | None = None,
 ) -> None:
-    """Gives out slots, makes all nodes meet, attaches the replicas, and waits until every node is content.
+    """Assigns the slots, makes the nodes meet, attaches the replicas, and waits for a healthy cluster.
 
-    Each node gets a config epoch of its own before the meeting, so that no two claims can ever be of equal
-    rank.
-    Raises AdminError, also when it takes longer than `timeout_s`, or the meeting than `meet_timeout_s`. Nodes
-    that could not meet are empty again. `report` is for who watches.
+    Each node gets a distinct config epoch before the nodes meet, so that no two slot claims can tie.
+
+    Raises AdminError on failure, which includes a wait longer than `timeout_s` (`meet_timeout_s` for the
+    handshakes). Nodes that could not meet are reset to empty. `report` receives progress messages.
     """
     for epoch, one in enumerate(assignments, 1):
         _prepare(clients[one.address], one, epoch)
     ids = {address: clients[address].text("CLUSTER", "MYID") for address in clients}
     own = set(ids.values())
-    orders = {ids[one.address]: _order_to_meet(clients[one.address]) for one in assignments}
+    meet_commands = {ids[one.address]: _meet_command(clients[one.address]) for one in assignments}
     try:
-        _gather([clients[one.address] for one in assignments], orders, meet_timeout_s or timeout_s, report)
+        _meet_all(
+            [clients[one.address] for one in assignments], meet_commands, meet_timeout_s or timeout_s, report
+        )
     except BaseException:
         with suppress(AdminError):
-            # Nodes with slots would be refused at the next try, and those with a config epoch get no other.
+            # Reset the nodes so that the user can retry: a node with slots is not empty, and a config epoch
+            # can be set only once.
             _call_at_once([(client, ("CLUSTER", "RESET", "HARD")) for client in clients.values()])
         raise
-    followed = {ids[one.address]: ids[one.primary] for one in assignments if one.primary is not None}
+    primary_of = {ids[one.address]: ids[one.primary] for one in assignments if one.primary is not None}
     _call_at_once(
         [
             (clients[one.address], ("CLUSTER", "REPLICATE", ids[one.primary]))
@@ -76,7 +79,7 @@ def form(
     )
     wait_until(
         "all nodes to report cluster_state:ok",
-        lambda: _all_content(clients, own, followed),
+        lambda: _all_healthy(clients, own, primary_of),
         timeout_s,
         report,
     )
@@ -88,27 +91,28 @@ def _prepare(client: Client, one: Assignment, epoch: int) -> None:
     client.call("CLUSTER", "SET-CONFIG-EPOCH", epoch)
 
 
-def _order_to_meet(client: Client) -> tuple[str, str, str, int, int]:
+def _meet_command(client: Client) -> tuple[str, str, str, int, int]:
     host, port = resolve(client.address)
     return "CLUSTER", "MEET", host, port, view(client)[0].bus_port or port + 10000
 
 
 def _call_at_once(calls: Sequence[tuple[Client, Sequence[Arg]]]) -> None:
-    """A command for each of several nodes. One by one, the nodes would tell each change by itself."""
+    """Sends one command to each of several nodes in parallel, so that the changes are gossiped together."""
     with ThreadPoolExecutor(len(calls) or 1) as pool:
         list(pool.map(lambda call: call[0].call(*call[1]), calls))
 
 
-def _gather(
+def _meet_all(
     clients: Sequence[Client],
-    orders: dict[str, tuple[str, str, str, int, int]],
+    meet_commands: dict[str, tuple[str, str, str, int, int]],
     timeout_s: float,
     report: Callable[[str], None] | None,
 ) -> None:
-    """Makes the first node meet all others, and waits until each knows all. `orders` are by the nodes' ids.
+    """Makes the first node meet all others, and waits until every node knows every other.
 
-    It is told of them at once: nodes pass on much news together with half of the messages that it takes one
-    by one. Who does not answer within node-timeout, as on a busy machine, is given up: so it is told again.
+    `meet_commands` maps node ids to CLUSTER MEET commands. They are pipelined, because gossiping many joins
+    together takes half as many messages as gossiping them one by one. A handshake is dropped if it takes
+    longer than the node timeout, as it can on a busy machine, so the MEET is repeated when that happens.
     """
 
     waiting = list(clients)
@@ -118,14 +122,21 @@ def _gather(
         tried = {member.address for member in members if "handshake" in member.flags}
         known = {member.id for member in members}
         clients[0].call_all(
-            [order for id_, order in orders.items() if id_ not in known and order[2:4] not in tried]
+            [
+                command
+                for id_, command in meet_commands.items()
+                if id_ not in known and command[2:4] not in tried
+            ]
         )
-        # Who knows all is not asked again: a hundred that tell of a hundred would have no time to meet.
-        while waiting and not (reason := _all_met(waiting[:1], set(orders))):
+        # Do not poll a node again once it knows all others. With a hundred nodes, the CLUSTER NODES replies
+        # would take the CPU time that the handshakes need.
+        while waiting and not (reason := _all_met(waiting[:1], set(meet_commands))):
             del waiting[0]
         return reason if waiting else ""
 
-    wait_until_met("all nodes to know each other", missing, timeout_s, report, next(iter(orders.values()))[4])
+    wait_until_met(
+        "all nodes to know each other", missing, timeout_s, report, next(iter(meet_commands.values()))[4]
+    )
 
 
 def wait_until_met(
@@ -135,21 +146,21 @@ def wait_until_met(
     report: Callable[[str], None] | None,
     bus_port: int,
 ) -> None:
-    """As wait_until(), and the error says what may keep nodes apart. `bus_port` is that of one of them."""
+    """Like wait_until(), but the timeout error lists likely network causes, with `bus_port` as an example."""
     try:
         wait_until(what, missing, timeout_s, report)
     except WaitTimeoutError as error:
         raise AdminError(
-            f"{error}. Nodes meet at their bus ports, such as {bus_port}: a firewall may close those, and "
-            "`bind` may keep a node from listening at the address that others see (cluster-announce-ip)"
+            f"{error}. Nodes connect through their cluster bus ports, such as {bus_port}. Check that no "
+            "firewall blocks them, and that `bind` covers the announced address (cluster-announce-ip)"
         ) from error
 
 
 def resolve(address: Address) -> Address:
-    """The same with a numeric host, which is all that CLUSTER MEET takes. Raises AdminError."""
+    """Resolves the host name, because CLUSTER MEET accepts only IP addresses. Raises AdminError."""
     found = numeric(address)
     if not found:
-        raise AdminError(f"'{address[0]}' cannot be resolved: no host of this name is known here")
+        raise AdminError(f"'{address[0]}' cannot be resolved to an IP address")
     return found[0]
 
 
@@ -161,40 +172,40 @@ def _all_met(clients: Sequence[Client], ids: set[str]) -> str:
     return ""
 
 
-def _all_content(clients: dict[Address, Client], ids: set[str], followed: dict[str, str]) -> str:
+def _all_healthy(clients: dict[Address, Client], ids: set[str], primary_of: dict[str, str]) -> str:
     for client in clients.values():
-        place = show(client.address)
+        address = show(client.address)
         members = view(client)
         seen = {member.id: member.primary_id for member in members if member.primary_id}
-        if seen != followed:
-            return f"{place} sees {len(seen)} of {len(followed)} replicas"
-        unwell = [one for one in members if one.id in ids and one.flags & {"fail", "fail?", "noaddr"}]
-        if unwell:
-            return f"{place} sees {show(unwell[0].address)} as {','.join(sorted(unwell[0].flags))}"
+        if seen != primary_of:
+            return f"{address} sees {len(seen)} of {len(primary_of)} replicas"
+        failing = [one for one in members if one.id in ids and one.flags & {"fail", "fail?", "noaddr"}]
+        if failing:
+            return f"{address} sees {show(failing[0].address)} as {','.join(sorted(failing[0].flags))}"
         if cluster_info(client).get("cluster_state") != "ok":
-            return f"{place} says that the cluster is not ok"
+            return f"{address} does not report cluster_state:ok"
         if members[0].primary_id and not link_is_up(client):
-            return f"{place} has not yet copied its primary's data; its log says why"
+            return f"{address} has not finished syncing with its primary; see its log"
     return ""
 
 
 def link_is_up(client: Client) -> bool:
-    """Whether a replica is in step with its primary."""
+    """Whether a replica's link to its primary is up, which means that its initial sync has finished."""
     return "master_link_status:up" in client.text("INFO", "replication")
 
 
 def wait_until_healthy(
     clients: dict[Address, Client], *, timeout_s: float = 60.0, report: Callable[[str], None] | None = None
 ) -> None:
-    """Waits until every node says cluster_state:ok, sees all others well, and its replicas are in step.
+    """Waits until all nodes report cluster_state:ok, none is flagged as failing, and replicas are in sync.
 
-    Members that are not among `clients` were added later, and how they are is not waited for.
+    Members that are not in `clients` were added to the cluster later, and their state is ignored.
     """
     ids = {client.text("CLUSTER", "MYID") for client in clients.values()}
 
     def missing() -> str:
         first = view(next(iter(clients.values())))
         seen = {member.id: member.primary_id for member in first if member.primary_id}
-        return _all_met([*clients.values()], ids) or _all_content(clients, ids, seen)
+        return _all_met([*clients.values()], ids) or _all_healthy(clients, ids, seen)
 
     wait_until("all nodes to report cluster_state:ok", missing, timeout_s, report)

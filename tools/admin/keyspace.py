@@ -14,20 +14,23 @@ from starling.tools.admin.client import Arg, Client, ServerError
 
 
 def database_sizes(client: Client) -> dict[int, int]:
-    """The number of keys in each database that has any."""
+    """Returns the number of keys in each non-empty database."""
     found = re.findall(r"^db(\d+):keys=(\d+)", client.text("INFO", "keyspace"), re.MULTILINE)
     return {int(database): int(keys) for database, keys in found if int(keys)}
 
 
 def databases(client: Client) -> list[int]:
-    """The databases to search. 0 is always included: Starling lists deleted keys there for MIGRATE."""
+    """Returns the databases to search for keys.
+
+    Database 0 is always included, even if it looks empty: Starling lists deleted keys there for MIGRATE.
+    """
     return sorted({0, *database_sizes(client)})
 
 
 def in_database(
     client: Client, database: int, requests: Sequence[Sequence[Arg]], *, timeout_s: float | None = None
 ) -> list[Any]:
-    """Like Client.pipeline, in that database. The connection is left in database 0."""
+    """Runs Client.pipeline() in the given database, and leaves the connection in database 0."""
     if not database:
         return client.pipeline(requests, timeout_s=timeout_s)
     # Not pipelined: if SELECT failed, the requests would run in the wrong database.
@@ -44,7 +47,7 @@ def checked(replies: list[Any]) -> list[Any]:
 
 
 def count_in_slots(client: Client, slots: Sequence[int]) -> list[int]:
-    """How many keys the node has in each of these slots, over all databases."""
+    """Returns the node's number of keys in each of the slots, summed over all databases."""
     requests = [("CLUSTER", "COUNTKEYSINSLOT", slot) for slot in slots]
     counts = [checked(in_database(client, database, requests)) for database in databases(client)]
     return [sum(of_slot) for of_slot in zip(*counts, strict=True)]

@@ -1,4 +1,4 @@
-"""Nodes come, go and change roles in a running cluster."""
+"""Adds nodes to a running cluster, removes them, and runs manual failovers."""
 
 from __future__ import annotations
 
@@ -20,9 +20,9 @@ _WAIT_S = 30.0
 def add_node(
     cluster: Cluster, address: Address, primary: Member | None, report: Callable[[str], None]
 ) -> str:
-    """Brings an empty node in, as a primary without slots or as a replica; returns its id once all know it.
+    """Adds an empty node, as a replica of `primary` or else as a primary without slots.
 
-    Raises AdminError.
+    Returns the new node's id once all nodes know it. Raises AdminError.
     """
     client = cluster.client(address)
     require_empty(client)
@@ -32,8 +32,8 @@ def add_node(
         report(f"{show(address)} now has the cluster's secret")
     host, port = resolve(address)
     bus_port = view(client)[0].bus_port or port + 10000
-    # One MEET would do, but not for a node that came, went and comes again: who was told to forget it
-    # believes nobody about it for a minute, save itself.
+    # Send MEET from every node. One is normally enough, but if the node was removed recently, the others
+    # ignore gossip about it for a minute after CLUSTER FORGET.
     for member in cluster.members:
         cluster.client(member).call("CLUSTER", "MEET", host, port, bus_port)
     node_id = client.text("CLUSTER", "MYID")
@@ -41,17 +41,17 @@ def add_node(
     ids = {member.id for member in cluster.members} | {node_id}
     wait_until_met(
         "all nodes to know the new one",
-        lambda: _any(everyone, lambda one: not _knows(one, ids)),
+        lambda: _first_lagging(everyone, lambda one: not _knows(one, ids)),
         _WAIT_S,
         report,
         bus_port,
     )
     if primary is not None:
         client.call("CLUSTER", "REPLICATE", primary.id)
-        follows = (node_id, primary.id)
+        pair = (node_id, primary.id)
         wait_until(
             "all nodes to see the replica",
-            lambda: _any(everyone, lambda one: not _follows(one, *follows)),
+            lambda: _first_lagging(everyone, lambda one: not _sees_replica(one, *pair)),
             _WAIT_S,
             report,
         )
@@ -59,28 +59,30 @@ def add_node(
 
 
 def new_secret() -> str:
-    """For a cluster's bus."""
+    """Returns a random value for `cluster-secret`."""
     return secrets.token_hex(32)
 
 
 def set_secret(node: Client, secret: str | bytes, report: Callable[[str], None]) -> None:
-    """Sets it, and saves it in the node's config file: one that starts without it is heard by nobody."""
+    """Sets `cluster-secret` and saves it to the config file: a node that restarts without it cannot
+    rejoin.
+    """
     node.call("CONFIG", "SET", "cluster-secret", secret)
     try:
         node.call("CONFIG", "REWRITE")
     except ServerError as error:
         report(
-            f"[WARNING] {show(node.address)} could not save the secret ({error.reply}): start it next time "
-            "with what CONFIG GET cluster-secret tells"
+            f"[WARNING] {show(node.address)} could not save the secret ({error.reply}): before you restart "
+            "it, add the value of CONFIG GET cluster-secret to its configuration"
         )
 
 
 def _share_secret(member: Client, newcomer: Client, report: Callable[[str], None]) -> bool:
-    """Without the cluster's secret nobody would hear the new node; whether it lacked it."""
+    """Copies the cluster's secret to a new node, which cannot join without it. Returns whether it did."""
     try:
         name, secret = member.call("CONFIG", "GET", "cluster-secret")
     except (ServerError, ValueError):
-        return False  # Redis has none, and some services do not let anyone ask.
+        return False  # Redis has no such directive, and some hosted services disable CONFIG.
     if not secret or newcomer.call("CONFIG", "GET", name) == [name, secret]:
         return False
     set_secret(newcomer, secret, report)
@@ -88,17 +90,19 @@ def _share_secret(member: Client, newcomer: Client, report: Callable[[str], None
 
 
 def _share_functions(member: Client, newcomer: Client, report: Callable[[str], None]) -> bool:
-    """Clients expect functions on every primary, and a replica gets those of its own; whether there were any
-    to be given. Raises AdminError."""
+    """Copies the cluster's functions to a new primary, because clients expect them on every primary.
+
+    Returns whether anything was copied. Raises AdminError if the new node has different functions.
+    """
     try:
         functions = member.call("FUNCTION", "DUMP")
     except ServerError as error:
         if "unknown command" not in error.reply:
             raise
-        return False  # Redis has them since 7.0.
+        return False  # FUNCTION requires Redis 7.0.
     if newcomer.call("FUNCTION", "DUMP") == functions:
         return False
-    # Those in Python belong to the node, and not to the data.
+    # Python functions belong to the node's configuration, not to its data set, so they do not count.
     if any(library[3] != b"PYTHON" for library in newcomer.call("FUNCTION", "LIST")):
         raise AdminError(
             f"{show(newcomer.address)} is not empty: it has other functions (FUNCTION FLUSH removes them)"
@@ -108,13 +112,13 @@ def _share_functions(member: Client, newcomer: Client, report: Callable[[str], N
     except ServerError as error:
         if error.code != "NOREPLICAS":
             raise
-        report(f"[WARNING] it lacks the cluster's functions, as it takes no writes without replicas: {error}")
+        report(f"[WARNING] cannot copy the cluster's functions to a node without replicas: {error}")
         return False
     return True
 
 
-def _any(clients: list[Client], lags: Callable[[Client], bool]) -> str:
-    """The first node of which it is true."""
+def _first_lagging(clients: list[Client], lags: Callable[[Client], bool]) -> str:
+    """Returns the address of the first node for which `lags` is true, or "" if there is none."""
     return next((show(client.address) for client in clients if lags(client)), "")
 
 
@@ -122,30 +126,29 @@ def _knows(client: Client, ids: set[str]) -> bool:
     return ids <= {member.id for member in view(client) if "handshake" not in member.flags}
 
 
-def _follows(client: Client, replica_id: str, primary_id: str) -> bool:
+def _sees_replica(client: Client, replica_id: str, primary_id: str) -> bool:
     return any(member.id == replica_id and member.primary_id == primary_id for member in view(client))
 
 
 def primary_with_fewest_replicas(cluster: Cluster) -> Member:
-    """The primary with slots that has the fewest replicas. Raises AdminError when there is none."""
+    """Returns the slot-owning primary with the fewest replicas. Raises AdminError if no node owns slots."""
     owning = [member for member in cluster.primaries if member.slots]
     if not owning:
-        raise AdminError("no primary owns slots; a replica would have nothing to copy")
+        raise AdminError("no primary owns slots; there is nothing to replicate")
     return min(owning, key=lambda member: len(cluster.replicas_of(member)))
 
 
 def del_node(cluster: Cluster, member: Member, report: Callable[[str], None]) -> None:
-    """Takes a node without slots out of the cluster and resets it, if it answers. Raises AdminError when it
-    owns slots, imports some or has keys.
+    """Removes a node from the cluster, and resets it if it is reachable.
 
-    Its replicas go to other primaries first: a node cannot forget the primary that it follows. The reset
-    comes last: a node that still knew the others would gossip itself back in before their ban on it takes
-    hold.
+    Raises AdminError if the node owns slots, is importing slots or has keys. Its replicas are moved to other
+    primaries first, because a node cannot forget its own primary. The reset comes last: a node that still
+    knew the others would gossip itself back in before their ban on it takes effect.
     """
     if member.slots and member.id in cluster.absent:
         raise AdminError(
-            f"{member.title} does not answer and owns {len(member.slots)} slots: start it again, or have "
-            "starling fix --with-unreachable-primaries give them to others, without their keys"
+            f"{member.title} does not answer and owns {len(member.slots)} slots: restart it, or reassign "
+            "the slots and lose their keys with `starling fix --with-unreachable-primaries`"
         )
     if member.slots:
         raise AdminError(
@@ -161,11 +164,11 @@ def del_node(cluster: Cluster, member: Member, report: Callable[[str], None]) ->
         cluster.client(replica).call("CLUSTER", "REPLICATE", primary.id)
         replica.primary_id = primary.id
     for other in others:
-        # One that has just got another primary may be loading its data.
+        # Retry, because a replica that has just changed primary may still be loading data.
         forget = partial(_forget, cluster.client(other), member.id)
         wait_until(f"{other.title} to forget it", forget, _WAIT_S, report)
-    if member.id in cluster.absent:  # and another one may have its address now
-        report(f"{member.title} could not be reset: without its nodes.conf it can be started as a new node")
+    if member.id in cluster.absent:  # Another node may be using its address by now.
+        report(f"{member.title} could not be reset; delete its nodes.conf to reuse it as a new node")
         return
     try:
         cluster.client(member).call("CLUSTER", "RESET", "SOFT")
@@ -174,12 +177,15 @@ def del_node(cluster: Cluster, member: Member, report: Callable[[str], None]) ->
 
 
 def _require_no_keys(cluster: Cluster, member: Member) -> None:
-    """A primary without slots can still hold the only copy of keys: those of a slot that it is importing."""
+    """Raises AdminError if removing a node that owns no slots could lose data.
+
+    Such a primary can still hold the only copy of keys in a slot that it is importing.
+    """
     coming = {slot for one in cluster.primaries for slot, to in one.migrating.items() if to == member.id}
     if member.is_primary and (slots := coming | member.importing.keys()):
         raise AdminError(f"{member.title} is importing slots {show_ranges(slots)}; run starling fix first")
     if member.id in cluster.absent:
-        # The node that we asked first may not have heard yet that this one was promoted.
+        # The first node that we queried may not know yet that this node was promoted.
         if any(one.id == member.id and one.slots for members in cluster.views.values() for one in members):
             raise AdminError(f"{member.title} does not answer, and some nodes say that it owns slots")
     elif member.is_primary and (sizes := database_sizes(cluster.client(member))):
@@ -197,13 +203,13 @@ def _forget(client: Client, node_id: str) -> str:
 
 
 def failover(client: Client, option: str, *, timeout_s: float = 10.0) -> float:
-    """Makes a replica the primary of its shard; returns the seconds that it took. Raises AdminError.
+    """Promotes a replica to primary and returns the seconds that it took. Raises AdminError.
 
-    `option` is "", FORCE or TAKEOVER, as CLUSTER FAILOVER has them.
+    `option` is the argument of CLUSTER FAILOVER: "", "FORCE" or "TAKEOVER".
     """
     started_s = time.monotonic()
     client.call("CLUSTER", "FAILOVER", *([option] if option else []))
-    wait_until("the replica to become a primary", lambda: _any([client], _is_replica), timeout_s)
+    wait_until("the replica to become a primary", lambda: _first_lagging([client], _is_replica), timeout_s)
     return time.monotonic() - started_s
 
 

@@ -1,4 +1,4 @@
-"""Moves slots with their keys from one primary to another while clients go on using them."""
+"""Moves slots and their keys between primaries while clients keep using them."""
 
 from __future__ import annotations
 
@@ -20,15 +20,15 @@ from starling.tools.admin.transfer import BATCH_KEYS, SLOTS_AT_ONCE, Transfer, s
 
 
 class MoveError(AdminError):
-    """Slots could not be moved; they may stay open."""
+    """Slots could not be moved and may have been left open."""
 
 
-class _TakenError(AdminError):
-    """Somebody else is moving one of the slots, or has moved it. We have left none of them open."""
+class _SlotTakenError(AdminError):
+    """Another tool is moving, or has moved, one of the slots. This tool has left none of them open."""
 
 
 def count_keys(cluster: Cluster, moves: Sequence[Move]) -> int:
-    """How many keys the slots of these moves have at their sources."""
+    """Returns the number of keys that the source nodes hold in the slots to be moved."""
     total = 0
     for source_id in {move.source_id for move in moves}:
         slots = [move.slot for move in moves if move.source_id == source_id]
@@ -39,8 +39,11 @@ def count_keys(cluster: Cluster, moves: Sequence[Move]) -> int:
 def move_slots(
     cluster: Cluster, moves: Sequence[Move], progress: MoveProgress, batch: int = BATCH_KEYS
 ) -> None:
-    """Moves the slots, several at once, and follows failovers of either side. Raises MoveError, which names
-    the open slots and what to do next, and AdminError while the cluster is being repaired."""
+    """Moves the slots, several at a time, tolerating failovers of the source and the target.
+
+    Raises MoveError on failure; its message names the open slots and the next step. Raises AdminError if
+    `starling fix` is running.
+    """
     with exclusive_operation(cluster, "move"):
         _Mover(cluster, Transfer(cluster, progress, batch), moves).run()
 
@@ -52,7 +55,7 @@ class _Mover:
         self._moves = moves
         self._planned = {member.id: member for member in cluster.members}
         self._shards = {node_id: {node_id} for move in moves for node_id in (move.source_id, move.target_id)}
-        """For each primary of the plan, the nodes that may have taken its place."""
+        """Maps each primary in the plan to the nodes of its shard, any of which may have replaced it."""
         self._moved: set[int] = set()
         self._opened: set[int] = set()
 
@@ -60,7 +63,8 @@ class _Mover:
         for (source_id, target_id), going in groupby(self._moves, lambda one: (one.source_id, one.target_id)):
             slots = [move.slot for move in going]
             while slots:
-                # Redis does not fail over a primary without slots, so such a target gets its first one alone.
+                # Redis does not fail over a primary without slots, so move a single slot to such a target
+                # first.
                 count = SLOTS_AT_ONCE if self._has_slots(target_id) else 1
                 self._move(slots[:count], source_id, target_id)
                 slots = slots[count:]
@@ -72,32 +76,32 @@ class _Mover:
         cluster, transfer = self._cluster, self._transfer
         try:
             retry(cluster, partial(self._attempt, slots, source_id, target_id), lambda: transfer.work_done)
-        except _TakenError as error:
+        except _SlotTakenError as error:
             raise MoveError(
-                f"{error}. Is somebody else moving slots? {len(self._moved)} of {len(self._moves)} have "
-                "moved, and the others are as they were."
+                f"{error}. Is another tool moving slots? {len(self._moved)} of {len(self._moves)} have "
+                "moved, and the others are unchanged."
             ) from error
         except AdminError as error:
             source, target = self._planned[source_id], self._planned[target_id]
             left = show_ranges(set(slots) - self._moved)
             first = "" if isinstance(error, ConflictError) else f"`starling fix {show(cluster.entry)}`, "
             raise MoveError(
-                f"slots {left} stopped on their way from {source.title} to {target.title}: "
+                f"slots {left} stopped migrating from {source.title} to {target.title}: "
                 f"{str(error).rstrip('.')}. {len(self._moved)} of {len(self._moves)} slots have moved. "
-                f"To go on: {first or 'resolve the conflicts, '}then move the rest."
+                f"To continue: {first or 'resolve the conflicts, '}then move the rest."
             ) from error
 
     def _attempt(self, slots: list[int], source_id: str, target_id: str) -> None:
         target = self._primary(target_id)
         slots = [slot for slot in slots if slot not in self._moved]
         if self._opened.issuperset(slots) and self._have_arrived(slots, target):
-            # A source that has given away its last slot may be a replica by now.
+            # Do not look up the source: after giving away its last slot, it may have become a replica.
             self._moved.update(slots)
             return
         source = self._primary(source_id)
         taken = {slot: reason for slot in slots if (reason := self._taken(slot, source, target, target_id))}
         if taken and self._opened.isdisjoint(slots):
-            raise _TakenError(next(iter(taken.values())))
+            raise _SlotTakenError(next(iter(taken.values())))
         self._opened.update(slots)
         ours = [slot for slot in slots if slot not in taken]
         self._transfer.run(ours, source, target)
@@ -107,14 +111,14 @@ class _Mover:
             raise ConflictError(conflicts, self._cluster.entry)
         if taken:
             self._withdraw([slot for slot in taken if slot in target.importing], target)
-            raise _TakenError(next(iter(taken.values())))
+            raise _SlotTakenError(next(iter(taken.values())))
 
     def _primary(self, planned_id: str) -> Member:
-        """The current primary of that node's shard, as it describes itself now."""
+        """Returns the current primary of the given node's shard, with its slot state freshly read."""
         cluster, shard = self._cluster, self._shards[planned_id]
         primaries = [member for member in cluster.primaries if member.id in shard]
         if self._planned[planned_id].slots:
-            # A replica that was reset is a primary too, but it has not taken over.
+            # A replica that was reset also reports itself as a primary, but it has not taken over.
             primaries = [member for member in primaries if member.slots or member.id == planned_id]
         if not primaries:
             raise UnstableClusterError(
@@ -137,7 +141,7 @@ class _Mover:
         )
 
     def _taken(self, slot: int, source: Member, target: Member, target_id: str) -> str:
-        """Why the slot is not ours to move; "" if it is."""
+        """Returns the reason why this tool must not move the slot, or "" if it may."""
         if slot in target.slots:
             return ""
         if slot in source.slots:
@@ -156,5 +160,5 @@ class _Mover:
         }
         slots = [slot for slot in slots if slot not in coming]
         if any(count_in_slots(client, slots)):
-            raise AdminError(f"somebody else is moving them, and {target.title} has some of their keys")
+            raise AdminError(f"another tool is moving them, and {target.title} has some of their keys")
         set_slots(client, slots, "STABLE")

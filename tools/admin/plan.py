@@ -1,4 +1,4 @@
-"""Who is to own what: pure decisions over slots and addresses, before anything is changed."""
+"""Plans slot moves and the layout of a new cluster. These are pure functions that contact no node."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from starling.tools.admin.slots import even_shares
 
 @dataclass(frozen=True)
 class Move:
-    """One slot's way, by node ids."""
+    """The planned move of one slot, with the node ids of its source and target."""
 
     slot: int
     source_id: str
@@ -19,10 +19,10 @@ class Move:
 
 
 def take(sources: Mapping[str, set[int]], target_id: str, count: int) -> list[Move]:
-    """Which `count` slots go to the target, from each source in proportion to what it has, lowest slots
-    first.
+    """Plans moving `count` slots to the target.
 
-    Raises AdminError when the sources have fewer.
+    Each source gives its lowest slots, in proportion to how many it owns. Raises AdminError if the sources
+    own fewer than `count` slots.
     """
     total = sum(len(slots) for slots in sources.values())
     if not 0 < count <= total:
@@ -40,8 +40,9 @@ def take(sources: Mapping[str, set[int]], target_id: str, count: int) -> list[Mo
 
 
 def balance(owned: Mapping[str, set[int]], weights: Mapping[str, float]) -> list[Move]:
-    """Moves after which each node owns its weight's part of all slots. Raises AdminError when no weight is
-    above 0.
+    """Plans the moves that give each node a share of the slots proportional to its weight.
+
+    Raises AdminError if all weights are 0.
     """
     total = sum(weights.values())
     if total <= 0:
@@ -60,7 +61,7 @@ def balance(owned: Mapping[str, set[int]], weights: Mapping[str, float]) -> list
 
 @dataclass
 class Assignment:
-    """A node's place in a new cluster: a primary's range of slots, or the primary that a replica follows."""
+    """A node's role in a new cluster: a primary has a range of `slots`, and a replica has a `primary`."""
 
     address: Address
     slots: tuple[int, int] | None = None
@@ -68,9 +69,9 @@ class Assignment:
 
 
 def assign_roles(addresses: Sequence[Address], replicas: int) -> list[Assignment]:
-    """Places for all nodes of a new cluster; a replica stands on another host than its primary where it can.
+    """Assigns a role to each node of a new cluster, keeping replicas off their primary's host if possible.
 
-    Raises AdminError when the nodes do not suffice for three primaries.
+    Raises AdminError if there are too few nodes for three primaries.
     """
     if len(set(addresses)) != len(addresses):
         raise AdminError("an address is given twice")
@@ -80,53 +81,55 @@ def assign_roles(addresses: Sequence[Address], replicas: int) -> list[Assignment
             f"a cluster needs at least 3 primaries: with {replicas} replicas each that is "
             f"{3 * (replicas + 1)} nodes, and {len(addresses)} are given"
         )
-    dealt = _deal(addresses)
+    ordered = _interleave_hosts(addresses)
     assignments = [
         Assignment(address, slots=share)
-        for address, share in zip(dealt[:count], even_shares(count), strict=True)
+        for address, share in zip(ordered[:count], even_shares(count), strict=True)
     ]
-    followers: dict[Address, list[Address]] = {address: [] for address in dealt[:count]}
-    followed: dict[Address, Address] = {}
-    for address in dealt[count:]:
-        followed[address] = _best_primary(address, followers)
-        followers[followed[address]].append(address)
-    _part_from_neighbours(followed)
-    return [*assignments, *(Assignment(address, primary=primary) for address, primary in followed.items())]
+    replicas_of: dict[Address, list[Address]] = {address: [] for address in ordered[:count]}
+    primary_of: dict[Address, Address] = {}
+    for address in ordered[count:]:
+        primary_of[address] = _best_primary(address, replicas_of)
+        replicas_of[primary_of[address]].append(address)
+    _separate_from_primaries(primary_of)
+    return [*assignments, *(Assignment(address, primary=primary) for address, primary in primary_of.items())]
 
 
-def _deal(addresses: Sequence[Address]) -> list[Address]:
-    """One of each host in turn, so that neighbouring places are on different hosts."""
+def _interleave_hosts(addresses: Sequence[Address]) -> list[Address]:
+    """Orders the addresses round-robin by host, so that adjacent entries are on different hosts."""
     by_host: dict[str, list[Address]] = {}
     for address in addresses:
         by_host.setdefault(address[0], []).append(address)
     rounds = max(len(of_host) for of_host in by_host.values())
-    return [of_host[turn] for turn in range(rounds) for of_host in by_host.values() if turn < len(of_host)]
+    return [of_host[index] for index in range(rounds) for of_host in by_host.values() if index < len(of_host)]
 
 
-def _part_from_neighbours(followed: dict[Address, Address]) -> None:
-    """Swaps the primaries of two replicas wherever that parts one more of them from a primary on its own
-    host.
-    """
+def _separate_from_primaries(primary_of: dict[Address, Address]) -> None:
+    """Swaps the primaries of two replicas whenever that leaves fewer replicas on their primary's host."""
 
     def shared(replica: Address, primary: Address) -> bool:
         return replica[0] == primary[0]
 
-    for one in followed:
-        if not shared(one, followed[one]):
+    for one in primary_of:
+        if not shared(one, primary_of[one]):
             continue
-        for other in followed:
-            before = shared(one, followed[one]) + shared(other, followed[other])
-            if shared(one, followed[other]) + shared(other, followed[one]) < before:
-                followed[one], followed[other] = followed[other], followed[one]
+        for other in primary_of:
+            before = shared(one, primary_of[one]) + shared(other, primary_of[other])
+            if shared(one, primary_of[other]) + shared(other, primary_of[one]) < before:
+                primary_of[one], primary_of[other] = primary_of[other], primary_of[one]
 
 
-def _best_primary(address: Address, followers: Mapping[Address, list[Address]]) -> Address:
-    """Fewest replicas first; then another host than the primary's and its replicas'; then the order given."""
+def _best_primary(address: Address, replicas_of: Mapping[Address, list[Address]]) -> Address:
+    """Chooses the primary for a new replica.
+
+    It prefers the primary with the fewest replicas, then a shard with no node on the replica's host, then the
+    order in which the addresses were given.
+    """
     return min(
-        followers,
+        replicas_of,
         key=lambda primary: (
-            len(followers[primary]),
+            len(replicas_of[primary]),
             address[0] == primary[0],
-            sum(address[0] == other[0] for other in followers[primary]),
+            sum(address[0] == other[0] for other in replicas_of[primary]),
         ),
     )

@@ -1,4 +1,4 @@
-"""How a long move of slots is shown: a bar on a terminal, a line now and then elsewhere."""
+"""Shows the progress of a slot migration: a bar on a terminal, and periodic lines otherwise."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ _LINE_EVERY_S = 2.0
 
 
 class MoveProgress(Protocol):
-    """Told of each batch of keys and each slot that has arrived. A context manager for the whole move."""
+    """Receives the progress of a slot migration. It is used as a context manager around the migration."""
 
     def __enter__(self) -> MoveProgress: ...
 
@@ -22,11 +22,11 @@ class MoveProgress(Protocol):
     ) -> None: ...
 
     def add(self, *, keys: int = 0, slots: int = 0) -> None:
-        """Counts what has arrived."""
+        """Adds keys and slots that have reached the target."""
 
 
 class BarProgress:
-    """A rich bar over the slots, with keys/s and the time left."""
+    """A progress bar over the slots, with keys per second and the remaining time."""
 
     def __init__(self, console: Console, *, keys: int, slots: int) -> None:
         self._keys_all = keys
@@ -59,7 +59,7 @@ class BarProgress:
 
 
 class LineProgress:
-    """A plain line each two seconds, and one at the end."""
+    """Prints a progress line every two seconds, and one at the end."""
 
     def __init__(self, console: Console, *, keys: int, slots: int) -> None:
         self._console = console
@@ -94,7 +94,7 @@ class LineProgress:
 
 
 def progress(console: Console, *, keys: int, slots: int) -> BarProgress | LineProgress:
-    """The bar on a terminal, lines elsewhere."""
+    """Returns a progress bar if the console is a terminal, and line-by-line progress otherwise."""
     if console.is_terminal:
         return BarProgress(console, keys=keys, slots=slots)
     return LineProgress(console, keys=keys, slots=slots)

@@ -1,4 +1,4 @@
-"""Slot numbers as ranges, and even shares of them."""
+"""Converts sets of slots to ranges, and splits the slot space evenly."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ SLOT_COUNT = 16384
 
 
 def ranges(slots: Iterable[int]) -> list[tuple[int, int]]:
-    """Runs of neighbouring slots as (first, last), in order."""
+    """Returns the runs of consecutive slots as sorted (first, last) pairs."""
     ordered = sorted(set(slots))
     found: list[tuple[int, int]] = []
     start = 0
@@ -24,11 +24,11 @@ def ranges(slots: Iterable[int]) -> list[tuple[int, int]]:
 
 
 def show_ranges(slots: Iterable[int]) -> str:
-    """As redis-cli shows them: `[0-5460],[7000]`; nothing for none."""
+    """Formats slots as redis-cli does, such as `[0-5460],[7000]`. An empty set gives ""."""
     return ",".join(f"[{first}-{last}]" if first != last else f"[{first}]" for first, last in ranges(slots))
 
 
 def even_shares(count: int) -> list[tuple[int, int]]:
-    """All slots cut into `count` neighbouring ranges whose sizes differ by one at most."""
+    """Splits all slots into `count` consecutive ranges whose sizes differ by at most one."""
     edges = [round(index * SLOT_COUNT / count) for index in range(count + 1)]
     return [(first, end - 1) for first, end in pairwise(edges)]

@@ -1,5 +1,6 @@
-"""The admin verbs of `starling`, for any Redis Cluster: arguments in, text out; the work is in this folder's
-rooms.
+"""The admin subcommands of `starling`, which work with any Redis Cluster.
+
+This module only parses arguments and prints results; the other modules of the package do the work.
 """
 
 from __future__ import annotations
@@ -40,43 +41,46 @@ from starling.tools.output import out, say
 
 app = typer.Typer()
 
-Where = Annotated[
+EntryNode = Annotated[
     str, typer.Argument(metavar="HOST:PORT", help="Any node of the cluster.", show_default=False)
 ]
-Yes = Annotated[bool, typer.Option("--yes", "-y", help="Do not ask.")]
+Yes = Annotated[bool, typer.Option("--yes", "-y", help="Do not ask for confirmation.")]
 
 _SYNC_TIMEOUT_S = 60.0
-"""How long a primary that gets slots may wait for replicas that were just added."""
+"""How long to wait for a target primary's newly added replicas to sync before moving slots to it."""
 
 _MEET_TIMEOUT_S = 30.0
-"""Time for a second try: a node gives up the first after its cluster-node-timeout, usually 15 s."""
+"""Long enough for a second handshake: a node drops the first after cluster-node-timeout, usually 15 s."""
 _AGREE_TIMEOUT_S = 5.0
 _WEIGHT_MAX = 1_000_000
 
 
 def _confirm(question: str, yes: bool) -> None:
-    """Raises AdminError when the answer is no or nobody can be asked."""
+    """Asks for confirmation. Raises AdminError if the user declines or stdin is not a terminal."""
     if yes:
         return
     if not sys.stdin.isatty():
-        raise AdminError("nobody to ask: this is not a terminal; give --yes to go on")
+        raise AdminError("cannot ask for confirmation without a terminal; pass --yes to continue")
     if not typer.confirm(question):
         raise AdminError("nothing was changed")
 
 
-def _sound(cluster: Cluster) -> None:
-    """Raises AdminError when slots cannot be moved safely."""
+def _require_healthy(cluster: Cluster) -> None:
+    """Raises AdminError if the cluster check fails, because slots cannot be moved safely then."""
     health = check_cluster(cluster)
     if not health.is_healthy:
         for line in health.lines():
             say(line)
-        raise AdminError("the cluster is not sound; `starling fix` may help. Nothing was changed")
+        raise AdminError("the cluster check failed; `starling fix` may help. Nothing was changed")
 
 
 @app.command()
 @with_access
-def check(where: Where, *, access: Access) -> None:
-    """Says whether all nodes agree, all slots are covered and none is open; exit code 1 if not."""
+def check(where: EntryNode, *, access: Access) -> None:
+    """Check that the nodes agree on the slots, and that all slots are covered and none is open.
+
+    Exits with code 1 if the check finds a problem.
+    """
     cluster = Cluster(parse_address(where), access)
     _list_members(cluster)
     health = check_cluster(cluster)
@@ -97,16 +101,16 @@ def _list_members(cluster: Cluster) -> None:
 
 @app.command()
 @with_access
-def info(where: Where, *, access: Access) -> None:
-    """Shows keys, slots and replicas of each primary."""
+def info(where: EntryNode, *, access: Access) -> None:
+    """Show the number of keys, slots and replicas of each primary."""
     cluster = Cluster(parse_address(where), access)
     table = Table("primary", "id", "keys", "slots", "replicas")
     total = 0
     for member in sorted(cluster.primaries, key=lambda one: one.address):
         keys = sum(database_sizes(cluster.client(member)).values())
         total += keys
-        followers = len(cluster.replicas_of(member))
-        table.add_row(show(member.address), member.id[:8], str(keys), str(len(member.slots)), str(followers))
+        replicas = len(cluster.replicas_of(member))
+        table.add_row(show(member.address), member.id[:8], str(keys), str(len(member.slots)), str(replicas))
     out.print(table)
     say(f"{total} keys in {len(cluster.primaries)} primaries")
 
@@ -114,15 +118,15 @@ def info(where: Where, *, access: Access) -> None:
 @app.command()
 @with_access
 def events(
-    where: Where,
+    where: EntryNode,
     follow: Annotated[
-        bool, typer.Option("--follow", "-f", help="Go on with what happens, until Ctrl-C.")
+        bool, typer.Option("--follow", "-f", help="Keep printing new events until Ctrl-C.")
     ] = False,
-    as_json: Annotated[bool, typer.Option("--json", help="An object a line, for machines.")] = False,
+    as_json: Annotated[bool, typer.Option("--json", help="Print one JSON object per event.")] = False,
     *,
     access: Access,
 ) -> None:
-    """Tells what has happened to the cluster: failures, elections, slots that moved (Starling's only)."""
+    """Show cluster events: failures, elections and slot moves (Starling nodes only)."""
     reader = EventReader(Cluster(parse_address(where), access, timeout_s=TIMEOUT_S))
     page = EventFormatter()
     try:
@@ -137,19 +141,29 @@ def events(
 @app.command()
 @with_access
 def create(
-    nodes: Annotated[list[str], typer.Argument(metavar="HOST:PORT...", show_default=False)],
-    replicas: Annotated[int, typer.Option(min=0, help="Replicas of each primary.")] = 0,
+    nodes: Annotated[
+        list[str],
+        typer.Argument(
+            metavar="HOST:PORT...", help="The empty nodes to form the cluster from.", show_default=False
+        ),
+    ],
+    replicas: Annotated[int, typer.Option(min=0, help="Number of replicas per primary.")] = 0,
     secret: Annotated[
         bool,
-        typer.Option("--secret", help="Give the nodes a secret: they hear nobody else (Starling's only)."),
+        typer.Option(
+            "--secret", help="Protect the cluster bus with a new random cluster-secret (Starling nodes only)."
+        ),
     ] = False,
     yes: Yes = False,
     *,
     access: Access,
 ) -> None:
-    """Makes a cluster of empty nodes; a replica goes to another host than its primary where it can."""
-    # By their numbers, one host under two names is one host.
-    assignments = plan.seat([resolve(parse_address(node)) for node in nodes], replicas)
+    """Create a cluster from empty nodes.
+
+    Replicas are placed on a different host than their primary where possible.
+    """
+    # Resolve the names first, so that a host with two names counts as one host.
+    assignments = plan.assign_roles([resolve(parse_address(node)) for node in nodes], replicas)
     clients = {one.address: Client(one.address, access) for one in assignments}
     for client in clients.values():
         require_empty(client)
@@ -160,9 +174,9 @@ def create(
             say(f"[WARNING] {show(one.address)} is on the same host as its primary")
     _confirm("Form this cluster?", yes)
     if secret:
-        word = membership.new_secret()
+        cluster_secret = membership.new_secret()
         for client in clients.values():
-            membership.set_secret(client, word, say)
+            membership.set_secret(client, cluster_secret, say)
         say("All nodes have a new cluster-secret")
     form(assignments, clients, meet_timeout_s=_MEET_TIMEOUT_S, report=say)
     say(f"[OK] {len(assignments)} nodes, cluster_state:ok")
@@ -171,21 +185,25 @@ def create(
 @app.command()
 @with_access
 def reshard(
-    where: Where,
-    to: Annotated[str, typer.Option("--to", help="The primary that gets the slots: id or HOST:PORT.")],
-    slots: Annotated[int, typer.Option("--slots", min=1, max=16384, help="How many.")],
-    source: Annotated[str, typer.Option("--from", help="Primaries that give, by comma; or all.")] = "all",
+    where: EntryNode,
+    to: Annotated[
+        str, typer.Option("--to", help="The primary that receives the slots, as a node id or HOST:PORT.")
+    ],
+    slots: Annotated[int, typer.Option("--slots", min=1, max=16384, help="Number of slots to move.")],
+    source: Annotated[
+        str, typer.Option("--from", help="Comma-separated source primaries (node id or HOST:PORT), or `all`.")
+    ] = "all",
     yes: Yes = False,
-    pipeline: Annotated[int, typer.Option(min=1, help="Keys in one MIGRATE.")] = BATCH_KEYS,
+    pipeline: Annotated[int, typer.Option(min=1, help="Number of keys per MIGRATE command.")] = BATCH_KEYS,
     *,
     access: Access,
 ) -> None:
-    """Moves slots with their keys while clients go on."""
+    """Move slots and their keys to a primary while clients keep running."""
     with closing(Cluster(parse_address(where), access)) as cluster:
-        _sound(cluster)
+        _require_healthy(cluster)
         target = _primary(cluster, to)
-        givers = _givers(cluster, source, target)
-        moves = plan.take({member.id: member.slots for member in givers}, target.id, slots)
+        sources = _sources(cluster, source, target)
+        moves = plan.take({member.id: member.slots for member in sources}, target.id, slots)
         _move(cluster, moves, yes, pipeline)
 
 
@@ -196,29 +214,31 @@ def _primary(cluster: Cluster, name: str) -> Member:
     return member
 
 
-def _givers(cluster: Cluster, names: str, target: Member) -> list[Member]:
+def _sources(cluster: Cluster, names: str, target: Member) -> list[Member]:
     if names == "all":
         return [member for member in cluster.primaries if member.slots and member.id != target.id]
-    givers = {member.id: member for member in (_primary(cluster, name) for name in names.split(","))}
-    if target.id in givers:
+    sources = {member.id: member for member in (_primary(cluster, name) for name in names.split(","))}
+    if target.id in sources:
         raise AdminError(f"{target.title} cannot give slots to itself")
-    return list(givers.values())
+    return list(sources.values())
 
 
 def _move(cluster: Cluster, moves: list[plan.Move], yes: bool, batch: int) -> None:
     by_id = {member.id: member for member in cluster.members}
-    ways = sorted({(one.source_id, one.target_id) for one in moves})
-    for source_id, target_id in ways:
+    routes = sorted({(one.source_id, one.target_id) for one in moves})
+    for source_id, target_id in routes:
         going = [one.slot for one in moves if (one.source_id, one.target_id) == (source_id, target_id)]
-        giver, taker = by_id[source_id], by_id[target_id]
-        say(f"{len(going)} slots from {giver.title} to {taker.title}: {show_ranges(going)}")
-    takers = [by_id[target_id] for target_id in {one.target_id for one in moves}]
-    for taker in takers:
-        if reason := shortage(cluster.client(taker), len(cluster.replicas_of(taker))):
-            raise AdminError(f"cannot give slots to {taker.title}: {reason}")
+        source, target = by_id[source_id], by_id[target_id]
+        say(f"{len(going)} slots from {source.title} to {target.title}: {show_ranges(going)}")
+    targets = [by_id[target_id] for target_id in {one.target_id for one in moves}]
+    for target in targets:
+        if reason := shortage(cluster.client(target), len(cluster.replicas_of(target))):
+            raise AdminError(f"cannot give slots to {target.title}: {reason}")
     _confirm(f"Move {len(moves)} slots?", yes)
-    for taker in takers:
-        wait_until(f"the replicas of {taker.title}", partial(missing, cluster.client(taker)), _SYNC_TIMEOUT_S)
+    for target in targets:
+        wait_until(
+            f"the replicas of {target.title}", partial(missing, cluster.client(target)), _SYNC_TIMEOUT_S
+        )
     keys = move.count_keys(cluster, moves)
     with progress(out, keys=keys, slots=len(moves)) as shown:
         move.move_slots(cluster, moves, shown, batch)
@@ -227,12 +247,15 @@ def _move(cluster: Cluster, moves: list[plan.Move], yes: bool, batch: int) -> No
 
 
 def _require_owned(cluster: Cluster, slots: set[int]) -> None:
-    """On Redis, a target that fails right after SETSLOT NODE leaves a successor that never heard of it."""
+    """Waits until every moved slot has an owner, and raises AdminError if one stays uncovered.
+
+    On Redis, if the target fails right after SETSLOT NODE, its successor may never learn of the slots.
+    """
 
     def unowned() -> str:
         cluster.reload()
         left = slots.difference(*(member.slots for member in (*cluster.primaries, *cluster.absent.values())))
-        return f"nobody owns {show_ranges(left)}; run `starling fix {show(cluster.entry)}`" if left else ""
+        return f"no node owns {show_ranges(left)}; run `starling fix {show(cluster.entry)}`" if left else ""
 
     wait_until("the moved slots to have an owner", unowned, _AGREE_TIMEOUT_S)
 
@@ -240,52 +263,62 @@ def _require_owned(cluster: Cluster, slots: set[int]) -> None:
 @app.command()
 @with_access
 def rebalance(
-    where: Where,
+    where: EntryNode,
     weight: Annotated[
-        list[str] | None, typer.Option(help="ID-or-HOST:PORT=WEIGHT; 1 when not given.")
+        list[str] | None,
+        typer.Option(
+            metavar="NODE=WEIGHT",
+            help="Relative share of a primary, named by node id or HOST:PORT. The default weight is 1, "
+            "and 0 drains the primary. May be repeated.",
+        ),
     ] = None,
-    use_empty: Annotated[bool, typer.Option(help="Give slots to primaries without any, too.")] = False,
-    threshold: Annotated[float, typer.Option(min=0, help="Do nothing below so many percent off.")] = 2.0,
+    use_empty: Annotated[bool, typer.Option(help="Also give slots to primaries that own none.")] = False,
+    threshold: Annotated[
+        float,
+        typer.Option(
+            min=0, help="Do nothing unless the imbalance exceeds this percentage of an average share."
+        ),
+    ] = 2.0,
     yes: Yes = False,
     *,
     access: Access,
 ) -> None:
-    """Moves slots until each primary owns its part."""
+    """Move slots until each primary owns its share."""
     with closing(Cluster(parse_address(where), access)) as cluster:
-        _sound(cluster)
+        _require_healthy(cluster)
         taking = [member for member in cluster.primaries if member.slots or use_empty]
         owned = {member.id: member.slots for member in taking}
         weights = dict.fromkeys(owned, 1.0) | _weights(cluster, weight or [])
         moves = plan.balance(owned, weights)
         drains = any(not weights[move.source_id] for move in moves)
         if not drains and 100 * len(moves) <= threshold * sum(map(len, owned.values())) / len(owned):
-            say(f"[OK] Nothing to do: no primary is more than {threshold:g} percent off")
+            say(f"[OK] Nothing to do: the imbalance is within {threshold:g} percent")
             return
         _move(cluster, moves, yes, BATCH_KEYS)
 
 
-def _weights(cluster: Cluster, given: list[str]) -> dict[str, float]:
+def _weights(cluster: Cluster, specs: list[str]) -> dict[str, float]:
     found: dict[str, float] = {}
-    for text in given:
+    for text in specs:
         name, _, number = text.rpartition("=")
         try:
             found[_primary(cluster, name).id] = float(number)
         except ValueError as error:
-            raise AdminError(f"'{text}' is not ID=WEIGHT") from error
-    if not all(0 <= number <= _WEIGHT_MAX for number in found.values()):  # nan is neither
-        raise AdminError(f"a weight is a number from 0 to {_WEIGHT_MAX}")
+            raise AdminError(f"'{text}' is not NODE=WEIGHT") from error
+    if not all(0 <= number <= _WEIGHT_MAX for number in found.values()):  # This also rejects NaN.
+        raise AdminError(f"a weight must be a number from 0 to {_WEIGHT_MAX}")
     return found
 
 
 @app.command()
 @with_access
 def fix(
-    where: Where,
+    where: EntryNode,
     with_unreachable_primaries: Annotated[
         bool,
         typer.Option(
             "--with-unreachable-primaries",
-            help="Also give away the slots of primaries that are down: their keys are lost.",
+            help="Also reassign the slots of unreachable primaries. The keys in those slots are lost.",
         ),
     ] = False,
     on_conflict: Annotated[
@@ -298,7 +331,7 @@ def fix(
     *,
     access: Access,
 ) -> None:
-    """Finishes or undoes interrupted moves, and finds owners for slots that have none."""
+    """Finish or undo interrupted slot migrations, and assign slots that have no owner."""
     with closing(Cluster(parse_address(where), access)) as cluster:
         health = check_cluster(cluster)
         shown = progress(out, keys=0, slots=len(health.uncovered | health.open_slots.keys()))
@@ -318,7 +351,9 @@ def fix(
 
 
 def _disagreement(cluster: Cluster) -> str:
-    """Replicas learn of new owners by gossip, a moment after the primaries."""
+    """Returns "" once all nodes agree on the slots. Replicas learn of new owners a moment later, by
+    gossip.
+    """
     cluster.reload()
     return "" if check_cluster(cluster).agreed else "their slot maps differ"
 
@@ -326,16 +361,21 @@ def _disagreement(cluster: Cluster) -> str:
 @app.command("add-node")
 @with_access
 def add_node(
-    node: Annotated[str, typer.Argument(metavar="NEW-HOST:PORT", show_default=False)],
-    where: Where,
-    replica: Annotated[bool, typer.Option("--replica", help="As a replica.")] = False,
+    node: Annotated[
+        str, typer.Argument(metavar="NEW-HOST:PORT", help="The empty node to add.", show_default=False)
+    ],
+    where: EntryNode,
+    replica: Annotated[
+        bool,
+        typer.Option("--replica", help="Add the node as a replica of the primary with the fewest replicas."),
+    ] = False,
     primary_id: Annotated[
-        str | None, typer.Option(help="Whose replica; else of the primary with fewest.")
+        str | None, typer.Option(help="Add the node as a replica of this primary (node id or HOST:PORT).")
     ] = None,
     *,
     access: Access,
 ) -> None:
-    """Brings an empty node into a cluster, as a primary without slots or as a replica."""
+    """Add an empty node to a cluster, as a primary without slots or as a replica."""
     cluster = Cluster(parse_address(where), access)
     primary = None
     if primary_id is not None:
@@ -350,58 +390,78 @@ def add_node(
 @app.command("del-node")
 @with_access
 def del_node(
-    where: Where,
-    node: Annotated[str, typer.Argument(metavar="NODE", help="Its id or HOST:PORT.", show_default=False)],
+    where: EntryNode,
+    node: Annotated[
+        str,
+        typer.Argument(
+            metavar="NODE", help="The node to remove, as a node id or HOST:PORT.", show_default=False
+        ),
+    ],
     *,
     access: Access,
 ) -> None:
-    """Takes a node without slots out of the cluster and resets it."""
+    """Remove a node that owns no slots from the cluster, and reset it."""
     cluster = Cluster(parse_address(where), access)
     member = cluster.find(node, with_absent=True)
     membership.del_node(cluster, member, say)
-    say(f"[OK] {member.title} is out of the cluster")
+    say(f"[OK] {member.title} was removed from the cluster")
 
 
 @app.command()
 @with_access
 def failover(
-    where: Annotated[str, typer.Argument(metavar="HOST:PORT", help="The replica.", show_default=False)],
-    force: Annotated[bool, typer.Option("--force", help="Without the primary's agreement.")] = False,
-    takeover: Annotated[bool, typer.Option("--takeover", help="Without the cluster's agreement.")] = False,
+    where: Annotated[
+        str, typer.Argument(metavar="HOST:PORT", help="The replica to promote.", show_default=False)
+    ],
+    force: Annotated[
+        bool,
+        typer.Option(
+            "--force", help="Do not coordinate with the primary, which may be down (FAILOVER FORCE)."
+        ),
+    ] = False,
+    takeover: Annotated[
+        bool, typer.Option("--takeover", help="Skip the election as well (FAILOVER TAKEOVER).")
+    ] = False,
     *,
     access: Access,
 ) -> None:
-    """Makes a replica the primary of its shard and waits until it is."""
+    """Promote a replica to primary, and wait until the failover is complete."""
     if force and takeover:
-        raise AdminError("--force and --takeover exclude each other")
+        raise AdminError("--force and --takeover are mutually exclusive")
     client = Client(parse_address(where), access)
     took_s = membership.failover(client, "FORCE" if force else "TAKEOVER" if takeover else "")
-    say(f"[OK] {where} is a primary now, after {took_s:.1f} s")
+    say(f"[OK] {where} is now a primary, after {took_s:.1f} s")
 
 
 @app.command(context_settings={"ignore_unknown_options": True})
 @with_access
 def call(
-    where: Where,
-    words: Annotated[list[str], typer.Argument(metavar="COMMAND...", show_default=False)],
-    only_primaries: Annotated[bool, typer.Option("--only-primaries", help="Not on replicas.")] = False,
-    only_replicas: Annotated[bool, typer.Option("--only-replicas", help="Not on primaries.")] = False,
+    where: EntryNode,
+    command: Annotated[
+        list[str],
+        typer.Argument(metavar="COMMAND...", help="The command and its arguments.", show_default=False),
+    ],
+    only_primaries: Annotated[bool, typer.Option("--only-primaries", help="Run on primaries only.")] = False,
+    only_replicas: Annotated[bool, typer.Option("--only-replicas", help="Run on replicas only.")] = False,
     *,
     access: Access,
 ) -> None:
-    """Runs a command on every node; exit code 1 if one refuses it or can't be reached."""
+    """Run a command on every node.
+
+    Exits with code 1 if a node returns an error or is unreachable.
+    """
     cluster = Cluster(parse_address(where), access)
     failed = bool(cluster.lost)
     for member in sorted(cluster.members, key=lambda one: one.address):
         if (only_primaries and not member.is_primary) or (only_replicas and member.is_primary):
             continue
         try:
-            text = "\n".join(_reply_lines(cluster.client(member).call(*words)))
+            text = "\n".join(_reply_lines(cluster.client(member).call(*command)))
         except (ServerError, UnreachableError) as error:
             failed, text = True, f"(error) {getattr(error, 'reply', error)}"
         say(f"{show(member.address)}: {text}")
     for reason in cluster.lost.values():
-        say(f"(error) not asked: {reason}")
+        say(f"(error) not sent: {reason}")
     if failed:
         raise typer.Exit(1)
 

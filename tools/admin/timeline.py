@@ -1,11 +1,11 @@
-"""One story of what has happened to a cluster, made of what each node tells by CLUSTER EVENTS.
+"""Merges the CLUSTER EVENTS replies of all nodes into one timeline of the cluster.
 
-Most things are seen by many nodes, and each tells them. An event says something of a subject: of a node, that
-it is FAIL, or that it is a primary. Whoever says what was said last of the subject has seen the same, however
-late: a node that was restarted learns only then what happened without it. A contrary word in between, such as
-a recovery, makes two events of what is said before and after it.
+Most events are observed and reported by many nodes. Each event states something about a subject, for example
+that a node is FAIL or that it is a primary. A report that repeats the latest statement about its subject
+belongs to the same event, however late it comes: a restarted node only then learns what happened while it was
+down. An opposite statement in between, such as a recovery, splits the reports into two events.
 
-The order is that of the nodes' clocks.
+Events are ordered by the nodes' clocks.
 """
 
 from __future__ import annotations
@@ -21,13 +21,16 @@ from starling.tools.admin.slots import ranges
 
 WIDTH = 80
 MERGE_WINDOW_MS = 10_000
-"""Slots that go on moving the same way are one event, as on each node."""
+"""Slot moves between the same two nodes that are at most this far apart form one event, as on a node."""
 _LISTED = 3
 
 
 class _Kind(NamedTuple):
-    """`subject` is the event that says the opposite, if there is one; `detail` is what else must be equal for
-    it to be the same again."""
+    """How one type of event is described and merged.
+
+    `subject` names the opposite event type, if there is one. `detail` names a further field that must be
+    equal for two reports to be the same event.
+    """
 
     text: str
     subject: str = ""
@@ -36,32 +39,32 @@ class _Kind(NamedTuple):
 
 _KINDS = {
     "started": _Kind("{node} has started", detail="time"),
-    "reset": _Kind("{node} was reset and knows nobody", detail="time"),
+    "reset": _Kind("{node} was reset and knows no other node", detail="time"),
     "joined": _Kind("{node} has joined"),
-    "address": _Kind("{id} is at {address} now", detail="address"),
+    "address": _Kind("{id} changed its address to {address}", detail="address"),
     "pfail": _Kind("{node} does not answer (PFAIL)"),
     "pfail-cleared": _Kind("{node} answers again", "pfail"),
     "fail": _Kind("{node} is FAIL{voters}"),
     "fail-cleared": _Kind("{node} is no longer FAIL", "fail"),
     "cluster-fail": _Kind("cluster_state:fail"),
-    "election": _Kind("{node} asks for votes in epoch {epoch}", detail="epoch"),
-    "vote": _Kind("{node} has the vote of {seen_by}", detail="epoch"),
-    "election-lost": _Kind("{node} is not elected in epoch {epoch}", detail="epoch"),
-    "election-won": _Kind("{node} is elected in epoch {epoch}", detail="epoch"),
-    "promoted": _Kind("{node} is a primary now"),
-    "follows": _Kind("{node} is a replica of {primary} now", "promoted", "primary"),
-    "slots": _Kind("{node} has {slots}{giver} now"),
+    "election": _Kind("{node} started an election in epoch {epoch}", detail="epoch"),
+    "vote": _Kind("{node} received votes from {seen_by}", detail="epoch"),
+    "election-lost": _Kind("{node} lost the election in epoch {epoch}", detail="epoch"),
+    "election-won": _Kind("{node} won the election in epoch {epoch}", detail="epoch"),
+    "promoted": _Kind("{node} is now a primary"),
+    "follows": _Kind("{node} is now a replica of {primary}", "promoted", "primary"),
+    "slots": _Kind("{node} now owns {slots}{previous_owner}"),
     "cluster-ok": _Kind("cluster_state:ok", "cluster-fail"),
-    "forgotten": _Kind("{node} is forgotten", "joined"),
+    "forgotten": _Kind("{node} was removed (CLUSTER FORGET)", "joined"),
     "views-differ": _Kind("the nodes' views of the cluster differ"),
     "views-agree": _Kind("the nodes' views of the cluster agree again", "views-differ"),
 }
-"""In the order in which they follow from each other, where two have the same time."""
-_ORDER = {event: place for place, event in enumerate(_KINDS)}
+"""The event types in causal order, which breaks ties between events with the same timestamp."""
+_ORDER = {event: index for index, event in enumerate(_KINDS)}
 
 
 class Observation(NamedTuple):
-    """An event as one node tells it: `fields` are those of CLUSTER EVENTS, but for its id and the slots."""
+    """One node's report of an event. `fields` holds the CLUSTER EVENTS fields, except `id` and `slots`."""
 
     observer: str
     id: int
@@ -70,9 +73,9 @@ class Observation(NamedTuple):
 
 
 def parse_observation(observer: str, reply: list[Any]) -> Observation:
-    """Reads one event of a node's reply to CLUSTER EVENTS."""
-    words = _plain(reply)
-    fields = dict(zip(words[::2], words[1::2], strict=True))
+    """Parses one entry of a node's CLUSTER EVENTS reply."""
+    items = _plain(reply)
+    fields = dict(zip(items[::2], items[1::2], strict=True))
     bounds = fields.pop("slots", [])
     slots = {
         slot for first, last in zip(bounds[::2], bounds[1::2], strict=True) for slot in range(first, last + 1)
@@ -88,42 +91,45 @@ def _plain(reply: Any) -> Any:
 
 @dataclass
 class ClusterEvent:
-    """What has happened, as the first told it who saw it; `seen_by` has the ids of all who did."""
+    """An event merged from several nodes' reports.
+
+    `fields` comes from the earliest report, and `seen_by` holds the ids of all nodes that reported it.
+    """
 
     fields: dict[str, Any]
     seen_by: list[str] = field(default_factory=list)
     slots: set[int] = field(default_factory=set)
     last_ms: int = 0
 
-    def seen(self, observation: Observation) -> None:
-        """One more node tells it, perhaps with more details."""
+    def merge(self, observation: Observation) -> None:
+        """Merges another node's report of this event, which may add fields."""
         self.last_ms = max(self.last_ms, observation.fields["time"])
         self.fields = observation.fields | self.fields
         if observation.observer not in self.seen_by:
             self.seen_by.append(observation.observer)
 
     def as_json(self, text: str) -> str:
-        """One line for machines, with the fields of CLUSTER EVENTS."""
+        """Returns the event as one line of JSON, with the fields of CLUSTER EVENTS."""
         more: dict[str, Any] = {"slots": [bound for pair in ranges(self.slots) for bound in pair]}
         more = (more if self.slots else {}) | {"seen-by": self.seen_by, "text": text}
         return json.dumps(self.fields | more)
 
 
 class Timeline:
-    """Remembers what was said last of each subject, and who has each slot."""
+    """Merges reports into events. It remembers the latest event for each subject and for each slot."""
 
     def __init__(self) -> None:
         self._last: dict[tuple[str, str], ClusterEvent] = {}
         self._moves: dict[int, ClusterEvent] = {}
 
-    def add(self, sightings: Iterable[Observation]) -> list[ClusterEvent]:
-        """What is new in these, in order."""
+    def add(self, observations: Iterable[Observation]) -> list[ClusterEvent]:
+        """Merges the reports, and returns the events that are new, in time order."""
         events: list[ClusterEvent] = []
-        for observation in sorted(sightings, key=_place):
-            (self._moved if observation.slots else self._said)(observation, events)
+        for observation in sorted(observations, key=_sort_key):
+            (self._add_slot_move if observation.slots else self._add_statement)(observation, events)
         return events
 
-    def _said(self, observation: Observation, events: list[ClusterEvent]) -> None:
+    def _add_statement(self, observation: Observation, events: list[ClusterEvent]) -> None:
         fields = observation.fields
         kind = _KINDS.get(fields["event"], _Kind(""))
         subject = (kind.subject or fields["event"], fields.get("node", ""))
@@ -131,31 +137,32 @@ class Timeline:
         if last is None or not _has_equal(last, observation, "event", kind.detail):
             last = self._last[subject] = ClusterEvent(fields)
             events.append(last)
-        last.seen(observation)
+        last.merge(observation)
 
-    def _moved(self, observation: Observation, events: list[ClusterEvent]) -> None:
-        news = set()
-        is_known: dict[int, bool] = {}  # Thousands of slots have few moves.
+    def _add_slot_move(self, observation: Observation, events: list[ClusterEvent]) -> None:
+        new_slots = set()
+        # Cache the answer per event, since thousands of slots share a few events.
+        is_known: dict[int, bool] = {}
         for slot in observation.slots:
             move = self._moves.get(slot)
             if id(move) not in is_known:
                 is_known[id(move)] = move is not None and _has_equal(move, observation, "node")
                 if move is not None and is_known[id(move)]:
-                    move.seen(observation)
+                    move.merge(observation)
             if not is_known[id(move)]:
-                news.add(slot)
-        if not news:
+                new_slots.add(slot)
+        if not new_slots:
             return
-        event = next((event for event in reversed(events) if _goes_on(event, observation, news)), None)
+        event = next((event for event in reversed(events) if _continues(event, observation, new_slots)), None)
         if event is None:
             event = ClusterEvent(observation.fields)
             events.append(event)
-        event.seen(observation)
-        event.slots |= news
-        self._moves |= dict.fromkeys(news, event)
+        event.merge(observation)
+        event.slots |= new_slots
+        self._moves |= dict.fromkeys(new_slots, event)
 
 
-def _place(observation: Observation) -> tuple[int, int, int]:
+def _sort_key(observation: Observation) -> tuple[int, int, int]:
     return observation.fields["time"], _ORDER.get(observation.fields["event"], len(_ORDER)), observation.id
 
 
@@ -163,35 +170,38 @@ def _has_equal(event: ClusterEvent, observation: Observation, *names: str) -> bo
     return all(event.fields.get(name) == observation.fields.get(name) for name in names)
 
 
-def _goes_on(event: ClusterEvent, observation: Observation, news: set[int]) -> bool:
-    """Slots that were in the event and are news again have been elsewhere meanwhile."""
-    same_way = _has_equal(event, observation, "event", "node", "from") and event.slots.isdisjoint(news)
+def _continues(event: ClusterEvent, observation: Observation, new_slots: set[int]) -> bool:
+    """Whether a report of slot moves continues an existing event.
+
+    It does not if the event already contains one of the slots, because that slot has moved away and back.
+    """
+    same_way = _has_equal(event, observation, "event", "node", "from") and event.slots.isdisjoint(new_slots)
     return same_way and observation.fields["time"] - event.last_ms <= MERGE_WINDOW_MS
 
 
 def describe_event(event: ClusterEvent, names: Mapping[str, str]) -> str:
-    """An event in words. `names` has the nodes' addresses by id."""
+    """Returns a sentence that describes the event. `names` maps node ids to addresses."""
 
     def name(node_id: str) -> str:
-        return names.get(node_id, node_id[:8]) or "nobody"
+        return names.get(node_id, node_id[:8]) or "no node"
 
     fields = event.fields
     voters = _listed([name(voter) for voter in fields.get("voters", ())])
     return _KINDS.get(fields["event"], _Kind("{node}: " + fields["event"])).text.format(
         node=name(fields.get("node", "")),
         primary=name(fields.get("primary", "")),
-        giver=f" of {name(fields['from'])}" if "from" in fields else "",
+        previous_owner=f" (from {name(fields['from'])})" if "from" in fields else "",
         id=fields.get("node", "")[:8],
         epoch=fields["epoch"],
         address=fields.get("address", ""),
-        voters=f" by the votes of {voters}" if voters else "",
+        voters=f", as reported by {voters}" if voters else "",
         seen_by=_listed([name(observer) for observer in event.seen_by]),
         slots=_slots(event.slots),
     )
 
 
-def _listed(words: list[str]) -> str:
-    return ", ".join(words[:_LISTED]) + (" and others" if len(words) > _LISTED else "")
+def _listed(items: list[str]) -> str:
+    return ", ".join(items[:_LISTED]) + (" and others" if len(items) > _LISTED else "")
 
 
 def _slots(slots: set[int]) -> str:
@@ -202,15 +212,17 @@ def _slots(slots: set[int]) -> str:
 
 
 class EventFormatter:
-    """Events as lines of `width` columns: local time, how many nodes saw it, and what; a line for each new
-    day."""
+    """Formats events as lines of `width` columns: local time, number of observing nodes, and description.
+
+    A header line precedes the first event of each day.
+    """
 
     def __init__(self, width: int = WIDTH) -> None:
         self._width = width
         self._day = ""
 
     def lines(self, event: ClusterEvent, text: str) -> list[str]:
-        """The lines for one event."""
+        """Returns the output lines for one event."""
         at = datetime.fromtimestamp(event.fields["time"] / 1000)
         day = f"{at:%Y-%m-%d}    nodes"
         head = [] if day == self._day else [day]

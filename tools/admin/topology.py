@@ -1,4 +1,4 @@
-"""A cluster as its nodes tell it: CLUSTER NODES read from each of them, with a client to each."""
+"""Reads a cluster's topology by running CLUSTER NODES on every node, and keeps a connection to each."""
 
 from __future__ import annotations
 
@@ -17,15 +17,15 @@ from starling.tools.admin.client import (
     show,
 )
 
-_NOT_ASKED = {"fail", "noaddr", "handshake"}
+_SKIPPED_FLAGS = {"fail", "noaddr", "handshake"}
 
 
 @dataclass
 class Member:
     """One line of CLUSTER NODES.
 
-    `migrating` and `importing` (slot to the other node's id) are told by a node of itself only. `listed` is
-    the address in the line, which is not always the one by which we reach the node.
+    `migrating` and `importing` map a slot to the other node's id; a node reports them only in its own line.
+    `listed` is the address in the line, which can differ from the `address` through which we reach the node.
     """
 
     id: str
@@ -42,66 +42,69 @@ class Member:
 
     @property
     def is_primary(self) -> bool:
-        """Whether it is a primary, with or without slots."""
+        """Whether the node is a primary, with or without slots."""
         return "master" in self.flags
 
     @property
     def title(self) -> str:
-        """Address and the id's first characters."""
+        """The node's address and the start of its id, for use in messages."""
         return f"{show(self.address)} ({self.id[:8]}...)"
 
 
-def parse_nodes(text: str, asked: Address) -> list[Member]:
-    """Reads CLUSTER NODES as `asked` replied it; the node itself stands first. Raises AdminError."""
+def parse_nodes(text: str, queried: Address) -> list[Member]:
+    """Parses the CLUSTER NODES reply of the node at `queried`, and puts that node first. Raises
+    AdminError.
+    """
     try:
-        members = [_parse_line(line.split(), asked) for line in text.splitlines() if line.strip()]
+        members = [_parse_line(line.split(), queried) for line in text.splitlines() if line.strip()]
     except (ValueError, IndexError) as error:
-        raise AdminError(f"{show(asked)} gives a CLUSTER NODES that cannot be read: {error}") from error
+        raise AdminError(f"{show(queried)} sent an invalid CLUSTER NODES reply: {error}") from error
     members.sort(key=lambda member: "myself" not in member.flags)
     if not members or "myself" not in members[0].flags:
-        raise AdminError(f"{show(asked)} does not name itself in CLUSTER NODES")
+        raise AdminError(f"{show(queried)} does not list itself in CLUSTER NODES")
     return members
 
 
-def _parse_line(words: list[str], asked: Address) -> Member:
-    flags = frozenset(words[2].split(","))
-    place, _, _ = words[1].partition(",")
-    place, _, bus_port = place.partition("@")
-    host, _, port = place.rpartition(":")
+def _parse_line(columns: list[str], queried: Address) -> Member:
+    flags = frozenset(columns[2].split(","))
+    endpoint, _, _ = columns[1].partition(",")
+    endpoint, _, bus_port = endpoint.partition("@")
+    host, _, port = endpoint.rpartition(":")
     member = Member(
-        id=words[0],
-        # The address by which a node was reached is known to work; the one it has of itself may be empty.
-        address=asked if "myself" in flags else (host, int(port)),
+        id=columns[0],
+        # For the queried node, use the address that is known to work. Its own line may have no IP address.
+        address=queried if "myself" in flags else (host, int(port)),
         bus_port=int(bus_port or 0),
         flags=flags,
-        primary_id=None if words[3] == "-" else words[3],
-        epoch=int(words[6]),
-        linked=words[7] == "connected",
+        primary_id=None if columns[3] == "-" else columns[3],
+        epoch=int(columns[6]),
+        linked=columns[7] == "connected",
         listed=(host, int(port)),
     )
-    for word in words[8:]:
-        _add_slots(member, word)
+    for column in columns[8:]:
+        _add_slots(member, column)
     return member
 
 
-def _add_slots(member: Member, word: str) -> None:
-    if word.startswith("["):
-        slot, arrow, other = word.strip("[]").partition("->-")
+def _add_slots(member: Member, column: str) -> None:
+    if column.startswith("["):
+        slot, arrow, other = column.strip("[]").partition("->-")
         if arrow:
             member.migrating[int(slot)] = other
             return
-        slot, _, other = word.strip("[]").partition("-<-")
+        slot, _, other = column.strip("[]").partition("-<-")
         member.importing[int(slot)] = other
         return
-    first, _, last = word.partition("-")
+    first, _, last = column.partition("-")
     member.slots.update(range(int(first), int(last or first) + 1))
 
 
 class Cluster:
-    """All nodes that can be reached from one of them.
+    """The topology of a cluster, discovered from one entry node.
 
-    `members` has each node as it tells of itself; `views` has what each says of all. Those that the first one
-    knows but that did not answer are in `absent`, as it tells of them, and in `lost`, with the reason.
+    `members` holds each reachable node as it describes itself, and `views` each node's whole CLUSTER NODES
+    reply. Nodes that the entry node lists but that did not respond are in `absent`, as the entry node
+    describes them, and in `lost`, with the reason.
     """
 
     def __init__(self, entry: Address, access: Access = NO_AUTH, *, timeout_s: float = 5.0) -> None:
@@ -112,14 +115,14 @@ class Cluster:
         self.load()
 
     def load(self) -> None:
-        """Asks every node again. Raises AdminError when the first one is no cluster node or cannot be
-        reached.
-        """
+        """Queries every node. Raises AdminError if the entry node is unreachable or not in cluster mode."""
         self._load_from(self._view(self.entry))
 
     def reload(self) -> None:
-        """Like load(), but starts from another known node if the first one has failed or left the cluster.
-        Raises UnreachableError when there is none."""
+        """Like load(), but starts from another known node if the entry node has failed or left the cluster.
+
+        Raises UnreachableError if no such node responds.
+        """
         known = [*self.members, *self.absent.values()]
         ids = {member.id for member in known}
         for address in dict.fromkeys(member.address for member in known):
@@ -138,28 +141,28 @@ class Cluster:
         self.absent: dict[str, Member] = {}
         self.views = {first[0].id: first}
         for member in first[1:]:
-            self._ask(member)
+            self._query(member)
         self.members = [view[0] for view in self.views.values()]
 
-    def _ask(self, member: Member) -> None:
-        if member.flags & _NOT_ASKED:
-            self._miss(member, f"{show(member.address)} is marked {','.join(sorted(member.flags))}")
+    def _query(self, member: Member) -> None:
+        if member.flags & _SKIPPED_FLAGS:
+            self._mark_absent(member, f"{show(member.address)} is marked {','.join(sorted(member.flags))}")
             return
         try:
             members = self._view(member.address)
         except UnreachableError as error:
-            self._miss(member, str(error))
+            self._mark_absent(member, str(error))
         except ServerError as error:
             if error.code != "LOADING":
                 raise
-            self._miss(member, f"{show(member.address)} loads its data")
+            self._mark_absent(member, f"{show(member.address)} is loading its data")
         else:
             if members[0].id == member.id:
                 self.views[member.id] = members
             else:
-                self._miss(member, f"{show(member.address)} has another node id now")
+                self._mark_absent(member, f"{show(member.address)} now has a different node id")
 
-    def _miss(self, member: Member, reason: str) -> None:
+    def _mark_absent(self, member: Member, reason: str) -> None:
         self.lost[member.id] = reason
         self.absent[member.id] = member
 
@@ -172,42 +175,40 @@ class Cluster:
             raise
 
     def client(self, of: Address | Member) -> Client:
-        """The one connection to a node."""
+        """Returns the cached connection to a node."""
         address = of.address if isinstance(of, Member) else of
         if address not in self._clients:
             self._clients[address] = Client(address, self.access, timeout_s=self._timeout_s)
         return self._clients[address]
 
     def close(self) -> None:
-        """Drops all connections."""
+        """Closes all connections."""
         for client in self._clients.values():
             client.close()
 
     @property
     def primaries(self) -> list[Member]:
-        """The primaries, with or without slots."""
+        """The reachable primaries, with or without slots."""
         return [member for member in self.members if member.is_primary]
 
     def replicas_of(self, primary: Member) -> list[Member]:
-        """The replicas that name this primary."""
+        """Returns the reachable replicas of a primary."""
         return [member for member in self.members if member.primary_id == primary.id]
 
     def find(self, name: str, *, with_absent: bool = False) -> Member:
-        """The node with this id (or its beginning, if only one has it) or HOST:PORT, where any name of the
-        host does. Raises AdminError.
-        """
+        """Finds a node by id, unique id prefix, or HOST:PORT with any name of the host. Raises AdminError."""
         members = [*self.members, *(self.absent.values() if with_absent else ())]
         if ":" in name:
-            places = {parse_address(name), *numeric(parse_address(name))}
-            found = [one for one in members if places & {one.listed, one.address, *numeric(one.address)}]
+            addresses = {parse_address(name), *numeric(parse_address(name))}
+            found = [one for one in members if addresses & {one.listed, one.address, *numeric(one.address)}]
         else:
             exact = [member for member in members if member.id == name]
             found = exact or [member for member in members if len(name) >= 4 and member.id.startswith(name)]
         if len(found) == 1:
             return found[0]
-        raise AdminError(f"'{name}' is {'more than one' if found else 'no'} node of this cluster")
+        raise AdminError(f"'{name}' matches {'more than one' if found else 'no'} node of this cluster")
 
     def owner(self, slot: int) -> Member | None:
-        """The primary that says it owns a slot; of several, the one with the highest config epoch wins."""
+        """Returns the primary that claims a slot. If several do, the highest config epoch wins."""
         claiming = [member for member in self.primaries if slot in member.slots]
         return max(claiming, key=lambda member: member.epoch, default=None)

@@ -1,8 +1,8 @@
-"""Takes slots from one primary to another, starting from whatever state an earlier attempt has left.
+"""Migrates slots from one primary to another, resuming from any state that an earlier attempt left.
 
 The order is IMPORTING at the target, MIGRATING at the source, MIGRATE until the source is empty, then SETSLOT
-NODE at the target, the source and the others. Each step can be repeated, and none is ever undone: as soon as
-the source answers ASK, clients create keys at the target, and closing the slot would hide those.
+NODE at the target, the source and the other primaries. Each step can be repeated, and none is ever undone: as
+soon as the source answers ASK, clients create keys at the target, and closing the slot would hide those keys.
 """
 
 from __future__ import annotations
@@ -20,18 +20,18 @@ from starling.tools.admin.topology import Cluster, Member
 
 BATCH_KEYS = 100
 SLOTS_AT_ONCE = 32
-"""How many slots are open together: their commands share round trips, and the nodes' writes to nodes.conf."""
+"""The number of slots migrated together. They share round trips and the nodes' writes to nodes.conf."""
 TIMEOUT_MS = 60_000
-_PATIENCE_S = TIMEOUT_MS / 1000 + 5
+_REPLY_TIMEOUT_S = TIMEOUT_MS / 1000 + 5
 
 
 def set_slots(client: Client, slots: Sequence[int], *arguments: str) -> None:
-    """CLUSTER SETSLOT for each slot. Raises ServerError and UnreachableError."""
+    """Sends CLUSTER SETSLOT for each slot. Raises ServerError or UnreachableError."""
     client.call_all([("CLUSTER", "SETSLOT", slot, *arguments) for slot in slots])
 
 
 class Transfer:
-    """One run of a tool. It remembers across attempts what it has learned about the slots."""
+    """Migrates slots for one run of a tool, and keeps what it learns about them across retries."""
 
     def __init__(
         self,
@@ -41,32 +41,37 @@ class Transfer:
         on_conflict: OnConflict = OnConflict.KEEP_BOTH,
     ) -> None:
         self.conflicts: dict[tuple[int, bytes], Conflict] = {}
-        """The keys of which both copies were kept, by database and name."""
+        """The keys whose two different copies were both kept, indexed by database and key name."""
         self.work_done = 0
-        """Grows with every key and slot that has arrived."""
+        """Counts the keys and slots that have reached their target, so that retry() can detect progress."""
         self._cluster = cluster
         self._progress = progress
         self._batch = batch
         self._on_conflict = on_conflict
         self._clean_since: dict[int, tuple[str, str]] = {}
-        """For slots that were empty at the target when we opened them: the source's id and replication id."""
+        """Maps each slot that was empty at the target when we opened it to the source's node id and
+        replication id at that time.
+        """
         self._in_doubt: set[tuple[int, bytes]] = set()
         """Keys that we sent in a MIGRATE with an unknown outcome."""
         self._emptied_at: dict[int, str] = {}
 
     def run(self, slots: Sequence[int], source: Member, target: Member) -> None:
-        """Moves the slots, except those with a conflict, which stay open. The `slots` of both members must be
-        current. Raises ServerError, UnreachableError and UnstableClusterError."""
+        """Moves the slots, except that a slot with a key conflict stays open.
+
+        The `slots` of both members must be up to date. Raises ServerError, UnreachableError or
+        UnstableClusterError.
+        """
         self.conflicts = {name: one for name, one in self.conflicts.items() if one.slot not in slots}
         self.open(slots, source, target)
-        # If a slot was handed over and its source then failed over, what the new source has is out of date.
+        # If a slot was handed over and its source then failed over, the new source's keys are stale.
         held = [
             slot
             for slot in slots
             if slot in source.slots
             and (slot not in target.slots or self._emptied_at.get(slot, source.id) == source.id)
         ]
-        # An open slot gets no new keys at the source, so no other database can have any from here on.
+        # A migrating slot gets no new keys at the source, so this list of databases stays complete.
         for database in databases(self._cluster.client(source)):
             self._drain(database, held, source, target)
         blocked = {conflict.slot for conflict in self.conflicts.values()}
@@ -76,20 +81,23 @@ class Transfer:
             self._hand_over(empty, source, target)
 
     def open(self, slots: Sequence[int], source: Member, target: Member) -> None:
-        """The target opens first: once the source answers ASK, the target must accept those clients."""
-        giver, taker = self._cluster.client(source), self._cluster.client(target)
+        """Sets the slots to IMPORTING at the target, and then to MIGRATING at the source.
+
+        The target goes first, because it must accept redirected clients as soon as the source answers ASK.
+        """
+        source_client, target_client = self._cluster.client(source), self._cluster.client(target)
         slots = [slot for slot in slots if slot not in target.slots]
-        set_slots(taker, slots, "IMPORTING", source.id)
+        set_slots(target_client, slots, "IMPORTING", source.id)
         if closed := [slot for slot in slots if slot not in source.migrating]:
-            history = (source.id, _replication_id(giver))
-            for slot, count in zip(closed, count_in_slots(taker, closed), strict=True):
+            history = (source.id, _replication_id(source_client))
+            for slot, count in zip(closed, count_in_slots(target_client, closed), strict=True):
                 self._clean_since.pop(slot, None)
                 if not count:
                     self._clean_since[slot] = history
-        set_slots(giver, slots, "MIGRATING", target.id)
+        set_slots(source_client, slots, "MIGRATING", target.id)
 
     def _drain(self, database: int, slots: Sequence[int], source: Member, target: Member) -> None:
-        """Passes whatever the source lists to MIGRATE, until it lists nothing but conflicts."""
+        """Migrates the keys that GETKEYSINSLOT lists at the source, until only conflicting keys remain."""
         client = self._cluster.client(source)
         while slots:
             count = self._batch + len(self.conflicts)
@@ -108,17 +116,17 @@ class Transfer:
     def _migrate(
         self, database: int, batches: Sequence[Sequence[bytes]], source: Member, target: Member, *options: str
     ) -> list[bool]:
-        """One MIGRATE for each batch. Returns for each whether it was answered with BUSYKEY."""
+        """Sends one MIGRATE per batch, and returns for each batch whether it failed with BUSYKEY."""
         if not batches:
             return []
         if database:
-            # MIGRATE would restore the keys into database 0 of a target that lacks this one.
+            # Check that the target has this database. If not, MIGRATE would restore the keys into database 0.
             in_database(self._cluster.client(target), database, [])
         head = self._migrate_command(database, source, target)
         requests = [[*head, *options, "KEYS", *keys] for keys in batches]
         sent = [{(database, key) for key in keys} - self._in_doubt for keys in batches]
         self._in_doubt.update(*sent)
-        replies = in_database(self._cluster.client(source), database, requests, timeout_s=_PATIENCE_S)
+        replies = in_database(self._cluster.client(source), database, requests, timeout_s=_REPLY_TIMEOUT_S)
         busy = [isinstance(reply, ServerError) and "BUSYKEY" in reply.reply for reply in replies]
         for keys, names, reply, is_busy in zip(batches, sent, replies, busy, strict=True):
             if is_busy:
@@ -141,40 +149,50 @@ class Transfer:
     def _migrate_singly(
         self, slot: int, database: int, keys: Sequence[bytes], source: Member, target: Member
     ) -> None:
-        """BUSYKEY does not name the key, so the keys of that batch go again one by one."""
+        """Retries a batch one key at a time, because a BUSYKEY error does not say which key exists."""
         busy = self._migrate(database, [[key] for key in keys], source, target)
         for key, is_busy in zip(keys, busy, strict=True):
             if is_busy:
                 self._resolve(Conflict(slot, database, key, source.address, target.address), source, target)
 
     def _resolve(self, conflict: Conflict, source: Member, target: Member) -> None:
-        """While the source has a key, clients use only that copy. So the target's cannot change between the
-        comparison and REPLACE."""
+        """Resolves a key that exists on both nodes, or records it as a conflict.
+
+        While the source has a key, clients use only that copy, so the target's copy cannot change between the
+        comparison and MIGRATE REPLACE.
+        """
         _, database, key, _, _ = conflict
-        giver, taker = self._cluster.client(source), self._cluster.client(target)
+        source_client, target_client = self._cluster.client(source), self._cluster.client(target)
         if self._on_conflict is not OnConflict.KEEP_OWNER and not self._is_own_leftover(conflict, source):
-            ours, theirs = read_copy(giver, database, key), read_copy(taker, database, key)
+            ours, theirs = read_copy(source_client, database, key), read_copy(target_client, database, key)
             if ours is None or theirs is None:
                 raise UnstableClusterError(f"key {conflict} changed while its copies were compared")
             if ours != theirs:
                 if self._on_conflict is OnConflict.KEEP_IMPORTER:
-                    checked(in_database(giver, database, [("DEL", key)]))
+                    checked(in_database(source_client, database, [("DEL", key)]))
                 else:
                     self.conflicts[database, key] = conflict
                 return
         self._migrate(database, [[key]], source, target, "REPLACE")
 
     def _is_own_leftover(self, conflict: Conflict, source: Member) -> bool:
-        """Whether the target's copy is provably older: only our failed MIGRATE can have created it, and the
-        source has served the key ever since. A restart or failover would have changed its replication id."""
+        """Whether the target's copy of a key is provably older than the source's.
+
+        That holds if only our own failed MIGRATE can have created it, and the source has served the key ever
+        since. A restart or a failover would have changed the source's replication id.
+        """
         if (conflict.database, conflict.key) not in self._in_doubt:
             return False
         history = (source.id, _replication_id(self._cluster.client(source)))
         return self._clean_since.get(conflict.slot) == history
 
     def _confirm(self, slots: Sequence[int], source: Member, target: Member) -> None:
-        """A node that was demoted, or restarted without its data, lists no keys either. Handing the slots
-        over on that evidence would make the real owner delete them."""
+        """Verifies that the source is still the serving owner of the slots and is migrating them to the
+        target.
+
+        A node that was demoted, or restarted without its data, also lists no keys. Handing the slots over on
+        that evidence would make the real owner delete them.
+        """
         require_serving(self._cluster, source)
         require_serving(self._cluster, target)
         now = view(self._cluster.client(source))[0]
@@ -183,8 +201,11 @@ class Transfer:
                 raise UnstableClusterError(f"{source.title} no longer migrates slot {slot} to {target.title}")
 
     def _hand_over(self, slots: Sequence[int], source: Member, target: Member) -> None:
-        """The target is first. If the source were first and the target then failed, nobody would own the
-        slots; in this order there are at worst two owners for a moment, and the target's new epoch wins."""
+        """Sends SETSLOT NODE to the target, then to the source, then to the other primaries.
+
+        If the source went first and the target then failed, no node would own the slots. In this order there
+        are at worst two owners for a moment, and the target's new epoch wins.
+        """
         set_slots(self._cluster.client(target), slots, "NODE", target.id)
         set_slots(self._cluster.client(source), slots, "NODE", target.id)
         target.slots.update(slots)

@@ -1,4 +1,4 @@
-"""Waits for what the nodes take their time over."""
+"""Polls until the nodes of a cluster reach an expected state."""
 
 from __future__ import annotations
 
@@ -8,32 +8,34 @@ from collections.abc import Callable
 from starling.tools.admin.client import AdminError, ServerError
 
 _POLL_S = 0.02
-_TELL_AFTER_S = 2.0
-_TELL_EVERY_S = 5.0
-_PAUSES = 9
-"""So many times as long as it computes, it pauses: nodes of this machine need the processor to get ready."""
+_REPORT_AFTER_S = 2.0
+_REPORT_EVERY_S = 5.0
+_SLEEP_FACTOR = 9
+"""Sleep this many times as long as a poll used the CPU, to leave CPU time to nodes on the same machine."""
 
 
 class WaitTimeoutError(AdminError):
-    """It took too long."""
+    """The condition of wait_until() was not met in time."""
 
 
 def wait_until(
     what: str, missing: Callable[[], str], timeout_s: float, report: Callable[[str], None] | None = None
 ) -> None:
-    """Polls until `missing` has nothing more to name; a node that still loads its data is asked again. Raises
-    WaitTimeoutError with what it last named, and what `missing` raises. `report` is for who watches: it is called
-    when that takes long."""
+    """Polls `missing`, which describes what is still missing, until it returns "".
+
+    A LOADING error from a node is retried; other exceptions propagate. Raises WaitTimeoutError with the last
+    description on timeout. During a long wait, `report` receives progress messages.
+    """
     deadline_s = time.monotonic() + timeout_s
-    tell_at_s = time.monotonic() + _TELL_AFTER_S
+    report_at_s = time.monotonic() + _REPORT_AFTER_S
     begun_s = time.thread_time()
     while reason := _unless_loading(missing):
         if time.monotonic() > deadline_s:
-            raise WaitTimeoutError(f"waited {timeout_s:.0f} s in vain for {what}: {reason}")
-        if report is not None and time.monotonic() >= tell_at_s:
+            raise WaitTimeoutError(f"timed out after {timeout_s:.0f} s waiting for {what}: {reason}")
+        if report is not None and time.monotonic() >= report_at_s:
             report(f"waiting for {what}: {reason}")
-            tell_at_s = time.monotonic() + _TELL_EVERY_S
-        time.sleep(max(_POLL_S, _PAUSES * (time.thread_time() - begun_s)))
+            report_at_s = time.monotonic() + _REPORT_EVERY_S
+        time.sleep(max(_POLL_S, _SLEEP_FACTOR * (time.thread_time() - begun_s)))
         begun_s = time.thread_time()
 
 

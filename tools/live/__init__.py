@@ -1,1 +1,1 @@
-"""What the nodes of a cluster tell of themselves as they live, and what can be done to them."""
+"""Monitors the nodes of a running cluster for `top` and the dashboard, and runs actions on them."""

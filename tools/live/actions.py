@@ -1,4 +1,4 @@
-"""What can be done to a node: each action comes with the question to ask before."""
+"""The actions that `starling top` can run on a node. Each comes with a confirmation question."""
 
 from __future__ import annotations
 
@@ -14,15 +14,17 @@ from starling.tools.live.processes import Process, is_paused, paused_process_at
 
 
 class Action(NamedTuple):
-    """`run` does it and returns at once, or after a node's answer. It raises AdminError."""
+    """An action that is ready to run. `run` blocks for at most one node reply, and can raise AdminError."""
 
     question: str
     run: Callable[[], None]
 
 
 def failover(monitor: ClusterMonitor, member: Member) -> Action:
-    """The replica takes over from its primary; of a primary, the replica that has most of its data. Raises
-    AdminError when there is none."""
+    """Prepares a failover to the given replica or, for a primary, to its most up-to-date replica.
+
+    Raises AdminError if a primary has no healthy replica.
+    """
     replica = member
     if member.is_primary:
         ready = [one for one in monitor.members if one.primary_id == member.id]
@@ -42,14 +44,17 @@ def failover(monitor: ClusterMonitor, member: Member) -> Action:
 
 
 def pause(monitor: ClusterMonitor, member: Member) -> Action:
-    """SIGSTOP. Raises AdminError, as the next ones do, when the node is no process of this machine."""
+    """Prepares sending SIGSTOP. Raises AdminError if the node is not a process on this machine."""
     process = _process(monitor, member)
     return _signal("Pause", "SIGSTOP", member, process, process.suspend)
 
 
 def wake(monitor: ClusterMonitor, member: Member) -> Action:
-    """SIGCONT. A node that has been paused all the time cannot say which process it is: it is known by its
-    port, which is enough to wake it, but not to kill it."""
+    """Prepares sending SIGCONT. Raises AdminError if the node is not a paused process on this machine.
+
+    A node that has been paused since before we connected cannot report its pid, so it is found by its port.
+    That is reliable enough for resuming a process, but not for killing one.
+    """
     process = monitor.of(member).process or paused_process_at(member.address) or _process(monitor, member)
     if not is_paused(process):
         raise AdminError(f"{show(member.address)} is not paused")
@@ -57,7 +62,7 @@ def wake(monitor: ClusterMonitor, member: Member) -> Action:
 
 
 def kill(monitor: ClusterMonitor, member: Member) -> Action:
-    """SIGKILL: nothing is saved, nobody is told."""
+    """Prepares sending SIGKILL. Raises AdminError if the node is not a process on this machine."""
     process = _process(monitor, member)
     return _signal("Kill", "SIGKILL", member, process, process.kill)
 
@@ -65,15 +70,15 @@ def kill(monitor: ClusterMonitor, member: Member) -> Action:
 def _process(monitor: ClusterMonitor, member: Member) -> Process:
     process = monitor.of(member).process
     if process is None or not process.is_running():
-        raise AdminError(f"no process of this machine is known to be {show(member.address)}")
+        raise AdminError(f"{show(member.address)} is not a known process on this machine")
     return process
 
 
-def _signal(verb: str, name: str, member: Member, process: Process, send: Callable[[], None]) -> Action:
+def _signal(label: str, name: str, member: Member, process: Process, send: Callable[[], None]) -> Action:
     def run() -> None:
         try:
             send()
         except psutil.Error as error:
             raise AdminError(f"{show(member.address)}: {error}") from error
 
-    return Action(f"{verb} {show(member.address)} ({name} to process {process.pid})?", run)
+    return Action(f"{label} {show(member.address)} ({name} to process {process.pid})?", run)

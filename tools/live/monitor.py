@@ -1,5 +1,5 @@
-"""What the nodes of a cluster tell of themselves, once a second. Each is asked in a thread of its own: one
-that hangs holds up nobody.
+"""Polls every node of a cluster once a second. Each node has its own thread, so a hung node blocks no
+other.
 """
 
 from __future__ import annotations
@@ -18,17 +18,20 @@ from starling.tools.admin.topology import Member, parse_nodes
 from starling.tools.live.processes import Process, is_paused, process_of
 
 TIMEOUT_S = 1.0
-"""Who takes longer does not answer."""
+"""A node that takes longer than this to reply counts as not responding."""
 _POLL_S = 1.0
-_SIGHTINGS_MAX = 3000
+_OBSERVATIONS_MAX = 3000
 _CUT_OFF_POLLS = 3
 
 
 @dataclass
 class NodeStatus:
-    """What is known of a node. `fields` are those of INFO and CLUSTER INFO, as it gave them last; `error`
-    says why it did not give them now; `fail_polls` counts how often in a row it said that the cluster fails.
-    `process` is there if it runs on this machine. `supports_events` is None until it was asked for them."""
+    """The monitor's latest information about one node.
+
+    `fields` holds its last INFO and CLUSTER INFO replies, and `error` says why the last poll failed.
+    `fail_polls` counts consecutive polls in which it reported cluster_state:fail. `process` is set if it runs
+    on this machine. `supports_events` is None until CLUSTER EVENTS has been tried.
+    """
 
     address: Address
     fields: dict[str, str] = field(default_factory=dict)
@@ -39,63 +42,65 @@ class NodeStatus:
     supports_events: bool | None = None
 
     def number(self, name: str) -> int:
-        """A field that is a number; 0 if the node has none."""
+        """Returns a numeric INFO field, or 0 if the node did not report it."""
         return int(self.fields.get(name, 0))
 
     @property
     def is_ok(self) -> bool:
-        """Whether it says that the cluster is."""
+        """Whether the node reports cluster_state:ok."""
         return self.fields.get("cluster_state") == "ok"
 
     @property
     def keys(self) -> int:
-        """Of all databases."""
+        """The number of keys in all databases."""
         databases = [value for value in self.fields.values() if value.startswith("keys=")]
         return sum(int(value.split(",")[0].removeprefix("keys=")) for value in databases)
 
 
 class ClusterMonitor:
-    """All nodes of the cluster that `entry` belongs to, each followed until it is forgotten. `members` is the
-    cluster as the node sees it that knows best; `names` has all addresses by id, `events` what has
-    happened, in order. Whoever looks away may set `is_idle`: nobody is asked as long as it is.
-    `ask_more` is called with each node that has answered, in the node's own thread. Raises AdminError when
-    `entry` does not tell of a cluster."""
+    """Polls all nodes of the cluster that `entry` belongs to, until they leave the cluster.
+
+    `members` is the cluster as the reference node sees it, `names` maps node ids to addresses, and `events`
+    is the merged timeline. Polling is suspended while `is_idle` is set. `on_poll` is called after each
+    successful poll, in that node's thread. Raises AdminError if `entry` does not answer CLUSTER NODES.
+    """
 
     def __init__(
         self,
         entry: Address,
         connect: Callable[[Address], Client],
-        ask_more: Callable[[NodeStatus, Client], None] = lambda _node, _client: None,
+        on_poll: Callable[[NodeStatus, Client], None] = lambda _node, _client: None,
     ) -> None:
-        # Others know it by its number: as another name it would be another node.
-        self._teller = (socket.gethostbyname(entry[0]) if ":" not in entry[0] else entry[0], entry[1])
+        # The other nodes list the entry node by IP address, so under a host name it would count as a second
+        # node.
+        self._reference = (socket.gethostbyname(entry[0]) if ":" not in entry[0] else entry[0], entry[1])
         self._connect = connect
-        self._ask_more = ask_more
+        self._on_poll = on_poll
         self._lock = threading.Lock()
         self._has_ended = threading.Event()
         self.is_idle = False
-        self._sightings: list[Observation] = []
+        self._observations: list[Observation] = []
         self._nodes: dict[Address, NodeStatus] = {}
         self.names: dict[str, str] = {}
         self.events: list[ClusterEvent] = []
-        with closing(connect(self._teller)) as first:
-            self._learn(parse_nodes(first.text("CLUSTER", "NODES"), self._teller))
-        threading.Thread(target=self._tell, daemon=True).start()
+        with closing(connect(self._reference)) as first:
+            self._update_members(parse_nodes(first.text("CLUSTER", "NODES"), self._reference))
+        threading.Thread(target=self._rebuild_timeline, daemon=True).start()
 
     def stop(self) -> None:
-        """Asks nobody any more."""
+        """Stops all polling."""
         self._has_ended.set()
 
     def of(self, member: Member) -> NodeStatus:
-        """What is known of a member."""
+        """Returns the latest status of a member."""
         return self._nodes.get(member.address) or NodeStatus(member.address, error="has no address")
 
     def client(self, member: Member) -> Client:
-        """A new connection, for whoever has something to ask besides."""
+        """Returns a new connection to a member, for callers that need to send their own commands."""
         return self._connect(member.address)
 
     def state(self, member: Member) -> str:
-        """The worst that is to say of a node; `ok` if there is nothing, empty if it has not answered yet."""
+        """Returns the node's most severe condition, `ok` if it is healthy, or "" before its first reply."""
         node = self.of(member)
         if is_paused(node.process):
             return "paused"
@@ -113,35 +118,35 @@ class ClusterMonitor:
             return "syncing"
         if node.fields.get("master_link_status") == "down":
             return "no link"
-        # Where the whole cluster is down, that is said once and not of each node. Not all say it at the same
-        # moment.
+        # If the whole cluster is down, that is shown once and not for each node. Wait a few polls, because
+        # the nodes do not all report it at the same moment.
         has_lost_others = self.reference_node.is_ok and node.fail_polls >= _CUT_OFF_POLLS
         return "cut off" if has_lost_others else "ok"
 
     @property
     def events_unsupported(self) -> bool:
-        """Whether all that have answered say so."""
+        """Whether every node that has responded lacks CLUSTER EVENTS."""
         return {node.supports_events for node in list(self._nodes.values())} - {None} == {False}
 
     @property
     def all_unreachable(self) -> bool:
-        """Whether none answers: what they told last is no news then."""
+        """Whether no node responds, in which case all the collected data is stale."""
         return all(self.of(member).error for member in self.members)
 
     @property
     def reference_node(self) -> NodeStatus:
-        """Who tells of the others."""
-        return self._nodes.get(self._teller) or NodeStatus(self._teller)
+        """The node whose CLUSTER NODES reply provides the member list."""
+        return self._nodes.get(self._reference) or NodeStatus(self._reference)
 
-    def _tell(self) -> None:
-        """With news the story is told anew: a late answer may change the past."""
-        told: list[Observation] = []
+    def _rebuild_timeline(self) -> None:
+        """Rebuilds the timeline whenever reports arrive, because a late report can change earlier events."""
+        merged: list[Observation] = []
         while not self._has_ended.wait(_POLL_S / 2):
-            if told is not self._sightings:
-                told = self._sightings
-                self.events = Timeline().add(told)
+            if merged is not self._observations:
+                merged = self._observations
+                self.events = Timeline().add(merged)
 
-    def _learn(self, members: list[Member]) -> None:
+    def _update_members(self, members: list[Member]) -> None:
         with self._lock:
             self.members = members
             present = {member.address: member for member in members if all(member.address)}
@@ -150,26 +155,27 @@ class ClusterMonitor:
             kept = {address: node for address, node in self._nodes.items() if address in present}
             self._nodes = kept | {node.address: node for node in new}
         for node in new:
-            threading.Thread(target=self._follow, args=(node,), daemon=True).start()
+            threading.Thread(target=self._poll_loop, args=(node,), daemon=True).start()
 
-    def _follow(self, node: NodeStatus) -> None:
+    def _poll_loop(self, node: NodeStatus) -> None:
         client = self._connect(node.address)
         while not self._has_ended.is_set() and self._nodes.get(node.address) is node:
             if not self.is_idle:
-                self._try(node, client)
-            # All at the same moment: a replica's offset is compared with its primary's.
+                self._poll_safely(node, client)
+            # Poll all nodes at the same moment, so that a replica's offset can be compared with its
+            # primary's.
             self._has_ended.wait(_POLL_S - time.monotonic() % _POLL_S)
         client.close()
 
-    def _try(self, node: NodeStatus, client: Client) -> None:
+    def _poll_safely(self, node: NodeStatus, client: Client) -> None:
         try:
-            self._ask(node, client)
+            self._poll(node, client)
             node.error = ""
         except (AdminError, OSError, ValueError) as error:
             node.error = error.code if isinstance(error, ServerError) else str(error)
-        self._choose_teller()
+        self._choose_reference()
 
-    def _ask(self, node: NodeStatus, client: Client) -> None:
+    def _poll(self, node: NodeStatus, client: Client) -> None:
         texts = client.call_all([("INFO",), ("CLUSTER", "INFO")])
         lines = [line.decode(errors="replace") for text in texts for line in text.splitlines()]
         fields = dict(line.split(":", 1) for line in lines if ":" in line)
@@ -179,33 +185,36 @@ class ClusterMonitor:
         node.fail_polls = 0 if node.is_ok else node.fail_polls + 1
         if node.supports_events is not False:
             self._read_events(node, client)
-        if node.address == self._teller:
-            self._learn(parse_nodes(client.text("CLUSTER", "NODES"), node.address))
-        self._ask_more(node, client)
+        if node.address == self._reference:
+            self._update_members(parse_nodes(client.text("CLUSTER", "NODES"), node.address))
+        self._on_poll(node, client)
 
     def _read_events(self, node: NodeStatus, client: Client) -> None:
         try:
-            news = read_observations(client, node.last_event_id)
+            new = read_observations(client, node.last_event_id)
         except ServerError:
-            node.supports_events = False  # As any redis-server.
+            node.supports_events = False  # redis-server has no CLUSTER EVENTS.
             return
         node.supports_events = True
-        if news:
-            node.last_event_id = news[-1].id
+        if new:
+            node.last_event_id = new[-1].id
             with self._lock:
-                known = sorted([*self._sightings, *news], key=lambda one: one.fields["time"])
-                self._sightings = known[-_SIGHTINGS_MAX:]
+                known = sorted([*self._observations, *new], key=lambda one: one.fields["time"])
+                self._observations = known[-_OBSERVATIONS_MAX:]
 
-    def _choose_teller(self) -> None:
-        """One that answers and has not lost the others; it is kept as long as it is as good as any."""
+    def _choose_reference(self) -> None:
+        """Chooses a reference node that responds, reports cluster_state:ok and has the highest epoch.
 
-        def merit(node: NodeStatus) -> tuple[bool, bool, int, bool]:
+        The current reference node is kept as long as no other node is better.
+        """
+
+        def rank(node: NodeStatus) -> tuple[bool, bool, int, bool]:
             return (
                 not node.error,
                 node.is_ok,
                 node.number("cluster_current_epoch"),
-                node.address == self._teller,
+                node.address == self._reference,
             )
 
-        asked = [node for node in list(self._nodes.values()) if node.fields]
-        self._teller = max(asked, key=merit).address if asked else self._teller
+        polled = [node for node in list(self._nodes.values()) if node.fields]
+        self._reference = max(polled, key=rank).address if polled else self._reference

@@ -1,4 +1,4 @@
-"""Which process of this machine a node is, if any: nobody else may get a signal."""
+"""Identifies the local process behind a node, so that a signal is never sent to the wrong process."""
 
 from __future__ import annotations
 
@@ -7,12 +7,15 @@ import psutil
 from starling.tools.admin.client import Address, Client
 
 Process = psutil.Process
-"""Remembers when the process began: if its pid went to another program, no signal is sent."""
+"""psutil remembers a process's start time, and sends no signal if another program has reused the pid."""
 
 
 def process_of(client: Client, pid: int) -> Process | None:
-    """The process that has the other end of the client's connection, if that is `pid`, as the node says. A
-    pid alone may be one of another host or container, and a port may be forwarded."""
+    """Returns the process `pid` if it owns the other end of the client's connection, and None otherwise.
+
+    The pid that a node reports is not enough: it may belong to another host or container behind a forwarded
+    port.
+    """
     ends = client.ends()
     if ends is None:
         return None
@@ -28,15 +31,15 @@ def process_of(client: Client, pid: int) -> Process | None:
 
 
 def paused_process_at(address: Address) -> Process | None:
-    """The process that listens at an address of this machine, if it was stopped by SIGSTOP."""
+    """Returns the process that listens on a local address, if it has been stopped with SIGSTOP."""
     host, port = address
     own = {each.address for of_device in psutil.net_if_addrs().values() for each in of_device}
     if host not in own and not host.startswith("127."):
         return None
-    places = {(host, port), ("0.0.0.0", port), ("::", port)}
+    addresses = {(host, port), ("0.0.0.0", port), ("::", port)}
     try:
         for one in psutil.net_connections("tcp"):
-            is_there = one.status == psutil.CONN_LISTEN and tuple(one.laddr) in places
+            is_there = one.status == psutil.CONN_LISTEN and tuple(one.laddr) in addresses
             if is_there and one.pid and is_paused(process := Process(one.pid)):
                 return process
     except psutil.Error:
@@ -45,7 +48,7 @@ def paused_process_at(address: Address) -> Process | None:
 
 
 def is_paused(process: Process | None) -> bool:
-    """Whether it was stopped by SIGSTOP."""
+    """Whether the process has been stopped with SIGSTOP."""
     try:
         return process is not None and process.status() == psutil.STATUS_STOPPED
     except psutil.Error:
@@ -53,5 +56,5 @@ def is_paused(process: Process | None) -> bool:
 
 
 def _plain(address: tuple[str, int]) -> Address:
-    """A server that listens by IPv6 sees clients of IPv4 so."""
+    """Strips the prefix with which an IPv6 socket reports IPv4 addresses."""
     return address[0].removeprefix("::ffff:"), address[1]

@@ -1,4 +1,4 @@
-"""The figures of all nodes at one moment, a row each."""
+"""Summarises the monitor's latest data as one row per node."""
 
 from __future__ import annotations
 
@@ -10,8 +10,10 @@ from starling.tools.live.monitor import ClusterMonitor
 
 
 class NodeRow(NamedTuple):
-    """One node; `primary` is whose replica it is. None stands for a number that it does not have, or that is
-    not known. The lag is in bytes of the replication stream."""
+    """The state and metrics of one node. `primary` is set for a replica.
+
+    None marks a number that is unknown or does not apply. The lag is in bytes of the replication stream.
+    """
 
     id: str
     node: Address
@@ -25,13 +27,13 @@ class NodeRow(NamedTuple):
 
 
 def address_sort_key(address: Address) -> tuple[list[tuple[int, str]], int]:
-    """To sort by: 10.0.0.10 comes after 10.0.0.9."""
+    """Returns a sort key that compares addresses numerically, so that 10.0.0.10 comes after 10.0.0.9."""
     host, port = address
-    return [(int(word) if word.isdecimal() else 0, word) for word in host.split(".")], port
+    return [(int(part) if part.isdecimal() else 0, part) for part in host.split(".")], port
 
 
 def rows_of(monitor: ClusterMonitor) -> list[NodeRow]:
-    """One for each member."""
+    """Returns one row for each member of the cluster."""
     members = {member.id: member for member in monitor.members}
     return [_row(monitor, member, members.get(member.primary_id or "")) for member in members.values()]
 

@@ -1,1 +1,1 @@
-"""A cluster as it lives, on one screen."""
+"""`starling top`: a live view of a cluster in the terminal."""

@@ -1,4 +1,4 @@
-"""The screen of `starling top`: the nodes, and below them what has happened."""
+"""The screen of `starling top`: a table of the nodes, with the latest events below it."""
 
 from __future__ import annotations
 
@@ -24,21 +24,21 @@ from starling.tools.top.table import COLUMNS, Column, ordered, short
 
 _REFRESH_S = 0.5
 _EVENT_WIDTH_MIN = 40
-# With a background they stand out on the chosen line too.
+# These styles have a background colour, so that they also stand out on the selected row.
 _BAD = "bold white on red"
-_WORRYING = "bold black on yellow"
+_WARNING = "bold black on yellow"
 _STATE_WIDTH = 9
-"""For any state, so that the columns stay where they are."""
-_PASSING = {"PFAIL", "loading", "syncing"}
-_NO_EVENTS = "no events are told; only Starling's nodes keep them"
+"""Wide enough for every state, so that the columns do not shift."""
+_TRANSIENT_STATES = {"PFAIL", "loading", "syncing"}
+_NO_EVENTS = "no events: only Starling nodes record them"
 
 
-class Question(ModalScreen[bool]):
-    """Asks once; anything but y is a no."""
+class ConfirmDialog(ModalScreen[bool]):
+    """A confirmation dialog. Any key other than `y` means no."""
 
     DEFAULT_CSS = """
-    Question { align: center middle; }
-    Question Static { width: auto; max-width: 90%; padding: 1 2; border: round $warning; }
+    ConfirmDialog { align: center middle; }
+    ConfirmDialog Static { width: auto; max-width: 90%; padding: 1 2; border: round $warning; }
     """
 
     def __init__(self, text: str) -> None:
@@ -53,7 +53,7 @@ class Question(ModalScreen[bool]):
 
 
 class Top(App[None]):
-    """Shows what `monitor` knows; it never waits for a node itself."""
+    """The Textual application. It displays the monitor's latest data and never blocks on a node itself."""
 
     ENABLE_COMMAND_PALETTE = False
     CSS = """
@@ -73,7 +73,7 @@ class Top(App[None]):
 
     def __init__(self, monitor: ClusterMonitor) -> None:
         super().__init__()
-        self._cluster = monitor
+        self._monitor = monitor
         self._shown: tuple[list[ClusterEvent], Size, bool] | None = None
         self._sorted_by = next(column for column in COLUMNS if column.title == "role")
 
@@ -102,23 +102,23 @@ class Top(App[None]):
             self._table.add_column(_cell(column, column.title, style), key=column.title)
 
     def refresh_nodes(self) -> None:
-        """Brings the screen up to date."""
-        if not self.is_running:  # The timer ticks once more while the widgets go.
+        """Redraws the screen from the monitor's latest data."""
+        if not self.is_running:  # The timer can fire once more while the widgets are being removed.
             return
-        rows = ordered(rows_of(self._cluster), self._sorted_by)
-        self._show_rows(rows, self._chosen_id())
-        self.screen_stack[0].query_one("#summary", Static).update(_summary(self._cluster, rows), layout=False)
+        rows = ordered(rows_of(self._monitor), self._sorted_by)
+        self._show_rows(rows, self._selected_id())
+        self.screen_stack[0].query_one("#summary", Static).update(_summary(self._monitor, rows), layout=False)
         self._show_events()
 
-    def _show_rows(self, rows: list[NodeRow], chosen: str) -> None:
-        """Whoever was chosen stays so, wherever it stands now."""
+    def _show_rows(self, rows: list[NodeRow], selected: str) -> None:
+        """Updates the table, and keeps the same node selected even if its row has moved."""
         table = self._table
         if [row.id for row in rows] != [key.value for key in table.rows]:
             table.clear()
             for row in rows:
                 table.add_row(*(_cell_of(row, column) for column in COLUMNS), key=row.id)
-            if chosen in table.rows:
-                table.move_cursor(row=table.get_row_index(chosen))
+            if selected in table.rows:
+                table.move_cursor(row=table.get_row_index(selected))
             return
         for row in rows:
             for column in COLUMNS:
@@ -128,51 +128,52 @@ class Top(App[None]):
 
     def _show_events(self) -> None:
         pane = self.screen_stack[0].query_one("#events", Static)
-        events, size, has_none = self._cluster.events, pane.content_size, self._cluster.events_unsupported
+        events, size, has_none = self._monitor.events, pane.content_size, self._monitor.events_unsupported
         if self._shown != (shown := (events, size, has_none)):
             self._shown = shown
-            text = Text(_NO_EVENTS, "dim") if has_none else _latest(events, size, self._cluster.names)
+            text = Text(_NO_EVENTS, "dim") if has_none else _latest(events, size, self._monitor.names)
             pane.update(text, layout=False)
 
-    def _chosen_id(self) -> str:
+    def _selected_id(self) -> str:
         table = self._table
         if not table.is_valid_row_index(table.cursor_row):
             return ""
         return table.coordinate_to_cell_key(table.cursor_coordinate).row_key.value or ""
 
     def action_sort(self) -> None:
-        """By the next column."""
+        """Sorts the table by the next column."""
         self._sort_by(COLUMNS[(COLUMNS.index(self._sorted_by) + 1) % len(COLUMNS)])
 
     def on_data_table_header_selected(self, event: DataTable.HeaderSelected) -> None:
-        """A click does it as well."""
+        """Sorts the table by the column whose header was clicked."""
         self._sort_by(COLUMNS[event.column_index])
 
     def _sort_by(self, column: Column) -> None:
-        chosen = self._chosen_id()
+        selected = self._selected_id()
         self._sorted_by = column
         self._show_columns()
-        self._show_rows(ordered(rows_of(self._cluster), column), chosen)
+        self._show_rows(ordered(rows_of(self._monitor), column), selected)
 
     def action_ask(self, name: str) -> None:
-        """Asks whether to do it to the chosen node, and does it."""
+        """Asks for confirmation, and then runs the named action on the selected node."""
         plan: Callable[[ClusterMonitor, Member], actions.Action] = getattr(actions, name)
-        chosen = self._chosen_id()
-        member = next((member for member in self._cluster.members if member.id == chosen), None)
+        selected = self._selected_id()
+        member = next((member for member in self._monitor.members if member.id == selected), None)
         if member is None:
             return
         try:
-            action = plan(self._cluster, member)
+            action = plan(self._monitor, member)
         except AdminError as error:
             self.notify(str(error), severity="error", markup=False)
             return
 
         def act(is_wanted: bool | None) -> None:
             if is_wanted:
-                # Not a worker of Textual's: for their end it would wait when the user has had enough.
+                # Use a daemon thread, because Textual would wait for one of its own workers when the user
+                # quits.
                 Thread(target=self._run, args=(action,), daemon=True).start()
 
-        self.push_screen(Question(action.question), act)
+        self.push_screen(ConfirmDialog(action.question), act)
 
     def _run(self, action: actions.Action) -> None:
         try:
@@ -185,26 +186,28 @@ def _cell_of(row: NodeRow, column: Column) -> Text:
     text = column.text(row)
     if column.title != "state":
         return _cell(column, text)
-    style = "green" if text == "ok" else _WORRYING if text in _PASSING else _BAD
+    style = "green" if text == "ok" else _WARNING if text in _TRANSIENT_STATES else _BAD
     return Text.assemble(" ", (text, style), " " * (_STATE_WIDTH - 1 - len(text)))
 
 
 def _cell(column: Column, text: str, style: str = "") -> Text:
-    """With the gap to the cell before it or behind it."""
+    """Returns a table cell, padded to separate it from its neighbours."""
     if column.is_number:
         return Text(text.rjust(max(len(column.title), 4) + 2), style)
     return Text(f" {text} ", style)
 
 
 def _latest(events: list[ClusterEvent], size: Size, names: Mapping[str, str]) -> Text:
-    """The latest events that fit below the line with their day."""
-    told = [(event, describe_event(event, names)) for event in events[-size.height :]] if size.height else []
-    while told:
+    """Renders as many of the latest events as fit in the pane, below their date header."""
+    to_json = (
+        [(event, describe_event(event, names)) for event in events[-size.height :]] if size.height else []
+    )
+    while to_json:
         page = EventFormatter(max(size.width, _EVENT_WIDTH_MIN))
-        lines = [line for event, text in told for line in page.lines(event, text)]
+        lines = [line for event, text in to_json for line in page.lines(event, text)]
         if len(lines) <= size.height:
             return Text("\n".join(lines))
-        told = told[1:]
+        to_json = to_json[1:]
     return Text()
 
 
@@ -213,7 +216,7 @@ def _summary(monitor: ClusterMonitor, rows: list[NodeRow]) -> Text:
     if monitor.all_unreachable:
         return Text("no node answers", _BAD)
     if not fields:
-        return Text("asking the nodes ...", "dim")
+        return Text("querying the nodes ...", "dim")
     state = fields.get("cluster_state", "")
     missing = SLOT_COUNT - int(fields.get("cluster_slots_ok", SLOT_COUNT))
     primaries = [row for row in rows if row.primary is None]

@@ -1,4 +1,4 @@
-"""`starling top`."""
+"""The `starling top` subcommand."""
 
 from __future__ import annotations
 
@@ -9,18 +9,21 @@ import typer
 
 from starling.tools.admin.access import with_access
 from starling.tools.admin.client import Access, AdminError, Client, parse_address
-from starling.tools.admin.subcommands import Where
+from starling.tools.admin.subcommands import EntryNode
 
 app = typer.Typer()
 
 
 @app.command()
 @with_access
-def top(where: Where, *, access: Access) -> None:
-    """Shows the nodes live, with what happens to them; a key fails one over, pauses, wakes or kills it."""
+def top(where: EntryNode, *, access: Access) -> None:
+    """Show the nodes and events of a cluster live in the terminal.
+
+    Keyboard shortcuts fail over, pause, wake or kill the selected node.
+    """
     if not (sys.stdin.isatty() and sys.stdout.isatty()):
-        raise AdminError("`top` needs a terminal; `info` and `events` do not")
-    # The other verbs need not wait for textual.
+        raise AdminError("`top` needs a terminal; use `info` or `events` instead")
+    # Import here, so that the other subcommands do not pay for loading Textual.
     from starling.tools.live.monitor import TIMEOUT_S, ClusterMonitor
     from starling.tools.top.screen import Top
 
@@ -29,6 +32,6 @@ def top(where: Where, *, access: Access) -> None:
     )
     screen = Top(monitor)
     screen.run()
-    # Nothing is left to do, and Python cleans up after Textual for longer than a user waits for the prompt.
+    # Exit directly: nothing is left to do, and interpreter shutdown after Textual is noticeably slow.
     sys.stdout.flush()
     os._exit(screen.return_code or 0)

@@ -1,4 +1,4 @@
-"""The table of nodes as text, without the screen: its columns, their order, and short numbers."""
+"""The columns of the `starling top` table, with their formatting and sort order."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from starling.tools.live.rows import NodeRow, address_sort_key
 
 
 def short(number: int | None, step: int = 1000) -> str:
-    """Four characters at most: 999, 1.2k, 15k, 150k, 1.2M."""
+    """Formats a number in at most four characters: 999, 1.2k, 15k, 150k, 1.2M."""
     if number is None:
         return ""
     size = float(number)
@@ -22,7 +22,7 @@ def short(number: int | None, step: int = 1000) -> str:
 
 
 class Column(NamedTuple):
-    """`order` is what rows are sorted by, the least first."""
+    """A column of the table. `text` formats a row's cell, and `order` is the ascending sort key."""
 
     title: str
     text: Callable[[NodeRow], str]
@@ -30,7 +30,7 @@ class Column(NamedTuple):
     is_number: bool = True
 
 
-def _most_first(name: str) -> Callable[[NodeRow], int]:
+def _descending(name: str) -> Callable[[NodeRow], int]:
     return lambda row: -1 * (-1 if getattr(row, name) is None else getattr(row, name))
 
 
@@ -39,21 +39,21 @@ COLUMNS = (
     Column("state", lambda row: row.state, lambda row: row.state == "ok", is_number=False),
     Column(
         "role",
-        lambda row: f"replica of {_place(row)}" if row.primary else "primary",
-        # Replicas stand below their primary.
+        lambda row: f"replica of {_short_primary(row)}" if row.primary else "primary",
+        # Replicas sort directly below their primary.
         lambda row: (address_sort_key(row.primary or row.node), row.primary is not None),
         is_number=False,
     ),
-    Column("slots", lambda row: "" if row.slots is None else str(row.slots), _most_first("slots")),
-    Column("keys", lambda row: short(row.keys), _most_first("keys")),
-    Column("memory", lambda row: short(row.memory_bytes, 1024), _most_first("memory_bytes")),
-    Column("req/s", lambda row: short(row.requests), _most_first("requests")),
-    Column("lag", lambda row: short(row.lag_bytes), _most_first("lag_bytes")),
+    Column("slots", lambda row: "" if row.slots is None else str(row.slots), _descending("slots")),
+    Column("keys", lambda row: short(row.keys), _descending("keys")),
+    Column("memory", lambda row: short(row.memory_bytes, 1024), _descending("memory_bytes")),
+    Column("req/s", lambda row: short(row.requests), _descending("requests")),
+    Column("lag", lambda row: short(row.lag_bytes), _descending("lag_bytes")),
 )
 
 
-def _place(row: NodeRow) -> str:
-    """What tells the primary's address from the replica's own."""
+def _short_primary(row: NodeRow) -> str:
+    """Returns the part of the primary's address that differs from the replica's address."""
     assert row.primary is not None
     (host, port), (own_host, own_port) = row.primary, row.node
     if host == own_host:
@@ -62,5 +62,5 @@ def _place(row: NodeRow) -> str:
 
 
 def ordered(rows: list[NodeRow], column: Column) -> list[NodeRow]:
-    """Sorted by a column, and by address where that is equal."""
+    """Sorts the rows by a column, breaking ties by address."""
     return sorted(rows, key=lambda row: (column.order(row), address_sort_key(row.node)))

@@ -1,1 +1,1 @@
-"""A whole cluster on this machine."""
+"""`starling up` and `starling down`: run a whole cluster on this machine."""

@@ -1,7 +1,7 @@
-"""Certificates for a cluster on this machine: an authority of its own, and what it has signed.
+"""Creates a private certificate authority (CA) and certificates for a cluster on this machine.
 
-They are for trying TLS out, and for tests. A cluster that others reach has certificates from whoever gives
-out those of its other services.
+They are meant for trying out TLS and for tests. A production cluster should get its certificates from the CA
+that the organisation's other services use.
 """
 
 from __future__ import annotations
@@ -39,17 +39,19 @@ _SIGNS_CERTIFICATES = x509.KeyUsage(
 
 @dataclass(frozen=True)
 class Identity:
-    """A certificate and its private key, as files."""
+    """The paths of a certificate and its private key."""
 
     certificate: Path
     key: Path
 
 
 class CertificateAuthority:
-    """Signs certificates. `folder` gets its own as `ca.crt`; its key is kept nowhere, so nobody can sign
-    more of them later."""
+    """A certificate authority that writes its certificate to `ca.crt` in `folder`.
 
-    def __init__(self, folder: Path, now: datetime, name: str = "Starling's own authority") -> None:
+    Its private key is never saved, so no more certificates can be signed after the process exits.
+    """
+
+    def __init__(self, folder: Path, now: datetime, name: str = "Starling local CA") -> None:
         self._folder = folder
         self._now = now
         self._name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, name)])
@@ -64,8 +66,10 @@ class CertificateAuthority:
     def issue(
         self, name: str, hosts: tuple[str, ...], *, lifetime: timedelta = LIFETIME, password: bytes = b""
     ) -> Identity:
-        """A certificate for a node or a client, `name`.crt, with its key, `name`.key, which only its owner
-        may read. `hosts` are the names and addresses at which clients find it."""
+        """Issues a node or client certificate as `name`.crt, with an owner-only key file `name`.key.
+
+        `hosts` are the host names and IP addresses for which the certificate is valid.
+        """
         key = ec.generate_private_key(ec.SECP256R1())
         subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, name)])
         builder = self._certificate(subject, key, lifetime).add_extension(
@@ -89,10 +93,10 @@ class CertificateAuthority:
             .issuer_name(self._name)
             .public_key(key.public_key())
             .serial_number(x509.random_serial_number())
-            # A day earlier, as clocks differ.
+            # Backdate by a day to allow for clock skew.
             .not_valid_before(self._now - timedelta(days=1))
             .not_valid_after(self._now + lifetime)
-            # Python 3.13's clients, for one, trust nobody without these.
+            # Strict clients, such as those of Python 3.13, reject certificates without these two extensions.
             .add_extension(x509.SubjectKeyIdentifier.from_public_key(key.public_key()), critical=False)
             .add_extension(
                 x509.AuthorityKeyIdentifier.from_issuer_public_key(self._key.public_key()), critical=False

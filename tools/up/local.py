@@ -1,5 +1,5 @@
-"""A whole cluster on this machine, in one folder: made the first time, started again with its data
-afterwards.
+"""Runs a cluster on this machine in one directory. The first start creates it; later starts reuse its
+data.
 """
 
 from __future__ import annotations
@@ -19,17 +19,18 @@ from starling.tools.up.tls import TlsFiles, tls_files
 
 HOST = "127.0.0.1"
 DEFAULTS = {"bind": HOST, "cluster-node-timeout": "5000", "shutdown-on-sigterm": "failover"}
-_TIMEOUT_MS_A_NODE = 300
-"""The node-timeout of more than 16 nodes: they share this machine's processors, and one that waits for
-its turn is not dead."""
+_TIMEOUT_MS_PER_NODE = 300
+"""The default node timeout per node, which takes effect above 16 nodes. The nodes share this machine's CPUs,
+and a node that is waiting for a CPU must not be considered dead.
+"""
 _LAYOUT = "cluster.json"
 _TIMEOUT_S = 60.0
-"""So long a node may take to answer. A hundred that start on a few processors wait for each other."""
+"""How long a node may take to reply. A hundred nodes that start on a few CPUs slow each other down."""
 
 
 @dataclass(frozen=True)
 class Layout:
-    """What a folder's cluster was last started with; kept beside it, so that the next `up` does the same."""
+    """The settings that a cluster was last started with. They are saved so that the next `up` reuses them."""
 
     port: int
     primaries: int
@@ -39,17 +40,17 @@ class Layout:
 
     @property
     def ports(self) -> list[int]:
-        """Neighbouring ports, primaries first."""
+        """The nodes' consecutive ports, primaries first."""
         return list(range(self.port, self.port + self.primaries * (self.replicas + 1)))
 
     def node_dirs(self, folder: Path) -> list[NodeDir]:
-        """A folder for each node, named by its port."""
+        """Returns a subdirectory for each node, named after its port."""
         return [NodeDir(folder / str(port), port) for port in self.ports]
 
 
 def read_layout(folder: Path) -> Layout | None:
-    """The layout of the cluster in a folder; None when there is none. Raises AdminError when it cannot be
-    read.
+    """Returns the layout saved in a directory, or None if there is none. Raises AdminError if it is
+    invalid.
     """
     path = folder / _LAYOUT
     try:
@@ -61,10 +62,13 @@ def read_layout(folder: Path) -> Layout | None:
 
 
 class LocalCluster:
-    """The nodes of one folder. `command` starts a node; its arguments are redis-server's. A new cluster is
-    given the `secret`, if there is one. `login` is what stands behind AUTH, where that is not the nodes'
-    requirepass. `asked` are those of the layout's options that were given for this start: they alone count
-    for more than a node's config file. `report` is for who watches it start."""
+    """The nodes of the cluster in one directory.
+
+    `command` starts a node and takes redis-server's arguments. A new cluster gets `secret` as its
+    cluster-secret, if one is given. `login` holds the AUTH arguments if they differ from the nodes'
+    requirepass. `explicit` holds the options that were given for this start; only they override a node's
+    config file. `report` receives progress messages.
+    """
 
     def __init__(
         self,
@@ -74,7 +78,7 @@ class LocalCluster:
         *,
         secret: str = "",
         login: tuple[str, ...] = (),
-        asked: Mapping[str, str] | None = None,
+        explicit: Mapping[str, str] | None = None,
         report: Callable[[str], None] | None = None,
     ) -> None:
         self.folder = folder.resolve()
@@ -82,7 +86,7 @@ class LocalCluster:
         self.node_dirs = layout.node_dirs(self.folder)
         self._command = command
         self.secret = secret
-        self._asked = asked or {}
+        self._explicit = explicit or {}
         self._report = report
         self.tls = self._tls_of(self.node_dirs[0])
         accesses = [self._access_to(node_dir, login) for node_dir in self.node_dirs]
@@ -94,17 +98,19 @@ class LocalCluster:
         self.processes: dict[int, Process] = {}
 
     def _setting(self, node_dir: NodeDir, name: str) -> str:
-        """What the operator has chosen for a node, in whichever way; "" for nothing."""
+        """Returns a directive's value from the explicit options, the config file or the layout, or "" if
+        unset.
+        """
         kept = node_dir.saved(name) if node_dir.overrides(name) else self.layout.options.get(name, "")
-        return self._asked.get(name, kept)
+        return self._explicit.get(name, kept)
 
     def _tls_of(self, node_dir: NodeDir) -> TlsFiles | None:
-        """The files that were made for the cluster, unless a node has been given others."""
+        """Returns a node's TLS files: the generated ones, unless the node is configured with others."""
         if not self.layout.tls:
             return None
         made = tls_files(self.folder)
         return TlsFiles(
-            node_dir.folder / (self._setting(node_dir, "tls-ca-cert-file") or made.authority),
+            node_dir.folder / (self._setting(node_dir, "tls-ca-cert-file") or made.ca_file),
             node_dir.folder / (self._setting(node_dir, "tls-cert-file") or made.certificate),
             node_dir.folder / (self._setting(node_dir, "tls-key-file") or made.key),
         )
@@ -114,59 +120,61 @@ class LocalCluster:
         return Access(login or ((password,) if password else ()), tls.context() if tls else None)
 
     def up(self, *, timeout_s: float = 60.0) -> None:
-        """Starts every node that does not run and waits until the cluster is whole.
+        """Starts every node that is not running, and waits until the cluster is healthy.
 
-        Raises AdminError, and has stopped what it started, when a port is taken or a node does not come up.
+        If a port is in use or a node fails to start, it stops the nodes that it started and raises
+        AdminError.
         """
         missing = [node_dir for node_dir in self.node_dirs if node_dir.pid() is None]
         if not missing:
-            raise AdminError(f"the cluster in {self.folder} is running already (port {self.layout.port})")
+            raise AdminError(f"the cluster in {self.folder} is already running (port {self.layout.port})")
         for node_dir in missing:
             require_free(node_dir.port)
         is_new = read_layout(self.folder) is None
         if self.secret and not is_new and not all(node_dir.has_secret() for node_dir in self.node_dirs):
             raise AdminError(
-                f"the cluster in {self.folder} was made without a secret: give it one by CONFIG SET "
+                f"the cluster in {self.folder} was created without a secret: add one with CONFIG SET "
                 "cluster-secret and CONFIG REWRITE on all nodes"
             )
         try:
             for node_dir in missing:
                 if is_new and self.secret:
-                    # Not among the arguments, which every user of this machine can see.
+                    # Pass the secret in a file, because every user of this machine can see a process's
+                    # arguments.
                     node_dir.configure(f"cluster-secret {self.secret}\n")
                 elif not node_dir.config.exists():
-                    node_dir.configure("")  # CONFIG REWRITE needs a file
+                    node_dir.configure("")  # CONFIG REWRITE needs an existing file.
             for node_dir in missing:
                 self.start(node_dir)
             for node_dir in missing:
                 self.wait_until_serving(node_dir)
-            self._gather(is_new, timeout_s)
+            self._form_or_wait(is_new, timeout_s)
             for node_dir in missing:
-                if any(node_dir.overrides(name) for name in self._asked):
-                    # Else the file would have the last word again at the next start.
+                if any(node_dir.overrides(name) for name in self._explicit):
+                    # Save the explicit options, or the old config file would override them at the next start.
                     self.client(node_dir).call("CONFIG", "REWRITE")
         except BaseException:
             self._stop(missing)
             if is_new:
-                self._clear_traces()
+                self._delete_node_files()
             raise
 
     def start(self, node_dir: NodeDir) -> None:
-        """Starts one node, with its data if it has any."""
+        """Starts one node, which loads its data if it has any."""
         files = self._tls_of(node_dir)
         tls = files.options(node_dir.port) if files else {}
-        usual = {**self.defaults(), **self.layout.options}
-        # What the operator has saved by CONFIG REWRITE, or written there, is not to be undone.
-        unsettled = {name: value for name, value in usual.items() if not node_dir.overrides(name)}
-        self.processes[node_dir.port] = start(node_dir, {**tls, **unsettled, **self._asked}, self._command)
+        base = {**self.defaults(), **self.layout.options}
+        # Do not override settings that the operator saved with CONFIG REWRITE or wrote into the config file.
+        remaining = {name: value for name, value in base.items() if not node_dir.overrides(name)}
+        self.processes[node_dir.port] = start(node_dir, {**tls, **remaining, **self._explicit}, self._command)
 
     def defaults(self) -> dict[str, str]:
-        """The options of nodes of which nothing else is said."""
-        timeout_ms = max(int(DEFAULTS["cluster-node-timeout"]), _TIMEOUT_MS_A_NODE * len(self.node_dirs))
+        """Returns the directives that apply unless the layout or a config file overrides them."""
+        timeout_ms = max(int(DEFAULTS["cluster-node-timeout"]), _TIMEOUT_MS_PER_NODE * len(self.node_dirs))
         return {**DEFAULTS, "cluster-node-timeout": str(timeout_ms)}
 
     def wait_until_serving(self, node_dir: NodeDir, *, timeout_s: float = _TIMEOUT_S) -> None:
-        """Waits for one node that has been started. Raises AdminError."""
+        """Waits until a started node answers PING. Raises AdminError."""
         process = self.processes[node_dir.port]
         wait_until_serving(
             self.client(node_dir),
@@ -178,10 +186,10 @@ class LocalCluster:
         )
 
     def client(self, node_dir: NodeDir) -> Client:
-        """The connection to one node."""
+        """Returns the connection to one node."""
         return self.clients[(HOST, node_dir.port)]
 
-    def _gather(self, is_new: bool, timeout_s: float) -> None:
+    def _form_or_wait(self, is_new: bool, timeout_s: float) -> None:
         if not is_new:
             wait_until_healthy(self.clients, timeout_s=timeout_s, report=self._report)
         else:
@@ -193,17 +201,20 @@ class LocalCluster:
                 report=self._report,
             )
         layout = self.folder / _LAYOUT
-        layout.touch(mode=0o600)  # a password may be among the options
+        layout.touch(mode=0o600)  # The options may contain a password.
         layout.write_text(json.dumps(asdict(self.layout), indent=2) + "\n")
 
-    def _clear_traces(self) -> None:
-        """A cluster that was never whole has no data; half a membership would only stop the next start."""
+    def _delete_node_files(self) -> None:
+        """Deletes the files of a cluster that failed to form.
+
+        Such a cluster has no data, and its partial membership would only make the next start fail.
+        """
         for node_dir in self.node_dirs:
             for name in ("nodes.conf", "dump.rdb", node_dir.config.name):
                 (node_dir.folder / name).unlink(missing_ok=True)
 
     def down(self) -> int:
-        """Stops every node that runs and says how many did. Raises AdminError."""
+        """Stops every running node and returns how many there were. Raises AdminError."""
         return self._stop(self.node_dirs)
 
     def _stop(self, node_dirs: Sequence[NodeDir]) -> int:

@@ -1,4 +1,4 @@
-"""Which ports a node on this machine can have: the one for clients, and the bus port beside it."""
+"""Finds and checks local ports for nodes. Each node needs a client port and a bus port 10000 above it."""
 
 from __future__ import annotations
 
@@ -23,9 +23,9 @@ _next = 0
 
 
 def require_free(port: int) -> None:
-    """Raises AdminError naming the port when the client or the bus port is out of range or taken."""
+    """Raises AdminError, naming the port, if the client port or its bus port is out of range or in use."""
     if not 0 < port <= LAST:
-        raise AdminError(f"port {port} leaves no room for the bus port {port + BUS_OFFSET}")
+        raise AdminError(f"port {port} is out of range: its bus port would be {port + BUS_OFFSET}")
     for number, kind in ((port, "client port"), (port + BUS_OFFSET, f"bus port of {port}")):
         for transport in (socket.SOCK_STREAM, socket.SOCK_DGRAM):
             with socket.socket(socket.AF_INET, transport) as probe:
@@ -38,16 +38,16 @@ def require_free(port: int) -> None:
 
 
 def free_port(count: int = 1) -> int:
-    """The first of `count` neighbouring ports that are free, as are their bus ports. Raises AdminError.
+    """Returns the first of `count` consecutive free ports whose bus ports are also free. Raises AdminError.
 
-    All lie below the range from which the kernel gives ports to outgoing connections, so that they stay free
-    until they are used. None is given twice before all of a share were.
+    The ports lie below the kernel's ephemeral range, so outgoing connections cannot take them before they are
+    used. A port is returned again only after this process has cycled through its whole block.
     """
     global _start, _next
     if count > BLOCK_SIZE:
-        raise AdminError(f"{count} nodes are too many: there are ports for {BLOCK_SIZE}")
+        raise AdminError(f"{count} nodes are too many: only {BLOCK_SIZE} ports are available")
     if _start is None:
-        _start, _next = FIRST + _claimed() * BLOCK_SIZE, random.randrange(BLOCK_SIZE)
+        _start, _next = FIRST + _claim_block() * BLOCK_SIZE, random.randrange(BLOCK_SIZE)
     for _ in range(BLOCK_SIZE):
         if _next + count > BLOCK_SIZE:
             _next = 0
@@ -63,12 +63,14 @@ def free_port(count: int = 1) -> int:
     raise AdminError("no free ports")
 
 
-def _claimed() -> int:
-    """A share that is this process's until it ends, with which the lock goes. Another's server at the port of
-    a node that is down for a moment would answer its clients in its place, and be told what they take for
-    kept."""
-    for share in range(BLOCK_COUNT):
-        path = Path(tempfile.gettempdir()) / f"starling-ports-{share}.lock"
+def _claim_block() -> int:
+    """Locks a block of ports until this process exits, and returns the block's number.
+
+    Without the lock, another process could start a server on the port of a node that is briefly down. That
+    server would answer the node's clients, and acknowledge writes that the cluster never receives.
+    """
+    for block in range(BLOCK_COUNT):
+        path = Path(tempfile.gettempdir()) / f"starling-ports-{block}.lock"
         with contextlib.suppress(OSError):
             lock = os.open(path, os.O_CREAT | os.O_WRONLY, 0o600)
             try:
@@ -76,5 +78,5 @@ def _claimed() -> int:
             except OSError:
                 os.close(lock)
                 continue
-            return share
-    raise AdminError(f"{BLOCK_COUNT} processes have all the ports")
+            return block
+    raise AdminError(f"all {BLOCK_COUNT} port blocks are locked by other processes")

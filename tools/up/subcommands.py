@@ -1,4 +1,4 @@
-"""`starling up` and `starling down`."""
+"""The `starling up` and `starling down` subcommands."""
 
 from __future__ import annotations
 
@@ -29,42 +29,53 @@ _PORT, _PRIMARIES, _REPLICAS = 7000, 3, 1
 _WATCH_S = 0.5
 _TIMEOUT_S = 30.0
 
-Folder = Annotated[Path, typer.Option("--dir", help="Where the nodes keep their files.")]
+Folder = Annotated[Path, typer.Option("--dir", help="Directory that holds the cluster's files.")]
 
 
 @app.command()
 def up(
     primaries: Annotated[
-        int | None, typer.Option(min=3, help=f"Primaries; {_PRIMARIES} when not given.")
+        int | None, typer.Option(min=3, help=f"Number of primaries. Defaults to {_PRIMARIES}.")
     ] = None,
     replicas: Annotated[
-        int | None, typer.Option(min=0, help=f"Of each primary; {_REPLICAS} when not given.")
+        int | None, typer.Option(min=0, help=f"Number of replicas per primary. Defaults to {_REPLICAS}.")
     ] = None,
     port: Annotated[
-        int | None, typer.Option(min=1, max=LAST, help=f"The first node's port; {_PORT} when not given.")
+        int | None,
+        typer.Option(min=1, max=LAST, help=f"First of the nodes' consecutive ports. Defaults to {_PORT}."),
     ] = None,
     folder: Folder = Path("starling-cluster"),
-    detach: Annotated[bool, typer.Option("--detach", help="Leave it running in the background.")] = False,
-    tls: Annotated[bool, typer.Option("--tls", help="By TLS alone, with certificates made for it.")] = False,
+    detach: Annotated[
+        bool, typer.Option("--detach", help="Leave the cluster running in the background.")
+    ] = False,
+    tls: Annotated[
+        bool, typer.Option("--tls", help="Accept only TLS connections, using generated certificates.")
+    ] = False,
     secret: Annotated[
-        bool, typer.Option("--secret", help="Its nodes hear only those who know a secret, made now.")
+        bool, typer.Option("--secret", help="Protect the cluster bus with a new random cluster-secret.")
     ] = False,
     option: Annotated[
         list[str] | None,
-        typer.Option(help="NAME=VALUE for every node, whatever its redis.conf says; may be repeated."),
+        typer.Option(
+            metavar="NAME=VALUE",
+            help="Set a directive on every node, overriding its redis.conf. May be repeated.",
+        ),
     ] = None,
     user: USER = None,
     password: PASSWORD = None,
 ) -> None:
-    """Starts a cluster on this machine; a folder that has one starts again with its data."""
+    """Start a cluster on this machine.
+
+    If the directory already holds a cluster, it is restarted with its data and settings.
+    """
     sets_password = password and not user and read_layout(folder) is None
-    asked = _options([*([f"requirepass={password}"] if sets_password else []), *(option or [])])
-    layout = _layout(folder, primaries, replicas, port, asked, tls=tls)
+    explicit = _options([*([f"requirepass={password}"] if sets_password else []), *(option or [])])
+    layout = _layout(folder, primaries, replicas, port, explicit, tls=tls)
     login = login_of(user, password) if user or password or "requirepass" not in layout.options else ()
     cluster = LocalCluster(
-        folder, layout, secret=new_secret() if secret else "", login=login, asked=asked, report=say
+        folder, layout, secret=new_secret() if secret else "", login=login, explicit=explicit, report=say
     )
-    # Nodes that went on before they are a cluster would be unknown to `down`.
+    # Treat SIGTERM like Ctrl-C, so that nodes are stopped: `down` cannot find a cluster that never formed.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     started_s = time.monotonic()
     cluster.up()
@@ -79,22 +90,22 @@ def up(
 
 @app.command()
 def down(folder: Folder = Path("starling-cluster")) -> None:
-    """Stops the cluster of a folder; its data stays."""
+    """Stop a cluster that was started with `starling up`. Its data is kept."""
     layout = read_layout(folder)
     if layout is None:
         raise AdminError(f"there is no cluster in {folder}")
     say(f"{len(stop(layout.node_dirs(folder.resolve())))} nodes stopped")
 
 
-def _options(given: list[str]) -> dict[str, str]:
+def _options(specs: list[str]) -> dict[str, str]:
     found: dict[str, str] = {}
-    for text in given:
+    for text in specs:
         name, equals, value = text.partition("=")
         if not equals or not name:
             raise AdminError(f"'{text}' is not NAME=VALUE")
         found[name] = value
     if "requirepass" in found:
-        # Replicas log in to their primaries.
+        # Replicas need the password to authenticate to their primaries.
         found.setdefault("masterauth", found["requirepass"])
     return found
 
@@ -108,19 +119,19 @@ def _layout(
     *,
     tls: bool,
 ) -> Layout:
-    """What the folder has, which must not contradict what is asked for. Raises AdminError."""
+    """Returns the saved layout, or a new one. Raises AdminError if the arguments contradict the saved one."""
     kept = read_layout(folder)
     if kept is None:
         replicas = _REPLICAS if replicas is None else replicas
         port, primaries = port or _PORT, primaries or _PRIMARIES
         if (count := primaries * (replicas + 1)) > LAST + 1 - port:
-            raise AdminError(f"{count} nodes are too many: the ports from {port} on end at {LAST}")
+            raise AdminError(f"{count} nodes are too many: only ports {port} to {LAST} can be used")
         return Layout(port, primaries, replicas, options, tls)
-    asked = {"primaries": primaries, "replicas": replicas, "port": port, "tls": tls or None}
-    for name, value in asked.items():
+    explicit = {"primaries": primaries, "replicas": replicas, "port": port, "tls": tls or None}
+    for name, value in explicit.items():
         if value is not None and value != getattr(kept, name):
             raise AdminError(
-                f"{folder} has a cluster with {name} {getattr(kept, name)}, not {value}; give another --dir"
+                f"{folder} has a cluster with {name} {getattr(kept, name)}, not {value}; use another --dir"
             )
     return Layout(kept.port, kept.primaries, kept.replicas, {**kept.options, **options}, kept.tls)
 
@@ -134,12 +145,18 @@ def _show(cluster: LocalCluster, took_s: float) -> None:
         table.add_row(f"{HOST}:{node_dir.port}", role, show_ranges(me.slots), me.id[:8], str(node_dir.pid()))
     out.print(table)
     say(f"cluster_state:ok, {len(cluster.node_dirs)} nodes, ready after {took_s:.1f} s")
-    words = ["redis-cli", "-c", "-p", str(cluster.layout.port), *(cluster.tls.words() if cluster.tls else [])]
-    say(f"connect with: {shlex.join(words)}")
+    args = [
+        "redis-cli",
+        "-c",
+        "-p",
+        str(cluster.layout.port),
+        *(cluster.tls.cli_args() if cluster.tls else []),
+    ]
+    say(f"connect with: {shlex.join(args)}")
 
 
 def _views(cluster: LocalCluster) -> list[tuple[NodeDir, list[Member]]]:
-    """What each node says of all."""
+    """Returns each node's CLUSTER NODES view, retrying nodes that are still loading."""
     found: dict[NodeDir, list[Member]] = {}
 
     def missing() -> str:
@@ -150,13 +167,13 @@ def _views(cluster: LocalCluster) -> list[tuple[NodeDir, list[Member]]]:
         )
         return ""
 
-    wait_until("the nodes to tell who they are", missing, _TIMEOUT_S)
+    wait_until("the nodes to answer CLUSTER NODES", missing, _TIMEOUT_S)
     return [*found.items()]
 
 
 def _watch(cluster: LocalCluster) -> None:
-    """Stays until Ctrl-C; a node that ends is reported, the others go on."""
-    say("Ctrl-C stops it")
+    """Blocks until Ctrl-C. A node that exits is reported, and the others keep running."""
+    say("Press Ctrl-C to stop the cluster")
     ended: set[int] = set()
     try:
         while len(ended) < len(cluster.processes):
@@ -164,6 +181,6 @@ def _watch(cluster: LocalCluster) -> None:
             for port, process in cluster.processes.items():
                 if port not in ended and process.poll() is not None:
                     ended.add(port)
-                    say(f"the node at port {port} ended with exit code {process.returncode}")
+                    say(f"the node at port {port} exited with code {process.returncode}")
     except KeyboardInterrupt:
         say("stopping")

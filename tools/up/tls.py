@@ -1,4 +1,6 @@
-"""TLS for a cluster on this machine (`starling up --tls`): certificates in its folder, and what uses them."""
+"""TLS for `starling up --tls`: the certificate files in the cluster's directory, and the options that use
+them.
+"""
 
 from __future__ import annotations
 
@@ -15,40 +17,51 @@ _FOLDER = "tls"
 
 @dataclass(frozen=True)
 class TlsFiles:
-    """One certificate serves all nodes and their clients: they are all yours."""
+    """The TLS files of a local cluster. All nodes and clients share one certificate, since one user owns
+    them.
+    """
 
-    authority: Path
+    ca_file: Path
     certificate: Path
     key: Path
 
+    @property
+    def authority(self) -> Path:
+        """An alias of `ca_file`, kept because starling.testing exposes this class as `Cluster.tls`."""
+        return self.ca_file
+
+    def words(self) -> list[str]:
+        """An alias of cli_args(), kept because starling.testing exposes this class as `Cluster.tls`."""
+        return self.cli_args()
+
     def options(self, port: int) -> dict[str, str]:
-        """The directives of a node that speaks nothing but TLS, at this port."""
+        """Returns the directives for a node that accepts only TLS, on the given port."""
         return {
             "port": "0",
             "tls-port": str(port),
             "tls-cluster": "yes",
             "tls-replication": "yes",
-            "tls-ca-cert-file": str(self.authority),
+            "tls-ca-cert-file": str(self.ca_file),
             "tls-cert-file": str(self.certificate),
             "tls-key-file": str(self.key),
         }
 
     def context(self) -> ssl.SSLContext:
-        """For our own connections to the nodes."""
-        return tls_context(self.authority, self.certificate, self.key)
+        """Returns a TLS context for our own connections to the nodes."""
+        return tls_context(self.ca_file, self.certificate, self.key)
 
-    def words(self) -> list[str]:
-        """The options by which redis-cli and `starling` connect."""
-        files = {"--cacert": self.authority, "--cert": self.certificate, "--key": self.key}
+    def cli_args(self) -> list[str]:
+        """Returns the command line options with which redis-cli and `starling` connect."""
+        files = {"--cacert": self.ca_file, "--cert": self.certificate, "--key": self.key}
         return ["--tls", *(arg for option, path in files.items() for arg in (option, str(path)))]
 
 
 def tls_files(cluster: Path) -> TlsFiles:
-    """Those in a cluster's folder; made when there are none."""
+    """Returns the TLS files in a cluster's directory, generating them if they do not exist."""
     folder = cluster / _FOLDER
     found = TlsFiles(folder / "ca.crt", folder / "node.crt", folder / "node.key")
     if not found.key.exists():
-        # Only a cluster with TLS pays for the import.
+        # Import here, so that only a cluster with TLS pays for loading `cryptography`.
         from starling.tools.up.certificates import CertificateAuthority
 
         folder.mkdir(mode=0o700, parents=True, exist_ok=True)

@@ -1,4 +1,4 @@
-"""A cluster of plain objects that understand what the admin verbs send, with a log of it."""
+"""An in-memory fake cluster that answers the commands of the admin tools and logs every request."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ HOST = "127.0.0.1"
 
 @dataclass
 class FakeNode:
-    """One node: what it owns, has, and knows."""
+    """The state of one fake node: its slots, its keys, and the nodes that it knows."""
 
     port: int
     slots: set[int] = field(default_factory=set)
@@ -44,8 +44,11 @@ class FakeNode:
 
 
 class FakeCluster:
-    """The nodes by port. `fail_once` makes the next request that starts so fail with the given error.
-    `idle_s` says when keys were used. `before` is called with the port and text of each request."""
+    """The fake nodes, indexed by port.
+
+    `fail_once` maps (port, request prefix) to an error that the next matching request gets. `idle_s` holds
+    the idle time of keys. `before` is a hook that is called with the port and text of each request.
+    """
 
     def __init__(self, *ports: int) -> None:
         self.nodes = {port: FakeNode(port, known=set(ports)) for port in ports}
@@ -59,7 +62,11 @@ class FakeCluster:
         return FakeClient(self, address)
 
     def fail_over(self, port: int, *, keeps_marks: bool) -> None:
-        """The primary dies and its replica takes over. Open slots follow as in Valkey, or not as in Redis."""
+        """Kills a primary and promotes its replica.
+
+        With `keeps_marks`, the MIGRATING and IMPORTING states carry over as in Valkey; without it they are
+        lost as in Redis.
+        """
         old = self.nodes[port]
         new = next(node for node in self.nodes.values() if node.primary_id == old.id)
         new.slots, new.keys, new.primary_id = old.slots, old.keys, None
@@ -72,7 +79,7 @@ class FakeCluster:
                     marks.update({slot: new.id for slot, other in marks.items() if other == old.id})
 
     def serving(self, slot: int, key: bytes) -> dict[bytes, bytes] | None:
-        """Where a client that follows redirects ends up; None if they go in a circle."""
+        """Returns the slot's keys on the node where a client's redirects end, or None if they never end."""
         owners = [node for node in self.nodes.values() if slot in node.slots]
         if not owners:
             return None
@@ -87,20 +94,20 @@ class FakeCluster:
         return FakeTopology(self, (HOST, port))
 
     def add_event(self, port: int, time_ms: int, event: str, **details: Any) -> None:
-        """A node has seen something."""
+        """Appends an entry to a node's CLUSTER EVENTS log."""
         events = self.nodes[port].events
         events.append({"id": len(events) + 1, "time": time_ms, "epoch": 7, "event": event, **details})
 
-    def sent(self, args: str) -> list[int]:
-        """The ports that were sent requests that start so, in order."""
-        return [port for port, line in self.log if line.startswith(args)]
+    def sent(self, prefix: str) -> list[int]:
+        """Returns, in order, the ports that received a request with this prefix."""
+        return [port for port, line in self.log if line.startswith(prefix)]
 
     def keys(self, port: int) -> set[bytes]:
         return {key for of_slot in self.nodes[port].keys.values() for key in of_slot}
 
 
 class FakeTopology(Cluster):
-    """Reads the flock as the real one reads nodes."""
+    """A topology.Cluster that reads the fake nodes instead of connecting to real ones."""
 
     def __init__(self, fake: FakeCluster, entry: Address) -> None:
         self.fake = fake
@@ -111,7 +118,7 @@ class FakeTopology(Cluster):
 
 
 class FakeClient(Client):
-    """Answers from the objects."""
+    """A Client whose commands are answered by the fake nodes."""
 
     def __init__(self, fake: FakeCluster, address: Address) -> None:
         super().__init__(address)
@@ -142,15 +149,16 @@ class FakeClient(Client):
         lines = [self._line(node, self._fake.nodes[port]) for port in sorted(node.known)]
         return "\n".join(lines).encode()
 
-    def _line(self, asked: FakeNode, told: FakeNode) -> str:
-        flags = ["myself"] if asked is told else []
-        flags += ["slave" if told.primary_id else "master", *told.flags]
-        spans = [f"{first}-{last}" if first != last else str(first) for first, last in ranges(told.slots)]
-        if asked is told:
-            spans += [f"[{slot}->-{other}]" for slot, other in told.migrating.items()]
-            spans += [f"[{slot}-<-{other}]" for slot, other in told.importing.items()]
-        place = f"{HOST}:{told.port}@{told.port + 10000}"
-        head = f"{told.id} {place} {','.join(flags)} {told.primary_id or '-'} 0 0 {told.epoch} connected"
+    def _line(self, queried: FakeNode, listed: FakeNode) -> str:
+        flags = ["myself"] if queried is listed else []
+        flags += ["slave" if listed.primary_id else "master", *listed.flags]
+        spans = [f"{first}-{last}" if first != last else str(first) for first, last in ranges(listed.slots)]
+        if queried is listed:
+            spans += [f"[{slot}->-{other}]" for slot, other in listed.migrating.items()]
+            spans += [f"[{slot}-<-{other}]" for slot, other in listed.importing.items()]
+        endpoint = f"{HOST}:{listed.port}@{listed.port + 10000}"
+        primary_id = listed.primary_id or "-"
+        head = f"{listed.id} {endpoint} {','.join(flags)} {primary_id} 0 0 {listed.epoch} connected"
         return " ".join([head, *spans])
 
     def _cluster_info(self, node: FakeNode, args: list[str]) -> bytes:
@@ -168,7 +176,7 @@ class FakeClient(Client):
         return _after(int(args[0]), node.rumors)
 
     def _client(self, node: FakeNode, args: list[str]) -> bytes:
-        """Nobody else is connected."""
+        """Answers CLIENT as if no other client were connected."""
         return b"" if args[0] == "LIST" else b"OK"
 
     def _config(self, node: FakeNode, args: list[str]) -> Any:
@@ -180,7 +188,7 @@ class FakeClient(Client):
         return b"OK"
 
     def _function(self, node: FakeNode, args: list[str]) -> Any:
-        """Here a dump is the name of the one library that a node has beside its own."""
+        """Answers FUNCTION. The fake dump is just the name of the node's one Lua library."""
         if args[0] == "RESTORE":
             node.functions = args[1]
             return b"OK"
@@ -309,8 +317,8 @@ class FakeClient(Client):
         return "".join(f"{name}:{value}\r\n" for name, value in fields.items()).encode()
 
     def _info_replication(self, node: FakeNode, args: list[str]) -> bytes:
-        followers = [other.port for other in self._fake.nodes.values() if other.primary_id == node.id]
-        lines = [f"slave{at}:ip={HOST},port={port},state=online" for at, port in enumerate(followers)]
+        replicas = [other.port for other in self._fake.nodes.values() if other.primary_id == node.id]
+        lines = [f"slave{at}:ip={HOST},port={port},state=online" for at, port in enumerate(replicas)]
         return "\r\n".join(["master_link_status:up", f"master_replid:{node.id}", *lines, ""]).encode()
 
     def _memory(self, node: FakeNode, args: list[str]) -> int:
@@ -351,7 +359,7 @@ class FakeClient(Client):
 
 
 def _after(last_id: int, rows: list[dict[str, Any]]) -> list[Any]:
-    """The rows as a node tells them."""
+    """Returns the rows after `last_id`, encoded as in a node's reply."""
     return [
         [arg.encode() if isinstance(arg, str) else arg for pair in row.items() for arg in pair]
         for row in rows
@@ -364,7 +372,7 @@ def _text(arg: Arg) -> str:
 
 
 def three_primaries() -> FakeCluster:
-    """Three primaries with a third of the slots each, and a few keys in slots 0 to 2."""
+    """Returns three primaries with a third of the slots each, and a few keys in slots 0 to 2."""
     fake = FakeCluster(1, 2, 3)
     for port, (first, last) in zip((1, 2, 3), ((0, 5460), (5461, 10922), (10923, 16383)), strict=True):
         fake.nodes[port].slots = set(range(first, last + 1))
@@ -374,7 +382,7 @@ def three_primaries() -> FakeCluster:
 
 
 class CountingProgress:
-    """A progress that only counts."""
+    """A MoveProgress that only counts keys and slots."""
 
     def __init__(self) -> None:
         self.keys = self.slots = 0
@@ -391,7 +399,7 @@ class CountingProgress:
 
 
 def with_replicas() -> FakeCluster:
-    """Nodes 4 and 5 follow 1 and 2."""
+    """Returns three primaries, plus nodes 4 and 5 as replicas of nodes 1 and 2."""
     fake = three_primaries()
     for port, primary in ((4, 1), (5, 2)):
         fake.nodes[port] = FakeNode(port, primary_id=fake.nodes[primary].id)

@@ -7,10 +7,8 @@ from starling.tools.admin.client import AdminError
 from starling.tools.cli import main
 from tests.support.certificates import Certificates
 
-VERBS = ["create", "check", "info", "fix", "reshard", "rebalance", "add-node", "del-node", "failover", "call"]
 
-
-def test_the_password_of_the_environment(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_password_defaults_to_rediscli_auth(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("REDISCLI_AUTH", "secret")
     assert access().login == ("secret",)
     assert access(user="ann").login == ("ann", "secret")
@@ -21,17 +19,17 @@ def test_the_password_of_the_environment(monkeypatch: pytest.MonkeyPatch) -> Non
         access(user="ann")
 
 
-def test_certificates_are_for_tls(certificates: Certificates) -> None:
+def test_certificate_options_require_tls(certificates: Certificates) -> None:
     assert access().tls is None
     assert access(tls=True, cacert=certificates.authority).tls is not None
-    with pytest.raises(AdminError, match="give --tls as well"):
+    with pytest.raises(AdminError, match="require --tls"):
         access(cacert=certificates.authority)
-    with pytest.raises(AdminError, match="can't be used"):
+    with pytest.raises(AdminError, match="cannot load the TLS certificates"):
         tls_context(certificates.folder / "nowhere", None, None)
 
 
-def test_each_verb_has_the_options(capsys: pytest.CaptureFixture[str]) -> None:
-    for verb in [
+def test_every_admin_subcommand_has_the_access_options(capsys: pytest.CaptureFixture[str]) -> None:
+    for subcommand in [
         "create",
         "check",
         "info",
@@ -43,6 +41,8 @@ def test_each_verb_has_the_options(capsys: pytest.CaptureFixture[str]) -> None:
         "failover",
         "call",
     ]:
-        main([verb, "--help"])
+        main([subcommand, "--help"])
         text = capsys.readouterr().out
-        assert all(option in text for option in ("--user", "--password", "--cacert", "--insecure")), verb
+        assert all(option in text for option in ("--user", "--password", "--cacert", "--insecure")), (
+            subcommand
+        )

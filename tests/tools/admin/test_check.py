@@ -4,7 +4,7 @@ from starling.tools.admin.check import check
 from tests.tools.admin.fake_cluster import three_primaries, with_replicas
 
 
-def test_a_sound_cluster() -> None:
+def test_healthy_cluster_passes() -> None:
     health = check(three_primaries().cluster(1))
     assert health.is_healthy
     assert health.lines() == [
@@ -13,7 +13,7 @@ def test_a_sound_cluster() -> None:
     ]
 
 
-def test_a_slot_without_owner() -> None:
+def test_uncovered_slot_fails_the_check() -> None:
     fake = three_primaries()
     fake.nodes[2].slots.discard(6000)
     health = check(fake.cluster(1))
@@ -21,7 +21,7 @@ def test_a_slot_without_owner() -> None:
     assert "[ERR] Not all 16384 slots are covered by nodes: [6000]." in health.lines()
 
 
-def test_an_open_slot() -> None:
+def test_open_slot_fails_the_check() -> None:
     fake = three_primaries()
     fake.nodes[1].migrating[5] = fake.nodes[2].id
     fake.nodes[2].importing[5] = fake.nodes[1].id
@@ -31,7 +31,7 @@ def test_an_open_slot() -> None:
     assert len(health.open_slots[5]) == 2
 
 
-def test_disagreement() -> None:
+def test_disagreeing_nodes_fail_the_check() -> None:
     cluster = three_primaries().cluster(1)
     cluster.views[cluster.members[0].id][1].slots.discard(6000)
     health = check(cluster)
@@ -39,7 +39,7 @@ def test_disagreement() -> None:
     assert "[ERR] Nodes don't agree about configuration!" in health.lines()
 
 
-def test_a_node_that_has_failed_is_named_though_the_cluster_is_sound() -> None:
+def test_failed_replica_is_a_warning_only() -> None:
     fake = with_replicas()
     fake.nodes[4].is_down = True
     fake.nodes[4].flags.add("fail")
@@ -48,14 +48,14 @@ def test_a_node_that_has_failed_is_named_though_the_cluster_is_sound() -> None:
     assert "[WARNING] 127.0.0.1:4 is marked fail" in "\n".join(health.lines())
 
 
-def test_a_node_that_loads_its_data_is_asked_another_time() -> None:
+def test_loading_node_is_reported() -> None:
     fake = three_primaries()
     fake.fail_once[(3, "CLUSTER NODES")] = "LOADING Redis is loading the dataset in memory"
     health = check(fake.cluster(1))
-    assert "[WARNING] 127.0.0.1:3 loads its data" in health.lines()
+    assert "[WARNING] 127.0.0.1:3 is loading its data" in health.lines()
 
 
-def test_a_silent_node() -> None:
+def test_unreachable_node_fails_the_check() -> None:
     fake = three_primaries()
     fake.nodes[3].is_down = True
     health = check(fake.cluster(1))

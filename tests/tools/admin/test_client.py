@@ -18,7 +18,7 @@ from starling.tools.admin.client import (
 
 
 class Scripted:
-    """A server that gives prepared replies, one for each time that data arrives."""
+    """A server that sends the next prepared reply each time data arrives. None closes the connection."""
 
     def __init__(self) -> None:
         self._listener = socket.create_server(("127.0.0.1", 0))
@@ -55,7 +55,7 @@ def server() -> Iterator[Scripted]:
     scripted.stop()
 
 
-def test_addresses() -> None:
+def test_addresses_are_parsed_and_formatted() -> None:
     assert parse_address("127.0.0.1:7000") == ("127.0.0.1", 7000)
     assert parse_address("[::1]:7000") == ("::1", 7000)
     assert show(("h", 1)) == "h:1"
@@ -65,7 +65,7 @@ def test_addresses() -> None:
     "text",
     ["", "7000", ":7000", "host:", "host:port", "host:0", "host:65536", "host:²", f"host:{'9' * 5000}"],
 )
-def test_what_is_no_address(text: str) -> None:
+def test_invalid_address_is_rejected(text: str) -> None:
     with pytest.raises(AdminError, match="HOST:PORT"):
         parse_address(text)
 
@@ -89,7 +89,7 @@ def test_an_error_reply_is_raised_with_the_address(server: Scripted) -> None:
     client.close()
 
 
-def test_it_connects_again_after_a_break(server: Scripted) -> None:
+def test_client_reconnects_after_a_closed_connection(server: Scripted) -> None:
     server.replies = [None, b"+PONG\r\n"]
     client = Client(server.address)
     with pytest.raises(UnreachableError):
@@ -98,7 +98,7 @@ def test_it_connects_again_after_a_break(server: Scripted) -> None:
     client.close()
 
 
-def test_the_password_goes_first(server: Scripted) -> None:
+def test_auth_is_sent_first(server: Scripted) -> None:
     server.replies = [b"+OK\r\n", b"+PONG\r\n"]
     client = Client(server.address, Access(("secret",)))
     client.call("PING")
@@ -107,32 +107,32 @@ def test_the_password_goes_first(server: Scripted) -> None:
     client.close()
 
 
-def test_a_needless_password_is_no_failure(server: Scripted) -> None:
+def test_password_for_a_server_without_one_is_ignored(server: Scripted) -> None:
     server.replies = [b"-ERR AUTH <password> called without any password configured for x\r\n", b"+PONG\r\n"]
     client = Client(server.address, Access(("secret",)))
     assert client.text("PING") == "PONG"
     client.close()
 
 
-def test_a_wrong_password_is(server: Scripted) -> None:
+def test_wrong_password_raises(server: Scripted) -> None:
     server.replies = [b"-WRONGPASS invalid username-password pair or user is disabled.\r\n"]
     with pytest.raises(ServerError, match="WRONGPASS"):
         Client(server.address, Access(("secret",))).call("PING")
 
 
-def test_silence_is_reported(server: Scripted) -> None:
+def test_timeout_is_reported(server: Scripted) -> None:
     server.replies = [b""]
     with pytest.raises(UnreachableError, match="does not answer"):
         Client(server.address, timeout_s=0.05).call("PING")
 
 
-def test_something_else_than_resp_is_reported(server: Scripted) -> None:
+def test_non_resp_reply_is_reported(server: Scripted) -> None:
     server.replies = [b"HTTP/1.1 400 Bad Request\r\n\r\n"]
     with pytest.raises(UnreachableError, match="does not speak RESP"):
         Client(server.address).call("PING")
 
 
-def test_nobody_there() -> None:
+def test_refused_connection_is_reported() -> None:
     with socket.create_server(("127.0.0.1", 0)) as taken:
         address = taken.getsockname()
     with pytest.raises(UnreachableError, match="Connection refused"):

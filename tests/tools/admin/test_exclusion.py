@@ -12,10 +12,10 @@ from starling.tools.cli import main
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("testing")]
 
 
-def test_a_repair_goes_with_no_other_work_and_moves_go_with_each_other(
+def test_fix_excludes_other_operations_but_moves_can_run_together(
     starling_cluster: Cluster, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    monkeypatch.setattr(exclusion, "_PATIENCE_S", 0.1)
+    monkeypatch.setattr(exclusion, "_TIMEOUT_S", 0.1)
     source, target, _ = starling_cluster.primaries()
     fix = ["fix", show(source.admin.address)]
     with closing(topology.Cluster(target.admin.address)) as others:

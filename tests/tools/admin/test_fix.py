@@ -13,28 +13,28 @@ from tests.tools.admin.fake_cluster import CountingProgress, FakeCluster, three_
 
 
 def fixed(fake: FakeCluster) -> list[str]:
-    said: list[str] = []
-    fix(fake.cluster(1), CountingProgress(), said.append)
+    messages: list[str] = []
+    fix(fake.cluster(1), CountingProgress(), messages.append)
     assert check(fake.cluster(1)).is_healthy
-    return said
+    return messages
 
 
-def test_nothing_to_do() -> None:
+def test_healthy_cluster_needs_no_repair() -> None:
     assert fixed(three_primaries()) == []
 
 
-def test_a_begun_move_is_finished() -> None:
+def test_interrupted_migration_is_finished() -> None:
     fake = three_primaries()
     fake.nodes[1].migrating[0] = fake.nodes[2].id
     fake.nodes[2].importing[0] = fake.nodes[1].id
     fake.nodes[2].keys = {0: {b"moved already": b"v"}}
-    (said,) = fixed(fake)
-    assert "going on with the move" in said
+    (messages,) = fixed(fake)
+    assert "resuming the migration" in messages
     assert 0 in fake.nodes[2].slots
     assert len(fake.nodes[2].keys[0]) == 6
 
 
-def test_a_move_of_which_only_the_source_knows_is_undone() -> None:
+def test_migration_open_only_at_the_source_is_undone() -> None:
     fake = three_primaries()
     fake.nodes[1].migrating[0] = fake.nodes[2].id
     fixed(fake)
@@ -50,7 +50,7 @@ def test_an_importer_without_keys_is_closed() -> None:
     assert 0 in fake.nodes[1].slots
 
 
-def test_a_move_to_an_empty_target_that_takes_no_writes_is_undone() -> None:
+def test_migration_to_an_empty_target_that_rejects_writes_is_undone() -> None:
     fake = opened(three_primaries(), migrating=2, importing=[2], holders=[])
     fake.nodes[2].write_acks = 1
     fixed(fake)
@@ -59,7 +59,7 @@ def test_a_move_to_an_empty_target_that_takes_no_writes_is_undone() -> None:
 
 
 def opened(fake, migrating, importing, holders):
-    """Slot 0 of node 1 with these marks, and a counter at 0 on node 1 and on each of `holders`."""
+    """Opens slot 0 of node 1 in the given states, and creates a counter key on node 1 and on each holder."""
     if migrating:
         fake.nodes[1].migrating[0] = fake.nodes[migrating].id
     for port in importing:
@@ -70,7 +70,10 @@ def opened(fake, migrating, importing, holders):
 
 
 class Writer:
-    """Increments keys of slot 0 before each request of the tool. It starts on a key once it has seen it."""
+    """A client that increments the keys of slot 0 before each request of the tool.
+
+    It starts incrementing an existing key only once that key has been visible to it.
+    """
 
     def __init__(self, fake):
         self.fake = fake
@@ -100,7 +103,7 @@ def test_no_write_is_lost_in_any_state(migrating, importing, holders):
 
 
 @pytest.mark.parametrize("state", [(2, []), (None, [2]), (2, [2])], ids=str)
-def test_marks_are_not_cleared_while_keys_are_on_both_sides(state):
+def test_slot_is_not_set_stable_while_both_sides_have_keys(state):
     fake = opened(three_primaries(), *state, holders=[2])
     fixed(fake)
     assert not fake.sent("CLUSTER SETSLOT 0 STABLE")
@@ -109,10 +112,10 @@ def test_marks_are_not_cleared_while_keys_are_on_both_sides(state):
 
 @pytest.mark.usefixtures("no_pauses")
 @pytest.mark.parametrize("victim", [1, 2])
-def test_a_failover_before_any_step_is_ridden_out(victim):
-    calm = opened(with_replicas(), 2, [2], [2])
-    fix(calm.cluster(3), CountingProgress(), print)
-    for at in [at for at, (_, line) in enumerate(calm.log) if re.search("SETSLOT|MIGRATE|GETKEYS", line)]:
+def test_fix_survives_a_failover_before_any_step(victim):
+    baseline = opened(with_replicas(), 2, [2], [2])
+    fix(baseline.cluster(3), CountingProgress(), print)
+    for at in [at for at, (_, line) in enumerate(baseline.log) if re.search("SETSLOT|MIGRATE|GETKEYS", line)]:
         fake = opened(with_replicas(), 2, [2], [2])
         writer = Writer(fake)
 
@@ -127,7 +130,7 @@ def test_a_failover_before_any_step_is_ridden_out(victim):
         writer.assert_nothing_lost()
 
 
-def test_a_target_that_redis_has_failed_over_is_found_by_its_keys():
+def test_successor_of_a_failed_redis_target_is_found_by_its_keys():
     fake = opened(with_replicas(), 2, [2], [2])
     fake.fail_over(2, keeps_marks=False)
     fixed(fake)
@@ -169,7 +172,7 @@ def diverged():
     return fake
 
 
-def test_different_copies_are_both_kept_and_named_and_the_rest_is_repaired():
+def test_conflicting_copies_are_kept_and_reported_and_other_slots_are_repaired():
     fake = diverged()
     fake.nodes[3].importing[1] = fake.nodes[1].id
     with pytest.raises(ConflictError, match=r"older: 'k' \(slot 0, .*--on-conflict keep-owner"):
@@ -196,7 +199,7 @@ def test_keys_in_other_databases_count_and_move():
     assert fake.nodes[2].other_databases == {1: {0: {b"a": b"v"}}, 3: {0: {b"b": b"v"}}}
 
 
-def test_an_orphaned_slot_goes_where_its_keys_are() -> None:
+def test_uncovered_slot_goes_to_the_node_with_its_keys() -> None:
     fake = three_primaries()
     fake.nodes[1].slots.discard(0)
     fake.nodes[2].keys = {0: {b"one": b"v"}}
@@ -205,14 +208,14 @@ def test_an_orphaned_slot_goes_where_its_keys_are() -> None:
     assert len(fake.nodes[1].keys[0]) == 6
 
 
-def test_an_empty_orphan_goes_to_the_poorest() -> None:
+def test_empty_uncovered_slot_goes_to_the_primary_with_fewest_slots() -> None:
     fake = three_primaries()
     fake.nodes[2].slots -= {6000, 6001}
     fixed(fake)
     assert sorted(len(node.slots) for node in fake.nodes.values()) == [5461, 5461, 5462]
 
 
-def test_empty_orphans_are_dealt_in_whole_ranges_and_at_one_epoch() -> None:
+def test_empty_uncovered_slots_are_assigned_in_ranges_with_one_epoch_bump_each() -> None:
     fake = three_primaries()
     fake.nodes[1].slots, fake.nodes[1].keys = set(), {}
     fake.nodes[2].slots.clear()
@@ -221,7 +224,7 @@ def test_empty_orphans_are_dealt_in_whole_ranges_and_at_one_epoch() -> None:
     assert fake.sent("CLUSTER BUMPEPOCH") == [1, 2]
 
 
-def test_of_two_owners_the_higher_epoch_stays() -> None:
+def test_slot_with_two_owners_goes_to_the_higher_epoch() -> None:
     fake = three_primaries()
     fake.nodes[2].slots.add(0)
     fake.nodes[1].migrating[0] = fake.nodes[2].id
@@ -231,18 +234,18 @@ def test_of_two_owners_the_higher_epoch_stays() -> None:
 
 
 @pytest.mark.parametrize("flags", [set(), {"fail"}])
-def test_the_slots_of_a_primary_that_is_down_stay_its_own_unless_told_otherwise(flags: set[str]) -> None:
+def test_slots_of_an_unreachable_primary_are_reassigned_only_when_forced(flags: set[str]) -> None:
     fake = three_primaries()
     fake.nodes[2].is_down, fake.nodes[2].flags = True, flags
-    owned, said = set(fake.nodes[2].slots), list[str]()
+    owned, messages = set(fake.nodes[2].slots), list[str]()
     with pytest.raises(AdminError, match="owns slots and can't be reached: wait for its replica"):
-        fix(fake.cluster(1), CountingProgress(), said.append)
+        fix(fake.cluster(1), CountingProgress(), messages.append)
     assert not fake.sent("CLUSTER SETSLOT")
-    fix(fake.cluster(1), CountingProgress(), said.append, with_unreachable_primaries=True)
+    fix(fake.cluster(1), CountingProgress(), messages.append, with_unreachable_primaries=True)
     assert owned <= fake.nodes[1].slots | fake.nodes[3].slots
 
 
-def test_orphans_go_to_no_primary_that_takes_no_writes() -> None:
+def test_uncovered_slots_avoid_primaries_that_reject_writes() -> None:
     fake = three_primaries()
     fake.nodes[2].slots -= {6000, 6001}
     fake.nodes[2].write_acks = 1

@@ -10,7 +10,7 @@ from starling.tools.admin.plan import assign_roles
 from tests.tools.admin.fake_cluster import HOST, FakeClient, FakeCluster, FakeNode, three_primaries
 
 
-def alone(*ports: int) -> FakeCluster:
+def empty_nodes(*ports: int) -> FakeCluster:
     fake = FakeCluster(*ports)
     for port, node in fake.nodes.items():
         node.known = {port}
@@ -18,7 +18,7 @@ def alone(*ports: int) -> FakeCluster:
 
 
 def test_empty_nodes_become_a_cluster() -> None:
-    fake = alone(*range(1, 7))
+    fake = empty_nodes(*range(1, 7))
     addresses = [(HOST, port) for port in fake.nodes]
     form(assign_roles(addresses, 1), {address: fake.client(address) for address in addresses})
     assert [len(node.slots) for node in fake.nodes.values()] == [5461, 5462, 5461, 0, 0, 0]
@@ -26,14 +26,14 @@ def test_empty_nodes_become_a_cluster() -> None:
         fake.nodes[port].id for port in (1, 2, 3)
     ]
     assert sorted(node.epoch for node in fake.nodes.values()) == [1, 2, 3, 4, 5, 6], (
-        "no two claims of equal rank"
+        "config epochs must be distinct"
     )
     assert all(node.known == set(fake.nodes) for node in fake.nodes.values())
     assert "CLUSTER MEET 127.0.0.1 2 10002" in [line for _, line in fake.log]
 
 
 def test_replicas_are_attached_only_after_all_have_met() -> None:
-    fake = alone(*range(1, 7))
+    fake = empty_nodes(*range(1, 7))
     addresses = [(HOST, port) for port in fake.nodes]
     form(assign_roles(addresses, 1), {address: fake.client(address) for address in addresses})
     lines = [line for _, line in fake.log]
@@ -42,8 +42,8 @@ def test_replicas_are_attached_only_after_all_have_met() -> None:
     )
 
 
-def test_all_are_met_at_once() -> None:
-    fake = alone(*range(1, 7))
+def test_meet_commands_are_pipelined() -> None:
+    fake = empty_nodes(*range(1, 7))
     addresses = [(HOST, port) for port in fake.nodes]
     form(assign_roles(addresses, 1), {address: fake.client(address) for address in addresses})
     meetings = [number for number, (_, line) in enumerate(fake.log) if "MEET" in line]
@@ -51,13 +51,13 @@ def test_all_are_met_at_once() -> None:
 
 
 def test_all_replicas_are_attached_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
-    fake = alone(*range(1, 41))
+    fake = empty_nodes(*range(1, 41))
     addresses = [(HOST, port) for port in fake.nodes]
-    all_asked = Barrier(20)
+    barrier = Barrier(20)
     replicate = FakeClient._cluster_replicate
 
     def replicate_with_the_others(client: FakeClient, node: FakeNode, args: list[str]) -> bytes:
-        all_asked.wait(10)
+        barrier.wait(10)
         return replicate(client, node, args)
 
     monkeypatch.setattr(FakeClient, "_cluster_replicate", replicate_with_the_others)
@@ -65,8 +65,8 @@ def test_all_replicas_are_attached_at_once(monkeypatch: pytest.MonkeyPatch) -> N
     assert sum(node.primary_id is not None for node in fake.nodes.values()) == 20
 
 
-def test_a_node_that_was_too_busy_to_be_met_is_met_again(monkeypatch: pytest.MonkeyPatch) -> None:
-    fake = alone(1, 2, 3)
+def test_meet_is_repeated_after_a_dropped_handshake(monkeypatch: pytest.MonkeyPatch) -> None:
+    fake = empty_nodes(1, 2, 3)
     busy = [3]
     meet = FakeClient._cluster_meet
 
@@ -82,8 +82,8 @@ def test_a_node_that_was_too_busy_to_be_met_is_met_again(monkeypatch: pytest.Mon
     assert all(node.known == {1, 2, 3} for node in fake.nodes.values())
 
 
-def test_a_node_that_stays_alone_is_named() -> None:
-    fake = alone(1, 2, 3)
+def test_rejected_meet_is_reported() -> None:
+    fake = empty_nodes(1, 2, 3)
     addresses = [(HOST, port) for port in fake.nodes]
     fake.fail_once[(1, "CLUSTER MEET 127.0.0.1 3")] = "ERR Invalid node address specified: 127.0.0.1:3"
     clients = {address: fake.client(address) for address in addresses}
@@ -91,19 +91,19 @@ def test_a_node_that_stays_alone_is_named() -> None:
         form(assign_roles(addresses, 0), clients)
 
 
-def test_nodes_that_cannot_meet_are_empty_again(monkeypatch: pytest.MonkeyPatch) -> None:
-    fake = alone(1, 2, 3)
+def test_nodes_that_cannot_meet_are_reset(monkeypatch: pytest.MonkeyPatch) -> None:
+    fake = empty_nodes(1, 2, 3)
     monkeypatch.setattr(FakeClient, "_cluster_meet", lambda *_: b"OK")
     addresses = [(HOST, port) for port in fake.nodes]
     clients = {address: fake.client(address) for address in addresses}
-    with pytest.raises(AdminError, match=r"knows 1 of 3\. Nodes meet at their bus ports, such as 10001: "):
+    with pytest.raises(AdminError, match=r"knows 1 of 3\. .* cluster bus ports, such as 10001\. "):
         form(assign_roles(addresses, 0), clients, meet_timeout_s=0.01)
     assert sorted(fake.sent("CLUSTER RESET HARD")) == [1, 2, 3]
     for client in clients.values():
         require_empty(client)
 
 
-def test_waiting_ends_with_what_is_missing() -> None:
+def test_timeout_names_what_is_missing() -> None:
     fake = three_primaries()
     fake.nodes[3].known = {3}
     clients = {(HOST, port): fake.client((HOST, port)) for port in fake.nodes}
@@ -126,7 +126,7 @@ def test_a_node_in_use_is_refused() -> None:
     fake = three_primaries()
     with pytest.raises(AdminError, match="already knows other nodes"):
         require_empty(fake.client((HOST, 1)))
-    fake = alone(1)
+    fake = empty_nodes(1)
     fake.nodes[1].keys = {0: {b"k": b"v"}}
     with pytest.raises(AdminError, match="it has keys"):
         require_empty(fake.client((HOST, 1)))
@@ -135,7 +135,7 @@ def test_a_node_in_use_is_refused() -> None:
         require_empty(fake.client((HOST, 1)))
 
 
-def test_names_become_numbers() -> None:
+def test_host_names_are_resolved() -> None:
     assert resolve(("127.0.0.1", 7000)) == ("127.0.0.1", 7000)
     assert resolve(("localhost", 7000)) == ("127.0.0.1", 7000)
     with pytest.raises(AdminError, match="cannot be resolved"):

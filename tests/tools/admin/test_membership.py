@@ -8,10 +8,10 @@ from tests.tools.admin.fake_cluster import HOST, FakeCluster, FakeNode, three_pr
 
 
 def join(fake: FakeCluster) -> list[str]:
-    """Node 9 becomes a primary of it; what was said about that."""
-    said = list[str]()
-    assert membership.add_node(fake.cluster(1), (HOST, 9), None, said.append) == fake.nodes[9].id
-    return said
+    """Adds node 9 to the cluster as a primary, and returns the reported messages."""
+    messages = list[str]()
+    assert membership.add_node(fake.cluster(1), (HOST, 9), None, messages.append) == fake.nodes[9].id
+    return messages
 
 
 def test_a_primary_joins() -> None:
@@ -25,19 +25,19 @@ def test_a_new_node_is_given_the_clusters_secret() -> None:
     fake = three_primaries()
     fake.nodes[1].secret = "of the cluster"
     fake.nodes[9] = FakeNode(9, known={9})
-    said = join(fake)
+    messages = join(fake)
     assert fake.nodes[9].secret == "of the cluster"
     assert fake.sent("CONFIG REWRITE") == [9]
-    assert len(said) == 1
+    assert len(messages) == 1
 
 
 def test_a_new_primary_is_given_the_clusters_functions() -> None:
     fake = three_primaries()
     fake.nodes[1].functions = "lib"
     fake.nodes[9] = FakeNode(9, known={9})
-    said = join(fake)
+    messages = join(fake)
     assert fake.nodes[9].functions == "lib"
-    assert said == ["127.0.0.1:9 now has the cluster's functions"]
+    assert messages == ["127.0.0.1:9 now has the cluster's functions"]
 
 
 def test_functions_of_a_new_node_are_not_mixed_with_the_clusters() -> None:
@@ -48,17 +48,17 @@ def test_functions_of_a_new_node_are_not_mixed_with_the_clusters() -> None:
     assert fake.sent("CLUSTER MEET") == []
 
 
-def test_a_node_that_takes_no_writes_yet_joins_without_functions() -> None:
+def test_node_that_rejects_writes_joins_without_the_functions() -> None:
     fake = three_primaries()
     fake.nodes[1].functions = "lib"
     fake.nodes[9] = FakeNode(9, known={9})
     fake.fail_once[9, "FUNCTION RESTORE"] = "NOREPLICAS Not enough good replicas to write."
-    said = join(fake)
+    messages = join(fake)
     assert fake.nodes[1].known == {1, 2, 3, 9}
-    assert "lacks the cluster's functions" in said[0]
+    assert "cannot copy the cluster's functions" in messages[0]
 
 
-def test_a_replica_joins_the_primary_with_fewest() -> None:
+def test_replica_joins_the_primary_with_fewest_replicas() -> None:
     fake = with_replicas()
     fake.nodes[9] = FakeNode(9, known={9})
     cluster = fake.cluster(1)
@@ -74,14 +74,14 @@ def test_a_node_with_slots_is_not_removed() -> None:
     assert fake.sent("CLUSTER FORGET") == []
 
 
-def test_a_removed_primary_leaves_its_replicas_to_others() -> None:
+def test_replicas_of_a_removed_primary_move_to_other_primaries() -> None:
     fake = with_replicas()
     fake.nodes[2].slots |= fake.nodes[1].slots
     fake.nodes[1].slots, fake.nodes[1].keys = set(), {}
-    cluster, said = fake.cluster(2), list[str]()
-    membership.del_node(cluster, cluster.find("127.0.0.1:1"), said.append)
+    cluster, messages = fake.cluster(2), list[str]()
+    membership.del_node(cluster, cluster.find("127.0.0.1:1"), messages.append)
     assert fake.nodes[4].primary_id == fake.nodes[3].id
-    assert len(said) == 1
+    assert len(messages) == 1
     assert fake.sent("CLUSTER RESET") == [1]
     assert fake.log[-1][1] == "CLUSTER RESET SOFT", "or it would gossip itself back in"
     assert all(1 not in node.known for port, node in fake.nodes.items() if port != 1)
@@ -91,13 +91,13 @@ def test_a_dead_node_is_forgotten_and_not_reset() -> None:
     fake = with_replicas()
     fake.nodes[4].is_down = True
     fake.nodes[4].flags.add("fail")
-    cluster, said = fake.cluster(1), list[str]()
+    cluster, messages = fake.cluster(1), list[str]()
     with pytest.raises(AdminError, match="no node"):
         cluster.find("127.0.0.1:4")
-    membership.del_node(cluster, cluster.find("127.0.0.1:4", with_absent=True), said.append)
+    membership.del_node(cluster, cluster.find("127.0.0.1:4", with_absent=True), messages.append)
     assert all(4 not in node.known for port, node in fake.nodes.items() if port != 4)
     assert fake.sent("CLUSTER RESET") == []
-    assert "could not be reset" in said[0]
+    assert "could not be reset" in messages[0]
 
 
 def test_a_dead_primary_with_slots_is_kept() -> None:
@@ -108,7 +108,7 @@ def test_a_dead_primary_with_slots_is_kept() -> None:
         membership.del_node(cluster, cluster.find("127.0.0.1:1", with_absent=True), lambda _: None)
 
 
-def test_who_has_forgotten_already_is_no_obstacle() -> None:
+def test_del_node_tolerates_a_node_that_already_forgot_it() -> None:
     fake = with_replicas()
     cluster = fake.cluster(1)
     fake.nodes[3].known.discard(4)
@@ -128,7 +128,7 @@ def test_a_primary_cannot_take_over() -> None:
         membership.failover(three_primaries().client((HOST, 1)), "")
 
 
-def test_who_loads_its_new_primary_s_data_forgets_later() -> None:
+def test_forget_is_retried_on_a_loading_node() -> None:
     fake = with_replicas()
     fake.fail_once[(4, "CLUSTER FORGET")] = "LOADING Redis is loading the dataset in memory"
     cluster = fake.cluster(1)

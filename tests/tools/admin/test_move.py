@@ -30,22 +30,24 @@ def test_keys_and_slots_arrive() -> None:
     assert not fake.nodes[2].importing
 
 
-def test_the_target_opens_first_and_learns_of_its_ownership_first() -> None:
+def test_target_gets_importing_and_node_before_the_source() -> None:
     fake = three_primaries()
     move_slots(fake.cluster(1), moves(fake, 0), CountingProgress())
     assert fake.sent("CLUSTER SETSLOT") == [2, 1, 2, 1, 3]
     assert fake.sent("CLUSTER SETSLOT 0 NODE") == [2, 1, 3]
 
 
-def test_a_primary_without_slots_gets_the_first_one_alone() -> None:
+def test_primary_without_slots_first_gets_a_single_slot() -> None:
     fake = three_primaries()
     fake.nodes[2].slots.clear()
     move_slots(fake.cluster(1), moves(fake, 0, 1, 2), CountingProgress())
-    orders = [line.split()[2:4] for port, line in fake.log if port == 2 and "CLUSTER SETSLOT" in line]
-    assert orders == [[slot, way] for slots in ("0", "12") for way in ("IMPORTING", "NODE") for slot in slots]
+    commands = [line.split()[2:4] for port, line in fake.log if port == 2 and "CLUSTER SETSLOT" in line]
+    assert commands == [
+        [slot, state] for slots in ("0", "12") for state in ("IMPORTING", "NODE") for slot in slots
+    ]
 
 
-def test_a_different_copy_at_the_target_is_kept_and_an_identical_one_is_no_obstacle() -> None:
+def test_different_copy_at_the_target_is_kept_and_an_identical_one_is_replaced() -> None:
     fake = three_primaries()
     fake.nodes[2].keys = {0: {b"0:1": b"other"}, 1: {b"1:1": b"v"}}
     with pytest.raises(MoveError, match=r"slots \[0\] stopped .* '0:1' \(slot 0.* 1 of 2 slots have moved"):
@@ -75,10 +77,10 @@ def test_the_leftover_of_our_own_migrate_is_replaced_unless_the_source_has_chang
 @pytest.mark.usefixtures("no_pauses")
 @pytest.mark.parametrize("keeps_marks", [False, True])
 @pytest.mark.parametrize("victim", [1, 2])
-def test_a_failover_before_any_step_is_ridden_out(victim, keeps_marks):
-    calm = with_replicas()
-    move_slots(calm.cluster(1), moves(calm, 0, 1), CountingProgress())
-    for at in [at for at, (_, line) in enumerate(calm.log) if re.search("SETSLOT|MIGRATE|GETKEYS", line)]:
+def test_move_survives_a_failover_before_any_step(victim, keeps_marks):
+    baseline = with_replicas()
+    move_slots(baseline.cluster(1), moves(baseline, 0, 1), CountingProgress())
+    for at in [at for at, (_, line) in enumerate(baseline.log) if re.search("SETSLOT|MIGRATE|GETKEYS", line)]:
         fake = with_replicas()
         fake.before = lambda *_, at=at, fake=fake: (
             len(fake.log) == at + 1 and fake.fail_over(victim, keeps_marks=keeps_marks)
@@ -102,12 +104,12 @@ def test_a_source_that_is_empty_because_it_restarted_does_not_hand_over():
 def test_a_refused_setslot_does_not_close_slots_that_clients_already_use():
     fake = three_primaries()
 
-    def rival(port, line):
+    def other_tool(port, line):
         if "1 MIGRATING" in line:
             fake.nodes[1].migrating[1] = fake.nodes[3].id
             fake.serving(0, b"new")[b"new"] = b"v"
 
-    fake.before = rival
+    fake.before = other_tool
     with pytest.raises(MoveError, match=r"Hash slot 1 is already migrating .* 1 of 2 have moved"):
         move_slots(fake.cluster(1), moves(fake, 0, 1), CountingProgress())
     assert b"new" in fake.serving(0, b"new")
@@ -133,7 +135,7 @@ def test_another_primary_that_fails_does_not_stop_the_move() -> None:
 
 
 @pytest.mark.usefixtures("no_retries")
-def test_a_failure_names_the_slot_and_the_way_on() -> None:
+def test_failure_names_the_slots_and_the_next_step() -> None:
     fake = three_primaries()
     fake.before = lambda _, line: line.startswith("MIGRATE") and setattr(fake.nodes[2], "is_down", True)
     with pytest.raises(
@@ -144,8 +146,8 @@ def test_a_failure_names_the_slot_and_the_way_on() -> None:
     assert fake.nodes[1].migrating
 
 
-def test_the_source_is_told_where_the_target_is_as_it_knows_it() -> None:
-    """By localhost, as we may have been told, it would mean itself."""
+def test_migrate_uses_the_targets_address_as_the_source_knows_it() -> None:
+    """We may know the target as `localhost`, which the source would take to mean its own host."""
     fake = three_primaries()
     cluster = fake.cluster(1)
     cluster.find(fake.nodes[2].id).address = ("localhost", 2)
@@ -153,7 +155,7 @@ def test_the_source_is_told_where_the_target_is_as_it_knows_it() -> None:
     assert any(f"MIGRATE {HOST} 2 " in line for _, line in fake.log)
 
 
-def test_slots_that_somebody_else_moves_are_left_alone() -> None:
+def test_slots_that_another_tool_is_moving_are_not_touched() -> None:
     fake = three_primaries()
     fake.nodes[1].migrating[2] = fake.nodes[3].id
     with pytest.raises(MoveError, match=r"Hash slot 2 is already migrating .* 0 of 3 have moved"):
@@ -170,7 +172,7 @@ def test_a_replica_that_falls_behind_for_a_moment_does_not_end_the_move() -> Non
     assert len(fake.keys(2)) == 10
 
 
-def test_a_source_that_loads_its_data_is_asked_again() -> None:
+def test_loading_source_is_retried() -> None:
     fake, progress = three_primaries(), CountingProgress()
     cluster = fake.cluster(1)
     fake.fail_once[(1, "MIGRATE")] = "LOADING Redis is loading the dataset in memory"
@@ -179,14 +181,14 @@ def test_a_source_that_loads_its_data_is_asked_again() -> None:
     assert progress.keys == len(fake.keys(2)) == 5
 
 
-def test_a_key_that_came_late_is_moved_before_the_source_lets_go() -> None:
+def test_setslot_node_is_retried_if_the_source_still_holds_keys() -> None:
     fake = three_primaries()
     fake.fail_once[(1, "CLUSTER SETSLOT 0 NODE")] = "ERR Can't assign hashslot 0 ... while I still hold keys"
     move_slots(fake.cluster(1), moves(fake, 0), CountingProgress())
     assert fake.sent("CLUSTER SETSLOT 0 NODE") == [2, 1, 2, 1, 3]
 
 
-def test_a_former_replica_that_is_a_primary_without_slots_is_no_successor():
+def test_detached_replica_without_slots_is_not_taken_for_a_successor():
     fake = with_replicas()
     fake.fail_once[(1, "MIGRATE")] = "IOERR error or timeout reading to target instance"
 

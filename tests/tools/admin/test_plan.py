@@ -18,7 +18,7 @@ def test_sources_give_in_proportion_lowest_slots_first() -> None:
 
 
 @given(st.lists(st.integers(0, 40), min_size=1, max_size=5), st.data())
-def test_exactly_as_many_as_asked_for(sizes: list[int], data: st.DataObject) -> None:
+def test_take_moves_exactly_the_requested_number_of_slots(sizes: list[int], data: st.DataObject) -> None:
     sources = {str(index): set(range(index * 100, index * 100 + size)) for index, size in enumerate(sizes)}
     total = sum(sizes)
     if total == 0:
@@ -30,7 +30,7 @@ def test_exactly_as_many_as_asked_for(sizes: list[int], data: st.DataObject) -> 
 
 
 @pytest.mark.parametrize("count", [0, 11])
-def test_more_than_there_is_cannot_be_taken(count: int) -> None:
+def test_take_rejects_an_impossible_count(count: int) -> None:
     with pytest.raises(AdminError, match="the sources have 10"):
         take({"a": set(range(10))}, "b", count)
 
@@ -40,7 +40,7 @@ def test_more_than_there_is_cannot_be_taken(count: int) -> None:
         lambda nodes: sum(weight for _, weight in nodes) > 0
     )
 )
-def test_a_balance_gives_each_its_weight(nodes: list[tuple[int, int]]) -> None:
+def test_balance_distributes_slots_by_weight(nodes: list[tuple[int, int]]) -> None:
     owned = {str(index): set(range(index * 100, index * 100 + size)) for index, (size, _) in enumerate(nodes)}
     weights = {str(index): float(weight) for index, (_, weight) in enumerate(nodes)}
     total = sum(size for size, _ in nodes)
@@ -53,18 +53,18 @@ def test_a_balance_gives_each_its_weight(nodes: list[tuple[int, int]]) -> None:
         assert abs(count - total * weights[node_id] / sum(weights.values())) <= 1
 
 
-def test_a_balance_needs_a_weight() -> None:
+def test_balance_rejects_all_zero_weights() -> None:
     with pytest.raises(AdminError, match="all weights are 0"):
         balance({"a": {1}}, {"a": 0.0})
 
 
-def test_seats_of_one_host() -> None:
+def test_roles_are_assigned_in_order_on_a_single_host() -> None:
     assignments = assign_roles([("h", port) for port in range(6)], replicas=1)
     assert [one.slots for one in assignments[:3]] == [(0, 5460), (5461, 10922), (10923, 16383)]
     assert [one.primary for one in assignments[3:]] == [("h", 0), ("h", 1), ("h", 2)]
 
 
-def test_a_replica_sits_on_another_host() -> None:
+def test_replicas_are_placed_off_their_primarys_host() -> None:
     assignments = assign_roles([(host, port) for host in "abc" for port in (1, 2)], replicas=1)
     primaries = [one.address for one in assignments if one.slots]
     assert sorted(host for host, _ in primaries) == ["a", "b", "c"]
@@ -81,11 +81,11 @@ def test_spare_nodes_become_further_replicas() -> None:
 
 
 @pytest.mark.parametrize(("count", "replicas"), [(2, 0), (5, 1)])
-def test_three_primaries_at_least(count: int, replicas: int) -> None:
+def test_fewer_than_three_primaries_are_rejected(count: int, replicas: int) -> None:
     with pytest.raises(AdminError, match="at least 3 primaries"):
         assign_roles([("h", port) for port in range(count)], replicas)
 
 
-def test_no_address_twice() -> None:
+def test_duplicate_address_is_rejected() -> None:
     with pytest.raises(AdminError, match="twice"):
         assign_roles([("h", 1)] * 3, 0)

@@ -7,7 +7,7 @@ from rich.console import Console
 from starling.tools.admin.progress import BarProgress, LineProgress, progress
 
 
-def test_lines_where_nobody_looks() -> None:
+def test_lines_are_printed_without_a_terminal() -> None:
     text = io.StringIO()
     shown = progress(Console(file=text, width=120), keys=10, slots=2)
     assert isinstance(shown, LineProgress)

@@ -1,4 +1,4 @@
-"""fix, reshard and rebalance against real Starling, Redis and Valkey processes."""
+"""Tests fix, reshard and rebalance against real Starling, Redis and Valkey processes."""
 
 from __future__ import annotations
 
@@ -41,8 +41,8 @@ def cluster(request, tmp_path_factory):
         yield running
 
 
-def ends(cluster, tag):
-    """The slot of a hash tag, and clients of its owner and of another primary."""
+def slot_and_clients(cluster, tag):
+    """Returns a hash tag's slot, a client of the slot's owner, and a client of another primary."""
     cluster.wait_ok()
     owner = cluster.primary_of(tag)
     return key_slot(tag.encode()), owner.admin, next(one for one in cluster.nodes if one is not owner).admin
@@ -53,7 +53,7 @@ def set_slot(client, slot, state, other):
 
 
 def increment(clients, address, key):
-    """INCR as a cluster client does it. Returns whether it was acknowledged within a few redirects."""
+    """Sends INCR and follows redirects like a cluster client. Returns whether the write was acknowledged."""
     prefix = []
     for _ in range(4):
         reply = clients.setdefault(address, Client(address)).pipeline([*prefix, ("INCR", key)])[-1]
@@ -65,7 +65,7 @@ def increment(clients, address, key):
 
 
 def test_counters_survive_a_fix_of_a_slot_that_only_the_source_has_open(cluster):
-    slot, source, target = ends(cluster, "a")
+    slot, source, target = slot_and_clients(cluster, "a")
     counts = {f"{{a}}{number}": 100 for number in range(400)}
     source.call_all([("SET", key, 100) for key in counts])
     set_slot(target, slot, "IMPORTING", source)
@@ -96,7 +96,7 @@ def test_counters_survive_a_fix_of_a_slot_that_only_the_source_has_open(cluster)
     ("tag", "choice", "kept"), [("b", "keep-owner", [b"four"]), ("c", "keep-importer", [b"one", b"two"])]
 )
 def test_diverged_copies_are_kept_until_the_operator_chooses(cluster, capsys, tag, choice, kept):
-    slot, source, target = ends(cluster, tag)
+    slot, source, target = slot_and_clients(cluster, tag)
     members = [f"member{number}" for number in range(600)]
     set_slot(target, slot, "IMPORTING", source)
     for command in (("RPUSH", tag, "one", "two"), ("SADD", f"{{{tag}}}set", *members)):
@@ -114,7 +114,7 @@ def test_diverged_copies_are_kept_until_the_operator_chooses(cluster, capsys, ta
 
 def test_valkey_keeps_the_keys_of_all_databases(tmp_path):
     with started(tmp_path, "valkey", **{"cluster-databases": "4"}) as cluster:
-        slot, source, target = ends(cluster, "06S")
+        slot, source, target = slot_and_clients(cluster, "06S")
         where = show(source.address)
         for database in (0, 1, 3):
             requests = [("SET", f"{{06S}}{number}", database) for number in range(150)]

@@ -4,14 +4,14 @@ from starling.tools.admin.replicas import in_sync_replicas, missing, shortage
 from tests.tools.admin.fake_cluster import HOST, FakeNode, three_primaries
 
 
-def test_a_primary_says_what_it_lacks() -> None:
+def test_missing_replicas_are_described() -> None:
     fake = three_primaries()
     client = fake.client((HOST, 1))
     assert missing(client) == shortage(client, 0) == ""
     fake.nodes[1].write_acks = 2
-    assert missing(client) == "cluster-write-acks is 2, and in step with it: no replica"
+    assert missing(client) == "cluster-write-acks is 2, and in sync with it: no replica"
     fake.nodes[5] = FakeNode(5, primary_id=fake.nodes[1].id)
-    assert missing(client) == "cluster-write-acks is 2, and in step with it: 5"
+    assert missing(client) == "cluster-write-acks is 2, and in sync with it: 5"
     assert "and it has 1 replica: add" in shortage(client, 1)
     assert shortage(client, 2) == ""
     fake.nodes[4] = FakeNode(4, primary_id=fake.nodes[1].id)
@@ -19,7 +19,7 @@ def test_a_primary_says_what_it_lacks() -> None:
     assert missing(client) == ""
 
 
-def test_a_server_that_does_not_let_anyone_ask_lacks_nothing() -> None:
+def test_server_without_config_is_assumed_to_have_enough_replicas() -> None:
     fake = three_primaries()
     fake.nodes[1].write_acks = 2
     fake.fail_once[1, "CONFIG"] = "ERR unknown command 'CONFIG', with args beginning with: 'GET' "

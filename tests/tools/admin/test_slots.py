@@ -6,18 +6,18 @@ from hypothesis import strategies as st
 from starling.tools.admin.slots import SLOT_COUNT, even_shares, ranges, show_ranges
 
 
-def test_ranges_are_runs() -> None:
+def test_consecutive_slots_form_ranges() -> None:
     assert ranges([5, 1, 2, 3, 9]) == [(1, 3), (5, 5), (9, 9)]
     assert show_ranges({1, 2, 3, 5}) == "[1-3],[5]"
     assert show_ranges(()) == ""
 
 
 @given(st.sets(st.integers(0, SLOT_COUNT - 1), max_size=50))
-def test_ranges_lose_nothing(slots: set[int]) -> None:
+def test_ranges_round_trip(slots: set[int]) -> None:
     assert {slot for first, last in ranges(slots) for slot in range(first, last + 1)} == slots
 
 
-def test_shares_are_those_of_redis_cli() -> None:
+def test_even_shares_match_redis_cli() -> None:
     assert even_shares(3) == [(0, 5460), (5461, 10922), (10923, 16383)]
 
 

@@ -11,21 +11,23 @@ from tests.tools.admin.fake_cluster import HOST, FakeCluster, FakeNode, three_pr
 
 @pytest.fixture
 def fake(monkeypatch: pytest.MonkeyPatch) -> FakeCluster:
-    """The verbs talk to these objects in place of a network."""
+    """Makes the subcommands talk to a fake cluster instead of the network."""
     found = three_primaries()
     monkeypatch.setattr(subcommands, "Cluster", lambda address, access, **_: found.cluster(address[1]))
     monkeypatch.setattr(subcommands, "Client", lambda address, access: found.client(address))
     return found
 
 
-def test_check_of_a_sound_cluster(fake: FakeCluster, capsys: pytest.CaptureFixture[str]) -> None:
+def test_check_of_a_healthy_cluster(fake: FakeCluster, capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["check", "127.0.0.1:1"]) == 0
     text = capsys.readouterr().out
     assert f"primary {fake.nodes[2].id} 127.0.0.1:2 5462 slots [5461-10922]" in text
     assert "[OK] All 16384 slots covered." in text
 
 
-def test_check_of_an_unsound_one(fake: FakeCluster, capsys: pytest.CaptureFixture[str]) -> None:
+def test_check_of_an_unhealthy_cluster_exits_with_1(
+    fake: FakeCluster, capsys: pytest.CaptureFixture[str]
+) -> None:
     fake.nodes[1].slots.discard(7)
     assert main(["check", "127.0.0.1:1"]) == 1
     assert "[7]" in capsys.readouterr().out
@@ -46,8 +48,8 @@ def test_events(fake: FakeCluster, capsys: pytest.CaptureFixture[str]) -> None:
     assert day.endswith("    nodes")
     assert line.endswith(".000      2  127.0.0.1:3 is FAIL")
     assert main(["events", "127.0.0.1:1", "--json"]) == 0
-    told = json.loads(capsys.readouterr().out)
-    assert told == {
+    event = json.loads(capsys.readouterr().out)
+    assert event == {
         "time": 1000,
         "epoch": 7,
         "event": "fail",
@@ -71,7 +73,7 @@ def test_events_end_by_ctrl_c(
     assert captured.err == ""
 
 
-def test_no_slots_go_to_a_primary_that_would_take_no_writes(
+def test_reshard_refuses_a_target_that_would_reject_writes(
     fake: FakeCluster, capsys: pytest.CaptureFixture[str]
 ) -> None:
     fake.nodes[2].write_acks = 1
@@ -98,7 +100,7 @@ def test_reshard_from_all(fake: FakeCluster) -> None:
     assert [len(fake.nodes[port].slots) for port in (1, 2, 3)] == [5411, 5562, 5411]
 
 
-def test_reshard_of_an_unsound_cluster_changes_nothing(
+def test_reshard_of_an_unhealthy_cluster_changes_nothing(
     fake: FakeCluster, capsys: pytest.CaptureFixture[str]
 ) -> None:
     fake.nodes[1].migrating[0] = fake.nodes[2].id
@@ -108,19 +110,19 @@ def test_reshard_of_an_unsound_cluster_changes_nothing(
 
 
 @pytest.mark.parametrize(
-    ("args", "complaint"),
+    ("args", "message"),
     [
-        (["--to", f"{HOST}:9", "--slots", "1", "-y"], "is no node of this cluster"),
+        (["--to", f"{HOST}:9", "--slots", "1", "-y"], "matches no node of this cluster"),
         (["--to", f"{HOST}:2", "--from", f"{HOST}:2", "--slots", "1", "-y"], "cannot give slots to itself"),
         (["--to", f"{HOST}:2", "--slots", "16384", "-y"], "the sources have 10922"),
     ],
 )
 def test_reshard_refuses(
-    fake: FakeCluster, capsys: pytest.CaptureFixture[str], args: list[str], complaint: str
+    fake: FakeCluster, capsys: pytest.CaptureFixture[str], args: list[str], message: str
 ) -> None:
     assert main(["reshard", "127.0.0.1:1", *args]) == 1
     error = capsys.readouterr().err
-    assert complaint in error
+    assert message in error
     assert error.count("\n") == 1
 
 
@@ -159,10 +161,10 @@ def test_fix(fake: FakeCluster, capsys: pytest.CaptureFixture[str]) -> None:
     fake.nodes[1].migrating[0] = fake.nodes[2].id
     fake.nodes[2].importing[0] = fake.nodes[1].id
     assert main(["fix", "127.0.0.1:1"]) == 0
-    assert "going on with the move" in capsys.readouterr().out
+    assert "resuming the migration" in capsys.readouterr().out
 
 
-def test_fix_says_how_many_slots_are_left(
+def test_fix_reports_progress(
     fake: FakeCluster, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(progress, "_LINE_EVERY_S", 0)
@@ -171,7 +173,7 @@ def test_fix_says_how_many_slots_are_left(
     assert "moved 2/2 slots" in capsys.readouterr().out
 
 
-def test_nodes_come_and_go(fake: FakeCluster, capsys: pytest.CaptureFixture[str]) -> None:
+def test_add_node_failover_and_del_node(fake: FakeCluster, capsys: pytest.CaptureFixture[str]) -> None:
     fake.nodes[9] = FakeNode(9, known={9})
     assert main(["add-node", f"{HOST}:9", f"{HOST}:1", "--replica"]) == 0
     assert fake.nodes[9].primary_id == fake.nodes[1].id
@@ -179,7 +181,7 @@ def test_nodes_come_and_go(fake: FakeCluster, capsys: pytest.CaptureFixture[str]
     assert main(["del-node", f"{HOST}:2", f"{HOST}:1"]) == 0
     assert fake.nodes[1].known == {1}
     assert main(["failover", f"{HOST}:9", "--force", "--takeover"]) == 1
-    assert "exclude each other" in capsys.readouterr().err
+    assert "mutually exclusive" in capsys.readouterr().err
 
 
 def test_create(fake: FakeCluster, capsys: pytest.CaptureFixture[str]) -> None:
@@ -194,10 +196,10 @@ def test_create(fake: FakeCluster, capsys: pytest.CaptureFixture[str]) -> None:
 def test_a_host_with_two_names_is_one_host(fake: FakeCluster, capsys: pytest.CaptureFixture[str]) -> None:
     for port in range(1, 7):
         fake.nodes[port] = FakeNode(port, known={port})
-    places = [f"{'localhost' if port % 2 else HOST}:{port}" for port in fake.nodes]
-    assert main(["create", *places, f"{HOST}:1", "--yes"]) == 1
+    addresses = [f"{'localhost' if port % 2 else HOST}:{port}" for port in fake.nodes]
+    assert main(["create", *addresses, f"{HOST}:1", "--yes"]) == 1
     assert "an address is given twice" in capsys.readouterr().err
-    assert main(["create", *places, "--replicas", "1", "--yes"]) == 0
+    assert main(["create", *addresses, "--replicas", "1", "--yes"]) == 0
     assert capsys.readouterr().out.count("is on the same host as its primary") == 3
 
 
@@ -209,4 +211,4 @@ def test_call(fake: FakeCluster, capsys: pytest.CaptureFixture[str]) -> None:
     assert "127.0.0.1:2: (error) ERR no" in capsys.readouterr().out
     fake.nodes[3].is_down = True
     assert main(["call", "127.0.0.1:1", "DBSIZE"]) == 1, "a node that did not get the command is no success"
-    assert "not asked: cannot talk to 127.0.0.1:3: Connection refused" in capsys.readouterr().out
+    assert "not sent: cannot talk to 127.0.0.1:3: Connection refused" in capsys.readouterr().out

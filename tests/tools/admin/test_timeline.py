@@ -27,102 +27,103 @@ def saw(
 
 
 def brief(events: list[ClusterEvent]) -> list[tuple[int, str, str]]:
-    """When, what, and the first letters of who saw it."""
+    """Summarises each event as its time, its type, and the first letter of each observer's id."""
     return [
         (one.fields["time"], one.fields["event"], "".join(id_[0] for id_ in one.seen_by)) for one in events
     ]
 
 
-def test_a_reply_is_read() -> None:
+def test_cluster_events_entry_is_parsed() -> None:
     reply = [b"id", 5, b"time", 9, b"event", b"slots", b"slots", [0, 1, 3, 3], b"voters", [b"x"]]
     assert parse_observation("a", reply) == Observation(
         "a", 5, {"time": 9, "event": "slots", "voters": ["x"]}, frozenset({0, 1, 3})
     )
 
 
-def test_the_same_seen_by_several_is_told_once_as_the_first_saw_it() -> None:
+def test_reports_of_the_same_event_are_merged_at_the_earliest_time() -> None:
     found = Timeline().add([saw("b", 20, "fail", "c"), saw("a", 10, "fail", "c"), saw("a", 5, "fail", "d")])
     assert brief(found) == [(5, "fail", "a"), (10, "fail", "ab")]
 
 
-def test_a_recovery_makes_two_failures() -> None:
-    story = Timeline()
+def test_recovery_separates_two_failures() -> None:
+    timeline = Timeline()
     first = [saw("a", 10, "fail", "c"), saw("a", 20, "fail-cleared", "c"), saw("a", 30, "fail", "c")]
-    assert brief(story.add(first)) == [(10, "fail", "a"), (20, "fail-cleared", "a"), (30, "fail", "a")]
+    assert brief(timeline.add(first)) == [(10, "fail", "a"), (20, "fail-cleared", "a"), (30, "fail", "a")]
 
 
-def test_who_learns_it_late_tells_nothing_new() -> None:
-    story = Timeline()
-    (promotion, _) = story.add([saw("a", 10, "promoted", "b"), saw("a", 10, "slots", "b", slots=range(9))])
+def test_late_report_adds_no_event() -> None:
+    timeline = Timeline()
+    (promotion, _) = timeline.add([saw("a", 10, "promoted", "b"), saw("a", 10, "slots", "b", slots=range(9))])
     assert (
-        story.add([saw("c", 99_999, "promoted", "b"), saw("c", 99_999, "slots", "b", slots=range(9))]) == []
+        timeline.add([saw("c", 99_999, "promoted", "b"), saw("c", 99_999, "slots", "b", slots=range(9))])
+        == []
     )
     assert len(promotion.seen_by) == 2
 
 
-def test_each_start_and_each_election_is_its_own() -> None:
+def test_each_start_and_each_election_is_a_separate_event() -> None:
     starts = [saw("a", 10, "started", "a"), saw("a", 20, "started", "a")]
     elections = [saw("b", 30, "election", "b"), saw("b", 40, "election", "b", epoch=8)]
     assert len(Timeline().add(starts + elections)) == 4
 
 
-def test_what_has_the_same_time_is_told_as_it_follows() -> None:
+def test_simultaneous_events_are_in_causal_order() -> None:
     found = Timeline().add(
         [saw("a", 10, event, "b") for event in ("promoted", "election-won", "election", "fail")]
     )
     assert [event for _, event, _ in brief(found)] == ["fail", "election", "election-won", "promoted"]
 
 
-def test_slots_that_nodes_saw_in_different_pieces() -> None:
-    story = Timeline()
+def test_slot_moves_reported_in_pieces_are_merged() -> None:
+    timeline = Timeline()
     pieces = [
         saw("a", 10, "slots", "b", slots=range(100)),
         saw("c", 11, "slots", "b", slots=range(50)),
         saw("c", 5000, "slots", "b", slots=range(50, 120)),
     ]
-    (event,) = story.add(pieces)
+    (event,) = timeline.add(pieces)
     assert (event.slots, len(event.seen_by)) == (set(range(120)), 2)
-    (later,) = story.add([saw("a", 6000, "slots", "b", slots=range(100, 130))])
-    assert later.slots == set(range(120, 130)), "what has been told does not change"
+    (later,) = timeline.add([saw("a", 6000, "slots", "b", slots=range(100, 130))])
+    assert later.slots == set(range(120, 130)), "an event that was returned does not change"
 
 
-def test_slots_that_move_there_and_back() -> None:
-    ways = [saw("a", 10, "slots", "b", slots=range(9)), saw("a", 20, "slots", "c", slots=range(9))]
-    assert len(Timeline().add([*ways, saw("a", 30, "slots", "b", slots=range(9))])) == 3
+def test_slots_that_move_back_form_a_new_event() -> None:
+    moves = [saw("a", 10, "slots", "b", slots=range(9)), saw("a", 20, "slots", "c", slots=range(9))]
+    assert len(Timeline().add([*moves, saw("a", 30, "slots", "b", slots=range(9))])) == 3
 
 
 @pytest.mark.parametrize(
-    ("told", "text"),
+    ("observation", "text"),
     [
         (
             saw("a", 1, "fail", "b", voters=["a" * 40, "c" * 40]),
-            "10.0.0.2:7000 is FAIL by the votes of 10.0.0.1:7000, 10.0.0.3:7000",
+            "10.0.0.2:7000 is FAIL, as reported by 10.0.0.1:7000, 10.0.0.3:7000",
         ),
-        (saw("a", 1, "follows", "b", primary="9" * 40), "10.0.0.2:7000 is a replica of 99999999 now"),
-        (saw("a", 1, "slots", "b", slots=range(3)), "10.0.0.2:7000 has slots 0-2 now"),
+        (saw("a", 1, "follows", "b", primary="9" * 40), "10.0.0.2:7000 is now a replica of 99999999"),
+        (saw("a", 1, "slots", "b", slots=range(3)), "10.0.0.2:7000 now owns slots 0-2"),
         (
             saw("a", 1, "slots", "", slots=range(0, 10, 2), **{"from": "b" * 40}),
-            "nobody has 5 slots of 10.0.0.2:7000 now",
+            "no node now owns 5 slots (from 10.0.0.2:7000)",
         ),
-        (saw("a", 1, "address", "b", address="h:1"), "bbbbbbbb is at h:1 now"),
+        (saw("a", 1, "address", "b", address="h:1"), "bbbbbbbb changed its address to h:1"),
         (saw("a", 1, "of a later version", "b"), "10.0.0.2:7000: of a later version"),
     ],
 )
-def test_sentences(told: Observation, text: str) -> None:
-    (event,) = Timeline().add([told])
+def test_event_descriptions(observation: Observation, text: str) -> None:
+    (event,) = Timeline().add([observation])
     assert describe_event(event, NAMES) == text
 
 
-def test_a_page_has_80_columns_and_a_line_for_each_day() -> None:
-    story, page = Timeline(), EventFormatter()
+def test_formatter_wraps_at_80_columns_and_prints_a_header_per_day() -> None:
+    timeline, formatter = Timeline(), EventFormatter()
     day_ms = 86_400_000
-    first, second, third = story.add(
+    first, second, third = timeline.add(
         [saw("a", at_ms, "started", "a") for at_ms in (day_ms, day_ms + 1, 9 * day_ms)]
     )
-    day, *lines = page.lines(first, "word " * 30)
+    day, *lines = formatter.lines(first, "word " * 30)
     assert day.endswith("nodes")
     assert len(lines) > 1
     assert max(map(len, lines)) <= WIDTH
     assert lines[1].startswith(" " * 21 + "word")
-    assert len(page.lines(second, "word")) == 1
-    assert len(page.lines(third, "word")) == 2
+    assert len(formatter.lines(second, "word")) == 1
+    assert len(formatter.lines(third, "word")) == 2

@@ -16,7 +16,7 @@ e7d1 127.0.0.1:30001@31001,host myself,master - 0 0 1 connected 0-3 5 [7->-67ed]
 """
 
 
-def test_nodes_are_read() -> None:
+def test_cluster_nodes_is_parsed() -> None:
     me, replica, failed, lost = parse_nodes(NODES, ("localhost", 30001))
     assert (me.id, me.address, me.bus_port, me.epoch) == ("e7d1", ("localhost", 30001), 31001, 1)
     assert me.slots == {0, 1, 2, 3, 5}
@@ -31,7 +31,7 @@ def test_nodes_are_read() -> None:
 
 
 @pytest.mark.parametrize("text", ["", "nonsense", "a b c d e f g h", NODES.replace("myself,", "")])
-def test_what_cannot_be_read_is_said(text: str) -> None:
+def test_invalid_cluster_nodes_reply_is_reported(text: str) -> None:
     with pytest.raises(AdminError, match="h:1 "):
         parse_nodes(text, ("h", 1))
 
@@ -45,7 +45,7 @@ def test_each_node_is_asked_for_its_own_view() -> None:
     assert cluster.lost == {}
 
 
-def test_a_silent_node_is_lost_not_fatal() -> None:
+def test_unreachable_node_is_recorded_as_lost() -> None:
     fake = three_primaries()
     fake.nodes[3].is_down = True
     cluster = fake.cluster(1)
@@ -53,7 +53,7 @@ def test_a_silent_node_is_lost_not_fatal() -> None:
     assert "Connection refused" in cluster.lost[fake.nodes[3].id]
 
 
-def test_nodes_are_found_by_id_beginning_or_address() -> None:
+def test_nodes_are_found_by_id_prefix_or_address() -> None:
     fake = three_primaries()
     cluster = fake.cluster(1)
     assert cluster.find("127.0.0.1:2").id == fake.nodes[2].id
@@ -64,7 +64,7 @@ def test_nodes_are_found_by_id_beginning_or_address() -> None:
         cluster.find("beef")
 
 
-def test_any_name_of_a_host_names_its_nodes(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_nodes_are_found_by_any_name_of_their_host(monkeypatch: pytest.MonkeyPatch) -> None:
     def lookup(host: str, port: int, **_: object) -> list[object]:
         if host not in ("localhost", HOST):
             raise socket.gaierror
@@ -78,11 +78,11 @@ def test_any_name_of_a_host_names_its_nodes(monkeypatch: pytest.MonkeyPatch) -> 
         assert cluster.find(name).id == fake.nodes[port].id
     assert cluster.find("localhost:3", with_absent=True).id == fake.nodes[3].id
     for name in ("localhost:4", "elsewhere:1"):
-        with pytest.raises(AdminError, match=f"'{name}' is no node"):
+        with pytest.raises(AdminError, match=f"'{name}' matches no node"):
             cluster.find(name)
 
 
-def test_of_two_owners_the_higher_epoch_counts() -> None:
+def test_owner_is_the_claimant_with_the_higher_epoch() -> None:
     fake = three_primaries()
     fake.nodes[3].slots.add(0)
     owner = fake.cluster(1).owner(0)
@@ -90,7 +90,7 @@ def test_of_two_owners_the_higher_epoch_counts() -> None:
     assert owner.id == fake.nodes[3].id
 
 
-def test_a_node_without_cluster_mode_is_named() -> None:
+def test_node_without_cluster_mode_is_reported() -> None:
     fake = three_primaries()
     fake.fail_once[(1, "CLUSTER NODES")] = "ERR This instance has cluster support disabled"
     with pytest.raises(AdminError, match=r"127\.0\.0\.1:1 is not configured as a cluster node"):

@@ -14,7 +14,7 @@ def test_it_waits_until_nothing_is_missing() -> None:
     assert next(answers, None) is None
 
 
-def test_it_leaves_the_processor_to_those_it_waits_for(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_sleep_grows_with_the_cpu_time_of_a_poll(monkeypatch: pytest.MonkeyPatch) -> None:
     busy_s = iter([0.0, 0.5, 0.5, 0.5, 0.5])
     pauses: list[float] = []
     monkeypatch.setattr(time, "thread_time", lambda: next(busy_s))
@@ -24,23 +24,23 @@ def test_it_leaves_the_processor_to_those_it_waits_for(monkeypatch: pytest.Monke
     assert pauses == [4.5, 0.02]
 
 
-def test_it_ends_with_what_was_last_missing() -> None:
-    with pytest.raises(AdminError, match="in vain for all: one"):
+def test_timeout_names_what_was_last_missing() -> None:
+    with pytest.raises(AdminError, match="timed out after 0 s waiting for all: one"):
         wait_until("all", lambda: "one", timeout_s=0)
 
 
-def test_who_watches_is_told_of_a_long_wait(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_long_wait_is_reported_periodically(monkeypatch: pytest.MonkeyPatch) -> None:
     now_s = iter(range(100))
     monkeypatch.setattr(time, "monotonic", lambda: float(next(now_s)))
     monkeypatch.setattr(time, "sleep", lambda _: None)
-    told: list[str] = []
+    messages: list[str] = []
     with pytest.raises(AdminError):
-        wait_until("all", lambda: "one", 20, told.append)
-    assert set(told) == {"waiting for all: one"}
-    assert 2 <= len(told) <= 4
+        wait_until("all", lambda: "one", 20, messages.append)
+    assert set(messages) == {"waiting for all: one"}
+    assert 2 <= len(messages) <= 4
 
 
-def test_a_node_that_loads_is_asked_again() -> None:
+def test_loading_error_is_retried() -> None:
     address = ("127.0.0.1", 7000)
     answers = iter(["LOADING Redis is loading the dataset in memory", "ERR other"])
 

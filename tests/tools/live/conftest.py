@@ -5,5 +5,5 @@ import pytest
 
 @pytest.fixture(autouse=True)
 def quick(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The nodes are asked more often."""
+    """Shortens the monitor's polling interval."""
     monkeypatch.setattr("starling.tools.live.monitor._POLL_S", 0.2)

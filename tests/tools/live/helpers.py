@@ -1,4 +1,4 @@
-"""A flock that `starling top` watches, with a replica of the first node."""
+"""Helpers that run a ClusterMonitor on a fake cluster, for the tests of `top` and the dashboard."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from tests.tools.admin.fake_cluster import HOST, FakeCluster, FakeNode, three_pr
 
 
 def four_nodes() -> FakeCluster:
-    """Node 4 is a replica of node 1."""
+    """Returns a fake cluster of three primaries, plus node 4 as a replica of node 1."""
     fake = three_primaries()
     fake.nodes[4] = FakeNode(4, primary_id=fake.nodes[1].id)
     for node in fake.nodes.values():
@@ -22,7 +22,7 @@ def four_nodes() -> FakeCluster:
 
 @contextmanager
 def monitored(fake: FakeCluster) -> Iterator[ClusterMonitor]:
-    """The nodes, after each has been heard."""
+    """Yields a monitor of the fake cluster, once every node has been polled."""
     monitor = ClusterMonitor((HOST, 1), fake.client)
     try:
         wait_for(lambda: all(monitor.of(member).fields for member in monitor.members))
@@ -32,13 +32,13 @@ def monitored(fake: FakeCluster) -> Iterator[ClusterMonitor]:
 
 
 def member_at(monitor: ClusterMonitor, port: int) -> Member:
-    """The order of the members is that of whichever node has told of them last."""
+    """Finds a member by port, because the order of the members depends on the current reference node."""
     return next(member for member in monitor.members if member.address[1] == port)
 
 
-def wait_for(is_so: Callable[[], bool]) -> None:
-    """Polls, for ten seconds at most."""
+def wait_for(condition: Callable[[], bool]) -> None:
+    """Polls until the condition holds, and fails the test after ten seconds."""
     deadline_s = time.monotonic() + 10
-    while not is_so():
+    while not condition():
         assert time.monotonic() < deadline_s
         time.sleep(0.005)

@@ -26,7 +26,7 @@ def test_signals_go_to_a_process_of_this_machine_only() -> None:
     with monitored(four_nodes()) as monitor, subprocess.Popen(["sleep", "100"]) as process:
         member = member_at(monitor, 1)
         for plan in (actions.pause, actions.wake, actions.kill):
-            with pytest.raises(AdminError, match="no process of this machine is known"):
+            with pytest.raises(AdminError, match="is not a known process on this machine"):
                 plan(monitor, member)
         node = monitor.of(member)
         node.process = Process(process.pid)

@@ -18,7 +18,7 @@ def states(monitor: ClusterMonitor) -> dict[int, str]:
     return {member.address[1]: monitor.state(member) for member in monitor.members}
 
 
-def test_the_first_node_dies_and_comes_back() -> None:
+def test_entry_node_dies_and_comes_back() -> None:
     fake = four_nodes()
     with monitored(fake) as monitor:
         assert states(monitor) == {1: "ok", 2: "ok", 3: "ok", 4: "ok"}
@@ -31,7 +31,7 @@ def test_the_first_node_dies_and_comes_back() -> None:
         wait_for(lambda: states(monitor)[1] == "ok")
 
 
-def test_who_has_lost_the_others_is_cut_off() -> None:
+def test_node_that_alone_reports_cluster_down_is_cut_off() -> None:
     fake = three_primaries()
     with monitored(fake) as monitor:
         fake.nodes[3].state = "fail"
@@ -41,7 +41,7 @@ def test_who_has_lost_the_others_is_cut_off() -> None:
         wait_for(lambda: set(states(monitor).values()) == {"ok"})
 
 
-def test_who_joins_is_followed_and_who_is_forgotten_is_not() -> None:
+def test_joining_node_is_polled_and_forgotten_node_is_dropped() -> None:
     fake = three_primaries()
     with monitored(fake) as monitor:
         fake.nodes[4] = FakeNode(4, known={1, 2, 3, 4})
@@ -53,7 +53,7 @@ def test_who_joins_is_followed_and_who_is_forgotten_is_not() -> None:
         wait_for(lambda: 4 not in states(monitor))
 
 
-def test_a_node_that_hangs_holds_up_nobody() -> None:
+def test_hanging_node_does_not_block_the_others() -> None:
     fake = three_primaries()
     release = threading.Event()
 
@@ -68,21 +68,21 @@ def test_a_node_that_hangs_holds_up_nobody() -> None:
     monitor = ClusterMonitor((HOST, 1), connect)
     try:
         wait_for(lambda: states(monitor) == {1: "ok", 2: "ok", 3: ""})
-        asked = len(fake.sent("INFO"))
-        wait_for(lambda: len(fake.sent("INFO")) > asked + 4)
+        requests = len(fake.sent("INFO"))
+        wait_for(lambda: len(fake.sent("INFO")) > requests + 4)
     finally:
         monitor.stop()
         release.set()
 
 
-def test_nobody_is_asked_while_nobody_looks() -> None:
+def test_idle_monitor_does_not_poll() -> None:
     fake = three_primaries()
 
     def is_quiet() -> bool:
-        """For longer than from one question to the next."""
-        asked = len(fake.log)
+        """Whether no request is sent for longer than one polling interval."""
+        requests = len(fake.log)
         time.sleep(0.3)
-        return len(fake.log) == asked
+        return len(fake.log) == requests
 
     with monitored(fake) as monitor:
         assert not is_quiet()
@@ -92,7 +92,7 @@ def test_nobody_is_asked_while_nobody_looks() -> None:
         wait_for(lambda: not is_quiet())
 
 
-def test_a_late_answer_is_told_in_its_place() -> None:
+def test_late_report_is_sorted_into_the_timeline() -> None:
     fake = three_primaries()
     fake.add_event(1, 1000, "fail", node=fake.nodes[3].id)
     fake.add_event(1, 3000, "fail-cleared", node=fake.nodes[3].id)
@@ -107,8 +107,8 @@ def test_nodes_without_events_are_asked_for_them_once() -> None:
     fake = three_primaries()
     fake.fail_once = {(port, "CLUSTER EVENTS"): "ERR unknown subcommand 'EVENTS'" for port in (1, 2, 3)}
     with monitored(fake) as monitor:
-        asked = len(fake.sent("INFO"))
-        wait_for(lambda: len(fake.sent("INFO")) > asked + 6)
+        requests = len(fake.sent("INFO"))
+        wait_for(lambda: len(fake.sent("INFO")) > requests + 6)
         assert sorted(fake.sent("CLUSTER EVENTS")) == [1, 2, 3]
         assert set(states(monitor).values()) == {"ok"}
 
@@ -120,7 +120,7 @@ def test_an_entry_that_does_not_answer_is_an_error() -> None:
 
 @pytest.mark.e2e
 @pytest.mark.xdist_group("testing")
-def test_a_node_whose_info_is_no_utf8_is_not_silent(starling_cluster: Cluster) -> None:
+def test_node_with_invalid_utf8_in_info_is_still_monitored(starling_cluster: Cluster) -> None:
     admin = starling_cluster.nodes[0].admin
     admin.pipeline([("EVAL", r'return redis.error_reply("\255 x")', 0)])
     assert "errorstat_\ufffd" in admin.text("INFO")

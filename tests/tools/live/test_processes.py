@@ -23,7 +23,7 @@ while data := connection.recv(1000):
 
 @pytest.fixture
 def server() -> Iterator[tuple[int, int]]:
-    """The pid and the port of a process that answers one client."""
+    """Yields the pid and port of a process that answers one client."""
     with subprocess.Popen([sys.executable, "-c", _SERVER], stdout=subprocess.PIPE, text=True) as process:
         assert process.stdout is not None
         yield process.pid, int(process.stdout.readline())

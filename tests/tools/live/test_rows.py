@@ -4,7 +4,7 @@ from starling.tools.live.rows import address_sort_key, rows_of
 from tests.tools.live.helpers import four_nodes, member_at, monitored
 
 
-def test_figures_of_those_who_answer() -> None:
+def test_rows_have_metrics_only_for_responding_nodes() -> None:
     fake = four_nodes()
     with monitored(fake) as monitor:
         rows = {row.node[1]: row for row in rows_of(monitor)}
@@ -20,7 +20,7 @@ def test_figures_of_those_who_answer() -> None:
         assert (row.state, row.slots, row.keys, row.requests) == ("silent", 5461, None, None)
 
 
-def test_addresses_are_sorted_as_people_count() -> None:
+def test_addresses_are_sorted_numerically() -> None:
     addresses = [
         ("a", 1),
         ("10.0.0.9", 2),

@@ -13,13 +13,13 @@ from textual.widgets import DataTable, Static
 from starling.tools.admin.client import Arg
 from starling.tools.live import actions
 from starling.tools.live.monitor import ClusterMonitor
-from starling.tools.top.screen import Question, Top
+from starling.tools.top.screen import ConfirmDialog, Top
 from tests.tools.admin.fake_cluster import HOST, FakeClient, FakeCluster
 from tests.tools.live.helpers import four_nodes, monitored
 
 
 def run(fake: FakeCluster, use: Callable[[Top, Pilot[None]], Awaitable[None]]) -> None:
-    """Uses the screen, in 80 columns."""
+    """Runs `use` against the application on an 80x24 screen."""
 
     async def drive() -> None:
         with monitored(fake) as monitor:
@@ -40,20 +40,20 @@ def ports(top: Top) -> list[str]:
 
 
 def question(top: Top) -> str | None:
-    """What is asked, if anything."""
-    is_asked = isinstance(top.screen, Question)
-    return str(top.screen.query_one(Static).render()).splitlines()[0] if is_asked else None
+    """Returns the question of the confirmation dialog, or None if no dialog is open."""
+    is_open = isinstance(top.screen, ConfirmDialog)
+    return str(top.screen.query_one(Static).render()).splitlines()[0] if is_open else None
 
 
-async def until(pilot: Pilot[None], is_so: Callable[[], bool]) -> None:
+async def until(pilot: Pilot[None], condition: Callable[[], bool]) -> None:
     for _ in range(500):
-        if is_so():
+        if condition():
             return
         await pilot.pause(0.02)
-    raise AssertionError("waited in vain")
+    raise AssertionError("timed out")
 
 
-def test_what_is_shown() -> None:
+def test_screen_shows_nodes_summary_and_events() -> None:
     fake = four_nodes()
     fake.add_event(1, 1000, "fail", node=fake.nodes[3].id)
 
@@ -81,19 +81,19 @@ def test_what_is_shown() -> None:
     run(fake, use)
 
 
-def test_who_is_chosen_stays_so_when_the_order_changes() -> None:
+def test_selection_follows_the_node_when_the_order_changes() -> None:
     async def use(top: Top, pilot: Pilot[None]) -> None:
         assert ports(top) == ["1", "4", "2", "3"]
         await pilot.press("down", "s")
-        assert ports(top) == ["2", "1", "3", "4"]  # by slots
+        assert ports(top) == ["2", "1", "3", "4"]  # Now sorted by slots.
         await pilot.press("f")
         assert question(top) == "Make 127.0.0.1:4 the primary of its shard?"
 
     run(four_nodes(), use)
 
 
-@pytest.mark.parametrize("kept", ["", "no events are told; only Starling's nodes keep them"])
-def test_nothing_is_said_of_nodes_before_they_have_answered(kept: str) -> None:
+@pytest.mark.parametrize("kept", ["", "no events: only Starling nodes record them"])
+def test_nothing_is_shown_about_nodes_before_they_respond(kept: str) -> None:
     fake = four_nodes()
     if kept:
         fake.fail_once = {(port, "CLUSTER EVENTS"): "ERR unknown subcommand" for port in fake.nodes}
@@ -109,7 +109,7 @@ def test_nothing_is_said_of_nodes_before_they_have_answered(kept: str) -> None:
         top = Top(monitor)
         async with top.run_test(size=(80, 24)) as pilot:
             summary, events = (top.query_one(name, Static) for name in ("#summary", "#events"))
-            assert (str(summary.render()), str(events.render())) == ("asking the nodes ...", "")
+            assert (str(summary.render()), str(events.render())) == ("querying the nodes ...", "")
             may_answer.set()
             await until(pilot, lambda: "cluster_state:ok" in str(summary.render()))
             await until(pilot, lambda: str(events.render()) == kept)
@@ -118,7 +118,7 @@ def test_nothing_is_said_of_nodes_before_they_have_answered(kept: str) -> None:
     asyncio.run(drive())
 
 
-def test_an_action_that_hangs_does_not_keep_the_user(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_hanging_action_does_not_block_quitting(monkeypatch: pytest.MonkeyPatch) -> None:
     release = threading.Event()
 
     def hang() -> None:
@@ -138,7 +138,7 @@ def test_an_action_that_hangs_does_not_keep_the_user(monkeypatch: pytest.MonkeyP
     assert is_over
 
 
-def test_an_action_is_asked_about_once() -> None:
+def test_action_runs_only_after_confirmation() -> None:
     fake = four_nodes()
 
     async def use(top: Top, pilot: Pilot[None]) -> None:
@@ -151,12 +151,12 @@ def test_an_action_is_asked_about_once() -> None:
         assert fake.sent("CLUSTER FAILOVER") == [4]
         await until(pilot, lambda: "primary" in lines(top)[0] and ports(top)[:2] == ["2", "3"])
         await pilot.press("k")
-        assert question(top) is None  # It has no process on this machine.
+        assert question(top) is None  # The node is not a local process, so it cannot be killed.
 
     run(fake, use)
 
 
-def test_who_has_quit_gets_no_news() -> None:
+def test_refresh_after_quitting_does_not_raise() -> None:
     with monitored(four_nodes()) as monitor:
         top = Top(monitor)
 

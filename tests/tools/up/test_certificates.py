@@ -11,12 +11,12 @@ from cryptography import x509
 from starling.tools.up.certificates import CertificateAuthority
 
 
-def test_a_certificate_names_its_hosts_and_its_key_is_its_owner_s(tmp_path: Path) -> None:
+def test_certificate_lists_its_hosts_and_its_key_is_private(tmp_path: Path) -> None:
     now = datetime(2026, 5, 4, 3, 2, 1, tzinfo=UTC)
-    authority = CertificateAuthority(tmp_path, now)
-    node = authority.issue("node", ("127.0.0.1", "localhost"), lifetime=timedelta(days=2))
+    ca = CertificateAuthority(tmp_path, now)
+    node = ca.issue("node", ("127.0.0.1", "localhost"), lifetime=timedelta(days=2))
     certificate = x509.load_pem_x509_certificate(node.certificate.read_bytes())
-    signer = x509.load_pem_x509_certificate(authority.file.read_bytes())
+    signer = x509.load_pem_x509_certificate(ca.file.read_bytes())
     certificate.verify_directly_issued_by(signer)
     names = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
     assert [str(name.value) for name in names] == ["127.0.0.1", "localhost"]
@@ -24,11 +24,11 @@ def test_a_certificate_names_its_hosts_and_its_key_is_its_owner_s(tmp_path: Path
     assert stat.S_IMODE(node.key.stat().st_mode) == 0o600
 
 
-def test_clients_that_are_strict_trust_it(tmp_path: Path) -> None:
-    """As those of Python 3.13 are without being told to."""
-    authority = CertificateAuthority(tmp_path, datetime.now(UTC))
-    node = authority.issue("node", ("localhost",))
-    strict = ssl.create_default_context(cafile=str(authority.file))
+def test_strict_clients_accept_the_certificate(tmp_path: Path) -> None:
+    """Python 3.13 enables VERIFY_X509_STRICT by default."""
+    ca = CertificateAuthority(tmp_path, datetime.now(UTC))
+    node = ca.issue("node", ("localhost",))
+    strict = ssl.create_default_context(cafile=str(ca.file))
     strict.verify_flags |= ssl.VERIFY_X509_STRICT
     serving = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     serving.load_cert_chain(node.certificate, node.key)

@@ -20,7 +20,7 @@ pytestmark = [pytest.mark.e2e, pytest.mark.skipif(not CAN_FORK, reason="nodes ar
 
 
 def _client(node: Process, node_dir: NodeDir) -> Client:
-    """To a node that serves by now."""
+    """Waits until the node is serving, and returns a client for it."""
     client = Client(("127.0.0.1", node_dir.port))
     wait_until_serving(client, node_dir, lambda: node.poll() is not None)
     return client
@@ -35,7 +35,7 @@ def server() -> Iterator[ForkServer]:
 
 @pytest.fixture
 def nodes(server: ForkServer, tmp_path: Path) -> Iterator[list[tuple[ForkedNode, Client]]]:
-    """Two that serve."""
+    """Yields two running forked nodes, each with a client."""
     first = free_port(2)
     found = []
     for node_dir in (NodeDir(tmp_path / str(port), port) for port in (first, first + 1)):
@@ -50,7 +50,9 @@ def nodes(server: ForkServer, tmp_path: Path) -> Iterator[list[tuple[ForkedNode,
             os.kill(node.pid, signal.SIGKILL)
 
 
-def test_copies_are_processes_of_their_own(nodes: list[tuple[ForkedNode, Client]], tmp_path: Path) -> None:
+def test_forked_nodes_are_independent_processes(
+    nodes: list[tuple[ForkedNode, Client]], tmp_path: Path
+) -> None:
     ids = {client.text("CLUSTER", "MYID") for _, client in nodes}
     assert len(ids) == len(nodes)
     for node, client in nodes:
@@ -63,7 +65,7 @@ def test_copies_are_processes_of_their_own(nodes: list[tuple[ForkedNode, Client]
         assert "Ready to accept connections" in (tmp_path / str(port) / "node.log").read_text()
 
 
-def test_a_copy_is_in_its_folder_from_the_first_moment(server: ForkServer, tmp_path: Path) -> None:
+def test_forked_node_is_in_its_directory_from_the_start(server: ForkServer, tmp_path: Path) -> None:
     node_dir = NodeDir(tmp_path / "1", free_port())
     node_dir.folder.mkdir()
     for _ in range(10):
@@ -72,7 +74,7 @@ def test_a_copy_is_in_its_folder_from_the_first_moment(server: ForkServer, tmp_p
         assert stop([node_dir]) == [node_dir]
 
 
-def test_the_server_has_nothing_that_copies_could_not_use(nodes: list[tuple[ForkedNode, Client]]) -> None:
+def test_fork_server_has_no_threads_or_extra_descriptors(nodes: list[tuple[ForkedNode, Client]]) -> None:
     server = psutil.Process(nodes[0][0].pid).parent()
     assert server is not None
     assert server.num_threads() == 1
@@ -89,7 +91,7 @@ def test_exit_codes(nodes: list[tuple[ForkedNode, Client]]) -> None:
     second.send_signal(signal.SIGKILL)
 
 
-def test_a_copy_can_start_itself_again(nodes: list[tuple[ForkedNode, Client]]) -> None:
+def test_forked_node_supports_debug_restart(nodes: list[tuple[ForkedNode, Client]]) -> None:
     node, client = nodes[0]
     args = psutil.Process(node.pid).cmdline()
     run_id = _run_id(client)
@@ -120,7 +122,7 @@ def test_nodes_outlive_the_server(server: ForkServer, nodes: list[tuple[ForkedNo
     assert second.wait() == 0
 
 
-def test_after_ctrl_c_no_answer_is_taken_for_another(
+def test_ctrl_c_during_a_request_ends_the_fork_server(
     server: ForkServer, nodes: list[tuple[ForkedNode, Client]], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def interrupted(_: object) -> str:
@@ -128,7 +130,7 @@ def test_after_ctrl_c_no_answer_is_taken_for_another(
 
     monkeypatch.setattr("starling.tools.up.fork_server.json.dumps", interrupted)
     with pytest.raises(KeyboardInterrupt):
-        server.ask(0)
+        server.send(0)
     monkeypatch.undo()
     assert server.has_ended()
     assert nodes[0][0].poll() is None

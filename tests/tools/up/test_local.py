@@ -1,4 +1,4 @@
-"""What a folder remembers; whole clusters are started in tests/e2e."""
+"""Tests the saved layout and failed starts of a local cluster. Real clusters are started in tests/e2e."""
 
 from __future__ import annotations
 
@@ -18,14 +18,14 @@ FAILURE = (sys.executable, "-c", "print('Bad directive'); raise SystemExit(1)")
 LAYOUT = Layout(port=7000, primaries=3, replicas=1, options={})
 
 
-def test_six_neighbouring_ports() -> None:
+def test_layout_has_consecutive_ports() -> None:
     assert LAYOUT.ports == [7000, 7001, 7002, 7003, 7004, 7005]
     assert [node_dir.folder.name for node_dir in LAYOUT.node_dirs(Path("x"))] == [
         str(port) for port in LAYOUT.ports
     ]
 
 
-def test_no_layout_no_cluster(tmp_path: Path) -> None:
+def test_empty_directory_has_no_layout(tmp_path: Path) -> None:
     assert read_layout(tmp_path) is None
 
 
@@ -61,20 +61,18 @@ def test_a_node_that_does_not_start_ends_the_others(tmp_path: Path) -> None:
     assert read_layout(tmp_path) is None
 
 
-def test_a_node_that_starts_among_a_hundred_may_answer_late(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    patience_s: list[float] = []
+def test_node_clients_have_a_long_timeout(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    timeouts_s: list[float] = []
 
     def connect(_: object, timeout: float) -> None:
-        patience_s.append(timeout)
+        timeouts_s.append(timeout)
         raise ConnectionRefusedError
 
     monkeypatch.setattr(socket, "create_connection", connect)
     cluster = LocalCluster(tmp_path, LAYOUT)
     with pytest.raises(AdminError):
         cluster.client(cluster.node_dirs[0]).call("PING")
-    assert patience_s == [60]
+    assert timeouts_s == [60]
 
 
 def test_many_nodes_have_a_longer_node_timeout(tmp_path: Path) -> None:
@@ -86,7 +84,7 @@ def test_many_nodes_have_a_longer_node_timeout(tmp_path: Path) -> None:
 def test_a_secret_for_a_cluster_that_was_made_without_is_refused(tmp_path: Path) -> None:
     layout = Layout(free_port(3), 3, 0, {})
     (tmp_path / "cluster.json").write_text(json.dumps(asdict(layout)))
-    for text, expected in (("", "made without a secret"), ("cluster-secret s3cret\n", "did not start")):
+    for text, expected in (("", "created without a secret"), ("cluster-secret s3cret\n", "did not start")):
         for node_dir in layout.node_dirs(tmp_path):
             node_dir.configure(text)
         with pytest.raises(AdminError, match=expected):
@@ -101,14 +99,14 @@ def test_nodes_of_a_new_cluster_find_its_secret_in_a_file(tmp_path: Path) -> Non
     assert not any(node_dir.config.exists() for node_dir in cluster.node_dirs)
 
 
-def test_a_line_in_a_nodes_own_file_counts_for_more_than_what_is_usual(tmp_path: Path) -> None:
+def test_config_file_overrides_defaults_but_not_explicit_options(tmp_path: Path) -> None:
     command = (sys.executable, "-c", "import sys; print(*sys.argv[1:]); raise SystemExit(1)")
     options = {"maxmemory": "1gb", "maxclients": "9"}
-    cluster = LocalCluster(tmp_path, Layout(7000, 3, 0, options), command, asked={"maxclients": "9"})
+    cluster = LocalCluster(tmp_path, Layout(7000, 3, 0, options), command, explicit={"maxclients": "9"})
     cluster.node_dirs[0].configure("Cluster-Node-Timeout 9000\nmaxclients 10\n")
     cluster.start(cluster.node_dirs[0])
     cluster.processes[7000].wait()
-    words = cluster.node_dirs[0].log.read_text()
-    assert "--cluster-node-timeout" not in words
-    assert "--maxmemory 1gb" in words
-    assert "--maxclients 9" in words
+    logged = cluster.node_dirs[0].log.read_text()
+    assert "--cluster-node-timeout" not in logged
+    assert "--maxmemory 1gb" in logged
+    assert "--maxclients 9" in logged

@@ -9,12 +9,12 @@ import pytest
 from starling.tools.admin.client import AdminError
 from starling.tools.up.ports import BLOCK_SIZE, FIRST, free_port, require_free
 
-ASKS = "from starling.tools.up.ports import free_port; print(free_port(), flush=True); input()"
+PROGRAM = "from starling.tools.up.ports import free_port; print(free_port(), flush=True); input()"
 
 
-def test_no_two_processes_get_ports_of_one_share() -> None:
+def test_each_process_gets_its_own_block_of_ports() -> None:
     others = [
-        subprocess.Popen([sys.executable, "-c", ASKS], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        subprocess.Popen([sys.executable, "-c", PROGRAM], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         for _ in range(2)
     ]
     try:
@@ -25,7 +25,7 @@ def test_no_two_processes_get_ports_of_one_share() -> None:
     assert len({(port - FIRST) // BLOCK_SIZE for port in ports}) == len(ports)
 
 
-def test_neighbours_are_all_free() -> None:
+def test_all_consecutive_ports_are_free() -> None:
     with socket.socket() as taken:
         taken.bind(("127.0.0.1", free_port() + 2))
         first = free_port(3)
@@ -55,8 +55,8 @@ def test_a_taken_datagram_port_is_named() -> None:
 
 
 @pytest.mark.parametrize("port", [0, 55536, 70000])
-def test_there_must_be_room_for_the_bus_port(port: int) -> None:
-    with pytest.raises(AdminError, match="no room for the bus port"):
+def test_port_whose_bus_port_is_out_of_range_is_rejected(port: int) -> None:
+    with pytest.raises(AdminError, match="out of range: its bus port"):
         require_free(port)
 
 

@@ -55,7 +55,7 @@ def test_start_and_stop(node_dir: NodeDir) -> None:
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
-def test_one_that_starts_when_we_are_ended_can_be_stopped(
+def test_node_started_during_an_interrupt_can_be_stopped(
     node_dir: NodeDir, monkeypatch: pytest.MonkeyPatch, number: signal.Signals
 ) -> None:
     execute = processes._execute
@@ -67,7 +67,7 @@ def test_one_that_starts_when_we_are_ended_can_be_stopped(
         return started[0]
 
     monkeypatch.setattr(processes, "_execute", execute_and_be_ended)
-    # Who runs in the background ignores SIGINT.
+    # Install the handler explicitly, because a background process ignores SIGINT.
     before = signal.signal(number, signal.default_int_handler)
     try:
         with pytest.raises(KeyboardInterrupt):
@@ -78,7 +78,7 @@ def test_one_that_starts_when_we_are_ended_can_be_stopped(
     started[0].wait()
 
 
-def test_a_config_file_comes_first_and_is_nobody_elses(node_dir: NodeDir) -> None:
+def test_config_file_is_the_first_argument_and_is_private(node_dir: NodeDir) -> None:
     node_dir.configure("maxclients 10\n")
     assert node_dir.config.stat().st_mode & 0o777 == 0o600
     assert node_dir.folder.stat().st_mode & 0o777 == 0o700
@@ -86,7 +86,7 @@ def test_a_config_file_comes_first_and_is_nobody_elses(node_dir: NodeDir) -> Non
     assert node_dir.log.read_text().startswith(f"{node_dir.config} --port 7000 ")
 
 
-def test_an_empty_value_stays_a_word(node_dir: NodeDir) -> None:
+def test_empty_value_is_passed_as_an_empty_argument(node_dir: NodeDir) -> None:
     command = (sys.executable, "-c", "import sys; print(sys.argv[1:], flush=True)")
     start(node_dir, {"save": ""}, command).wait()
     assert node_dir.log.read_text().strip().endswith("'--save', '']")
@@ -99,7 +99,7 @@ def test_a_pid_of_another_program_is_not_ours(node_dir: NodeDir) -> None:
         assert node_dir.pid() is None
 
 
-def test_a_node_that_does_not_let_us_in_is_not_waited_for(node_dir: NodeDir) -> None:
+def test_authentication_error_ends_the_wait(node_dir: NodeDir) -> None:
     class Closed(Client):
         def call(self, *args: object, **options: object) -> object:
             raise ServerError(self.address, "WRONGPASS invalid username-password pair or user is disabled.")
@@ -108,7 +108,7 @@ def test_a_node_that_does_not_let_us_in_is_not_waited_for(node_dir: NodeDir) -> 
         wait_until_serving(Closed(("127.0.0.1", 7000)), node_dir, lambda: False, advice="Try another")
 
 
-def test_one_that_does_not_stop_is_named(node_dir: NodeDir) -> None:
+def test_node_that_does_not_stop_is_reported(node_dir: NodeDir) -> None:
     process = start(node_dir, {}, STUBBORN)
     wait_for_output(node_dir)
     with pytest.raises(AdminError, match=rf"port 7000 \(pid {process.pid}\) does not stop"):
@@ -117,7 +117,7 @@ def test_one_that_does_not_stop_is_named(node_dir: NodeDir) -> None:
     process.wait()
 
 
-def test_a_failed_start_gives_its_last_words(node_dir: NodeDir) -> None:
+def test_failed_start_reports_the_end_of_the_log(node_dir: NodeDir) -> None:
     process = start(node_dir, {}, FAILURE)
     with socket.create_server(("127.0.0.1", 0)) as silent:
         client = Client(silent.getsockname(), timeout_s=0.05)
@@ -125,14 +125,14 @@ def test_a_failed_start_gives_its_last_words(node_dir: NodeDir) -> None:
             wait_until_serving(client, node_dir, lambda: process.poll() is not None)
 
 
-def test_last_words(tmp_path: Path) -> None:
+def test_last_lines_skips_blank_lines(tmp_path: Path) -> None:
     log = tmp_path / "log"
     assert last_lines(log) == f"nothing in {log}"
     log.write_text("one\n\ntwo\nthree\n\n")
     assert last_lines(log) == "two three"
 
 
-def test_nothing_is_left_of_a_finished_process(node_dir: NodeDir) -> None:
+def test_exited_process_has_no_pid(node_dir: NodeDir) -> None:
     process = subprocess.Popen([sys.executable, "-c", ""])
     process.wait()
     node_dir.folder.mkdir()

@@ -20,8 +20,8 @@ from tests.support.certificates import Certificates
 
 
 @pytest.fixture
-def asked(monkeypatch: pytest.MonkeyPatch) -> list[Layout]:
-    """The layouts of the clusters that would have been started."""
+def layouts(monkeypatch: pytest.MonkeyPatch) -> list[Layout]:
+    """Replaces LocalCluster.up(), and collects the layouts of the clusters that would have been started."""
     found: list[Layout] = []
 
     def up(self: LocalCluster) -> None:
@@ -37,50 +37,52 @@ def keep(folder: Path, **fields: object) -> None:
     (folder / "cluster.json").write_text(json.dumps(kept))
 
 
-def test_what_is_not_said_is_the_default(tmp_path: Path, asked: list[Layout]) -> None:
+def test_default_layout(tmp_path: Path, layouts: list[Layout]) -> None:
     main(["up", "--detach", "--dir", str(tmp_path)])
-    assert asked == [Layout(7000, 3, 1, {})]
+    assert layouts == [Layout(7000, 3, 1, {})]
 
 
-def test_what_is_said(tmp_path: Path, asked: list[Layout]) -> None:
+def test_options_set_the_layout(tmp_path: Path, layouts: list[Layout]) -> None:
     args = ["--primaries", "4", "--replicas", "0", "--port", "7100", "--option", "cluster-node-timeout=1000"]
     main(["up", "--detach", "--dir", str(tmp_path), *args])
-    assert asked == [Layout(7100, 4, 0, {"cluster-node-timeout": "1000"})]
+    assert layouts == [Layout(7100, 4, 0, {"cluster-node-timeout": "1000"})]
 
 
-def test_a_folder_keeps_its_layout(tmp_path: Path, asked: list[Layout]) -> None:
+def test_a_folder_keeps_its_layout(tmp_path: Path, layouts: list[Layout]) -> None:
     keep(tmp_path)
     main(["up", "--detach", "--dir", str(tmp_path), "--option", "appendonly=yes"])
-    assert asked == [Layout(7100, 3, 0, {"save": "", "appendonly": "yes"})]
+    assert layouts == [Layout(7100, 3, 0, {"save": "", "appendonly": "yes"})]
 
 
 @pytest.mark.parametrize("args", [["--port", "7000"], ["--primaries", "4"], ["--replicas", "1"]])
-def test_a_folder_is_not_two_clusters(
-    tmp_path: Path, asked: list[Layout], args: list[str], capsys: pytest.CaptureFixture[str]
+def test_options_that_contradict_the_saved_layout_are_rejected(
+    tmp_path: Path, layouts: list[Layout], args: list[str], capsys: pytest.CaptureFixture[str]
 ) -> None:
     keep(tmp_path)
     assert main(["up", "--detach", "--dir", str(tmp_path), *args]) == 1
-    assert "give another --dir" in capsys.readouterr().err
-    assert asked == []
+    assert "use another --dir" in capsys.readouterr().err
+    assert layouts == []
 
 
 @pytest.mark.parametrize(
     "args", [["--port", "0"], ["--port", "55534"], ["--primaries", "9" * 12], ["--replicas", "9" * 12]]
 )
-def test_there_are_only_so_many_ports(tmp_path: Path, asked: list[Layout], args: list[str]) -> None:
+def test_layout_that_exceeds_the_port_range_is_rejected(
+    tmp_path: Path, layouts: list[Layout], args: list[str]
+) -> None:
     assert main(["up", "--detach", "--dir", str(tmp_path), *args]) != 0
-    assert asked == []
+    assert layouts == []
 
 
 @pytest.mark.parametrize("option", ["x", "=1"])
 def test_an_option_has_a_name_and_a_value(
-    tmp_path: Path, asked: list[Layout], option: str, capsys: pytest.CaptureFixture[str]
+    tmp_path: Path, layouts: list[Layout], option: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert main(["up", "--dir", str(tmp_path), "--option", option]) == 1
     assert "is not NAME=VALUE" in capsys.readouterr().err
 
 
-def test_nothing_to_stop(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_down_without_running_nodes(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["down", "--dir", str(tmp_path)]) == 1
     assert "there is no cluster" in capsys.readouterr().err
     keep(tmp_path)
@@ -88,7 +90,9 @@ def test_nothing_to_stop(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> 
     assert capsys.readouterr().out == "0 nodes stopped\n"
 
 
-def test_who_asks_for_a_secret_gets_one_of_its_own(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_secret_option_generates_a_new_secret_each_time(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     found: list[str] = []
 
     def up(self: LocalCluster) -> None:
@@ -102,7 +106,7 @@ def test_who_asks_for_a_secret_gets_one_of_its_own(tmp_path: Path, monkeypatch: 
     assert found[0] != found[1]
 
 
-def test_a_start_that_is_ended_leaves_no_nodes(tmp_path: Path) -> None:
+def test_terminated_start_leaves_no_nodes(tmp_path: Path) -> None:
     layout = Layout(free_port(6), 3, 1, {})
     node_dirs = layout.node_dirs(tmp_path.resolve())
     args = ["up", "--detach", "--dir", str(tmp_path), "--port", str(layout.port)]
@@ -117,7 +121,7 @@ def starling(*args: str) -> int:
     return subprocess.run([sys.executable, "-m", "starling.tools.cli", *args], env=environment()).returncode
 
 
-def test_a_cluster_whose_default_user_is_off_starts_again_for_another(tmp_path: Path) -> None:
+def test_cluster_with_the_default_user_disabled_restarts_with_another_user(tmp_path: Path) -> None:
     layout = Layout(free_port(6), 3, 1, {})
     args = ["--detach", "--dir", str(tmp_path)]
     assert not starling("up", *args, "--port", str(layout.port), "--option", "requirepass=p")
@@ -134,38 +138,41 @@ def test_a_cluster_whose_default_user_is_off_starts_again_for_another(tmp_path: 
     assert not ended_with
 
 
-def test_what_config_rewrite_has_saved_lasts_until_an_option_says_otherwise(tmp_path: Path) -> None:
+def test_rewritten_config_persists_until_an_option_overrides_it(tmp_path: Path) -> None:
     port = free_port(3)
     client = Client(("127.0.0.1", port))
     args = ["--detach", "--dir", str(tmp_path)]
 
-    def told(*options: str) -> list[str]:
+    def settings_after_up(*options: str) -> list[str]:
         client.close()
         assert not starling("up", *args, *options)
         return [client.call("CONFIG", "GET", name)[1].decode() for name in ("cluster-node-timeout", "save")]
 
     try:
-        assert told("--port", str(port), "--replicas", "0", "--option", "save=60 1") == ["5000", "60 1"]
-        # The first is Redis's default, for which CONFIG REWRITE writes no line.
+        assert settings_after_up("--port", str(port), "--replicas", "0", "--option", "save=60 1") == [
+            "5000",
+            "60 1",
+        ]
+        # 15000 is Redis's default, so CONFIG REWRITE writes no line for it.
         client.call("CONFIG", "SET", "cluster-node-timeout", 15000, "save", "70 2")
         client.call("CONFIG", "REWRITE")
         starling("down", "--dir", str(tmp_path))
-        assert told() == ["15000", "70 2"]
+        assert settings_after_up() == ["15000", "70 2"]
         starling("down", "--dir", str(tmp_path))
-        assert told("--option", "cluster-node-timeout=7000") == ["7000", "70 2"]
+        assert settings_after_up("--option", "cluster-node-timeout=7000") == ["7000", "70 2"]
         starling("down", "--dir", str(tmp_path))
-        assert told() == ["7000", "70 2"]
+        assert settings_after_up() == ["7000", "70 2"]
     finally:
         client.close()
         starling("down", "--dir", str(tmp_path))
 
 
-def test_a_new_cluster_gets_the_password_that_is_given(tmp_path: Path, asked: list[Layout]) -> None:
+def test_a_new_cluster_gets_the_password_that_is_given(tmp_path: Path, layouts: list[Layout]) -> None:
     main(["up", "--detach", "--dir", str(tmp_path), "--password", "p"])
-    assert asked[0].options == {"requirepass": "p", "masterauth": "p"}
+    assert layouts[0].options == {"requirepass": "p", "masterauth": "p"}
 
 
-def test_certificates_and_passwords_that_were_replaced_stay_so(
+def test_replaced_certificates_and_passwords_survive_a_restart(
     tmp_path: Path, certificates: Certificates
 ) -> None:
     port = free_port(3)

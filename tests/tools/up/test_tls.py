@@ -6,7 +6,7 @@ from pathlib import Path
 from starling.tools.up.tls import tls_files
 
 
-def test_the_certificates_of_a_cluster_stay(tmp_path: Path) -> None:
+def test_certificates_are_generated_once(tmp_path: Path) -> None:
     files = tls_files(tmp_path)
     before = files.key.read_bytes()
     assert stat.S_IMODE(files.key.stat().st_mode) == 0o600
@@ -14,4 +14,10 @@ def test_the_certificates_of_a_cluster_stay(tmp_path: Path) -> None:
     assert files.key.read_bytes() == before
     assert files.context().get_ca_certs()
     assert files.options(7001) | {"port": "0", "tls-port": "7001"} == files.options(7001)
-    assert files.words()[:3] == ["--tls", "--cacert", str(files.authority)]
+    assert files.cli_args()[:3] == ["--tls", "--cacert", str(files.ca_file)]
+
+
+def test_old_names_remain_as_aliases(tmp_path: Path) -> None:
+    files = tls_files(tmp_path)
+    assert files.authority == files.ca_file
+    assert files.words() == files.cli_args()
