@@ -10,7 +10,7 @@ from starling.extending import Context, Redis, Reply, command, integer, run
     keys="RW UPDATE",
 )
 def rate_limit(ctx: Context, key: bytes, limit: bytes, window_ms: bytes) -> Reply:
-    """Counts one use, and tells how many are left in this window: -1 is one too many."""
+    """Counts one request. Returns how many remain in this window, or -1 if the limit is exceeded."""
     allowed, duration_ms = integer(limit), integer(window_ms)
 
     def count(redis: Redis) -> int:

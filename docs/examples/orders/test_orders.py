@@ -1,4 +1,4 @@
-"""Whatever happens to its cluster, the service keeps its orders and goes on."""
+"""The service keeps every accepted order and stays available when its cluster fails or reshards."""
 
 import pytest
 from orders import create_app
@@ -14,26 +14,26 @@ def order(shop, numbers):
     return [one for one in numbers if shop.put(f"/orders/{one}", json=tea).status_code == 204]
 
 
-def check(shop, cluster, taken):
+def check(shop, cluster, accepted):
     cluster.wait_ok()
     assert len(order(shop, range(100, 120))) == 20
-    assert [one for one in taken if not shop.get(f"/orders/{one}").json] == []
+    assert [one for one in accepted if not shop.get(f"/orders/{one}").json] == []
 
 
 def test_a_primary_dies(shop, starling_cluster):
     starling_cluster.primary_of("order:1").kill()
-    taken = order(shop, range(40))
-    check(shop, starling_cluster, taken)
+    accepted = order(shop, range(40))
+    check(shop, starling_cluster, accepted)
 
 
-def test_a_primary_is_cut_off(shop, starling_cluster):
-    taken = order(shop, range(40))
+def test_a_primary_is_partitioned(shop, starling_cluster):
+    accepted = order(shop, range(40))
     starling_cluster.partition([starling_cluster.primary_of("order:1")])
     starling_cluster.wait_failover()
-    check(shop, starling_cluster, taken)
+    check(shop, starling_cluster, accepted)
 
 
 def test_slots_move(shop, starling_cluster):
-    taken = order(shop, range(40))
+    accepted = order(shop, range(40))
     starling_cluster.move_slots(100, *map(starling_cluster.primary_of, ("order:1", "order:2")))
-    check(shop, starling_cluster, taken)
+    check(shop, starling_cluster, accepted)
