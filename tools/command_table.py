@@ -1,19 +1,22 @@
-"""README's table of commands, from their declarations. `python -m starling.tools.command_table` writes it."""
+"""Generates the table of supported commands in docs/compatibility.md from their declarations.
+
+Run `python -m starling.tools.command_table` to update the page.
+"""
 
 from __future__ import annotations
 
 from pathlib import Path
 
-import starling.cluster.commands  # noqa: F401 - declares them all
+import starling.cluster.commands  # noqa: F401 - importing it registers all commands
 from starling.cluster.spec.command import COMMANDS, CommandSpec
 
-README = Path(__file__).resolve().parents[1] / "README.md"
+PAGE = Path(__file__).resolve().parents[1] / "docs" / "compatibility.md"
 BEGIN = "<!-- commands: written by python -m starling.tools.command_table -->"
 END = "<!-- end of commands -->"
 
 
 def table() -> str:
-    """A line for each group: how many commands and subcommands it has, and the commands' names."""
+    """Returns a Markdown table with one row per command group: its command count and its command names."""
     groups: dict[str, list[CommandSpec]] = {}
     for spec in COMMANDS.values():
         groups.setdefault(spec.group, []).append(spec)
@@ -24,7 +27,9 @@ def table() -> str:
 
 
 def _count(specs: list[CommandSpec]) -> int:
-    """A command that only leads to its subcommands is counted as those."""
+    """Counts commands and subcommands. A container command without a handler counts only as its
+    subcommands.
+    """
     return sum(len(spec.subcommands) + (spec.handler is not None) for spec in specs)
 
 
@@ -38,7 +43,7 @@ def _name(spec: CommandSpec) -> str:
 
 
 def replaced(page: str) -> str:
-    """The page with the table of now between the marks. Raises ValueError when it has no marks."""
+    """Returns the page with the current table between its markers. Raises ValueError if they are missing."""
     head, begin, rest = page.partition(BEGIN)
     _, end, tail = rest.partition(END)
     if not begin or not end:
@@ -47,4 +52,4 @@ def replaced(page: str) -> str:
 
 
 if __name__ == "__main__":
-    README.write_text(replaced(README.read_text()))
+    PAGE.write_text(replaced(PAGE.read_text()))

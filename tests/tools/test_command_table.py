@@ -1,24 +1,24 @@
-"""The twin of tools/command_table.py: README's table says what is declared."""
+"""Checks that the table of commands in docs/compatibility.md matches the command declarations."""
 
 from __future__ import annotations
 
 import pytest
 
 from starling.cluster.spec.command import COMMANDS
-from starling.tools.command_table import BEGIN, END, README, replaced, table
+from starling.tools.command_table import BEGIN, END, PAGE, replaced, table
 
 
-def test_the_readme_is_up_to_date() -> None:
-    page = README.read_text()
+def test_page_is_up_to_date() -> None:
+    page = PAGE.read_text()
     assert replaced(page) == page, "run: .venv/bin/python -m starling.tools.command_table"
 
 
-def test_every_command_is_in_it() -> None:
-    words = set(table().split())
-    assert {spec.name.upper() for spec in COMMANDS.values()} <= words
+def test_table_lists_every_command() -> None:
+    names = set(table().split())
+    assert {spec.name.upper() for spec in COMMANDS.values()} <= names
 
 
-def test_only_what_lies_between_the_marks_is_written() -> None:
+def test_only_the_text_between_the_markers_is_replaced() -> None:
     page = f"before\n{BEGIN}\nold\n{END}\nafter\n"
     written = replaced(page)
     assert written.startswith("before\n")
@@ -27,6 +27,6 @@ def test_only_what_lies_between_the_marks_is_written() -> None:
     assert replaced(written) == written
 
 
-def test_a_page_without_marks_is_refused() -> None:
+def test_page_without_markers_is_rejected() -> None:
     with pytest.raises(ValueError, match="no <!--"):
         replaced("nothing")
