@@ -1,1 +1,1 @@
-"""One request in, one reply out."""
+"""Command execution: lookup, pre-execution checks, the handler call and propagation of writes."""

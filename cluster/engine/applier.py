@@ -1,7 +1,7 @@
-"""Commands that do not come from a client: the primary's stream, and files.
+"""Applies commands that do not come from a client: the primary's replication stream and the AOF.
 
-A transaction of the stream is carried out as a whole when its EXEC arrives. Until then its commands wait
-here, also when the link breaks and the stream goes on later from the same offset.
+A transaction is applied as a whole when its EXEC arrives. Until then its commands are buffered here, even if
+the link breaks and the stream later resumes from the same offset.
 """
 
 from __future__ import annotations
@@ -17,7 +17,9 @@ Run = Callable[[Session, list[bytes]], Reply]
 
 
 class Applier:
-    """Applies a stream of commands as one client's, the `session`. `run` carries one out."""
+    """Applies a stream of commands on behalf of one fake client, `session`. The `run` callback executes a
+    single command.
+    """
 
     def __init__(self, server: Server, run: Run) -> None:
         self._server = server
@@ -30,17 +32,17 @@ class Applier:
 
     @property
     def database(self) -> int:
-        """The database that the stream has selected."""
+        """The index of the database that the stream has selected."""
         return self.session.database
 
     def restart(self) -> None:
-        """Forgets the selected database, half a transaction, and by which number the stream was known."""
+        """Resets the selected database and the client ID, and discards any incomplete transaction."""
         self._transaction = None
         self.session.id = 0
         self.session.context.select(0)
 
     def apply(self, argv: list[bytes]) -> None:
-        """Carries out one command, or keeps it for its EXEC."""
+        """Executes one command, or buffers it until EXEC if a transaction is open."""
         name = argv[0].upper()
         if name == b"MULTI":
             self._transaction = []
@@ -54,7 +56,9 @@ class Applier:
             self._apply(argv)
 
     def _apply(self, argv: list[bytes]) -> None:
-        """The clock of whoever wrote the stream decides what had expired, not ours."""
+        """Executes a command with expired keys visible, because the node that wrote the stream decides when a
+        key expires.
+        """
         context: Context = self.session.context
         database = context.db
         database.hides_expired = False
@@ -62,16 +66,14 @@ class Applier:
             reply = self._run(self.session, argv)
         finally:
             database.hides_expired = True
-            context.argv = []  # or the last value that was written would outlive its key
+            context.argv = []  # otherwise the last value written would outlive its key
         if type(reply) is ErrorReply:
-            self._refused(argv, reply)
+            self._report_error(argv, reply)
 
-    def _refused(self, argv: list[bytes], reply: ErrorReply) -> None:
+    def _report_error(self, argv: list[bytes], reply: ErrorReply) -> None:
         server = self._server
         error = f"{argv[0][:64].decode(errors='replace')}: {reply.decode(errors='replace')}"
-        server.host.log(
-            "warning", f"A command of the primary's stream or of a file was refused here: {error}"
-        )
+        server.host.log("warning", f"Failed to apply a command from the primary or the AOF: {error}")
         if server.loading or server.replication.primary is None:
             return
         is_unknown = server.runner.lookup(argv) is None

@@ -1,6 +1,7 @@
-"""The checks that a request passes before its handler runs, in Redis's order. The first that refuses decides.
+"""The pre-execution checks that a request passes before its handler runs, like processCommand() in Redis.
 
-Source: the order and the texts are those of Redis 7.0, as a client sees them.
+Each check returns PASS, an error reply, or LATER to postpone the request. The first check that does not pass
+decides. The order and the error messages match what a client observes with Redis 7.0.
 """
 
 from __future__ import annotations
@@ -10,7 +11,6 @@ from typing import Final
 
 from starling.cluster.core.slots.routing import DOWN
 from starling.cluster.engine.command_table import NO_KEYS, SEVERAL_SLOTS, CommandEntry, common_slot
-from starling.cluster.engine.touched import keys_of
 from starling.cluster.engine.write_acks import is_unused
 from starling.cluster.server.acl_errors import denied
 from starling.cluster.server.scripting import busy_error
@@ -19,15 +19,18 @@ from starling.cluster.session.session import Kind, Session
 from starling.cluster.spec.errors import LOADING
 from starling.protocol.resp.types import LATER, ErrorReply, Reply
 
-OPEN: Final = None
-"""The gate has nothing to say."""
+PASS: Final = None
+"""Returned by a check that does not object to the request."""
 
 OOM: Final = b"OOM command not allowed when used memory > 'maxmemory'."
 
 
 class Request:
-    """A request at the gates; `queued` is what an EXEC is going to run. `flags` are the command's, or those
-    that the script has that it runs."""
+    """A request that is being checked.
+
+    For EXEC, `queued` holds the transaction's commands. `flags` are the command's flags, adjusted for the
+    flags that its script declares, if any.
+    """
 
     __slots__ = ("argv", "entry", "flags", "queued", "queued_flags", "session")
 
@@ -47,16 +50,27 @@ class Request:
         self.queued_flags = [_flags(server, entry, argv) for entry, argv in queued]
 
     def any(self, flag: str) -> bool:
-        """Whether the command, or one of those that EXEC is to run, has a flag."""
+        """Returns whether the command, or any command queued for EXEC, has the flag."""
         return flag in self.flags or bool([1 for flags in self.queued_flags if flag in flags])
 
     def every(self, flag: str) -> bool:
-        """Whether the command, and all of those that EXEC is to run, have a flag."""
+        """Returns whether the command and all commands queued for EXEC have the flag."""
         return flag in self.flags and not [1 for flags in self.queued_flags if flag not in flags]
 
 
+def keys_of(
+    entry: CommandEntry, argv: list[bytes], queued: list[tuple[CommandEntry, list[bytes]]]
+) -> list[bytes]:
+    """Returns the keys of a request and of the commands queued for EXEC, in order and with duplicates."""
+    keys = entry.spec.keys(argv) if entry.is_keyed else []
+    for queued_entry, queued_argv in queued:
+        if queued_entry.is_keyed:
+            keys += queued_entry.spec.keys(queued_argv)
+    return keys
+
+
 def _flags(server: Server, entry: CommandEntry, argv: list[bytes]) -> frozenset[str]:
-    """A script that says what it does is checked by that, in place of what EVAL might do."""
+    """Returns the flags to check. A script that declares flags is checked by those instead of EVAL's."""
     declared = server.scripting.declared_flags(entry.name, argv[1]) if entry.runs_scripts else None
     if declared is None:
         return entry.flags
@@ -68,10 +82,10 @@ def _flags(server: Server, entry: CommandEntry, argv: list[bytes]) -> frozenset[
     return frozenset(flags)
 
 
-Gate = Callable[[Server, Request], Reply]
+Check = Callable[[Server, Request], Reply]
 
 UNQUEUED = frozenset(("exec", "discard", "multi", "watch", "quit", "reset"))
-SUBSCRIBED_MAY = frozenset(
+ALLOWED_WHEN_SUBSCRIBED = frozenset(
     (
         "ping",
         "subscribe",
@@ -86,21 +100,21 @@ SUBSCRIBED_MAY = frozenset(
 )
 
 
-def authenticated(server: Server, request: Request) -> Reply:  # noqa: ARG001 - a Gate
+def check_authenticated(server: Server, request: Request) -> Reply:  # noqa: ARG001 - the signature of a Check
     if request.session.authenticated or "no_auth" in request.entry.flags:
-        return OPEN
+        return PASS
     return ErrorReply(b"NOAUTH Authentication required.")
 
 
-def protected(server: Server, request: Request) -> Reply:
+def check_protected(server: Server, request: Request) -> Reply:
     if "protected" not in request.entry.flags:
-        return OPEN
+        return PASS
     kind = request.entry.name.split("|")[0]
     options = server.options
     setting = options.enable_debug_command if kind == "debug" else options.enable_module_command
     is_local = request.session.address.startswith(("127.", "[::1]", "/"))
     if setting == "yes" or (setting == "local" and is_local):
-        return OPEN
+        return PASS
     return ErrorReply(
         b'ERR %b command not allowed. If the enable-%b-command option is set to "local", you can run it from '
         b"a local connection, otherwise you need to set this option in the configuration file, and then "
@@ -108,35 +122,37 @@ def protected(server: Server, request: Request) -> Reply:
     )
 
 
-def permitted(server: Server, request: Request) -> Reply:
-    """What the client's user may do."""
+def check_acl(server: Server, request: Request) -> Reply:
+    """Rejects a request that the client's ACL user may not run."""
     return denied(server, request.session, request.entry.spec, request.argv)
 
 
-def routed(server: Server, request: Request) -> Reply:
-    """Cluster mode: are all keys in one slot, and is that slot ours to serve?"""
+def check_slot(server: Server, request: Request) -> Reply:
+    """In cluster mode, rejects or redirects a request unless its keys are in one slot that this node
+    serves.
+    """
     core = server.core
     if core is None or request.session.kind is Kind.PRIMARY:
-        return OPEN
+        return PASS
     keys = keys_of(request.entry, request.argv, request.queued)
     slot = common_slot(keys)
     if slot == NO_KEYS:
-        return OPEN
+        return PASS
     if slot == SEVERAL_SLOTS:
         return ErrorReply(b"CROSSSLOT Keys in request don't hash to the same slot")
     missing = 0
-    # Channels have no place of their own: they move with their slot, at once. MIGRATE goes on in any case.
+    # Shard channels are not migrated one by one; they move with their slot. MIGRATE is always allowed.
     on_channels, migrates = request.any("pubsub"), request.entry.name == "migrate"
     is_open = slot in core.migrating or slot in core.importing or slot in core.replicated_marks
     if is_open and not (on_channels or migrates):
-        # Each key once: a key named twice is still one key that may have moved.
+        # Remove duplicates, so that a repeated key does not make this a multi-key request.
         peek = server.databases[0].peek
         keys = list(dict.fromkeys(keys))
-        # A key in doubt has not moved, even if it is gone: the target's copy of it is stale.
+        # A key in doubt (see SlotState) is served here even if it is missing: the target's copy is stale.
         in_doubt = server.slot_state.in_doubt.get(slot, ())
         missing = len([1 for key in keys if peek(key) is None and key not in in_doubt])
     session = request.session
-    refusal = core.route(
+    error = core.route(
         slot,
         writes=request.any("write"),
         readonly=session.readonly or on_channels,
@@ -147,25 +163,25 @@ def routed(server: Server, request: Request) -> Reply:
         migrate=migrates,
         by_tls=session.by_tls,
     )
-    return OPEN if refusal is None else ErrorReply(refusal.encode())
+    return PASS if error is None else ErrorReply(error.encode())
 
 
-def verified(server: Server, request: Request) -> Reply:
-    """A restarted primary touches no data until it knows that no replica has newer data.
+def check_restart_verified(server: Server, request: Request) -> Reply:
+    """Rejects data access on a restarted primary until it knows that no replica has newer data.
 
     Routing stops most requests earlier, but not those without keys, nor reads that
     cluster-allow-reads-when-down lets through. DBSIZE stays available to show what was loaded.
     """
     if server.core is None or not server.core.is_comparing_data or request.entry.name == "dbsize":
-        return OPEN
+        return PASS
     if request.any("write") or request.any("readonly") or request.any("runs_scripts"):
         return ErrorReply(DOWN.encode())
-    return OPEN
+    return PASS
 
 
-def memory(server: Server, request: Request) -> Reply:
+def check_memory(server: Server, request: Request) -> Reply:
     if not server.near_limit or server.scripting.is_suspended:
-        return OPEN
+        return PASS
     adds = request.any("denyoom")
     if not server.perform_evictions() and (
         adds or (request.session.queue is not None and request.entry.name not in UNQUEUED)
@@ -173,22 +189,22 @@ def memory(server: Server, request: Request) -> Reply:
         return ErrorReply(OOM)
     if adds:
         server.memory.wrote(request.argv)
-    return OPEN
+    return PASS
 
 
-def tracked(server: Server, request: Request) -> Reply:  # noqa: ARG001 - a Gate
-    """Not whether the request is let through: keeps what is known of clients' caches in its bounds."""
+def limit_tracking_table(server: Server, request: Request) -> Reply:  # noqa: ARG001 - the signature of a Check
+    """Trims the client tracking table to `tracking-table-max-keys`. Never rejects a request."""
     server.tracking.shrink(server.options.tracking_table_max_keys)
-    return OPEN
+    return PASS
 
 
-def savable(server: Server, request: Request) -> Reply:
-    """PING is refused as well, so that whoever watches the node hears of it."""
+def check_disk_errors(server: Server, request: Request) -> Reply:
+    """Rejects writes after an RDB or AOF write error. PING fails too, so that health checks notice."""
     failed = server.save_failed or server.aof_buffer.error
     if not failed or server.replication.primary is not None:
-        return OPEN
+        return PASS
     if not request.any("write") and request.entry.name != "ping":
-        return OPEN
+        return PASS
     if server.aof_buffer.error:
         return ErrorReply(b"MISCONF Errors writing to the AOF file: " + server.aof_buffer.error.encode())
     return ErrorReply(
@@ -199,7 +215,7 @@ def savable(server: Server, request: Request) -> Reply:
     )
 
 
-def enough_replicas(server: Server, request: Request) -> Reply:
+def check_min_replicas(server: Server, request: Request) -> Reply:
     options = server.options
     if server.lacks_in_sync_replicas and request.any("write") and not is_unused(server):
         if server.awaits_in_sync_replicas:
@@ -212,27 +228,31 @@ def enough_replicas(server: Server, request: Request) -> Reply:
         or not request.any("write")
         or server.replication.good_replicas(server.clock.now_ms) >= options.min_replicas_to_write
     ):
-        return OPEN
+        return PASS
     return ErrorReply(b"NOREPLICAS Not enough good replicas to write.")
 
 
-def writable(server: Server, request: Request) -> Reply:
+def check_read_only_replica(server: Server, request: Request) -> Reply:
     if server.replication.primary is None or not server.options.replica_read_only or not request.any("write"):
-        return OPEN
+        return PASS
     return ErrorReply(b"READONLY You can't write against a read only replica.")
 
 
-def subscribed(server: Server, request: Request) -> Reply:  # noqa: ARG001 - a Gate
+def check_subscriber_mode(server: Server, request: Request) -> Reply:  # noqa: ARG001 - the signature of a Check
     session = request.session
-    if session.kind is not Kind.PUBSUB or session.protocol == 3 or request.entry.name in SUBSCRIBED_MAY:
-        return OPEN
+    if (
+        session.kind is not Kind.PUBSUB
+        or session.protocol == 3
+        or request.entry.name in ALLOWED_WHEN_SUBSCRIBED
+    ):
+        return PASS
     return ErrorReply(
         b"ERR Can't execute '%s': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed "
         b"in this context" % request.entry.name.encode()
     )
 
 
-def fresh(server: Server, request: Request) -> Reply:
+def check_stale_replica(server: Server, request: Request) -> Reply:
     replication = server.replication
     if (
         replication.primary is None
@@ -240,53 +260,53 @@ def fresh(server: Server, request: Request) -> Reply:
         or replication.link_up
         or request.every("stale")
     ):
-        return OPEN
+        return PASS
     return ErrorReply(b"MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.")
 
 
-def loaded(server: Server, request: Request) -> Reply:
+def check_loading(server: Server, request: Request) -> Reply:
     if not server.loading:
-        return OPEN
+        return PASS
     if not request.any("no_async_loading") if server.async_loading else request.every("loading"):
-        return OPEN
+        return PASS
     return ErrorReply(LOADING.encode())
 
 
-def idle(server: Server, request: Request) -> Reply:
-    """Whether there is no script that has been running for long."""
+def check_busy_script(server: Server, request: Request) -> Reply:
+    """Rejects a request with BUSY while a script has been running for longer than `busy-reply-threshold`."""
     running = server.scripting.running
     if running is None or not server.scripting.is_suspended or request.every("allow_busy"):
-        return OPEN
+        return PASS
     return ErrorReply(busy_error(running))
 
 
-def data_from_client(server: Server, request: Request) -> Reply:  # noqa: ARG001 - a Gate
+def check_replica_access(server: Server, request: Request) -> Reply:  # noqa: ARG001 - the signature of a Check
     session = request.session
     if not (session.kind is Kind.REPLICA or session.monitors):
-        return OPEN
+        return PASS
     if request.any("write") or request.any("readonly"):
         return ErrorReply(b"ERR Replica can't interact with the keyspace")
-    return OPEN
+    return PASS
 
 
-def unpaused(server: Server, request: Request) -> Reply:
-    """A request that a pause or a running MIGRATE holds up is parked.
+def check_paused(server: Server, request: Request) -> Reply:
+    """Postpones a request while clients are paused, or while a running MIGRATE is moving one of its keys.
 
-    A key that is being moved must not be written here: the other node has its copy already, and ours will be
-    deleted. Parked requests are routed anew when the transfer ends, and then find the key moved (ASK) or
-    still here.
+    A key that is being moved must not be written here: the target already has its copy, and ours will be
+    deleted. When the transfer ends, postponed requests are routed again, and either get an ASK redirect or
+    find the key still here.
     """
     if request.session.kind is Kind.REPLICA:
-        return OPEN
+        return PASS
     if server.paused(writes=request.any("write") or request.any("may_replicate")):
         return LATER
-    # SETSLOT writes to the replication stream, which stands still during a manual failover.
+    # SETSLOT writes to the replication stream, whose offset must not advance during a manual failover.
     if server.replication.offset_frozen and request.entry.name == "cluster|setslot":
         return LATER
-    # A script may touch keys that it does not name.
+    # A script may access keys that it does not declare.
     if server.in_transfer and (request.any("runs_scripts") or _touches_transfer(server, request)):
         return LATER
-    return OPEN
+    return PASS
 
 
 def _touches_transfer(server: Server, request: Request) -> bool:
@@ -299,9 +319,12 @@ def _touches_transfer(server: Server, request: Request) -> bool:
 
 
 def may_run_together(queued: list[tuple[CommandEntry, list[bytes]]], serving: Sequence[int] | None) -> bool:
-    """Whether the gates have nothing to say to an EXEC on a calm node: all that is queued is for keys,
-    nothing runs scripts, and the keys are in one slot that is `serving` everyone. What has no keys may
-    change how this client is served (ASKING)."""
+    """Returns whether an EXEC may skip the checks, provided that the node allows the fast path.
+
+    Every queued command must have keys and must not run scripts, and all keys must be in one slot that is set
+    in `serving`. Commands without keys are excluded because they may change how the client is served (ASKING,
+    for example).
+    """
     common = NO_KEYS
     for entry, argv in queued:
         if entry.runs_scripts or not entry.is_keyed:
@@ -314,22 +337,22 @@ def may_run_together(queued: list[tuple[CommandEntry, list[bytes]]], serving: Se
     return True
 
 
-GATES: tuple[Gate, ...] = (
-    protected,
-    authenticated,
-    permitted,
-    routed,
-    verified,
-    memory,
-    tracked,
-    savable,
-    enough_replicas,
-    writable,
-    subscribed,
-    fresh,
-    loaded,
-    idle,
-    data_from_client,
-    unpaused,
+CHECKS: tuple[Check, ...] = (
+    check_protected,
+    check_authenticated,
+    check_acl,
+    check_slot,
+    check_restart_verified,
+    check_memory,
+    limit_tracking_table,
+    check_disk_errors,
+    check_min_replicas,
+    check_read_only_replica,
+    check_subscriber_mode,
+    check_stale_replica,
+    check_loading,
+    check_busy_script,
+    check_replica_access,
+    check_paused,
 )
-"""In order. Queueing in MULTI comes behind the last."""
+"""The checks in execution order. Inside MULTI, a command is queued only after it has passed all of them."""

@@ -15,8 +15,8 @@ cdef class CommandEntry:
     cdef public bint has_fixed_arity, is_keyed, writes, may_replicate, may_script, runs_scripts, asks, only_reads
     cdef public bint grows, is_container
 
-    cpdef bint can_run(self, Py_ssize_t words) except -1
-    @cython.locals(at=cython.int, step=cython.int, last=cython.int, slot=cython.int)
+    cpdef bint can_run(self, Py_ssize_t argc) except -1
+    @cython.locals(index=cython.int, step=cython.int, last=cython.int, slot=cython.int)
     cpdef int slot(self, list argv) except -3
 
 

@@ -1,4 +1,4 @@
-"""The commands of one node as the engine looks them up: once for each request."""
+"""The node's command table, in which the engine looks up every request."""
 
 from __future__ import annotations
 
@@ -15,19 +15,23 @@ NO_KEYS, SEVERAL_SLOTS = -1, -2
 
 
 def common_slot(keys: list[bytes]) -> int:
-    """The slot of all these keys; NO_KEYS and SEVERAL_SLOTS where they have none."""
+    """Returns the hash slot shared by all keys, NO_KEYS if the list is empty, or SEVERAL_SLOTS if the slots
+    differ.
+    """
     if not keys:
         return NO_KEYS
     slots = {key_slot(key) for key in keys}
     return slots.pop() if len(slots) == 1 else SEVERAL_SLOTS
 
 
-def named(renamed: tuple[tuple[str, ...], ...]) -> dict[bytes, CommandSpec]:
-    """Every command under its name where rename-command has said these pairs; an empty new name takes one
-    away. Raises ValueError with Redis's reason."""
+def apply_renames(renamed: tuple[tuple[str, ...], ...]) -> dict[bytes, CommandSpec]:
+    """Returns all commands by name after applying the (old, new) pairs of `rename-command`.
+
+    An empty new name removes the command. Raises ValueError with Redis's error message.
+    """
     specs = dict(COMMANDS)
     for pair in renamed:
-        old, new = [word.lower().encode(errors="surrogateescape") for word in pair]
+        old, new = [name.lower().encode(errors="surrogateescape") for name in pair]
         spec = specs.pop(old, None)
         if spec is None:
             raise ValueError("No such command in rename-command")
@@ -38,8 +42,11 @@ def named(renamed: tuple[tuple[str, ...], ...]) -> dict[bytes, CommandSpec]:
     return specs
 
 
+named = apply_renames
+
+
 class CommandEntry:
-    """A command or subcommand, with what each request of it needs at hand."""
+    """A command or subcommand, with the properties that the engine needs for each request precomputed."""
 
     __slots__ = (
         "argc_min",
@@ -79,7 +86,7 @@ class CommandEntry:
         self.is_keyed = bool(spec.key_specs) or spec.key_finder is not None
         self.writes = spec.writes
         self.may_replicate = spec.writes or "may_replicate" in self.flags
-        # Whoever listens at a replica is to hear a message, and nobody when a file is loaded.
+        # Pub/sub messages must reach subscribers on replicas, but must not be replayed from the AOF.
         self.targets = REPLICAS if "pubsub" in self.flags else ALL
         self.may_script = "noscript" not in self.flags
         self.runs_scripts = "runs_scripts" in self.flags
@@ -88,40 +95,42 @@ class CommandEntry:
         self.only_reads = not (self.may_replicate or self.runs_scripts)
         self.first = spec.name.count("|") + 1
         self.is_container = spec.handler is None
-        """Whether only its subcommands do anything."""
+        """True for a command such as CONFIG, which has subcommands but no handler of its own."""
         self.subcommands: dict[bytes, CommandEntry] = {}
         if spec.handler is not None:
             self.handler = spec.handler
 
-    def can_run(self, words: int) -> bool:
-        """Whether it does something with a request of so many words."""
-        fits = words == self.argc_min or (words > self.argc_min and not self.has_fixed_arity)
+    def can_run(self, argc: int) -> bool:
+        """Returns whether the command has a handler and accepts `argc` arguments, counting its name."""
+        fits = argc == self.argc_min or (argc > self.argc_min and not self.has_fixed_arity)
         return fits and not self.is_container
 
     def slot(self, argv: list[bytes]) -> int:
-        """The slot of all keys that a request names, as common_slot() has it."""
-        at, step = self.first_key, self.key_step
-        if not step or at >= len(argv):
+        """Returns the hash slot of the request's keys, or NO_KEYS or SEVERAL_SLOTS as common_slot() does."""
+        index, step = self.first_key, self.key_step
+        if not step or index >= len(argv):
             return common_slot(self.spec.keys(argv))
         last = self.last_key if self.last_key >= 0 else len(argv) + self.last_key
-        slot = key_slot(argv[at])
-        while (at := at + step) <= last:
-            if key_slot(argv[at]) != slot:
+        slot = key_slot(argv[index])
+        while (index := index + step) <= last:
+            if key_slot(argv[index]) != slot:
                 return SEVERAL_SLOTS
         return slot
 
     def find(self, argv: Sequence[bytes]) -> CommandEntry | None:
-        """Itself, or the subcommand that a request names; None for an unknown one."""
+        """Returns the subcommand that the request names, or None if it is unknown. Returns this entry if the
+        request has no subcommand.
+        """
         if not self.subcommands or len(argv) < 2:
             return self
         return self.subcommands.get(argv[1].lower())
 
 
 class CommandTable:
-    """All commands of one node, under their names in this node's configuration.
+    """All commands of a node, by name after `rename-command` has been applied.
 
-    A command's declaration is evaluated when it is first asked for, not for all of them at each start.
-    `adapt_library_command` is then called with the entry of a command that is not built in.
+    Entries are built on first use, to keep startup fast. When the entry of a command from a `load-library`
+    file is built, it is passed to `adapt_library_command`.
     """
 
     def __init__(
@@ -132,14 +141,14 @@ class CommandTable:
     ) -> None:
         self._statistics = statistics
         self._adapt_library_command = adapt_library_command
-        self.specs = named(renamed)
-        """Every command under its name here."""
+        self.specs = apply_renames(renamed)
+        """Every command's specification, by its name on this node."""
         self._entries: dict[bytes, CommandEntry] = {}
         self.hot: dict[bytes, CommandEntry] = {}
-        """What the hot path may serve of what was asked for, in the spellings of clients: GET and get."""
+        """The commands looked up so far that may use the fast path, keyed by both "GET" and "get"."""
 
     def get(self, name: bytes) -> CommandEntry | None:
-        """A top-level command, in any case."""
+        """Looks up a top-level command, ignoring case."""
         name = name.lower()
         entry = self._entries.get(name)
         if entry is None and name in self.specs:
@@ -149,7 +158,9 @@ class CommandTable:
         return entry
 
     def hot_subcommand(self, argv: Sequence[bytes]) -> CommandEntry | None:
-        """What the hot path may serve of the subcommands that were asked for."""
+        """Returns the request's subcommand if its parent has been looked up before and it may use the fast
+        path.
+        """
         container = self._entries.get(argv[0].lower())
         if container is None or len(argv) < 2:
             return None
@@ -164,7 +175,7 @@ class CommandTable:
         return entry
 
     def find(self, argv: Sequence[bytes]) -> CommandEntry | None:
-        """The command or subcommand that a request names."""
+        """Returns the command or subcommand that the request names, or None if it is unknown."""
         entry = self.hot.get(argv[0])
         if entry is not None:
             return entry

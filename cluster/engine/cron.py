@@ -1,33 +1,81 @@
-"""What the engine does of itself ten times a second: makes room, and removes keys that have expired.
+"""The engine's periodic work, ten times a second: pauses, eviction, active expiry and blocking timeouts.
 
-There may be a million of them at once. So only the first step is done in the tick, and the others in the
-background, while clients are served.
+A million keys may expire at once. A tick therefore runs only the first step of eviction and expiry, and the
+remaining steps run in the background, between client requests.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack
 
 from starling.cluster.engine.eviction import Eviction
 from starling.cluster.engine.propagate import Propagation
+from starling.cluster.engine.scripts import ScriptCalls
+from starling.cluster.engine.unblocking import Unblocker
 from starling.cluster.server.server import Server
 from starling.cluster.store.keyspace import Keyspace
 
 STEP_KEYS = 100
-"""So many of each database expire in a step."""
+"""One step expires at most this many keys per database."""
 
 
 class EngineCron:
-    """Of one node."""
+    """Runs the periodic tasks of one node's engine, like serverCron() in Redis."""
 
-    def __init__(self, server: Server, room: Eviction, propagation: Propagation) -> None:
+    def __init__(
+        self,
+        server: Server,
+        eviction: Eviction,
+        propagation: Propagation,
+        unblocker: Unblocker,
+        scripts: ScriptCalls,
+        retry_postponed: Callable[[], None],
+    ) -> None:
         self._server = server
-        self._room = room
+        self._eviction = eviction
         self._propagation = propagation
+        self._unblocker = unblocker
+        self._scripts = scripts
+        self._retry_postponed = retry_postponed
         self._is_busy = False
 
     def tick(self) -> None:
-        """Begins anew, unless there is still something to do from before."""
+        """Runs all periodic tasks, except that none may touch the data while a script is suspended."""
+        server = self._server
+        server.save_failed = self._save_failed()
+        server.refresh()
+        if server.scripting.is_suspended:
+            self._scripts.tick()
+            return
+        # Each step runs even if an earlier one raises. ExitStack calls them from the last to the first.
+        with ExitStack() as steps:
+            steps.callback(server.statistics.sample, server.clock.now_ms)
+            steps.callback(self._tick_waiters)
+            steps.callback(self._start_cycle)
+            steps.callback(server.tracking.shrink, server.options.tracking_table_max_keys)
+            self._retry_postponed()
+
+    def _save_failed(self) -> bool:
+        options = self._server.options
+        if not options.stop_writes_on_bgsave_error or not options.save:
+            return False
+        return self._server.host.info_fields("persistence").get("rdb_last_bgsave_status") == "err"
+
+    def _tick_waiters(self) -> None:
+        """Serves, times out or redirects blocked clients. Runs after active expiry, which can make keys
+        ready.
+        """
+        if not self._server.waiters:
+            return
+        self._server.waiters.touch_due(self._server.clock.now_ms)
+        self._unblocker.serve_ready()
+        self._unblocker.expire()
+        if self._server.core is not None:
+            self._unblocker.redirect()
+
+    def _start_cycle(self) -> None:
+        """Starts a cycle of eviction, active expiry and Lua garbage collection, unless one is running."""
         if not self._is_busy and self._step():
             self._is_busy = True
             self._server.host.in_background(self._steps())
@@ -40,13 +88,13 @@ class EngineCron:
             self._is_busy = False
 
     def _step(self) -> bool:
-        """Whether there is more to do."""
+        """Runs one bounded step. Returns whether work remains."""
         server = self._server
-        if server.scripting.is_suspended:  # its request is half done
+        if server.scripting.is_suspended:  # the data must not change while a script is running
             return False
         if server.near_limit:
-            self._room.make()
-        has_more = (server.near_limit and self._room.has_more) or server.scripting.collect()
+            self._eviction.run()
+        has_more = (server.near_limit and self._eviction.has_more) or server.scripting.collect()
         if server.active_expiry:
             for database in filter(Keyspace.may_have_keys, server.databases):
                 database.expire_some(STEP_KEYS)

@@ -20,7 +20,7 @@ cdef class Eviction:
     cdef public bint has_more
 
     @cython.locals(server=Server)
-    cpdef bint make(self) except -1
-    @cython.locals(server=Server, database=Keyspace, most=Py_ssize_t, wanted=Py_ssize_t, freed=Py_ssize_t,
+    cpdef bint run(self) except -1
+    @cython.locals(server=Server, database=Keyspace, limit=Py_ssize_t, wanted=Py_ssize_t, freed=Py_ssize_t,
                    size=Py_ssize_t, count=Py_ssize_t)
     cdef Py_ssize_t _free(self, Py_ssize_t over, Py_ssize_t written_bytes) except? -1

@@ -1,4 +1,4 @@
-"""What follows when a key, or fields of a hash, have reached their end: clients and replicas hear of it."""
+"""Reports expired keys and hash fields to clients, replicas and the AOF."""
 
 from __future__ import annotations
 
@@ -8,8 +8,8 @@ from starling.cluster.engine.propagate import Propagation
 from starling.cluster.server.server import Server
 
 
-def tell_of_ends(server: Server, propagation: Propagation) -> None:
-    """From now on, for each database."""
+def install_expiry_callbacks(server: Server, propagation: Propagation) -> None:
+    """Installs the key and field expiry callbacks on every database."""
     for database in server.databases:
         database.on_expired = partial(_key_expired, server, propagation, database.index)
         database.on_fields_expired = partial(_fields_expired, server, propagation, database.index)
@@ -20,8 +20,8 @@ def _key_expired(server: Server, propagation: Propagation, database: int, key: b
     server.waiters.touch((database, key))
     server.events.notify(database, b"expired", key)
     server.tracking.changed(key, None)
-    word = b"UNLINK" if server.options.lazyfree_lazy_expire else b"DEL"
-    propagation.add(database, [word, key])
+    command = b"UNLINK" if server.options.lazyfree_lazy_expire else b"DEL"
+    propagation.add(database, [command, key])
 
 
 def _fields_expired(

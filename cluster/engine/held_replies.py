@@ -1,4 +1,6 @@
-"""One connection's replies that may not leave yet, in order, with whatever comes behind them."""
+"""A connection's queue of replies that `cluster-write-acks` holds back, and of the replies that follow
+them.
+"""
 
 from __future__ import annotations
 
@@ -16,19 +18,25 @@ READ_REFUSAL = (
 
 @dataclass(slots=True)
 class AckRequirement:
-    """What has to be before a reply may leave: so much of the stream is with those in sync, and nobody else
-    acknowledged writes before `asked_ms` (the World's clock). At `until_ms` the client is refused instead."""
+    """The condition under which a held reply may be sent.
+
+    The in-sync replicas must have acknowledged the replication stream up to `offset`. For a read, this
+    primary's lease must also cover `request_ms`. If the condition is not met by `deadline_ms`, the client
+    gets an error instead. Times are on the monotonic clock (World.now_ms).
+    """
 
     offset: int
-    asked_ms: int
-    until_ms: int
+    request_ms: int
+    deadline_ms: int
     writes: bool
     redirects: bool = False
-    """The reply sends the client to another shard, so the offset must be on enough replicas too."""
+    """True if the reply sends the client to another shard, so that enough replicas must have the offset
+    too.
+    """
 
 
 class HeldReplies:
-    """Bytes that wait. `size_bytes` is how many: 0 when none do."""
+    """A FIFO queue of encoded replies. `size_bytes` is their total size, and is 0 when nothing is held."""
 
     __slots__ = ("_queue", "size_bytes")
 
@@ -36,32 +44,34 @@ class HeldReplies:
         self._queue: deque[tuple[bytes | bytearray, AckRequirement | None]] = deque()
         self.size_bytes = 0
 
-    def add(self, data: bytes | bytearray, need: AckRequirement | None) -> None:
-        """The next reply; without a need of its own it waits for those before it."""
-        self._queue.append((data, need))
+    def add(self, data: bytes | bytearray, requirement: AckRequirement | None) -> None:
+        """Appends a reply. A reply without a requirement waits only for the replies ahead of it."""
+        self._queue.append((data, requirement))
         self.size_bytes += len(data)
 
     def take(self, acknowledged: int, confirmed: int, leased_ms: int, now_ms: int) -> bytearray:
-        """What may leave now.
+        """Removes and returns the replies that may be sent now. A reply past its deadline is replaced with an
+        error.
 
-        `acknowledged` is up to where enough replicas have the stream, `confirmed` up to where those in sync
-        have it, however few. What has waited for too long becomes a refusal.
+        `confirmed` is the offset that all in-sync replicas have reached, however few they are. `acknowledged`
+        is the offset that they had reached while there were enough of them. `leased_ms` is the end of the
+        primary's lease.
         """
         out = bytearray()
         queue = self._queue
         while queue:
-            data, need = queue[0]
-            if need is None:
-                may_leave = True
-            elif need.writes:
-                may_leave = need.offset <= acknowledged
+            data, requirement = queue[0]
+            if requirement is None:
+                may_send = True
+            elif requirement.writes:
+                may_send = requirement.offset <= acknowledged
             else:
-                safe = acknowledged if need.redirects else confirmed
-                may_leave = need.offset <= safe and need.asked_ms <= leased_ms
-            if may_leave or need is None:
+                safe = acknowledged if requirement.redirects else confirmed
+                may_send = requirement.offset <= safe and requirement.request_ms <= leased_ms
+            if may_send or requirement is None:
                 out += data
-            elif now_ms >= need.until_ms:
-                out += WRITE_REFUSAL if need.writes else READ_REFUSAL
+            elif now_ms >= requirement.deadline_ms:
+                out += WRITE_REFUSAL if requirement.writes else READ_REFUSAL
             else:
                 break
             queue.popleft()

@@ -1,4 +1,4 @@
-"""The call of a command's handler."""
+"""Calls a command's handler with the request's arguments. The compiled build uses invoke.pyx instead."""
 
 from __future__ import annotations
 
@@ -9,16 +9,18 @@ from starling.protocol.resp.types import Reply
 
 
 def invoke(handler: Callable[..., Reply], context: Context, argv: list[bytes], first: int) -> Reply:
-    """With the arguments from `first` on, which come after the command's own words. The commonest
-    numbers of them are spelled out: a call with a star takes three times as long."""
+    """Calls `handler(context, *argv[first:])`, where `first` skips the command and subcommand names.
+
+    The most common argument counts are spelled out, because a call with `*args` takes three times as long.
+    """
     if first == 1:
-        words = len(argv)
-        if words == 2:
+        argc = len(argv)
+        if argc == 2:
             return handler(context, argv[1])
-        if words == 3:
+        if argc == 3:
             return handler(context, argv[1], argv[2])
-        if words == 4:
+        if argc == 4:
             return handler(context, argv[1], argv[2], argv[3])
-        if words == 1:
+        if argc == 1:
             return handler(context)
     return handler(context, *argv[first:])

@@ -29,7 +29,7 @@ def record_effects(propagation: Propagation, entry: CommandEntry) -> None:
 def _call(
     propagation: Propagation, entry: CommandEntry, handler: Handler, outer: Context, *args: bytes
 ) -> Reply:
-    ctx = LibraryContext(outer, partial(_propagate, propagation, outer), partial(_refusal, entry, outer))
+    ctx = LibraryContext(outer, partial(_propagate, propagation, outer), partial(_check_write, entry, outer))
     try:
         reply: Reply = handler(ctx, *args)
     finally:
@@ -41,7 +41,9 @@ def _call(
 
 
 def _attempt(outer: Context, ctx: LibraryContext, attempt: Callable[[bytes], Reply], key: bytes) -> Reply:
-    """A blocked command goes on. Errors become replies here, or the engine would propagate the request."""
+    """Retries a blocked command. Errors become replies here; otherwise the engine would propagate the
+    request.
+    """
     outer.propagate_instead([])
     try:
         try:
@@ -62,8 +64,8 @@ def _propagate(propagation: Propagation, ctx: Context, database: int, argv: list
         propagation.add(database, argv)
 
 
-def _refusal(entry: CommandEntry, ctx: Context, key: bytes) -> CommandError | None:
-    """The checks that a write skipped because the command did not declare the key, or the WRITE flag."""
+def _check_write(entry: CommandEntry, ctx: Context, key: bytes) -> CommandError | None:
+    """Runs the checks that a write skipped because its command did not declare the key or the WRITE flag."""
     server = ctx.server
     if ctx.session.kind is Kind.PRIMARY:
         return None
@@ -75,8 +77,13 @@ def _refusal(entry: CommandEntry, ctx: Context, key: bytes) -> CommandError | No
         return CommandError("ERR Write commands are not allowed from read-only scripts.")
     request = checks.Request(server, ctx.session, ctx.argv, entry, [])
     request.flags |= {"write"}
-    for gate in (checks.savable, checks.enough_replicas, checks.writable, checks.unpaused):
-        refusal = gate(server, request)
-        if refusal is not checks.OPEN:
+    for check in (
+        checks.check_disk_errors,
+        checks.check_min_replicas,
+        checks.check_read_only_replica,
+        checks.check_paused,
+    ):
+        refusal = check(server, request)
+        if refusal is not checks.PASS:
             return CommandError(refusal if type(refusal) is ErrorReply else WRITES_PAUSED)
     return None

@@ -1,7 +1,8 @@
-"""CLIENT NO-TOUCH: requests that leave no trace in what is known of the use of their keys.
+"""Implements CLIENT NO-TOUCH, under which requests do not change the LRU or LFU data of their keys.
 
-Reading a key notes the time, and under an LFU policy counts, on the way to its value. Not to do so for some
-clients would cost all others a question on that way; so these clients' requests are followed up instead.
+Every key lookup updates the access time and, under an LFU policy, the access counter. Skipping that for some
+clients would add a branch to every lookup. Instead, the engine saves both values before such a client's
+request and restores them afterwards.
 
 Source: https://redis.io/docs/latest/commands/client-no-touch/
 """
@@ -9,14 +10,16 @@ Source: https://redis.io/docs/latest/commands/client-no-touch/
 from __future__ import annotations
 
 from starling.cluster.engine.command_table import CommandEntry
-from starling.cluster.store import table
 from starling.cluster.store.keyspace import Keyspace
+from starling.cluster.store.table import KeyEntry
 
-Use = tuple[bytes, table.Entry, object, int, int]
+AccessStats = tuple[bytes, KeyEntry, object, int, int]
 
 
-def uses(database: Keyspace, entry: CommandEntry, argv: list[bytes]) -> list[Use]:
-    """When and how often the keys of a request have been used; nothing for TOUCH, which means to touch."""
+def save_access_stats(database: Keyspace, entry: CommandEntry, argv: list[bytes]) -> list[AccessStats]:
+    """Returns the access time and LFU counter of the request's keys. Returns nothing for TOUCH, which must
+    update them.
+    """
     if not entry.is_keyed or entry.name == "touch":
         return []
     stored = ((key, database.stored(key)) for key in entry.spec.keys(argv))
@@ -27,8 +30,8 @@ def uses(database: Keyspace, entry: CommandEntry, argv: list[bytes]) -> list[Use
     ]
 
 
-def restore(database: Keyspace, before: list[Use]) -> None:
-    """Has the keys be used as before, but for those that have got another value since: that one is new."""
+def restore_access_stats(database: Keyspace, before: list[AccessStats]) -> None:
+    """Restores the saved access time and LFU counter of each key, unless the request replaced its value."""
     for key, found, value, access_ms, frequency in before:
         if database.stored(key) is found and found.value == value:
             found.access_ms = access_ms

@@ -13,7 +13,7 @@ cdef class Propagation:
     cdef public list pending
     cdef public int targets
 
-    @cython.locals(has_file=cython.bint, has_replicas=cython.bint)
+    @cython.locals(has_aof=cython.bint, has_replicas=cython.bint)
     cpdef int wanted(self, int targets) except -1
     cpdef add(self, object database, list argv)
     cdef _feed_all(self, list pending, bint together, bint to_replicas)

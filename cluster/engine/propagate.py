@@ -1,9 +1,9 @@
-"""Writes on their way to backlog, replicas and files: each once, in the order in which they happened.
+"""Propagates writes to the replication stream and the AOF, once each and in execution order.
 
-What one request causes travels together. When that is more than one command (a transaction, a write that
-found an expired key) it is wrapped in MULTI and EXEC: a replica that sees only a part of it, because the
-link broke, must not apply that part, or it would hold a state that the primary never had. Until EXEC arrives
-it applies none of it, and after the break it asks for the stream from where it was.
+If one request produces several commands (a transaction, or a write that found an expired key), they are
+wrapped in MULTI and EXEC. A replica whose link breaks partway must not apply only some of them, or it would
+hold a state that the primary never had. It applies nothing until EXEC arrives, and after reconnecting it
+requests the stream from before the MULTI.
 
 Source: https://redis.io/docs/latest/operate/oss_and_stack/management/replication/
 """
@@ -26,16 +26,20 @@ ALL = APPEND_ONLY_FILE | REPLICAS
 
 
 class Propagation:
-    """What has been written and not yet been fed to replication and to the append only file.
+    """Buffers executed writes until they are fed to the replication stream and the AOF.
 
-    `targets` says where what is written now goes: a script may leave out one or both (redis.set_repl)."""
+    `targets` is a bit mask of the current destinations. A script can exclude either or both with
+    redis.set_repl().
+    """
 
     __slots__ = ("_aof_buffer", "_out_of_memory", "_replication", "pending", "targets")
 
     def __init__(
         self, replication: Replication, aof_buffer: AofBuffer, out_of_memory: Callable[[], None]
     ) -> None:
-        """`out_of_memory` is called when a write that has been executed cannot be fed."""
+        """`out_of_memory` is called if memory runs out while propagating a write that has already been
+        executed.
+        """
         self._out_of_memory = out_of_memory
         self._replication = replication
         self._aof_buffer = aof_buffer
@@ -43,21 +47,24 @@ class Propagation:
         self.targets = ALL
 
     def wanted(self, targets: int) -> int:
-        """Which of these targets take a write now."""
-        has_file, has_replicas = self._aof_buffer.is_open, self._replication.feeds_anyone()
-        if not has_file and not has_replicas:
+        """Returns the subset of `targets` that currently receives writes."""
+        has_aof, has_replicas = self._aof_buffer.is_open, self._replication.feeds_anyone()
+        if not has_aof and not has_replicas:
             return 0
-        return (has_file * APPEND_ONLY_FILE | has_replicas * REPLICAS) & targets & self.targets
+        return (has_aof * APPEND_ONLY_FILE | has_replicas * REPLICAS) & targets & self.targets
 
     def add(self, database: int, argv: list[bytes]) -> None:
-        """One more command of the request being served."""
+        """Queues a command for propagation with the current request."""
         targets = self.wanted(ALL)
         if targets:
             self.pending.append((database, argv, targets))
 
     def flush(self, *, together: bool, to_replicas: bool = True) -> None:
-        """Feeds what is pending; `together` says that it is one request's. Replicas that have it already get
-        it not again."""
+        """Feeds the pending commands to their targets.
+
+        With `together`, several commands are wrapped in MULTI and EXEC. Pass `to_replicas=False` if the
+        replicas have already received them.
+        """
         pending, self.pending = self.pending, []
         try:
             self._feed_all(pending, together, to_replicas)
@@ -70,15 +77,15 @@ class Propagation:
     ) -> None:
         allowed = ALL if to_replicas else APPEND_ONLY_FILE
         wraps = together and len(pending) > 1
-        told = 0
+        all_targets = 0
         if wraps:
             for _, _, targets in pending:
-                told |= targets
-            self._feed(_MULTI, pending[0][0], told & allowed)
+                all_targets |= targets
+            self._feed(_MULTI, pending[0][0], all_targets & allowed)
         for database, argv, targets in pending:
             self._feed(encode_command(argv), database, targets & allowed)
         if wraps:
-            self._feed(_EXEC, pending[-1][0], told & allowed)
+            self._feed(_EXEC, pending[-1][0], all_targets & allowed)
 
     def _feed(self, data: bytes, database: int, targets: int) -> None:
         if targets & REPLICAS:

@@ -18,11 +18,11 @@ cdef class ScriptCalls:
     cdef CommandTable _table
     cdef dict _hot
     cdef Propagation _propagation
-    cdef object _serve, _halt, _resume, _retry_parked
-    cdef TimeSlicer _turns
+    cdef object _serve, _suspend, _resume, _retry_postponed
+    cdef TimeSlicer _slicer
     cdef bytearray _serving_slots
     cdef list _when_idle
-    cdef bint _in_turns
+    cdef bint _is_sliced
     cdef long long _load_began_ns
     cdef int _calls_left
     cdef Scripting _scripting
@@ -31,7 +31,7 @@ cdef class ScriptCalls:
 
     @cython.locals(entry=CommandEntry)
     cpdef object call(self, list argv)
-    @cython.locals(words=int, server=Server, running=RunningScript, context=Context, client=Session)
-    cdef object _refusal(self, CommandEntry entry, list argv)
-    @cython.locals(at=int, slot=int, keys=list)
-    cdef object _misrouted(self, CommandEntry entry, list argv, RunningScript running)
+    @cython.locals(argc=int, server=Server, running=RunningScript, context=Context, client=Session)
+    cdef object _check_command(self, CommandEntry entry, list argv)
+    @cython.locals(slot=int)
+    cdef object _check_slot(self, CommandEntry entry, list argv, RunningScript running)

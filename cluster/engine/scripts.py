@@ -1,10 +1,11 @@
-"""What scripts do to the server: the commands that they call, and the turns in which they run.
+"""Connects the Lua runtime to the server: runs scripts in time slices and executes the commands that they
+call.
 
-A command that a script calls passes checks of its own, in Redis's order and with Redis's texts. It is then
-served as those of an EXEC are, within the script's request, so that all that a script writes travels
-together.
+A command called from a script passes its own set of checks, with Redis's order and error messages. It then
+runs nested in the script's request, as a command in EXEC does, so that all of the script's writes are
+propagated as one transaction.
 
-Source: what redis-server 7.0 replies, as a client sees it.
+Source: the replies of redis-server 7.0.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ from starling.cluster.engine import checks
 from starling.cluster.engine.checks import Request
 from starling.cluster.engine.command_table import NO_KEYS, SEVERAL_SLOTS, CommandEntry, CommandTable
 from starling.cluster.engine.propagate import ALL, Propagation
-from starling.cluster.scripting.time_slices import GAVE_WAY, TimeSlicer
+from starling.cluster.scripting.time_slices import YIELDED, TimeSlicer
 from starling.cluster.server.acl_errors import denied_in_script
 from starling.cluster.server.context import Context
 from starling.cluster.server.scripting import RunningScript, Scripting
@@ -27,9 +28,10 @@ from starling.cluster.spec.errors import CommandError
 from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.types import LATER, ErrorReply, Reply
 
-CALLS_BETWEEN_LOOKS = 64
-"""A command counts as few of Lua's instructions and may take long: so often the time is looked at from
-here."""
+CALLS_PER_YIELD_CHECK = 64
+"""The time slice is also checked after this many redis.call() calls. A command counts as only a few Lua
+instructions but may take long, so the instruction hook alone is not enough.
+"""
 
 STALE = "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'."
 _LEVELS = ("debug", "verbose", "notice", "warning")
@@ -47,11 +49,12 @@ Serve = Callable[[Session, CommandEntry, list[bytes]], Reply]
 
 
 class ScriptCalls:
-    """Runs the scripts of one node, and is what its runtime calls (cluster.scripting.runtime.Calls).
+    """Runs a node's scripts, and implements the callbacks of the Lua runtime
+    (cluster.scripting.runtime.Calls).
 
-    `serve` carries a command out. `halt` puts away what the engine knows of the request being served, while a
-    script gives way to the event loop, and `resume` brings it back. `retry_postponed` serves the requests that
-    had to wait.
+    `serve` executes one command. `suspend` saves the engine's state for the current request when a script
+    yields to the event loop, and `resume` restores it. `retry_postponed` serves the requests that waited for
+    the script.
     """
 
     def __init__(
@@ -60,7 +63,7 @@ class ScriptCalls:
         table: CommandTable,
         propagation: Propagation,
         serve: Serve,
-        halt: Callable[[], Any],
+        suspend: Callable[[], Any],
         resume: Callable[[Any], None],
         retry_postponed: Callable[[], None],
     ) -> None:
@@ -72,51 +75,57 @@ class ScriptCalls:
         self._hot = table.hot
         self._propagation = propagation
         self._serve = serve
-        self._halt = halt
+        self._suspend = suspend
         self._resume = resume
-        self._retry_parked = retry_postponed
+        self._retry_postponed = retry_postponed
         self._when_idle: list[Callable[[], object]] = []
-        self._turns = TimeSlicer(server.clock.stopwatch_ns, server.host.soon)
-        self._in_turns = False
+        self._slicer = TimeSlicer(server.clock.stopwatch_ns, server.host.soon)
+        self._is_sliced = False
         self._load_began_ns = 0
-        self._calls_left = CALLS_BETWEEN_LOOKS
+        self._calls_left = CALLS_PER_YIELD_CHECK
         self._scripting = server.scripting = Scripting(self)
-        # As in Redis, scripts have a client of their own: what they SELECT is not their caller's.
+        # As in Redis, scripts use a separate fake client, so their SELECT does not affect the caller.
         self._session = Session(0, SCRIPT_ADDRESS, "", lambda _: None, lambda: None, 0)
         self._session.context = Context(server, self._session)
 
-    # requests that run scripts
+    # Running scripts
 
-    def in_turns(self, job: Callable[[], Reply], session: Session) -> Reply:
-        """Serves a request that runs scripts: LATER when that takes long, and the client gets its reply when
-        it is there."""
+    def run_sliced(self, job: Callable[[], Reply], session: Session) -> Reply:
+        """Runs `job`, a request that executes scripts, in time slices.
+
+        Returns the reply if the job finishes within its first slice. Otherwise returns LATER and delivers the
+        reply through session.finish().
+        """
 
         def done(reply: Reply) -> None:
-            self._in_turns = False
+            self._is_sliced = False
             session.finish(reply)
             calls, self._when_idle = self._when_idle, []
             for call in calls:
                 call()
-            self._retry_parked()
+            self._retry_postponed()
 
-        self._in_turns = True
-        reply = self._turns.run(job, done)
-        if reply is GAVE_WAY:
+        self._is_sliced = True
+        reply = self._slicer.run(job, done)
+        if reply is YIELDED:
             return LATER
-        self._in_turns = False
+        self._is_sliced = False
         return cast(Reply, reply)
 
     def when_idle(self, call: Callable[[], object]) -> None:
-        """Calls back now, or when the script has ended that is half done: whatever else changes data or makes
-        a copy of them has to wait, as clients' requests do."""
+        """Calls `call` now or, if a script is suspended, once that script has finished.
+
+        Scripts are atomic, so any task that changes or snapshots the data must wait, as client requests do.
+        """
         if self._scripting.is_suspended:
             self._when_idle.append(call)
         else:
             call()
 
     def tick(self) -> None:
-        """While a script is half done: one that has been running for long is told of, and clients hear that
-        we are busy."""
+        """Marks a suspended script as busy once it exceeds `busy-reply-threshold`, so that waiting clients
+        get a BUSY error.
+        """
         threshold_ms, running = self._server.options.busy_reply_threshold, self._scripting.running
         if running is None or running.is_busy or not threshold_ms:
             return
@@ -130,7 +139,7 @@ class ScriptCalls:
                 f"killing the script using the {kind} KILL command. Script name is: "
                 f"{running.name.decode('latin-1')}.",
             )
-            self._retry_parked()
+            self._retry_postponed()
 
     def run(
         self,
@@ -142,7 +151,7 @@ class ScriptCalls:
         is_function: bool,
         reads_only: bool,
     ) -> Reply:
-        """Runs a script or function for a client: see cluster.server.context.Runner."""
+        """Runs a script or function for a client. Implements Runner.run_script() in cluster.server.server."""
         server = self._server
         if self._scripting.running is not None and not self._scripting.is_suspended:
             return self._run_nested(start)
@@ -155,25 +164,26 @@ class ScriptCalls:
             server.clock.stopwatch_ns(),
             is_function=is_function,
             may_not_write=reads_only or "no-writes" in declared,
-            is_full="allow-oom" not in declared and server.near_limit and not server.perform_evictions(),
+            is_oom="allow-oom" not in declared and server.near_limit and not server.perform_evictions(),
             may_cross_slots=may_cross_slots,
             slot=-1 if may_cross_slots else self._declared_slot(ctx.argv),
         )
-        self._take_after(ctx)
+        self._inherit_client(ctx)
         self._scripting.running = running
         try:
             reply = start()
         finally:
             self._scripting.running = None
             self._propagation.targets = ALL
-            self._session.context.argv = []  # or the last value that it has written would outlive its key
-        # What it has written is on its way already; the script itself stays here.
+            self._session.context.argv = []  # otherwise the last value written would outlive its key
+        # The script's writes are already queued for propagation. The script itself is not propagated.
         ctx.propagate_instead([])
         return reply
 
     def _run_nested(self, start: Callable[[], Reply]) -> Reply:
-        """A script has called a library command that uses run(). Its calls are part of that script, with the
-        same ACL user and restrictions."""
+        """Handles run() in a library command that a script has called. The nested calls are part of that
+        script, with the same ACL user and restrictions.
+        """
         protocol = self.protocol
         try:
             return start()
@@ -181,7 +191,9 @@ class ScriptCalls:
             self.protocol = protocol
 
     def _check(self, flags: frozenset[str] | None, session: Session, *, reads_only: bool) -> None:
-        """What the gates cannot know. Raises CommandError."""
+        """Raises CommandError if the script's flags forbid running it here. The generic checks do not cover
+        these cases.
+        """
         server, declared = self._server, flags or frozenset()
         if "no-cluster" in declared and server.core is not None:
             raise CommandError("ERR Can not run script on cluster, 'no-cluster' flag is set.")
@@ -193,13 +205,17 @@ class ScriptCalls:
             raise CommandError("ERR Can not execute a script with write flag using *_ro command.")
 
     def _declared_slot(self, argv: list[bytes]) -> int:
-        """That of the keys in a request that runs a script, which have passed the gates; -1 without any."""
+        """Returns the slot of the script's declared keys, or -1 if it has none. They are known to share one
+        slot.
+        """
         entry = self._table.find(argv)
         keys = entry.spec.keys(argv) if entry is not None else []
         return key_slot(keys[0]) if keys else -1
 
-    def _take_after(self, ctx: Context) -> None:
-        """The commands of the script are its client's as far as others are concerned."""
+    def _inherit_client(self, ctx: Context) -> None:
+        """Copies the caller's state to the fake client, so that the script's commands are attributed to the
+        caller.
+        """
         client, session = ctx.session, self._session
         session.id, session.tracking, session.no_touch = client.id, client.tracking, client.no_touch
         session.readonly, session.asking, session.kind = client.readonly, client.asking, client.kind
@@ -207,18 +223,20 @@ class ScriptCalls:
         session.context.client = client
         session.context.select(ctx.db.index)
 
-    # what the runtime calls
+    # Callbacks from the Lua runtime
 
     def call(self, argv: list[bytes]) -> Reply:
-        """redis.call: a command's reply, an ErrorReply for one that may not run."""
+        """Implements redis.call(). Returns the command's reply, or an ErrorReply if the command is
+        rejected.
+        """
         self._calls_left -= 1
         if not self._calls_left:
-            self._calls_left = CALLS_BETWEEN_LOOKS
+            self._calls_left = CALLS_PER_YIELD_CHECK
             killed = self.yield_to_loop()
             if killed is not None:
                 return ErrorReply(killed)
         entry = self._hot.get(argv[0]) or self._table.find(argv)
-        refusal = UNKNOWN if entry is None else self._refusal(entry, argv)
+        refusal = UNKNOWN if entry is None else self._check_command(entry, argv)
         if refusal is not None or entry is None:
             error = ErrorReply(refusal or UNKNOWN)
             if entry is not None:
@@ -228,10 +246,10 @@ class ScriptCalls:
         self._session.protocol = self.protocol
         return self._serve(self._session, entry, argv)
 
-    def _refusal(self, entry: CommandEntry, argv: list[bytes]) -> bytes | None:
-        """Why a command may not run here."""
-        words = len(argv)
-        if words != entry.argc_min and (words < entry.argc_min or entry.has_fixed_arity):
+    def _check_command(self, entry: CommandEntry, argv: list[bytes]) -> bytes | None:
+        """Returns the error message if the script may not run this command, and None otherwise."""
+        argc = len(argv)
+        if argc != entry.argc_min and (argc < entry.argc_min or entry.has_fixed_arity):
             return b"ERR Wrong number of args calling Redis command from script"
         if not entry.may_script:
             return b"ERR This Redis command is not allowed from script"
@@ -242,41 +260,52 @@ class ScriptCalls:
             refusal := denied_in_script(server, client, entry.spec, argv)
         ):
             return refusal
-        assert running is not None  # without one nothing can be called
+        assert running is not None  # only a running script can call commands
         if running.may_not_write and entry.may_replicate:
             return b"ERR Write commands are not allowed from read-only scripts."
-        is_plain = server.fast_path_allowed and not server.near_limit and self._replication.primary is None
-        if not is_plain:
-            refusal = self._refused_now(Request(server, self._session, argv, entry, []), running)
+        fast_path_allowed = (
+            server.fast_path_allowed and not server.near_limit and self._replication.primary is None
+        )
+        if not fast_path_allowed:
+            refusal = self._check_server_state(Request(server, self._session, argv, entry, []), running)
             if refusal is not None:
                 return refusal
         if entry.writes:
             running.has_written = True
-        return None if server.core is None else self._misrouted(entry, argv, running)
+        return None if server.core is None else self._check_slot(entry, argv, running)
 
-    def _refused_now(self, request: Request, running: RunningScript) -> bytes | None:
-        """What the state of the server forbids. Once it has written, a script is not stopped any more for
-        what the server lacks."""
-        if checks.fresh(self._server, request) is not None:
+    def _check_server_state(self, request: Request, running: RunningScript) -> bytes | None:
+        """Returns the error message if the server's state forbids the command.
+
+        To keep scripts atomic, one that has already written is not stopped by disk errors, missing replicas
+        or lack of memory.
+        """
+        if checks.check_stale_replica(self._server, request) is not None:
             return b"ERR Can not execute the command on a stale replica"
         if running.has_written:
             return None
         if request.entry.writes:
-            for gate in (checks.writable, checks.savable, checks.enough_replicas):
-                refusal = gate(self._server, request)
+            for check in (
+                checks.check_read_only_replica,
+                checks.check_disk_errors,
+                checks.check_min_replicas,
+            ):
+                refusal = check(self._server, request)
                 if type(refusal) is ErrorReply:
                     return refusal
-        return checks.OOM if running.is_full and "denyoom" in request.entry.flags else None
+        return checks.OOM if running.is_oom and "denyoom" in request.entry.flags else None
 
-    def _misrouted(self, entry: CommandEntry, argv: list[bytes], running: RunningScript) -> bytes | None:
-        """Cluster mode: whether all keys are this node's, and those of one slot where the script says so."""
+    def _check_slot(self, entry: CommandEntry, argv: list[bytes], running: RunningScript) -> bytes | None:
+        """Returns the error message if this node does not serve the command's keys, or if they are in a
+        second slot and the script may not cross slots.
+        """
         if not entry.is_keyed:
             return None
         slot = entry.slot(argv)
         if slot == NO_KEYS:
             return None
         if slot == SEVERAL_SLOTS or not self._serving_slots[slot]:
-            refusal = checks.routed(self._server, Request(self._server, self._session, argv, entry, []))
+            refusal = checks.check_slot(self._server, Request(self._server, self._session, argv, entry, []))
             if type(refusal) is ErrorReply:
                 return _REDIRECTS.get(refusal, _NOT_LOCAL)
         if running.may_cross_slots or slot == running.slot:
@@ -287,41 +316,43 @@ class ScriptCalls:
         return None
 
     def may_call(self, argv: list[bytes]) -> bool | None:
-        """redis.acl_check_cmd; None for what is no command."""
+        """Implements redis.acl_check_cmd(). Returns None for an unknown command."""
         entry = self._table.find(argv)
         if entry is None or (entry.is_container and len(argv) > 1):
             return None
-        rights = self._session.context.client.restricted_user
-        return rights is None or rights.denial(entry.spec, argv) is None
+        user = self._session.context.client.restricted_user
+        return user is None or user.denial(entry.spec, argv) is None
 
     def log(self, level: int, text: str) -> None:
-        """redis.log."""
+        """Implements redis.log()."""
         self._server.host.log(_LEVELS[level], text)
 
     def set_replication(self, targets: int) -> None:
-        """redis.set_repl, for what is written from now on."""
+        """Implements redis.set_repl(), which applies to the script's later writes."""
         self._propagation.targets = targets
 
     def count_error(self, error: ErrorReply) -> None:
-        """An error inside the reply of a script, for INFO errorstats."""
+        """Counts an error nested in a script's reply, for INFO errorstats."""
         self._server.statistics.count_error(error)
 
     def internal_error(self, where: bytes) -> ErrorReply:
-        """The error for an exception that must not be, which is being handled."""
+        """Logs the unexpected exception that is being handled, and returns the error reply for it."""
         return self._server.internal_error(where)
 
     def yield_to_loop(self) -> bytes | None:
-        """Lets the event loop have a turn when the script's is over; why the script must end, if it must."""
+        """Yields to the event loop if the time slice is used up. Returns an error message if the script must
+        stop.
+        """
         running = self._scripting.running
         if running is None:
             is_late = self._server.clock.stopwatch_ns() - self._load_began_ns > _LOAD_NS_MAX
             return b"ERR FUNCTION LOAD timeout" if is_late else None
-        if self._in_turns and self._turns.is_over():
-            state = self._halt()
-            self._turns.yield_to_loop()
+        if self._is_sliced and self._slicer.slice_expired():
+            state = self._suspend()
+            self._slicer.yield_to_loop()
             self._resume(state)
         return running.killed
 
     def begin_load(self) -> None:
-        """A library is being loaded, which may not take long: nothing else is served meanwhile."""
+        """Starts the timeout for FUNCTION LOAD, which blocks all other requests while it runs."""
         self._load_began_ns = self._server.clock.stopwatch_ns()

@@ -1,7 +1,7 @@
-"""How clients' waits end: a key is ready, time is over, another client says so, or this node may not serve
-the key any more.
+"""Unblocks clients: when a key becomes ready, on timeout, on CLIENT UNBLOCK, or when this node stops serving
+the key.
 
-Source: what redis-server 7.0 does, as a client sees it.
+Source: the behaviour of redis-server 7.0.
 """
 
 from __future__ import annotations
@@ -22,8 +22,9 @@ CLUSTER_DOWN = ErrorReply(b"CLUSTERDOWN The cluster is down")
 
 
 class Unblocker:
-    """Ends the waits of one node's clients. `attempt(waiter, key)` runs a waiter's own attempt as a request
-    of its client."""
+    """Unblocks the clients of one node. `attempt(waiter, key)` retries a blocked command on behalf of its
+    client.
+    """
 
     def __init__(self, server: Server, attempt: Callable[[Waiter, bytes], Reply]) -> None:
         self._server = server
@@ -31,27 +32,27 @@ class Unblocker:
         self._attempt = attempt
 
     def serve_ready(self) -> None:
-        """Offers the keys that have changed to those who wait for them.
+        """Retries the clients that are blocked on keys that have changed.
 
-        What a waiter takes may make other keys ready (BLMOVE's destination): they come after those that are
-        ready already. A key that is taken from again becomes ready again, with nothing left to take: every
-        round ends a wait or empties the list, so this ends.
+        Serving a client may make other keys ready (the destination of BLMOVE). Those keys are processed after
+        the ones that are already ready. Popping from a key marks it ready again, but the loop terminates
+        because every round either unblocks a client or shortens the ready list.
         """
         waiters = self._waiters
         while waiters.ready:
-            place, was_added = waiters.take_ready()
-            kind = self._kind_at(place)
-            for waiter in waiters.at(place):
+            db_key, was_added = waiters.take_ready()
+            kind = self._value_type(db_key)
+            for waiter in waiters.at(db_key):
                 if waiter.wants_new and not was_added:
                     continue
                 if waiter.kind is None or waiter.kind is kind:
-                    reply = self._attempt(waiter, place[1])
+                    reply = self._attempt(waiter, db_key[1])
                     if reply is not LATER:
                         self._finish(waiter, reply)
-                    kind = self._kind_at(place)
+                    kind = self._value_type(db_key)
 
-    def _kind_at(self, place: DbKey) -> type | None:
-        entry = self._server.databases[place[0]].peek(place[1])
+    def _value_type(self, db_key: DbKey) -> type | None:
+        entry = self._server.databases[db_key[0]].peek(db_key[1])
         return None if entry is None else type(entry.value)
 
     def _finish(self, waiter: Waiter, reply: Reply) -> None:
@@ -60,19 +61,21 @@ class Unblocker:
         self.end(waiter, reply)
 
     def end(self, waiter: Waiter, reply: Reply) -> None:
-        """Gives a waiting client its reply."""
+        """Unblocks a client and sends it the reply."""
         if type(reply) is ErrorReply:
             self._server.statistics.count_error(reply)
         self._waiters.forget(waiter)
         waiter.session.finish(reply)
 
     def expire(self) -> None:
-        """Ends the waits whose time is over."""
+        """Unblocks the clients whose timeout has passed."""
         for waiter in self._waiters.due(self._server.clock.now_ms):
             self.end(waiter, waiter.timeout_reply())
 
     def unblock(self, session: Session, error: ErrorReply | None) -> bool:
-        """Ends a client's wait with an error, or as if its time were over; whether it was waiting."""
+        """Unblocks a client with `error`, or as if it had timed out. Returns whether the client was
+        blocked.
+        """
         waiter = session.waiting
         if not isinstance(waiter, Waiter):
             return False
@@ -81,34 +84,35 @@ class Unblocker:
         return True
 
     def forget(self, session: Session) -> None:
-        """The client has gone."""
+        """Drops the wait of a client that has disconnected."""
         if isinstance(session.waiting, Waiter):
             self._waiters.forget(session.waiting)
             session.waiting = None
 
     def role_changed(self) -> None:
-        """This node follows another one now: what it holds is not its own to give any more.
+        """Unblocks all clients with an error, because this node has become a replica and may no longer modify
+        its data.
 
-        The connection ends too, as Redis ends it: the client is to look for the primary.
+        As in Redis, their connections are closed too, so that the clients reconnect to the primary.
         """
         for waiter in self._waiters:
             self.end(waiter, ROLE_CHANGED)
             self._server.runner.close_client(waiter.session)
 
     def redirect(self) -> None:
-        """Cluster mode: nobody may go on waiting here for a key that will be written on another node."""
+        """In cluster mode, redirects clients that are blocked on a key that another node now serves."""
         for waiter in self._waiters:
-            refusal = self._refusal(waiter) if waiter.keys else None
-            if refusal is not None:
-                self.end(waiter, refusal)
+            error = self._routing_error(waiter) if waiter.keys else None
+            if error is not None:
+                self.end(waiter, error)
 
-    def _refusal(self, waiter: Waiter) -> ErrorReply | None:
+    def _routing_error(self, waiter: Waiter) -> ErrorReply | None:
         core = self._server.core
-        assert core is not None  # only asked for in cluster mode
-        # Also where reads are allowed while the cluster is down: the write that would end the wait is not.
+        assert core is not None  # only called in cluster mode
+        # This applies even with cluster-allow-reads-when-down, since no write could unblock the client.
         if not core.is_ok:
             return CLUSTER_DOWN
-        refusal = core.route(
+        error = core.route(
             key_slot(waiter.keys[0]),
             writes=self._writes(waiter),
             readonly=waiter.session.readonly,
@@ -119,7 +123,7 @@ class Unblocker:
             migrate=False,
             by_tls=waiter.session.by_tls,
         )
-        return None if refusal is None else ErrorReply(refusal.encode())
+        return None if error is None else ErrorReply(error.encode())
 
     def _writes(self, waiter: Waiter) -> bool:
         spec = self._server.runner.lookup(waiter.session.context.argv)

@@ -1,4 +1,4 @@
-"""What a client is told that names no command."""
+"""Builds the error replies for unknown commands and subcommands."""
 
 from __future__ import annotations
 
@@ -9,30 +9,30 @@ from starling.cluster.session.session import Session
 from starling.cluster.spec.errors import QUOTED_BYTES_MAX, c_string
 from starling.protocol.resp.types import ErrorReply
 
-WEB_REQUEST = frozenset((b"post", b"host:"))
-"""The words by which a web page's request to our port betrays itself."""
+HTTP_COMMANDS = frozenset((b"post", b"host:"))
+"""These command names indicate an HTTP request, as in a cross-protocol scripting attack from a web page."""
 
 
 def unknown_command(server: Server, session: Session, argv: Sequence[bytes]) -> ErrorReply:
-    """Ends the connection as well where it is a browser's."""
-    if argv[0].lower() in WEB_REQUEST:
+    """Returns the "unknown command" error. Also closes the connection if the request looks like HTTP."""
+    if argv[0].lower() in HTTP_COMMANDS:
         server.host.log(
             "warning",
-            f"Possible SECURITY ATTACK detected: {session.address} sends HTTP, as a web page does that "
-            "was made to talk to this server. Connection aborted.",
+            f"Possible SECURITY ATTACK detected: {session.address} is sending HTTP, which suggests a "
+            "cross-protocol scripting attack from a web page. Connection aborted.",
         )
         session.close_after_reply = True
     shown = b""
-    for word in argv[1:]:
+    for arg in argv[1:]:
         if len(shown) >= QUOTED_BYTES_MAX:
             break
-        shown += b"'%b' " % c_string(word, QUOTED_BYTES_MAX - len(shown))
+        shown += b"'%b' " % c_string(arg, QUOTED_BYTES_MAX - len(shown))
     name = c_string(argv[0], QUOTED_BYTES_MAX)
     return ErrorReply(b"ERR unknown command '%b', with args beginning with: %b" % (name, shown))
 
 
 def unknown_subcommand(argv: Sequence[bytes]) -> ErrorReply:
-    """The command is known."""
+    """Returns the error for a known command with an unknown subcommand."""
     return ErrorReply(
         b"ERR unknown subcommand '%b'. Try %b HELP." % (c_string(argv[1], QUOTED_BYTES_MAX), argv[0].upper())
     )

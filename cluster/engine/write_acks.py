@@ -1,26 +1,29 @@
-"""cluster-write-acks: a write is acknowledged when those who may take over have it.
+"""Implements `cluster-write-acks`: a write is acknowledged only when every replica that could be promoted has
+it.
 
-Which replicas those are the voters must know (cluster.core.in_sync). Here is decided whom to name to them,
-and what may be said to clients meanwhile:
+The voting primaries must agree on that set of replicas, the in-sync set (see docs/internals/write-acks.md).
+This module decides which replicas to propose for it, and when replies may be sent:
 
-- A write is answered when every replica that is in sync, or is about to be, has acknowledged its place in the
-  stream, and they are at least as many as asked for. While they are fewer, writes are refused before they are
-  carried out.
-- A read may have seen a write that is not acknowledged yet: it is answered when that one is safe with those
-  in sync, however few they are. And it is answered only while nobody else can have acknowledged newer writes.
-- A replica joins when it has all that was ever answered. One that has not acknowledged something for too long
-  leaves: sooner while there are enough without it, later when writes are to be refused for it.
+- A write is answered once every replica that is in the in-sync set, or proposed for it, has acknowledged the
+  write's offset, and the set has the configured size. While the set is too small, writes are rejected before
+  they execute.
+- A read may have seen an unacknowledged write. It is answered once all in-sync replicas have that write,
+  however few they are, and only while this primary holds a lease, so that no other node can have acknowledged
+  newer writes.
+- A replica joins the set once it has every write that was ever answered. A replica that is too slow to
+  acknowledge is removed: quickly if enough replicas remain, and later if its removal would make writes fail.
 
-In a new term nothing is answered before the first agreement: what this node had when it began counts as
-answered.
+A term starts at each role change. In a new term nothing is answered before the voters have first agreed on a
+set, and the data that this node had at the start of the term counts as answered.
 
-An ASK redirect says that a key is gone from here, and the client then writes it on another shard. It is held
-until enough replicas have every write so far, or a successor could bring the old key back. So is a list of
-the keys that a migrating slot has left, on which a tool decides that the migration is complete.
+An ASK redirect tells the client that a key is no longer here, and the client then writes it on another shard.
+The redirect is held until enough replicas have every write so far; otherwise a promoted replica could bring
+the old key back. Listing or counting the keys of a migrating slot is held for the same reason: tools use it
+to decide that the migration is complete.
 
-A primary that neither owns nor imports slots has no agreement, as nobody is elected in its place. Nor has one
-that imports its first slots while some voters run an older release. Then all its connected replicas count as
-in sync.
+A primary that neither owns nor imports slots has no agreed set, because no replica is ever elected to replace
+it. The same holds for a primary that imports its first slots while some voters run an older release. In both
+cases all connected replicas count as in sync.
 """
 
 from __future__ import annotations
@@ -38,22 +41,29 @@ KEY_LISTINGS = frozenset(("cluster|getkeysinslot", "cluster|countkeysinslot"))
 
 
 def is_unused(server: Server) -> bool:
-    """Whether this is a new primary without slots or replicas. It has no keys to promise anything about, and
-    `redis-cli --cluster add-node` loads the cluster's functions into it."""
+    """Returns whether this node is a new primary without slots or replicas.
+
+    Such a node is exempt from write acks: it has no keys to protect, and `redis-cli --cluster add-node` must
+    be able to load the cluster's functions into it.
+    """
     core = server.core
     return core is not None and not (core.me.owned or core.importing or server.replication.replicas)
 
 
-class Waiting(Protocol):
+class WaitingConnection(Protocol):
     """A connection with held replies."""
 
     def release(self, *, abort: bool = False) -> None:
-        """Sends what may leave now; `abort` refuses the rest."""
+        """Sends the held replies that are now safe. With `abort`, replaces the others with errors."""
 
 
 class WriteAcks:
-    """One node's. `is_on` says that replies may have to wait. `confirmed` is up to where all those in sync
-    have the stream, `acknowledged` up to where they were enough as well. Times are the World's."""
+    """Tracks replica acknowledgements on a primary and decides when held replies may be sent.
+
+    `is_on` is true if replies may have to wait. `confirmed` is the offset that all in-sync replicas have
+    reached. `acknowledged` is the offset that they had reached while the in-sync set was large enough. Times
+    are on the monotonic clock (World.now_ms).
+    """
 
     def __init__(self, server: Server) -> None:
         self._server = server
@@ -62,30 +72,33 @@ class WriteAcks:
         self.is_on = False
         self.acknowledged = self.confirmed = -1
         self._written = self._term_offset = 0
-        self._asked_for = 0
+        self._getack_offset = 0
         self._acked: dict[str, int] = {}
-        self._owed: dict[str, tuple[int, int]] = {}
+        self._awaited: dict[str, tuple[int, int]] = {}
         self._term_since_ms = 0
         self._owned_ms: int | None = None
-        """When this node was last seen to own slots."""
-        self._waiting: dict[Waiting, None] = {}
+        """The last time at which this node was seen to own slots."""
+        self._waiting: dict[WaitingConnection, None] = {}
         self._now_ms = 0
 
-    # replies
+    # Held replies
 
     def requirement_for(
         self, session: Session, argv: list[bytes], reply: Reply, before: int, now_ms: int
     ) -> AckRequirement | None:
-        """What this reply has to wait for. `before` was the session's write_offset before the request."""
+        """Returns the condition that this reply must wait for, or None if it can be sent now.
+
+        `before` is the session's write_offset before the request ran.
+        """
         if session.kind is not Kind.NORMAL or self._replication.primary is not None:
             return None
-        self._note_slots(now_ms)
+        self._update_slot_ownership(now_ms)
         if is_unused(self._server) and self._was_without_slots():
             return None
-        until_ms = now_ms + self._server.options.cluster_write_acks_timeout_ms
+        deadline_ms = now_ms + self._server.options.cluster_write_acks_timeout_ms
         if session.write_offset != before:
             self._written = max(self._written, session.write_offset)
-            return AckRequirement(session.write_offset, now_ms, until_ms, writes=True)
+            return AckRequirement(session.write_offset, now_ms, deadline_ms, writes=True)
         if type(reply) is ErrorReply:
             redirects = reply.startswith(b"ASK ")
             if not redirects:
@@ -95,13 +108,13 @@ class WriteAcks:
             if reply is QUEUED or not (redirects or self._is_about_data(argv)):
                 return None
         self._written = max(self._written, self._server.slot_state.write_offset)
-        # What this node had when its term began counts as acknowledged.
+        # The data that this node had at the start of its term counts as acknowledged.
         redirects = redirects and self._written > self._term_offset
         if (
             self.acknowledged if redirects else self.confirmed
         ) >= self._written and self.leased_ms() >= now_ms:
             return None
-        return AckRequirement(self._written, now_ms, until_ms, writes=False, redirects=redirects)
+        return AckRequirement(self._written, now_ms, deadline_ms, writes=False, redirects=redirects)
 
     def _lists_migrating_slot(self, argv: list[bytes]) -> bool:
         if self._core is None or not self._core.migrating:
@@ -116,44 +129,52 @@ class WriteAcks:
         return not DATA_FLAGS.isdisjoint(spec.flags) or spec.name == "exec"
 
     def leased_ms(self) -> int:
-        """Up to when nobody else can have acknowledged writes."""
+        """Returns the end of this primary's lease. Until that time, no other node can have acknowledged
+        writes.
+        """
         if self._has_no_successor():
             return self._now_ms + self._server.options.cluster_write_acks_timeout_ms
         return self._core.leased_until_ms() if self._core is not None else 0
 
-    def wait(self, connection: Waiting) -> None:
-        """This connection has replies that wait."""
+    def wait(self, connection: WaitingConnection) -> None:
+        """Registers a connection that has held replies."""
         self._waiting[connection] = None
 
-    def forget(self, connection: Waiting) -> None:
-        """It has none any more."""
+    def forget(self, connection: WaitingConnection) -> None:
+        """Unregisters a connection that no longer has held replies."""
         self._waiting.pop(connection, None)
 
     def release(self, *, abort: bool = False) -> None:
-        """Has all who wait look again; `abort` refuses what may not leave."""
+        """Makes every waiting connection send the replies that are now safe. With `abort`, the others become
+        errors.
+        """
         for connection in list(self._waiting):
             connection.release(abort=abort)
 
-    # the stream
+    # Acknowledgements from replicas
 
     def wants_acks(self) -> bool:
-        """Whether the replicas should tell their offsets behind what is sent now. Once for each write."""
-        if not self.is_on or not self._waiting or self._asked_for >= self._written:
+        """Returns whether to send REPLCONF GETACK after the pending stream data. True at most once per
+        write.
+        """
+        if not self.is_on or not self._waiting or self._getack_offset >= self._written:
             return False
-        self._asked_for = self._written
+        self._getack_offset = self._written
         return True
 
     def acked(self, node_id: str, offset: int) -> None:
-        """A replica has told how far it is."""
+        """Records the offset that a replica has acknowledged."""
         if self.is_on and node_id and self._replication.primary is None:
             if offset > self._acked.get(node_id, -1):
                 self._acked[node_id] = offset
             self.look(self._now_ms)
 
-    # who is in sync
+    # The in-sync set
 
     def tick(self, now_ms: int) -> None:
-        """A few times a second, and whenever an option, our role or the agreement has changed."""
+        """Updates the in-sync set and releases replies. Called a few times a second, and whenever an option,
+        this node's role or the agreed set changes.
+        """
         self._now_ms = now_ms
         core, options = self._core, self._server.options
         was_on = self.is_on
@@ -162,15 +183,15 @@ class WriteAcks:
             self._begin_term(now_ms)
         if core is None:
             return
-        self._note_slots(now_ms)
+        self._update_slot_ownership(now_ms)
         if self.is_on:
-            # Who has lost an answer on the way is to be asked again.
-            self._asked_for = min(self._asked_for, self.confirmed)
+            # Request acknowledgements again, in case one was lost.
+            self._getack_offset = min(self._getack_offset, self.confirmed)
             self.look(now_ms)
         elif core.has_in_sync_record:
             core.execute(now_ms, ProposeInSync(()))
         lacks = self.is_on and self._replication.primary is None and not self._enough()
-        # A new primary has its first replica in step after a moment.
+        # A new primary's first replica needs a moment to sync, so writes wait instead of failing.
         is_new = now_ms - self._term_since_ms < options.cluster_write_acks_timeout_ms
         self._server.awaits_in_sync_replicas = lacks and is_new
         self._refuse_writes(lacks)
@@ -183,29 +204,31 @@ class WriteAcks:
             self._server.refresh()
 
     def role_changed(self, now_ms: int) -> None:
-        """We lead, or follow somebody: a new term, and the old one's replies are refused."""
+        """Starts a new term after a promotion or demotion. Replies still held from the old term become
+        errors.
+        """
         self.release(abort=True)
         self._begin_term(now_ms)
         self.tick(now_ms)
 
     def _begin_term(self, now_ms: int) -> None:
         self._acked.clear()
-        self._owed.clear()
+        self._awaited.clear()
         self._written = self._term_offset = self._replication.offset
-        self._asked_for = 0
+        self._getack_offset = 0
         self.acknowledged = self.confirmed = -1
         self._term_since_ms = now_ms
 
     def look(self, now_ms: int) -> None:
-        """Works out anew how far the stream is safe, and whom to name."""
+        """Recomputes the confirmed and acknowledged offsets, and proposes a new in-sync set if needed."""
         core = self._core
         if core is None or core.me.is_replica or self._replication.primary is not None:
             return
         self._written = max(self._written, self._server.slot_state.write_offset)
         before = self.acknowledged, self.confirmed
-        agreed, asked = self._agreed(), core.proposed_in_sync or ()
+        agreed, proposed = self._agreed(), core.proposed_in_sync or ()
         if agreed is not None:
-            others = {*agreed, *asked} - {core.me.node_id}
+            others = {*agreed, *proposed} - {core.me.node_id}
             safe = min((self._acked.get(each, -1) for each in others), default=self._replication.offset)
             self.confirmed = max(self.confirmed, safe)
             if self._enough():
@@ -215,23 +238,23 @@ class WriteAcks:
         if before != (self.acknowledged, self.confirmed):
             self.release()
 
-    def _note_slots(self, now_ms: int) -> None:
+    def _update_slot_ownership(self, now_ms: int) -> None:
         if self._core is not None and self._core.can_be_failed_over():
             if self._was_without_slots():
                 self._term_since_ms = now_ms
             self._owned_ms = now_ms
 
     def _was_without_slots(self) -> bool:
-        """Whether no reply is held any more that is about slots of this node."""
+        """Returns whether this node has had no slots for so long that no held reply can concern one."""
         timeout_ms = self._server.options.cluster_write_acks_timeout_ms
         return self._owned_ms is None or self._now_ms - self._owned_ms > timeout_ms
 
     def _has_no_successor(self) -> bool:
-        """Whether this primary has nothing for which somebody could be elected."""
+        """Returns whether this primary has no slots for which a replica could be elected."""
         return self._core is not None and not self._core.can_be_failed_over() and self._was_without_slots()
 
     def _agreed(self) -> tuple[str, ...] | None:
-        """The replicas that the voters know of; None where they know of none, or of no promise."""
+        """Returns the in-sync set that the voters have agreed on, or None if there is none or it is empty."""
         if self._has_no_successor():
             return tuple(sorted(self._online() & self._acked.keys())) or None
         agreed = self._core.agreed_in_sync if self._core is not None else None
@@ -246,12 +269,12 @@ class WriteAcks:
         core = self._core
         assert core is not None
         agreed = self._agreed()
-        # What was here when the term began counts as answered, until there is an agreement.
+        # Until a set is agreed, the data present at the start of the term counts as answered.
         answered = self._written if agreed is None else self.confirmed
         ready = {each for each in self._online() if self._acked.get(each, -1) >= answered}
         members = ({*(agreed or ())} | ready) - {core.me.node_id} - self._laggards(agreed, now_ms)
         too_few = agreed is None and len(members) < self._server.options.cluster_write_acks
-        if too_few and not self._is_alone(now_ms):
+        if too_few and not self._should_stop_waiting(now_ms):
             return
         chosen = tuple(sorted(members)) or (core.me.node_id,)
         if chosen != agreed:
@@ -260,8 +283,10 @@ class WriteAcks:
     def _online(self) -> set[str]:
         return {replica.node_id for replica in self._replication.replicas if replica.node_id}
 
-    def _is_alone(self, now_ms: int) -> bool:
-        """Whether it is no use to wait for a replica before the first word of a term."""
+    def _should_stop_waiting(self, now_ms: int) -> bool:
+        """Returns whether to stop waiting for replicas before the term's first proposal: the node timeout has
+        passed, or all replicas have failed.
+        """
         core = self._core
         assert core is not None
         if now_ms - self._term_since_ms > core.settings.node_timeout_ms:
@@ -269,19 +294,19 @@ class WriteAcks:
         return all(replica.failed for replica in core.replicas_of(core.me.node_id))
 
     def _laggards(self, agreed: tuple[str, ...] | None, now_ms: int) -> set[str]:
-        """Those in sync who have kept something waiting for too long."""
+        """Returns the in-sync replicas that should be removed because an acknowledgement is overdue."""
         options, core = self._server.options, self._core
         assert core is not None
         timeout_ms = options.cluster_write_acks_timeout_ms
         late: dict[str, int] = {}
         for each in agreed or ():
-            offset, since_ms = self._owed.get(each, (-1, now_ms))
+            offset, since_ms = self._awaited.get(each, (-1, now_ms))
             if each == core.me.node_id or self._acked.get(each, -1) >= offset:
-                # What it owes now is what has been written until now.
-                self._owed[each] = (self._written, now_ms)
+                # The replica has caught up. It must next acknowledge everything written so far.
+                self._awaited[each] = (self._written, now_ms)
             elif now_ms - since_ms > timeout_ms // 4:
                 late[each] = since_ms
         if len(agreed or ()) - len(late) >= options.cluster_write_acks:
             return {*late}
-        patience_ms = max(timeout_ms, core.settings.node_timeout_ms)
-        return {each for each, since_ms in late.items() if now_ms - since_ms > patience_ms}
+        grace_ms = max(timeout_ms, core.settings.node_timeout_ms)
+        return {each for each, since_ms in late.items() if now_ms - since_ms > grace_ms}

@@ -1,1 +1,1 @@
-"""Lua: the runtime in which scripts and functions run, what they are shown, and what is known of them."""
+"""Scripting: the sandboxed Lua runtime, the script cache, and function libraries in Lua and Python."""

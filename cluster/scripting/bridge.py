@@ -1,4 +1,4 @@
-"""redis.call as a function of Lua."""
+"""Exposes command execution to Lua, for redis.call(). The compiled build uses bridge.pyx instead."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 from lupa.lua51 import LuaRuntime
 
-from starling.cluster.scripting.values import NO_ARGUMENT, WRONG_ARGUMENT, number_text, plain
+from starling.cluster.scripting.values import NO_ARGUMENT, WRONG_ARGUMENT, number_text, to_lua
 from starling.protocol.resp.types import ErrorReply
 
 if TYPE_CHECKING:
@@ -14,28 +14,32 @@ if TYPE_CHECKING:
 
 
 class Bridge:
-    """One runtime's. `function` is for Lua: it returns the reply; or nil, an error, and whether that has been
-    counted, which is so for what a command has replied. (Here -0 arrives as 0: lupa makes an int of it.)"""
+    """Provides `function`, through which one Lua runtime executes commands.
+
+    It returns the reply, or three values: nil, an error message, and whether errorstats has already counted
+    that error (true for a command's own error reply). In this version -0 arrives as 0, because lupa converts
+    it to an int.
+    """
 
     def __init__(self, lua: LuaRuntime, calls: Calls) -> None:
         self._table = lua.table_from
         self._calls = calls
         self.function: Any = self._call
 
-    def _call(self, *words: Any) -> Any:
-        argv = list(words)
-        for place, word in enumerate(words):
-            if type(word) is not bytes:
-                if type(word) is not int and type(word) is not float:
+    def _call(self, *args: Any) -> Any:
+        argv = list(args)
+        for index, arg in enumerate(args):
+            if type(arg) is not bytes:
+                if type(arg) is not int and type(arg) is not float:
                     return None, WRONG_ARGUMENT
-                argv[place] = number_text(word, 17)
+                argv[index] = number_text(arg, 17)
         if not argv:
             return None, NO_ARGUMENT
         try:
             reply = self._calls.call(argv)
             if type(reply) is ErrorReply:
                 return None, bytes(reply), True
-            value = plain(reply, self._calls.protocol)
+            value = to_lua(reply, self._calls.protocol)
             return self._table(value, recursive=True) if type(value) in (list, dict) else value
         except Exception:
             return None, bytes(self._calls.internal_error(b"redis.call"))

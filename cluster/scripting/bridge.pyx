@@ -1,9 +1,9 @@
 # cython: boundscheck=False, wraparound=False
-"""The twin of bridge.py, as a function in C that Lua is handed behind lupa's back: what lupa would do for each call of
-Python takes as long as the command.
+"""The Cython version of bridge.py. It registers a C function directly with Lua, bypassing lupa, whose
+overhead for each call into Python is as large as the command itself.
 
-The functions of Lua that it uses are those of the library that lupa has brought: another copy would not know the
-runtime's state. None of those used here raises an error while there is memory.
+The Lua C API is resolved from lupa's own shared library, because another copy of Lua could not use the
+runtime's state. None of the API functions used here raises a Lua error unless memory runs out.
 """
 
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
@@ -11,7 +11,7 @@ from libc.math cimport signbit
 
 from lupa import lua51
 
-from starling.cluster.scripting.values cimport plain
+from starling.cluster.scripting.values cimport to_lua
 from starling.cluster.scripting.values import NO_ARGUMENT, WRONG_ARGUMENT, number_text
 from starling.protocol.resp.primitives cimport digits
 from starling.protocol.resp.types import ErrorReply
@@ -27,11 +27,11 @@ ctypedef void* State
 ctypedef int (*Function)(State lua) noexcept
 
 cdef enum:
-    NUMBER = 3  # Lua's types, as lua_type() tells them
+    NUMBER = 3  # type codes returned by lua_type()
     STRING = 4
-    UPVALUE = -10003  # where a function finds what it was made with
-    WHOLE_MAX = 0x20000000000000  # 2 ** 53: all integers up to it are doubles as well
-    SLOTS = 4  # of Lua's stack: a table, a key, a value, and one to spare
+    UPVALUE = -10003  # the pseudo-index of a C closure's first upvalue
+    WHOLE_MAX = 0x20000000000000  # 2 ** 53: every integer up to this is exactly representable as a double
+    SLOTS = 4  # the Lua stack slots needed: a table, a key, a value and one spare
 
 cdef int (*get_top)(State) noexcept
 cdef int (*type_at)(State, int) noexcept
@@ -52,32 +52,32 @@ cdef const char* (*set_upvalue)(State, int, int) noexcept
 
 cdef void* library = dlopen(lua51.__file__.encode(), RTLD_NOW | RTLD_NOLOAD)
 
-cdef void* found(bytes name) except NULL:
+cdef void* lua_symbol(bytes name) except NULL:
     cdef void* function = dlsym(library, name) if library != NULL else NULL
     if function == NULL:
         raise ImportError(f"{lua51.__file__} does not offer {name.decode()}")
     return function
 
-get_top = <int (*)(State) noexcept>found(b"lua_gettop")
-type_at = <int (*)(State, int) noexcept>found(b"lua_type")
-check_stack = <int (*)(State, int) noexcept>found(b"lua_checkstack")
-text_at = <const char* (*)(State, int, size_t*) noexcept>found(b"lua_tolstring")
-number_at = <double (*)(State, int) noexcept>found(b"lua_tonumber")
-pointer_at = <void* (*)(State, int) noexcept>found(b"lua_touserdata")
-push_nil = <void (*)(State) noexcept>found(b"lua_pushnil")
-push_number = <void (*)(State, double) noexcept>found(b"lua_pushnumber")
-push_boolean = <void (*)(State, int) noexcept>found(b"lua_pushboolean")
-push_text = <void (*)(State, const char*, size_t) noexcept>found(b"lua_pushlstring")
-push_pointer = <void (*)(State, void*) noexcept>found(b"lua_pushlightuserdata")
-push_function = <void (*)(State, Function, int) noexcept>found(b"lua_pushcclosure")
-create_table = <void (*)(State, int, int) noexcept>found(b"lua_createtable")
-set_pair = <void (*)(State, int) noexcept>found(b"lua_rawset")
-set_item = <void (*)(State, int, int) noexcept>found(b"lua_rawseti")
-set_upvalue = <const char* (*)(State, int, int) noexcept>found(b"lua_setupvalue")
+get_top = <int (*)(State) noexcept>lua_symbol(b"lua_gettop")
+type_at = <int (*)(State, int) noexcept>lua_symbol(b"lua_type")
+check_stack = <int (*)(State, int) noexcept>lua_symbol(b"lua_checkstack")
+text_at = <const char* (*)(State, int, size_t*) noexcept>lua_symbol(b"lua_tolstring")
+number_at = <double (*)(State, int) noexcept>lua_symbol(b"lua_tonumber")
+pointer_at = <void* (*)(State, int) noexcept>lua_symbol(b"lua_touserdata")
+push_nil = <void (*)(State) noexcept>lua_symbol(b"lua_pushnil")
+push_number = <void (*)(State, double) noexcept>lua_symbol(b"lua_pushnumber")
+push_boolean = <void (*)(State, int) noexcept>lua_symbol(b"lua_pushboolean")
+push_text = <void (*)(State, const char*, size_t) noexcept>lua_symbol(b"lua_pushlstring")
+push_pointer = <void (*)(State, void*) noexcept>lua_symbol(b"lua_pushlightuserdata")
+push_function = <void (*)(State, Function, int) noexcept>lua_symbol(b"lua_pushcclosure")
+create_table = <void (*)(State, int, int) noexcept>lua_symbol(b"lua_createtable")
+set_pair = <void (*)(State, int) noexcept>lua_symbol(b"lua_rawset")
+set_item = <void (*)(State, int, int) noexcept>lua_symbol(b"lua_rawseti")
+set_upvalue = <const char* (*)(State, int, int) noexcept>lua_symbol(b"lua_setupvalue")
 
-# lupa does not give away the state that Lua's functions want. But a thread is one, and its name has its address. What
-# is on its stack is get(), and that has a variable for us to set.
-cdef bytes DOOR = b"""
+# lupa does not expose the lua_State pointer that the C API needs. But a coroutine is a lua_State, and
+# tostring() shows its address. The coroutine's stack holds get(), whose upvalue we set to our C function.
+cdef bytes BOOTSTRAP = b"""
 local inside
 local function get() return inside end
 local thread = coroutine.create(get)
@@ -92,48 +92,50 @@ cdef class Bridge:
     def __init__(self, lua, calls):
         self._calls = calls
         self._call = calls.call
-        get, thread, address = lua.execute(DOOR)
+        get, thread, address = lua.execute(BOOTSTRAP)
         cdef State state = <State><size_t>int(address, 16)
         push_pointer(state, <void*>self)
         push_function(state, call, 1)
         set_upvalue(state, 1, 1)
         self.function = get()
 
-    cdef int answer(self, State lua) except -1:
-        """Takes the arguments from the stack, puts the reply there, and tells how many values that is."""
+    cdef int execute(self, State lua) except -1:
+        """Runs the command whose arguments are on the Lua stack, pushes the results and returns their
+        number.
+        """
         cdef list argv = []
-        cdef int place, kind
+        cdef int index, kind
         cdef size_t size
         cdef const char* text
         cdef double number
         cdef char[20] written
         cdef char* start
-        for place in range(1, get_top(lua) + 1):
-            kind = type_at(lua, place)
+        for index in range(1, get_top(lua) + 1):
+            kind = type_at(lua, index)
             if kind == STRING:
-                text = text_at(lua, place, &size)
+                text = text_at(lua, index, &size)
                 argv.append(PyBytes_FromStringAndSize(text, size))
             elif kind == NUMBER:
-                number = number_at(lua, place)
+                number = number_at(lua, index)
                 if -WHOLE_MAX < number < WHOLE_MAX and number == <long long>number and (number or not signbit(number)):
                     start = digits(written + sizeof(written), <long long>number)
                     argv.append(PyBytes_FromStringAndSize(start, written + sizeof(written) - start))
                 else:
                     argv.append(number_text(number, 17))
             else:
-                return refuse(lua, WRONG_ARGUMENT)
+                return push_error(lua, WRONG_ARGUMENT)
         if not argv:
-            return refuse(lua, NO_ARGUMENT)
+            return push_error(lua, NO_ARGUMENT)
         reply = self._call(argv)
         if type(reply) is ErrorReply:
-            refuse(lua, reply)
+            push_error(lua, reply)
             push_boolean(lua, True)
             return 3
-        push(lua, plain(reply, self._calls.protocol))
+        push(lua, to_lua(reply, self._calls.protocol))
         return 1
 
 
-cdef int refuse(State lua, object reason):
+cdef int push_error(State lua, object reason):
     check_stack(lua, SLOTS)
     push_nil(lua)
     push_text(lua, PyBytes_AS_STRING(reason), PyBytes_GET_SIZE(reason))
@@ -141,7 +143,7 @@ cdef int refuse(State lua, object reason):
 
 
 cdef int push(State lua, object value) except -1:
-    cdef int place = 0
+    cdef int index = 0
     if not check_stack(lua, SLOTS):
         raise RecursionError
     if value is None:
@@ -153,11 +155,11 @@ cdef int push(State lua, object value) except -1:
     elif isinstance(value, list):
         create_table(lua, <int>len(value), 0)
         for item in <list>value:
-            place += 1
+            index += 1
             push(lua, item)
-            set_item(lua, -2, place)
+            set_item(lua, -2, index)
     elif isinstance(value, dict):
-        create_table(lua, 0, 0)  # it grows as Redis's do, so that pairs() has the same order
+        create_table(lua, 0, 0)  # not presized, as in Redis, so that pairs() yields the same order
         for key, item in (<dict>value).items():
             push(lua, key)
             push(lua, item)
@@ -170,6 +172,6 @@ cdef int push(State lua, object value) except -1:
 cdef int call(State lua) noexcept with gil:
     bridge = <Bridge>pointer_at(lua, UPVALUE)
     try:
-        return bridge.answer(lua)
+        return bridge.execute(lua)
     except Exception:
-        return refuse(lua, bridge._calls.internal_error(b"redis.call"))
+        return push_error(lua, bridge._calls.internal_error(b"redis.call"))

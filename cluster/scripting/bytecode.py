@@ -1,10 +1,9 @@
-"""Compiled Lua 5.1 code, as string.dump gives it: tail calls made ordinary ones.
+"""Rewrites Lua 5.1 bytecode (the output of string.dump) to turn tail calls into ordinary calls.
 
-`return redis.call(...)` is a tail call: where the called function is written in Lua, as much of ours is, it
-takes the place of its caller on the stack, and an error can no longer be told by the caller's line. In Redis
-these functions are written in C, and leave their callers where they are. So the calls are changed before the
-code runs. What that costs: a script whose functions call each other more than some ten thousand times in tail
-position runs out of stack.
+`return redis.call(...)` is a tail call. If the callee is written in Lua, as much of our sandbox is, it
+replaces the caller's stack frame, and errors can no longer report the caller's line. In Redis these functions
+are written in C, which keeps the frame. The cost of the rewrite is that a script with more than roughly ten
+thousand nested tail calls overflows the stack.
 
 Source: https://www.lua.org/source/5.1/lopcodes.h.html and lundump.c
 """
@@ -22,23 +21,23 @@ _SIZE = Struct("<Q" if sys.byteorder == "little" else ">Q")
 _NUMBER_BYTES = 8
 _OPCODE_AT = 0 if sys.byteorder == "little" else 3
 _CONSTANT_BYTES = {0: 0, 1: 1, 3: _NUMBER_BYTES}
-"""nil, a boolean, a number; strings (4) tell their own length."""
+"""The size of a constant by type: nil, boolean and number. Strings (type 4) are length-prefixed."""
 
 
 def without_tail_calls(code: bytes) -> bytes:
-    """The same program, each of whose calls returns to its caller."""
+    """Returns the bytecode with every TAILCALL instruction replaced by CALL."""
     changed = bytearray(code)
     _function(changed, _HEADER_BYTES)
     return bytes(changed)
 
 
 def _function(code: bytearray, at: int) -> int:
-    """Changes the function that begins there, and those within it; where it ends."""
-    at = _text(code, at) + 2 * _INT.size + 4  # its name, lines, and four counts
+    """Rewrites the function at offset `at` and its nested functions. Returns the offset of its end."""
+    at = _text(code, at) + 2 * _INT.size + 4  # skip the source name, line range and four count bytes
     count, at = _count(code, at)
-    for place in range(at + _OPCODE_AT, at + 4 * count, 4):
-        if code[place] & _OPCODE_BITS == _TAIL_CALL:
-            code[place] += _CALL - _TAIL_CALL
+    for index in range(at + _OPCODE_AT, at + 4 * count, 4):
+        if code[index] & _OPCODE_BITS == _TAIL_CALL:
+            code[index] += _CALL - _TAIL_CALL
     at = _constants(code, at + 4 * count)
     count, at = _count(code, at)
     for _ in range(count):

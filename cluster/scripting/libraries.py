@@ -1,6 +1,6 @@
-"""Libraries of functions: `FUNCTION LOAD` compiles one, and its code registers functions for FCALL.
+"""Function libraries. FUNCTION LOAD compiles a library, whose code registers the functions that FCALL runs.
 
-They belong to the data: files, copies and the stream of writes carry their code.
+Libraries are part of the dataset: their code is persisted and replicated.
 
 Source: https://redis.io/docs/latest/develop/programmability/functions-intro/
 """
@@ -22,12 +22,12 @@ _FLAGS = tuple(flag.encode() for flag in FLAGS)
 
 
 class LibraryError(Exception):
-    """A library cannot be had; str() is Redis's text."""
+    """A library cannot be loaded. The message is Redis's error text."""
 
 
 @dataclass(frozen=True, slots=True)
 class Function:
-    """One function of a library: Lua's, or `in_python`. `description` is None where it has none."""
+    """A function of a library. `callback` is a Lua function, or a Python callable if `in_python` is set."""
 
     name: str
     callback: Script
@@ -38,8 +38,9 @@ class Function:
 
 @dataclass(frozen=True, slots=True)
 class Library:
-    """`functions` are by name in lower case, as upper and lower are the same for them (not for names of
-    libraries), in the order in which they were registered."""
+    """A loaded library. `functions` is in registration order and keyed by lowercase name, since function
+    names (unlike library names) are case-insensitive.
+    """
 
     name: str
     code: bytes
@@ -48,18 +49,18 @@ class Library:
 
 
 PYTHON_LIBRARIES: Final[dict[str, Library]] = {}
-"""Those that the node's owner gave it (load-library). They do not belong to the data."""
+"""The Python libraries loaded with `load-library`. They are neither persisted nor replicated."""
 
 
 class Libraries:
-    """All libraries of a node. `runtime` makes the Lua runtime when one is first needed."""
+    """The function libraries of a node. `runtime` returns the Lua runtime, creating it on first use."""
 
     def __init__(self, runtime: Callable[[], Runtime]) -> None:
         self._runtime = runtime
         self.by_name: dict[str, Library] = {}
 
     def function(self, name: str) -> Function | None:
-        """The function of this name, whose-ever it is."""
+        """Finds a function by name in any library."""
         name = name.lower()
         for library in self.everything():
             if name in library.functions:
@@ -67,16 +68,17 @@ class Libraries:
         return None
 
     def everything(self) -> list[Library]:
-        """Those of the data and those in Python."""
+        """Returns all libraries, both Lua and Python."""
         return [*self.by_name.values(), *PYTHON_LIBRARIES.values()]
 
     def codes(self) -> list[bytes]:
-        """What brings them all back."""
+        """Returns the source code of all Lua libraries, from which restore() can recreate them."""
         return [library.code for library in self.by_name.values()]
 
     def load(self, code: bytes, *, replaces: bool) -> str:
-        """Adds a library, or puts it in the place of the one of its name; its name. Raises LibraryError, and
-        has changed nothing then."""
+        """Compiles and adds a library, and returns its name. With `replaces`, it may replace a library of the
+        same name. Raises LibraryError without changing anything.
+        """
         name = _name(code)
         if _is_taken(name, self.by_name, replaces=replaces):
             raise LibraryError(f"ERR Library '{name}' already exists")
@@ -84,7 +86,7 @@ class Libraries:
         return name
 
     def add(self, libraries: list[Library], *, replaces: bool, flushes: bool = False) -> None:
-        """Adds all of them or none. Raises LibraryError."""
+        """Adds all of the libraries, or raises LibraryError and adds none."""
         kept = {} if flushes else dict(self.by_name)
         for library in libraries:
             if _is_taken(library.name, kept, replaces=replaces):
@@ -99,15 +101,18 @@ class Libraries:
         self.by_name = kept
 
     def restore(self, codes: list[bytes]) -> list[str]:
-        """Puts the libraries of a file or copy in place of ours. One that cannot be loaded is kept without
-        its functions, as it belongs to the data; returned is why."""
+        """Replaces all Lua libraries with those from a snapshot, and returns the errors of any that fail to
+        load.
+
+        Such a library has no functions, but its code is kept because it is part of the dataset.
+        """
         self.by_name, reasons = {}, []
-        for place, code in enumerate(codes):
+        for index, code in enumerate(codes):
             try:
                 self.load(code, replaces=True)
             except LibraryError as error:
                 reasons.append(str(error))
-                self.by_name[f" {place}"] = Library("", code)
+                self.by_name[f" {index}"] = Library("", code)
         return reasons
 
     def compile(self, code: bytes) -> Library:
@@ -118,9 +123,9 @@ class Libraries:
         except CompileError as error:
             raise LibraryError(f"ERR Error compiling function: {error}") from error
 
-        def register(*words: Any) -> bytes | None:
+        def register(*args: Any) -> bytes | None:
             try:
-                function = _function(*words)
+                function = _function(*args)
                 name = function.name.lower()
                 if name in library.functions:
                     raise ShebangError("ERR Function already exists in the library")
@@ -138,7 +143,7 @@ class Libraries:
 
 
 def _is_taken(name: str, libraries: dict[str, Library], *, replaces: bool) -> bool:
-    """Whether a library can't have this name. Those in Python are not replaced: they are the owner's."""
+    """Returns whether a library name is unavailable. Clients can never replace a Python library."""
     return name in PYTHON_LIBRARIES or (name in libraries and not replaces)
 
 
@@ -150,8 +155,9 @@ def _name(code: bytes) -> str:
 
 
 def _function(count: int, first: Any = None, callback: Any = None, *_more: Any) -> Function:
-    """What redis.register_function was given: a name and a callback, or one table of named arguments. Raises
-    ShebangError."""
+    """Parses the arguments of redis.register_function(): a name and a callback, or one table of named
+    arguments. Raises ShebangError.
+    """
     if not 1 <= count <= 2:
         raise ShebangError(f"ERR wrong number of arguments to {_REGISTER}")
     if count == 2:
@@ -170,14 +176,16 @@ def _function(count: int, first: Any = None, callback: Any = None, *_more: Any) 
 
 
 def _named(arguments: Iterable[tuple[Any, Any]]) -> Function:
-    """The first that is wrong is told, in the order that the table has."""
+    """Parses the named arguments of redis.register_function(). The first invalid one, in table order, is
+    reported.
+    """
     name = callback = description = None
     flags: frozenset[str] = frozenset()
     for key, value in arguments:
-        word = _text(key)
-        if word is None:
+        argument_name = _text(key)
+        if argument_name is None:
             raise ShebangError(f"ERR named argument key given to {_REGISTER} is not a string")
-        match word.lower():
+        match argument_name.lower():
             case b"function_name":
                 if (name := _text(value)) is None:
                     raise ShebangError(f"ERR function_name argument given to {_REGISTER} must be a string")
@@ -198,10 +206,10 @@ def _named(arguments: Iterable[tuple[Any, Any]]) -> Function:
     return _checked(Function(name.decode("latin-1"), callback, description, flags))
 
 
-def _flags(given: Any) -> frozenset[str]:
-    if lua_type(given) != "table":
+def _flags(table: Any) -> frozenset[str]:
+    if lua_type(table) != "table":
         raise ShebangError(f"ERR flags argument to {_REGISTER} must be a table representing function flags")
-    items = dict(given.items())
+    items = dict(table.items())
     flags: list[str] = []
     while (flag := items.get(len(flags) + 1)) is not None:
         if flag not in _FLAGS:
@@ -211,7 +219,7 @@ def _flags(given: Any) -> frozenset[str]:
 
 
 def _text(value: Any) -> bytes | None:
-    """Numbers are texts to Lua."""
+    """Converts a Lua string or number to bytes, as Lua's coercion does. Returns None for other types."""
     if type(value) is int or type(value) is float:
         return number_text(value, 14)
     return value if type(value) is bytes else None

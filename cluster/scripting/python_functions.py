@@ -1,7 +1,7 @@
-"""Functions in Python, which a node's owner gives it (load-library): FCALL runs them as it runs those in Lua.
+"""Functions written in Python and loaded with `load-library`. FCALL runs them like Lua functions.
 
-They are this node's own, not part of the data: no file, copy or replica has them. What they write travels by
-its effects, as with scripts, so others need not know them.
+They are local to this node, and are neither persisted nor replicated. As with scripts, only their effects are
+propagated, so replicas do not need them.
 """
 
 from __future__ import annotations
@@ -15,30 +15,37 @@ from starling.cluster.scripting.shebang import FLAGS, check_name
 from starling.cluster.spec.errors import CommandError
 from starling.protocol.resp.types import ErrorReply, MapReply, Reply, SetReply
 
-Word = bytes | str | int | float
+Argument = bytes | str | int | float
 
 
 class CallError(CommandError):
-    """A command that a function has called was refused, or has failed."""
+    """A command called from a function was rejected or returned an error."""
 
 
 class Redis:
-    """What a function does its work with. `call` runs one command, by default with `calls.call`."""
+    """The object through which a Python function runs commands, like `redis` in Lua.
+
+    The `call` parameter overrides how a command is executed; the default is `calls.call`.
+    """
 
     def __init__(self, calls: Calls, call: Callable[[list[bytes]], Reply] | None = None) -> None:
         self._call = call or calls.call
         calls.protocol = 2
 
-    def call(self, *words: Word) -> Reply:
-        """The reply to a command: bytes, a number, a list or None. Raises CallError."""
-        reply = self._call([word if isinstance(word, bytes) else str(word).encode() for word in words])
+    def call(self, *args: Argument) -> Reply:
+        """Runs a command and returns its reply: bytes, a number, a list or None. Raises CallError on an error
+        reply.
+        """
+        reply = self._call([arg if isinstance(arg, bytes) else str(arg).encode() for arg in args])
         if type(reply) is ErrorReply:
             raise CallError(reply)
         return reply
 
 
 def as_reply(value: object) -> Reply:
-    """What a function returns, as a reply; a text becomes its bytes. Raises TypeError for what is none."""
+    """Converts a function's return value to a reply, encoding strings as UTF-8. Raises TypeError for
+    unsupported types.
+    """
     match value:
         case None | bytes() | int() | float():
             return value
@@ -50,7 +57,7 @@ def as_reply(value: object) -> Reply:
             return [as_reply(each) for each in value]
         case set() | frozenset():
             return SetReply([as_reply(each) for each in value])
-    raise TypeError(f"a {type(value).__name__} is no reply")
+    raise TypeError(f"cannot convert {type(value).__name__} to a reply")
 
 
 Body = Callable[[Redis, list[bytes], list[bytes]], Reply]
@@ -58,14 +65,14 @@ _B = TypeVar("_B", bound=Body)
 
 
 def function(*flags: str) -> Callable[[_B], _B]:
-    """Declares the decorated function for FCALL, under its own name; its module is the library. It is given a
-    Redis, the keys and the other arguments.
+    """Registers the decorated function for FCALL under its own name, in a library named after its module.
 
-    `flags` are those that functions in Lua have, such as no-writes. Raises ValueError for another one, and
-    for a name that is taken or can't be one.
+    The function receives a Redis object, the keys and the other arguments. `flags` are the same as for Lua
+    functions, such as "no-writes". Raises ValueError for an unknown flag, or for a name that is invalid or
+    already taken.
     """
     if unknown := set(flags) - set(FLAGS):
-        raise ValueError(f"functions have no flag {min(unknown)!r}")
+        raise ValueError(f"unknown function flag {min(unknown)!r}")
 
     def declare(body: _B) -> _B:
         name, owner = body.__name__, body.__module__.rpartition(".")[2]

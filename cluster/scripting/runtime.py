@@ -1,7 +1,7 @@
-"""One Lua runtime for all scripts and functions of a node.
+"""The Lua runtime shared by all scripts and functions of a node.
 
-It is PUC Lua 5.1, the language version of Redis, by way of lupa. Scripts see what sandbox.lua shows them; no
-Python object is ever handed to one.
+It is PUC Lua 5.1, the version that Redis uses, embedded through lupa. Scripts can access only what
+sandbox.lua exposes, and never receive a Python object.
 """
 
 from __future__ import annotations
@@ -21,52 +21,55 @@ from starling.cluster.spec.version import REDIS_VERSION, REDIS_VERSION_NUMBER
 from starling.protocol.resp.types import ErrorReply, Reply
 
 HOOK_STEPS = 10_000
-"""After so many of Lua's instructions a script is asked to give way. They take some 40 us; but where each
-works on a text of 100 kB, a second."""
+"""The number of Lua instructions between checks of the time slice. They normally take about 40 us, but can
+take a second if each one processes a 100 kB string.
+"""
 
 _LIBRARIES = ("bit", "cjson", "cmsgpack", "struct")
 _VALUES_MAX = 4000
 _INT_MIN = -(1 << 31)
 _CYCLES = 2
-"""Of Lua's collector: what is let go of while one is under way is found by the next."""
+"""The number of full GC cycles to run. Garbage created during one cycle is only found by the next."""
 
 Script = Any
 """A compiled Lua function."""
 
 
 class CompileError(Exception):
-    """The code is no Lua; str() has Lua's reason."""
+    """The code is not valid Lua. The message is Lua's error text."""
 
 
 class Calls(Protocol):
-    """What a script can ask of the server. Texts that are returned are errors."""
+    """The callbacks through which a script uses the server."""
 
     protocol: int
-    """What redis.setresp has chosen."""
+    """The RESP version selected with redis.setresp()."""
 
     def call(self, argv: list[bytes]) -> Reply:
-        """redis.call and redis.pcall."""
+        """Executes a command for redis.call() or redis.pcall()."""
 
     def may_call(self, argv: list[bytes]) -> bool | None:
-        """redis.acl_check_cmd; None for no command."""
+        """Implements redis.acl_check_cmd(). Returns None for an unknown command."""
 
     def log(self, level: int, text: str) -> None:
-        """redis.log."""
+        """Implements redis.log()."""
 
     def set_replication(self, targets: int) -> None:
-        """redis.set_repl: 1 is the append only file, 2 the replicas."""
+        """Implements redis.set_repl(). `targets` is a bit mask: 1 is the AOF and 2 is the replicas."""
 
     def count_error(self, error: ErrorReply) -> None:
-        """There is one inside the reply of a script, which no command has given."""
+        """Counts an error that is nested in a script's reply and did not come from a command."""
 
     def internal_error(self, where: bytes) -> ErrorReply:
-        """The error for an exception that must not be, which is being handled: its traceback is logged."""
+        """Logs the unexpected exception that is being handled, and returns the error reply for it."""
 
     def yield_to_loop(self) -> bytes | None:
-        """The script has run for a while; why it must end, if it must."""
+        """Lets the event loop run if the time slice is used up. Returns an error message if the script must
+        stop.
+        """
 
     def begin_load(self) -> None:
-        """From now on it is a library that runs, and not a script."""
+        """Signals that a library's top-level code is about to run, instead of a script."""
 
 
 class Runtime:
@@ -74,32 +77,47 @@ class Runtime:
 
     def __init__(self, calls: Calls) -> None:
         self._calls = calls
-        # Neither its attributes nor eval: a script that got hold of a Python object could do nothing with it.
+        # Disable attribute access and eval, so that a Python object that leaks to a script is useless to it.
         self._lua = LuaRuntime(
             encoding=None,
             register_eval=False,
             register_builtins=False,
             unpack_returned_tuples=True,
-            attribute_handlers=(_refuse, _refuse),
+            attribute_handlers=(_deny_attribute, _deny_attribute),
         )
         self._table = self._lua.table_from
-        # C's functions: no instruction is counted while they compile.
+        # These are C functions, so compiling does not trigger the instruction hook.
         self._load, self._dump = self._lua.execute(b"return loadstring, string.dump")
         self._bridge = Bridge(self._lua, calls)
-        fail = self._own("fail")()
-        libraries = {name.encode(): self._own(name, b" " + name.encode())(fail) for name in _LIBRARIES}
-        sandbox = self._own("sandbox")(self._host(), self._table(libraries), HOOK_STEPS)
-        self._adopt, self._run, self._run_function, self._load_library, part, opened, self._collect = sandbox
-        self._results = Results(opened, part, calls.yield_to_loop, calls.count_error)
+        fail = self._load_builtin("fail")()
+        libraries = {
+            name.encode(): self._load_builtin(name, b" " + name.encode())(fail) for name in _LIBRARIES
+        }
+        sandbox = self._load_builtin("sandbox")(self._host(), self._table(libraries), HOOK_STEPS)
+        (
+            self._adopt,
+            self._run,
+            self._run_function,
+            self._load_library,
+            table_slice,
+            inspect_value,
+            self._collect,
+        ) = sandbox
+        self._results = Results(inspect_value, table_slice, calls.yield_to_loop, calls.count_error)
         self.last_was_counted = False
-        """Whether the error that the last script ended with is one of a command that it called."""
+        """Whether the last script's error came from a command that it called, and so is already in
+        errorstats.
+        """
         self.leaves_garbage = False
-        """Whether something has run, or been forgotten, since collect() was last asked."""
+        """Whether any code has run or been deleted since the last call of collect()."""
         self._cycles_due = 0
 
-    def _own(self, name: str, mark: bytes = b"") -> Any:
-        """A file of ours, which passes for C: where a script's error is told, it is passed over. `mark` tells
-        its functions apart from those of others."""
+    def _load_builtin(self, name: str, mark: bytes = b"") -> Any:
+        """Compiles one of Starling's own Lua files under the chunk name "=[C]", so that error locations skip
+        it as they skip C functions.
+
+        `mark` is appended to the chunk name to distinguish the file's functions from those of other files.
+        """
         code = get_data(__package__, f"lua/{name}.lua") or b""
         return self._compiled(code, b"=[C]" + mark)
 
@@ -110,7 +128,9 @@ class Runtime:
         return self._load(without_tail_calls(self._dump(loaded)), name)
 
     def _host(self) -> Any:
-        """What sandbox.lua calls. Nothing of it raises: an exception would reach the script as an object."""
+        """Builds the table of Python callbacks for sandbox.lua. None may raise, because the script would
+        receive the exception object.
+        """
         guarded = self._guarded
         return self._table(
             {
@@ -127,39 +147,37 @@ class Runtime:
         )
 
     def _guarded(self, call: Callable[..., Any]) -> Callable[..., Any]:
-        """The same for Lua: a text that it returns is an error, and so is its failure."""
+        """Wraps a callback for Lua, so that an exception is logged and returned as an error message."""
 
-        def guarded(*words: Any) -> Any:
+        def guarded(*args: Any) -> Any:
             try:
-                return call(*words)
+                return call(*args)
             except Exception:
                 return bytes(self._calls.internal_error(b"a script"))
 
         return guarded
 
-    def _may_call(self, *words: Any) -> Any:
-        """Whether, behind no error; or an error."""
-        if not words:
+    def _may_call(self, *args: Any) -> Any:
+        """Implements redis.acl_check_cmd(). Returns (None, allowed), or an error message."""
+        if not args:
             return NO_ARGUMENT
-        if not all(map(_is_text, words)):
+        if not all(map(_is_text, args)):
             return WRONG_ARGUMENT
-        argv = [word if type(word) is bytes else number_text(word, 17) for word in words]
+        argv = [arg if type(arg) is bytes else number_text(arg, 17) for arg in args]
         allowed = self._calls.may_call(argv)
         if allowed is None:
             return b"ERR Invalid command passed to redis.acl_check_cmd()"
         return None, allowed
 
-    def _log(self, *words: Any) -> bytes | None:
-        if len(words) < 2:
+    def _log(self, *args: Any) -> bytes | None:
+        if len(args) < 2:
             return b"ERR redis.log() requires two arguments or more."
-        if words[0] is None:
+        if args[0] is None:
             return b"ERR First argument must be a number (log level)."
-        level = _c_int(words[0])
+        level = _c_int(args[0])
         if level not in (0, 1, 2, 3):
             return b"ERR Invalid debug level."
-        texts = [
-            word if type(word) is bytes else number_text(word, 14) for word in words[1:] if _is_text(word)
-        ]
+        texts = [arg if type(arg) is bytes else number_text(arg, 14) for arg in args[1:] if _is_text(arg)]
         self._calls.log(level, b" ".join(texts).decode(errors="replace"))
         return None
 
@@ -176,8 +194,8 @@ class Runtime:
         return None
 
     def compile(self, code: bytes, *, is_library: bool = False) -> Script:
-        """Raises CompileError."""
-        # The first line names the engine; what is behind it keeps its line numbers.
+        """Compiles a script or library and binds it to its sandbox. Raises CompileError."""
+        # Remove the shebang but keep its newline, so that line numbers stay correct.
         if code.startswith(b"#!"):
             code = code[code.find(b"\n") :] if b"\n" in code else b""
         self.leaves_garbage = True
@@ -185,34 +203,39 @@ class Runtime:
         return self._adopt(compiled, is_library)
 
     def run(self, script: Script, name: bytes, keys: Sequence[bytes], arguments: Sequence[bytes]) -> Reply:
-        """The reply of a script; its errors name it by `name`, its SHA-1."""
+        """Runs a script and returns its reply. `name`, the script's SHA-1, appears in error messages."""
         self._calls.protocol = 2
         if len(keys) + len(arguments) <= _VALUES_MAX:
-            return self._ended(self._run(script, len(keys), *keys, *arguments), name)
-        return self._ended(self._run(script, -1, self._table(keys), self._table(arguments)), name)
+            return self._to_reply(self._run(script, len(keys), *keys, *arguments), name)
+        return self._to_reply(self._run(script, -1, self._table(keys), self._table(arguments)), name)
 
     def run_function(
         self, function: Script, name: bytes, keys: Sequence[bytes], arguments: Sequence[bytes]
     ) -> Reply:
-        """The reply of a function that a library has registered."""
+        """Runs a function registered by a library and returns its reply."""
         self._calls.protocol = 2
-        return self._ended(self._run_function(function, self._table(keys), self._table(arguments)), name)
+        return self._to_reply(self._run_function(function, self._table(keys), self._table(arguments)), name)
 
     def load_library(self, library: Script, register: Callable[..., bytes | None]) -> str:
-        """Runs a library's code. `register` is called with what it gives to redis.register_function, the
-        number of arguments first, and returns what is wrong with it. The reason when the library cannot be
-        loaded, or ""."""
+        """Runs a library's top-level code. Returns an error message, or "" on success.
+
+        For each redis.register_function() call, `register` receives the argument count followed by the
+        arguments, and returns an error message or None.
+        """
         self._calls.begin_load()
         return (self._load_library(library, self._guarded(register)) or b"").decode("latin-1")
 
     @property
     def memory_bytes(self) -> int:
-        """What Lua has allocated."""
+        """The size of the Lua heap, as Lua reports it."""
         return int(self._collect(b"count") * 1024)
 
     def collect(self) -> bool:
-        """Gives back some of what scripts have left; whether there is more. Lua does that only while they
-        run, so this begins when none has run since the last call."""
+        """Runs one step of garbage collection, and returns whether more are needed.
+
+        Lua collects garbage by itself only while code is running, so this starts once no script has run since
+        the previous call.
+        """
         if self.leaves_garbage:
             self.leaves_garbage, self._cycles_due = False, _CYCLES
             return False
@@ -220,7 +243,7 @@ class Runtime:
             self._cycles_due -= 1
         return self._cycles_due > 0
 
-    def _ended(self, result: Any, name: bytes) -> Reply:
+    def _to_reply(self, result: Any, name: bytes) -> Reply:
         self.leaves_garbage, self.last_was_counted = True, False
         if type(result) is not tuple:
             return self._results.reply(result, self._calls.protocol)
@@ -237,16 +260,16 @@ class Runtime:
 
 
 def _c_int(number: float | None) -> int:
-    """A number that C takes as an int; what is none is 0."""
+    """Converts a Lua number as a C cast to int does. None becomes 0."""
     if number is None:
         return 0
     whole = int(number) if isfinite(number) else _INT_MIN
     return whole if _INT_MIN <= whole < -_INT_MIN else _INT_MIN
 
 
-def _is_text(word: Any) -> bool:
-    return type(word) in (bytes, int, float)
+def _is_text(arg: Any) -> bool:
+    return type(arg) in (bytes, int, float)
 
 
-def _refuse(*_words: Any) -> Any:
+def _deny_attribute(*_args: Any) -> Any:
     raise AttributeError

@@ -1,6 +1,5 @@
-"""The scripts that EVAL and SCRIPT LOAD have brought, by their SHA-1.
-
-They are a cache: neither files nor replicas have them.
+"""The script cache, filled by EVAL and SCRIPT LOAD and keyed by SHA-1. It is neither persisted nor
+replicated.
 """
 
 from __future__ import annotations
@@ -14,12 +13,12 @@ from starling.cluster.scripting.shebang import ShebangError, script_flags
 
 
 class ScriptError(Exception):
-    """A script cannot be had; str() is Redis's text."""
+    """A script cannot be loaded. The message is Redis's error text."""
 
 
 @dataclass(frozen=True, slots=True)
 class CachedScript:
-    """`name` is the SHA-1 of its text, `flags` is None for one without a first line that has them."""
+    """A compiled script. `name` is the SHA-1 of its source, and `flags` is None if it has no shebang line."""
 
     name: bytes
     text_bytes: int
@@ -28,7 +27,7 @@ class CachedScript:
 
 
 class Scripts:
-    """The cache of a node. `runtime` makes the Lua runtime when one is first needed."""
+    """The script cache of a node. `runtime` returns the Lua runtime, creating it on first use."""
 
     def __init__(self, runtime: Callable[[], Runtime]) -> None:
         self._runtime = runtime
@@ -36,7 +35,7 @@ class Scripts:
         self._by_text: dict[bytes, CachedScript] = {}
 
     def load(self, text: bytes) -> CachedScript:
-        """The script with this text, compiled when it is new. Raises ScriptError."""
+        """Returns the cached script for this source, compiling it first if needed. Raises ScriptError."""
         found = self._by_text.get(text)
         if found is None:
             try:
@@ -51,24 +50,24 @@ class Scripts:
         return found
 
     def known(self, text: bytes) -> CachedScript | None:
-        """The script with this text, if it has been loaded."""
+        """Returns the cached script for this source, or None."""
         return self._by_text.get(text)
 
     def find(self, name: bytes) -> CachedScript | None:
-        """By its SHA-1, in letters of any case."""
+        """Finds a script by its SHA-1, ignoring case."""
         return self._by_name.get(name) or self._by_name.get(name.lower())
 
     def flush(self) -> None:
-        """Forgets them all."""
+        """Empties the cache, for SCRIPT FLUSH."""
         self._by_name.clear()
         self._by_text.clear()
 
     @property
     def count(self) -> int:
-        """How many there are."""
+        """The number of cached scripts."""
         return len(self._by_name)
 
     @property
     def text_bytes(self) -> int:
-        """How long their texts are together."""
+        """The total size of the cached scripts' source code."""
         return sum(script.text_bytes for script in self._by_name.values())

@@ -1,4 +1,4 @@
-"""The first line of a script or library: `#!lua name=mylib flags=no-writes,allow-stale`.
+"""Parses the shebang line of a script or library, such as `#!lua flags=no-writes` or `#!lua name=mylib`.
 
 Source: https://redis.io/docs/latest/develop/programmability/eval-intro/ (eval flags)
 """
@@ -13,20 +13,22 @@ FLAGS = ("no-writes", "allow-oom", "allow-stale", "no-cluster", "allow-cross-slo
 
 
 class ShebangError(ValueError):
-    """str() is Redis's text."""
+    """A shebang line, name or function registration is invalid. The message is Redis's error text."""
 
 
 def script_flags(code: bytes) -> frozenset[str] | None:
-    """A script's flags; None where it has no such line, and runs as scripts did before Redis 7. Raises
-    ShebangError."""
+    """Returns the flags in a script's shebang line. Raises ShebangError.
+
+    Returns None if there is no shebang, in which case the script runs as scripts did before Redis 7.
+    """
     if not code.startswith(b"#!"):
         return None
     if b"\n" not in code:
         raise ShebangError("ERR Invalid script shebang")
-    words = _words(code)
-    if not words:
+    tokens = _tokens(code)
+    if not tokens:
         raise ShebangError("ERR Invalid engine in script shebang")
-    engine, *options = words
+    engine, *options = tokens
     if engine != "#!lua":
         raise ShebangError(f"ERR Unexpected engine in script shebang: {engine}")
     flags: set[str] = set()
@@ -41,13 +43,13 @@ def script_flags(code: bytes) -> frozenset[str] | None:
 
 
 def library_name(code: bytes) -> str:
-    """The name that a library of functions gives itself. Raises ShebangError."""
+    """Returns the name declared in a library's shebang line. Raises ShebangError."""
     if not code.startswith(b"#!"):
         raise ShebangError("ERR Missing library metadata")
-    words = _words(code) if b"\n" in code else None
-    if not words:
+    tokens = _tokens(code) if b"\n" in code else None
+    if not tokens:
         raise ShebangError("ERR Invalid library metadata")
-    engine, *options = words
+    engine, *options = tokens
     name = None
     for option in options:
         if option[:5].lower() != "name=":
@@ -64,7 +66,7 @@ def library_name(code: bytes) -> str:
 
 
 def check_name(name: str) -> None:
-    """Of a library or a function. Raises ShebangError."""
+    """Raises ShebangError unless the name is valid for a library or function."""
     if not re.fullmatch(r"[A-Za-z0-9_]+", name):
         raise ShebangError(
             "ERR Library names can only contain letters, numbers, or underscores(_) and must be at least one "
@@ -72,7 +74,7 @@ def check_name(name: str) -> None:
         )
 
 
-def _words(code: bytes) -> list[str] | None:
-    """Of the first line; None where a quote is left open."""
-    words = split_args(code.split(b"\n", 1)[0])
-    return None if words is None else [word.decode("latin-1") for word in words]
+def _tokens(code: bytes) -> list[str] | None:
+    """Splits the first line into tokens. Returns None if a quote is not closed."""
+    tokens = split_args(code.split(b"\n", 1)[0])
+    return None if tokens is None else [token.decode("latin-1") for token in tokens]

@@ -4,4 +4,4 @@ cdef class TimeSlicer:
     cdef long long _ends_ns
 
     cpdef object run(self, object job, object done)
-    cpdef bint is_over(self) except -1
+    cpdef bint slice_expired(self) except -1

@@ -1,11 +1,11 @@
-"""Long scripts give way to the event loop: each runs in slices of a few milliseconds.
+"""Runs scripts in time slices of a few milliseconds, so that a long script does not block the event loop.
 
-Scripts run in a greenlet of their own, on the loop's thread. One that has used up its slice switches back to
-the loop in the middle of whatever it does, and goes on with the loop's next turn. So the cluster bus is
-answered, and others may ask for the script to be killed.
+Scripts run in a separate greenlet on the loop's thread. When a slice is used up, the greenlet switches back
+to the loop, and it resumes in the next loop iteration. The node thus keeps answering the cluster bus and can
+receive SCRIPT KILL.
 
-The greenlet begins deep in the stack, below where the loop's calls go: greenlets that overlap there have
-their part of the stack copied at each switch.
+The greenlet is started deep in the C stack, below the frames that the loop uses. If their stack regions
+overlapped, every switch would have to copy them.
 """
 
 from __future__ import annotations
@@ -19,11 +19,13 @@ from greenlet import getcurrent, greenlet
 SLICE_NS = 5_000_000
 _FRAMES_BETWEEN = 150
 
-GAVE_WAY: Final = object()
+YIELDED: Final = object()
 
 
 class TimeSlicer:
-    """Runs jobs, one at a time. `soon` calls back with the loop's next turn."""
+    """Runs one job at a time in a greenlet, in time slices. `soon` schedules a callback for the next loop
+    iteration.
+    """
 
     def __init__(self, stopwatch_ns: Callable[[], int], soon: Callable[[Callable[[], None]], None]) -> None:
         self._stopwatch_ns = stopwatch_ns
@@ -34,40 +36,44 @@ class TimeSlicer:
         self._done: Callable[[Any], None]
 
     def run(self, job: Callable[[], Any], done: Callable[[Any], None]) -> Any:
-        """The job's result; or GAVE_WAY, and `done` is called with the result later."""
+        """Returns the job's result if it finishes in its first slice. Otherwise returns YIELDED and calls
+        `done` with the result later.
+        """
         if self._worker is None:
             self._worker = greenlet(partial(_work, self._results))
             _call_deep(_FRAMES_BETWEEN, self._worker.switch)
         self._ends_ns = self._stopwatch_ns() + SLICE_NS
-        if self._worker.switch(job) is GAVE_WAY:
+        if self._worker.switch(job) is YIELDED:
             self._done = done
             self._soon(self._resume)
-            return GAVE_WAY
+            return YIELDED
         return self._results.pop()
 
     def _resume(self) -> None:
         assert self._worker is not None
         self._ends_ns = self._stopwatch_ns() + SLICE_NS
-        if self._worker.switch(None) is GAVE_WAY:
+        if self._worker.switch(None) is YIELDED:
             self._soon(self._resume)
         else:
             self._done(self._results.pop())
 
-    def is_over(self) -> bool:
-        """Whether the running job has used up its slice."""
+    def slice_expired(self) -> bool:
+        """Returns whether the running job has used up its time slice."""
         return self._stopwatch_ns() >= self._ends_ns
 
     def yield_to_loop(self) -> None:
-        """For the running job: returns when it may go on."""
+        """Called by the running job to yield. Returns when the job is resumed."""
         parent = getcurrent().parent
         assert parent is not None
-        parent.switch(GAVE_WAY)
+        parent.switch(YIELDED)
 
 
 def _work(results: list[Any]) -> None:
-    """The greenlet's life: each switch to it brings a job, whose result it puts into `results`: as an
-    argument of the switch back it would stay until the next job. Nor does it keep a job: what a greenlet
-    refers to, Python's collector does not see."""
+    """The greenlet's main loop: receives a job with each switch, runs it and appends the result to `results`.
+
+    It keeps no reference to either, because Python's garbage collector cannot see references held by a
+    suspended greenlet. A result passed as an argument of the switch would stay alive until the next job.
+    """
     while True:
         parent = getcurrent().parent
         assert parent is not None
@@ -75,7 +81,9 @@ def _work(results: list[Any]) -> None:
 
 
 def _call_deep(frames: int, call: Callable[[], object]) -> int:
-    """With so many frames of C's stack in between: sorted() calls its key from C."""
+    """Calls `call` below `frames` extra C stack frames. sorted() creates them by calling its key function
+    from C.
+    """
     if frames:
         sorted([frames], key=lambda left: _call_deep(left - 1, call))
     else:

@@ -1,1 +1,1 @@
-cpdef object plain(object reply, int protocol)
+cpdef object to_lua(object reply, int protocol)

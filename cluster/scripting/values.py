@@ -1,4 +1,4 @@
-"""Values between Lua and the protocol, in both directions.
+"""Converts command replies to Lua values, and Lua values to replies.
 
 Source: https://redis.io/docs/latest/develop/programmability/lua-api/ (data type conversion)
 """
@@ -26,31 +26,31 @@ NO_ARGUMENT: Final = b"ERR Please specify at least one argument for this redis l
 WRONG_ARGUMENT: Final = b"ERR Lua redis lib command arguments must be strings or integers"
 
 _ITEMS_MAX = 4000
-"""So many values are taken from a table at once."""
+"""The number of values fetched from a Lua table at a time."""
 
 _INT64_MIN = -(1 << 63)
 
 
-def plain(reply: Reply, protocol: int) -> Any:
-    """A command's reply as redis.call gives it: texts, numbers, truth values and None, or lists and dicts of
-    them, which become tables. An error among them is one of those as well.
+def to_lua(reply: Reply, protocol: int) -> Any:
+    """Converts a command's reply to the value that redis.call() returns.
 
-    `protocol` is what the script has asked for with redis.setresp.
+    The result is bytes, a number, a bool, None, or a list or dict of those, which becomes a Lua table. A
+    nested error becomes a table too. `protocol` is the RESP version selected with redis.setresp().
     """
     kind = type(reply)
     if kind is bytes or kind is int:
         return reply
     if kind is list:
-        return [plain(item, protocol) for item in reply]  # type: ignore[union-attr]  # cast() would be a call
+        return [to_lua(item, protocol) for item in reply]  # type: ignore[union-attr]  # cast() would be a call
     if reply is None:
         return None if protocol == 3 else False
     if kind is Status:
         return {b"ok": bytes(cast(bytes, reply))}
-    return _plain_3(reply) if protocol == 3 else _plain_2(reply)
+    return _resp3_to_lua(reply) if protocol == 3 else _resp2_to_lua(reply)
 
 
-def _plain_2(reply: Reply) -> Any:
-    """What RESP3 has kinds of its own for is a text or a list."""
+def _resp2_to_lua(reply: Reply) -> Any:
+    """Converts a reply under RESP2, where the RESP3 types become strings, integers or arrays."""
     match reply:
         case ErrorReply():
             return {b"err": bytes(reply)}
@@ -63,15 +63,15 @@ def _plain_2(reply: Reply) -> Any:
         case Verbatim():
             return reply.text
         case Attributed():
-            return plain(reply.reply, 2)
+            return to_lua(reply.reply, 2)
         case dict():
-            return [plain(each, 2) for pair in reply.items() for each in pair]
+            return [to_lua(each, 2) for pair in reply.items() for each in pair]
         case list():
-            return [plain(item, 2) for item in reply]
+            return [to_lua(item, 2) for item in reply]
     return False
 
 
-def _plain_3(reply: Reply) -> Any:
+def _resp3_to_lua(reply: Reply) -> Any:
     match reply:
         case ErrorReply():
             return {b"err": bytes(reply)}
@@ -88,22 +88,22 @@ def _plain_3(reply: Reply) -> Any:
         case Verbatim():
             return {b"verbatim_string": {b"string": reply.text, b"format": reply.kind}}
         case Attributed():
-            return plain(reply.reply, 3)
+            return to_lua(reply.reply, 3)
         case dict():
-            return {b"map": {_key(key): plain(value, 3) for key, value in reply.items()}}
+            return {b"map": {_key(key): to_lua(value, 3) for key, value in reply.items()}}
         case MapReply():
-            keys, values = map(_key, reply[::2]), (plain(value, 3) for value in reply[1::2])
+            keys, values = map(_key, reply[::2]), (to_lua(value, 3) for value in reply[1::2])
             return {b"map": dict(zip(keys, values, strict=True))}
         case SetReply():
             return {b"set": dict.fromkeys(map(_key, reply), True)}
         case list():
-            return [plain(item, 3) for item in reply]
+            return [to_lua(item, 3) for item in reply]
     return None
 
 
 def _key(reply: Reply) -> Any:
-    """As `plain` in RESP3, for a key of a table. Any value of Lua may be one, but nil."""
-    key = plain(reply, 3)
+    """Converts a RESP3 reply for use as a table key. Lua allows any value except nil as a key."""
+    key = to_lua(reply, 3)
     if type(key) is dict:
         return _TableKey(key)
     if type(key) is list:
@@ -112,60 +112,70 @@ def _key(reply: Reply) -> Any:
 
 
 class _TableKey(dict[Any, Any]):
-    """Each table is a key of its own, whatever is in it."""
+    """A dict that is hashed by identity, as a Lua table is when used as a key."""
 
     __hash__ = object.__hash__  # type: ignore[assignment]
 
 
 class _ListKey(list[Any]):
-    """The same for a list."""
+    """A list that is hashed by identity, as a Lua table is when used as a key."""
 
     __hash__ = object.__hash__  # type: ignore[assignment]
 
 
-class _GivenUp(Exception):
-    """The reply will not be whole; the argument is the error to send instead."""
+class _Aborted(Exception):
+    """Aborts the conversion of a reply. The argument is the error to send instead."""
 
 
 class Results:
-    """Turns what a script returns into a reply. `opened` and `part` are the sandbox's: the one tells what is
-    in a table, the other gives a stretch of it. `give_way` and `count_error` are those of Calls."""
+    """Converts a script's return value to a reply.
+
+    `inspect_value` and `table_slice` come from sandbox.lua: the first returns a table's reply type and
+    content, and the second a range of its elements. `yield_to_loop` and `count_error` are the methods of
+    Calls.
+    """
 
     DEPTH_MAX = 100
-    """Tables may hold themselves. (Redis gives up after some thousands, when the stack of Lua is full.)"""
+    """Limits nesting, since a table can contain itself. Redis stops at a few thousand levels, when the Lua
+    stack is full.
+    """
     ITEMS_MAX = 1 << 23
-    """A table that holds another twice, and so on, is small and yet has more items than memory."""
+    """Limits the size of a reply. Nested tables that each hold the next one twice are small, but expand
+    exponentially.
+    """
 
     def __init__(
         self,
-        opened: Callable[[Any], Any],
-        part: Callable[[Any, int, int], Any],
-        give_way: Callable[[], bytes | None],
+        inspect_value: Callable[[Any], Any],
+        table_slice: Callable[[Any, int, int], Any],
+        yield_to_loop: Callable[[], bytes | None],
         count_error: Callable[[ErrorReply], None],
     ) -> None:
-        self._opened = opened
-        self._part = part
-        self._give_way = give_way
+        self._inspect_value = inspect_value
+        self._table_slice = table_slice
+        self._yield_to_loop = yield_to_loop
         self._count_error = count_error
         self._items_left = 0
 
     def reply(self, result: Any, protocol: int) -> Reply:
-        """`result` is a plain value, or a tuple of a table's kind and its content."""
+        """Converts `result`, which is a scalar or a tuple of a table's reply type and content."""
         self._items_left = self.ITEMS_MAX
         try:
             return self._value(result, protocol, 0)
-        except _GivenUp as reason:
+        except _Aborted as reason:
             return ErrorReply(reason.args[0])
 
     def _count(self, items: int) -> None:
-        """Before so many are converted: the script may have to wait or to end, as while it ran."""
+        """Accounts for `items` elements before they are converted. The script may yield or be killed here, as
+        while it was running.
+        """
         before, self._items_left = self._items_left, self._items_left - items - 1
         if self._items_left < 0:
-            raise _GivenUp(b"ERR the script's reply has too many elements")
+            raise _Aborted(b"ERR the script's reply has too many elements")
         if before // _ITEMS_MAX != self._items_left // _ITEMS_MAX:
-            killed = self._give_way()
+            killed = self._yield_to_loop()
             if killed is not None:
-                raise _GivenUp(killed)
+                raise _Aborted(killed)
 
     def _value(self, result: Any, protocol: int, depth: int) -> Reply:
         kind = type(result)
@@ -174,12 +184,12 @@ class Results:
         if kind is bool:
             return result if protocol == 3 else (1 if result else None)
         if kind is int or kind is float:
-            return _whole(result)
+            return _to_int64(result)
         if kind is tuple:
             return self._table(result, protocol, depth)
         if depth > self.DEPTH_MAX:
             return ErrorReply(b"ERR reached lua stack limit")
-        return self._value(self._opened(result), protocol, depth)
+        return self._value(self._inspect_value(result), protocol, depth)
 
     def _table(self, result: tuple[Any, ...], protocol: int, depth: int) -> Reply:
         match result:
@@ -212,25 +222,25 @@ class Results:
         for first in range(1, int(count) + 1, _ITEMS_MAX):
             last = min(first + _ITEMS_MAX - 1, int(count))
             self._count(last - first)
-            found = self._part(table, first, last)
+            found = self._table_slice(table, first, last)
             values = found if type(found) is tuple else (found,)
             items += [self._value(item, protocol, depth + 1) for item in values]
         return items
 
 
-def _whole(number: float) -> int:
-    """As C casts a double to 64 bits."""
+def _to_int64(number: float) -> int:
+    """Converts a number as a C cast from double to int64 does."""
     if not isfinite(number) or not _INT64_MIN <= number < -_INT64_MIN:
         return _INT64_MIN
     return int(number)
 
 
 def number_text(number: float, digits: int) -> bytes:
-    """A number as C prints it: Lua with 14 digits, Redis with 17 where it is an argument of a command."""
+    """Formats a number with C's %g. Lua uses 14 digits, and Redis uses 17 for command arguments."""
     text = b"%.*g" % (digits, number)
     return b"-nan" if text == b"nan" and copysign(1.0, number) < 0 else text
 
 
 def c_text(text: bytes) -> bytes:
-    """A text as far as C reads it."""
+    """Truncates a string at its first NUL byte, as C does."""
     return text.partition(b"\0")[0]

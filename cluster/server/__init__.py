@@ -1,1 +1,3 @@
-"""What handlers are given, and what all of them share: the server's parts, its counters, its journal."""
+"""The state shared by command handlers: the Server and Context objects, statistics, memory accounting and the
+AOF buffer.
+"""

@@ -1,7 +1,6 @@
-"""Requests that a client's user may not make: what the client is told, which depends on how the request came,
-and the entry in ACL LOG.
+"""Checks requests against the client's ACL user, builds the error replies and records denials in ACL LOG.
 
-Source: the texts are redis-server 7.0's.
+The error text differs for top-level commands, EXEC and scripts, as in redis-server 7.0.
 """
 
 from __future__ import annotations
@@ -16,7 +15,7 @@ from starling.cluster.session.session import Session
 from starling.cluster.spec.command import CommandSpec
 from starling.protocol.resp.types import ErrorReply
 
-_ALONE: Final = {
+_TOP_LEVEL: Final = {
     Reason.KEY: b"NOPERM this user has no permissions to access one of the keys used as arguments",
     Reason.CHANNEL: b"NOPERM this user has no permissions to access one of the channels used as arguments",
 }
@@ -35,19 +34,21 @@ _IN_SCRIPT: Final = {
 
 
 def denied(server: Server, session: Session, spec: CommandSpec, argv: list[bytes]) -> ErrorReply | None:
-    """Of a request by itself, or one that is to be queued."""
+    """Returns the NOPERM error if the user may not run or queue this request, and None otherwise."""
     found = _denial(server, session, spec, argv, "toplevel" if session.queue is None else "multi")
     if found is None:
         return None
     if found.reason is Reason.COMMAND:
         return ErrorReply(b"NOPERM this user has no permissions to run the '%b' command" % spec.name.encode())
-    return ErrorReply(_ALONE[found.reason])
+    return ErrorReply(_TOP_LEVEL[found.reason])
 
 
 def denied_in_exec(
     server: Server, session: Session, spec: CommandSpec, argv: list[bytes]
 ) -> ErrorReply | None:
-    """It was allowed when it was queued."""
+    """Checks a queued command again at EXEC, since the ACL rules may have changed. Returns the error or
+    None.
+    """
     found = _denial(server, session, spec, argv, "multi")
     if found is None:
         return None
@@ -58,7 +59,9 @@ def denied_in_exec(
 
 
 def denied_in_script(server: Server, client: Session, spec: CommandSpec, argv: list[bytes]) -> bytes | None:
-    """`client` runs the script."""
+    """Checks a command called by a script against the user of `client`, its caller. Returns the error or
+    None.
+    """
     found = _denial(server, client, spec, argv, "lua")
     return None if found is None else _IN_SCRIPT[found.reason]
 
@@ -68,19 +71,19 @@ def _denial(
 ) -> Denial | None:
     found = session.restricted_user.denial(spec, argv) if session.restricted_user is not None else None
     if found is not None:
-        what = spec.name.encode() if found.reason is Reason.COMMAND else argv[found.place]
-        log_denial(server, session, found.reason.name.lower(), context, what, session.user)
+        name = spec.name.encode() if found.reason is Reason.COMMAND else argv[found.position]
+        log_denial(server, session, found.reason.name.lower(), context, name, session.user)
     return found
 
 
 def log_denial(
-    server: Server, session: Session, reason: str, context: str, what: bytes, username: str
+    server: Server, session: Session, reason: str, context: str, name: bytes, username: str
 ) -> None:
-    """For ACL LOG."""
+    """Adds a denied command or failed authentication to ACL LOG."""
     entry = AclLogEntry(
         reason,
         context,
-        what,
+        name,
         username.encode(errors="surrogateescape"),
         describe(session.context, session).rstrip(b"\n"),
         server.clock.now_ms,

@@ -1,4 +1,4 @@
-"""What has been written and is on its way to the append only file."""
+"""The AOF buffer, which holds executed writes until the node appends them to the file."""
 
 from __future__ import annotations
 
@@ -11,9 +11,12 @@ NO_DATABASE = -1
 
 
 class AofBuffer:
-    """The bytes for the file. `is_open` says that there is one; `error` says why it cannot be written at the
-    moment: writes are refused meanwhile. Of all bytes ever fed, `taken_bytes` have been written to the file
-    and `synced_bytes` are on disk for certain."""
+    """The bytes waiting to be appended to the AOF, like `aof_buf` in Redis.
+
+    `is_open` is true while the AOF is enabled. `error` is the current write error, if any; writes are
+    rejected while it is set. Of all bytes ever fed, `taken_bytes` have been written to the file and
+    `synced_bytes` have been fsynced.
+    """
 
     def __init__(self, clock: Clock, options: Options) -> None:
         self.is_open = False
@@ -28,16 +31,18 @@ class AofBuffer:
 
     @property
     def fed_bytes(self) -> int:
-        """All bytes ever fed."""
+        """The total number of bytes ever fed, whether written or still pending."""
         return self.taken_bytes + len(self.pending)
 
     def begin(self) -> None:
-        """A file begins: it must name its database, and its time, by itself."""
+        """Starts a new AOF file, whose first write must be preceded by a SELECT and, if enabled, a
+        timestamp.
+        """
         self._database = NO_DATABASE
         self._stamped_s = 0
 
     def feed(self, data: bytes | bytearray, database: int = 0) -> None:
-        """Appends a propagated write (RESP)."""
+        """Appends a RESP-encoded write, preceded by a timestamp annotation and a SELECT where needed."""
         if not self.is_open:
             return
         if self._options.aof_timestamp_enabled:

@@ -1,4 +1,4 @@
-"""A client in one line: for CLIENT LIST, ACL LOG and the node's own log."""
+"""Formats the one-line client description used by CLIENT LIST, ACL LOG and the server log."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ KIND_LETTERS = {Kind.NORMAL: "", Kind.PRIMARY: "M", Kind.REPLICA: "S", Kind.PUBS
 
 
 def describe(ctx: Context, session: Session) -> bytes:
-    """A client's line in CLIENT LIST."""
+    """Returns the client's line in CLIENT LIST, including the newline."""
     now_ms = ctx.now_ms
     queue = session.queue
     unserved, unsent = session.buffers()

@@ -1,8 +1,8 @@
-"""What has happened to the cluster, as this node saw it: for CLUSTER EVENTS.
+"""This node's log of cluster events, for CLUSTER EVENTS.
 
-The latest EVENTS_KEPT events are kept. Their ids go up by one, and begin above all that the node has given in
-its earlier lives: at the time of its start. So whoever asks for what came after the last id that it knows
-sees by the first id of the answer whether anything is missing in between.
+The latest EVENTS_KEPT events are kept. Their IDs are consecutive and start from a value derived from the
+start time, so they exceed all IDs from before a restart. A client that asks for the events after its last
+known ID can therefore detect a gap from the first ID in the reply.
 """
 
 from __future__ import annotations
@@ -14,14 +14,17 @@ from typing import Final
 from starling.cluster.core.effects import ClusterEvent
 
 EVENTS_KEPT: Final = 1000
-"""Half a MB, and 2 kB more for each event about slots."""
-TOGETHER_MS: Final = 10_000
+"""A full log takes about 0.5 MB, plus 2 kB for each event about slots."""
+MERGE_WINDOW_MS: Final = 10_000
 
 
 @dataclass(slots=True)
 class EventRecord:
-    """An event with its id, the time when it began and when it went on last, the cluster's epoch, and all
-    `slots` that have moved until then."""
+    """A logged event with its ID and the cluster's epoch.
+
+    Slot moves can be merged into one record. It then spans `at_ms` to `until_ms`, and `slots` is the bit mask
+    of all slots moved.
+    """
 
     id: int
     at_ms: int
@@ -32,18 +35,21 @@ class EventRecord:
 
 
 class ClusterEvents:
-    """`started_ms` is the wall clock at the start."""
+    """A bounded log of cluster events. `started_ms` is the node's start time, in Unix milliseconds."""
 
     def __init__(self, started_ms: int) -> None:
         self._entries: deque[EventRecord] = deque(maxlen=EVENTS_KEPT)
         self._last_id = started_ms * 1000
-        self._told_id = 0
+        self._last_read_id = 0
 
     def add(self, now_ms: int, epoch: int, event: ClusterEvent) -> None:
-        """Slots that move one after the other the same way are one event, until somebody has read it: they
-        are thousands, and would push out the rest."""
+        """Appends an event.
+
+        Consecutive slot moves between the same two nodes are merged into one record until a client reads it.
+        Otherwise a reshard would push out all other events.
+        """
         last = self._entries[-1] if self._entries else None
-        if last is not None and last.id != self._told_id and _goes_on(last, event, now_ms):
+        if last is not None and last.id != self._last_read_id and _can_merge(last, event, now_ms):
             last.slots |= event.slots
             last.until_ms = now_ms
             return
@@ -53,19 +59,21 @@ class ClusterEvents:
         )
 
     def read(self, count: int = EVENTS_KEPT, since: int | None = None) -> list[EventRecord]:
-        """The latest events, or the first ones after the id `since`, in order. An id that was not given yet
-        is of an earlier life, and everything has come after it."""
+        """Returns the latest `count` events, or the first `count` after the ID `since`, oldest first.
+
+        An ID that has not been issued yet must be from before a restart, so all events count as newer.
+        """
         if since is None:
             found = list(self._entries)[-count:]
         else:
             known = since if since <= self._last_id else 0
             found = [entry for entry in self._entries if entry.id > known][:count]
         if found:
-            self._told_id = max(self._told_id, found[-1].id)
+            self._last_read_id = max(self._last_read_id, found[-1].id)
         return found
 
 
-def _goes_on(last: EventRecord, event: ClusterEvent, now_ms: int) -> bool:
+def _can_merge(last: EventRecord, event: ClusterEvent, now_ms: int) -> bool:
     before = last.event
-    is_same_way = (before.node_id, before.other_id) == (event.node_id, event.other_id)
-    return bool(before.slots and event.slots) and is_same_way and now_ms - last.until_ms <= TOGETHER_MS
+    same_nodes = (before.node_id, before.other_id) == (event.node_id, event.other_id)
+    return bool(before.slots and event.slots) and same_nodes and now_ms - last.until_ms <= MERGE_WINDOW_MS

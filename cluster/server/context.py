@@ -17,10 +17,11 @@ from starling.cluster.store.prefetch import prefetch
 
 
 class Context:
-    """One client's view of the server, reused for all its requests.
+    """A command handler's view of the server. Each client has one, which is reused for all its requests.
 
-    `rewritten` are the commands to propagate in place of the request. `client` is who asks: for the commands of
-    a script, whose client runs the script.
+    `argv` is the current request and `db` the selected database. `rewritten` holds the commands to propagate
+    instead of the request, if any. `client` is normally `session`; for a command called from a script, it is
+    the client that runs the script.
     """
 
     __slots__ = ("argv", "client", "db", "rewritten", "server", "session")
@@ -34,19 +35,19 @@ class Context:
 
     @property
     def now_ms(self) -> int:
-        """Unix time, the same all through a command."""
+        """The Unix time in milliseconds. It does not change while a command runs."""
         return self.server.clock.now_ms
 
     def prefetch_keys(self, requests: list[list[bytes]]) -> None:
-        """These have been read, and are going to be served one after the other."""
+        """Loads the keys of pipelined requests into the CPU cache before they are executed."""
         prefetch(self.db.slots, requests)
 
     def changed(self, key: bytes, event: bytes, count: int = 1, database: Keyspace | None = None) -> None:
-        """Says that this command has changed a key: it is propagated and watchers see it.
+        """Reports that the command modified a key, which propagates the command and notifies other clients.
 
-        Call it once for each key changed. `event` is the keyspace event's name. `count` is what Redis adds to
-        `dirty` (fields set, members added). `database` is the key's where that is not the client's. A command
-        that calls it not at all is not propagated.
+        Call it once for each modified key. `event` is the keyspace event's name. `count` is the amount that
+        Redis adds to `dirty` (fields set, members added). Pass `database` if the key is not in the selected
+        one. A command that never calls this is not propagated.
         """
         server = self.server
         server.dirty += count
@@ -54,32 +55,63 @@ class Context:
             server.key_changed((self.db if database is None else database).index, key, event, self.session)
 
     def remove(self, key: bytes) -> None:
-        """Removes a key that is there, whatever the request is called; others are told DEL."""
+        """Deletes an existing key, and reports and propagates the change as a DEL, whatever the command
+        is.
+        """
         self.db.delete(key)
         self.changed(key, b"del")
         self.propagate_instead([[b"DEL", key]])
 
     def metadata_changed(self, key: bytes, event: bytes, count: int = 1) -> None:
-        """As changed(), for what leaves the content as it was (a stream's groups): nobody who watches the
-        key, or waits for it, is told."""
+        """Like changed(), for a change that leaves the key's content intact, such as to a stream's consumer
+        groups.
+
+        It publishes the keyspace event, but does not affect WATCH, client tracking or blocked clients.
+        """
         self.server.dirty += count
         self.server.events.notify(self.db.index, event, key)
 
     def flushed(self, database: Keyspace, count: int) -> None:
-        """Says that all keys of a database, so many, are gone."""
+        """Reports that a database holding `count` keys has been emptied."""
         self.server.dirty += count
         self.database_replaced(database)
 
     def database_replaced(self, database: Keyspace) -> None:
-        """Says that a database has other keys now, or none."""
+        """Reports that a database was flushed or swapped, to clients that watch its keys or are blocked on
+        them.
+        """
         self.server.database_replaced(database.index, database.exists)
 
     def propagate_instead(self, commands: Iterable[list[bytes]]) -> None:
-        """Propagates these in place of the request: a deterministic rewrite (EXPIRE as PEXPIREAT, SPOP as
-        SREM)."""
+        """Propagates `commands` instead of the request, to make it deterministic (EXPIRE as PEXPIREAT, SPOP
+        as SREM).
+        """
         self.rewritten = list(commands)
 
     def select(self, index: int) -> None:
-        """Makes another database the client's. Raises IndexError."""
+        """Selects another database for the client. Raises IndexError if it does not exist."""
         self.db = self.server.databases[index]
         self.session.database = index
+
+    # Older names, kept for `load-library` files. They call the new methods so that overrides apply.
+
+    def expect(self, requests: list[list[bytes]]) -> None:
+        """Alias of prefetch_keys()."""
+        self.prefetch_keys(requests)
+
+    def noted(self, key: bytes, event: bytes, count: int = 1) -> None:
+        """Alias of metadata_changed()."""
+        self.metadata_changed(key, event, count)
+
+    def exchanged(self, database: Keyspace) -> None:
+        """Alias of database_replaced()."""
+        self.database_replaced(database)
+
+    @property
+    def instead(self) -> list[list[bytes]] | None:
+        """Alias of `rewritten`."""
+        return self.rewritten
+
+    @instead.setter
+    def instead(self, commands: list[list[bytes]] | None) -> None:
+        self.rewritten = commands

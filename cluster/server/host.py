@@ -13,7 +13,7 @@ from starling.protocol.resp.types import Reply
 
 @dataclass(frozen=True, slots=True)
 class Usage:
-    """What the operating system says of the process: for INFO memory, cpu and stats."""
+    """The process's resource usage as reported by the operating system, for INFO memory, cpu and stats."""
 
     rss_bytes: int
     rss_peak_bytes: int
@@ -28,7 +28,7 @@ class Usage:
 
 @dataclass(frozen=True, slots=True)
 class Migration:
-    """A MIGRATE that has been checked: keys to copy or move to another node."""
+    """The validated arguments of a MIGRATE command: the keys to copy or move, and the target node."""
 
     host: str
     port: int
@@ -43,8 +43,11 @@ class Migration:
 
 @dataclass(frozen=True, slots=True)
 class BusLink:
-    """A TCP link of the cluster bus that is open now: to the node at that host and bus port, or from the one
-    that calls itself `node_id`. `opened_ms` is unix time."""
+    """An open TCP link of the cluster bus.
+
+    An outbound link (`is_ours`) goes to `host` and `bus_port`. An inbound link comes from the peer that
+    identified itself as `node_id`. `opened_ms` is Unix time.
+    """
 
     is_ours: bool
     host: str
@@ -55,7 +58,9 @@ class BusLink:
 
 
 class Host(Protocol):
-    """The process around the engine: cluster.node in production."""
+    """The services that the process provides to the engine, which does no I/O itself. cluster.node implements
+    it.
+    """
 
     run_id: str
     pid: int
@@ -64,113 +69,136 @@ class Host(Protocol):
     os_name: str
 
     def log(self, level: str, text: str) -> None:
-        """Writes a log line; level is debug, verbose, notice or warning."""
+        """Writes a log line. `level` is debug, verbose, notice or warning."""
 
     def usage(self) -> Usage: ...
 
     def reset_statistics(self) -> None:
-        """CONFIG RESETSTAT: what the process itself counts begins at 0 again."""
+        """Resets the counters that the process keeps, for CONFIG RESETSTAT."""
 
     def allocated(self, *, force: bool = False) -> Allocated:
-        """For the gauge of our own memory: see there."""
+        """Returns the allocators' usage for MemoryAccounting. The result may be cached unless `force`
+        is set.
+        """
 
     def release_memory(self) -> None:
-        """Gives freed memory back to the system."""
+        """Returns freed memory to the operating system."""
 
     def unix_us(self) -> int:
-        """The wall clock in microseconds, for TIME."""
+        """Returns the wall-clock time in microseconds, for TIME."""
 
     def stall(self, duration_us: int) -> None:
-        """Lets the whole process stand still for so long."""
+        """Blocks the whole process for the given duration."""
 
     def shutdown(self, *, save: bool | None, now: bool, force: bool, failover: bool) -> str | None:
-        """Ends the process, now or when replicas have caught up (`is_shutting_down` until then); the reason
-        when it can't. `save` None follows the save points. `failover`: a replica takes over first."""
+        """Shuts the process down, either now or once the replicas have caught up. Returns an error message on
+        failure.
+
+        If `save` is None, a snapshot is saved only if save points are configured. With `failover`, a replica
+        takes over first.
+        """
 
     @property
     def is_shutting_down(self) -> bool:
-        """Whether a shutdown waits for replicas."""
+        """Whether a shutdown is waiting for replicas to catch up."""
 
     def on_shutdown_aborted(self, call: Callable[[], None]) -> None:
-        """Calls back if the shutdown that waits comes to nothing."""
+        """Registers a callback that runs if the pending shutdown is aborted or fails."""
 
     def abort_shutdown(self) -> bool:
-        """Calls off a shutdown that waits for replicas; whether there was one."""
+        """Aborts a shutdown that is waiting for replicas. Returns whether there was one."""
 
     def save(self) -> str | None:
-        """Writes the RDB file now; the reason when it can't."""
+        """Writes the RDB file synchronously. Returns an error message on failure."""
 
     def save_in_background(self, *, may_wait: bool) -> str:
-        """Begins to, or schedules it where it `may_wait`; what the client is told, an error if it begins with
-        ERR."""
+        """Starts a BGSAVE, or schedules it if it cannot start now and `may_wait` is set.
+
+        Returns the reply text, which is an error if it starts with ERR.
+        """
 
     def all_flushed(self, *, by_stream: bool) -> None:
-        """FLUSHALL has removed all data: no file may bring it back. `by_stream`: it came with the primary's
-        stream, or from a file."""
+        """Updates the files after FLUSHALL, so that a restart cannot bring the data back.
+
+        `by_stream` is true if the command came from the primary or from the AOF.
+        """
 
     def rewrite_append_only_file(self) -> str:
-        """Begins to; what the client is told, an error if it begins with ERR."""
+        """Starts an AOF rewrite. Returns the reply text, which is an error if it starts with ERR."""
 
     def load_append_only_file(self) -> str | None:
-        """Loads all data anew from it; the reason when it can't."""
+        """Reloads all data from the AOF. Returns an error message on failure."""
 
     def reload(self, *, saves: bool, flushes: bool) -> str | None:
-        """Loads all data anew from the RDB file, saved before if `saves`; the reason when it can't. Without
-        `flushes` what is here stays, where the file has nothing for its key."""
+        """Reloads all data from the RDB file, saving it first if `saves` is set. Returns an error message on
+        failure.
+
+        Without `flushes`, existing keys that are not in the file are kept.
+        """
 
     def migrate(self, session: Session, request: Migration) -> None:
-        """Starts a transfer; gives the session its reply when done."""
+        """Starts the key transfer of a MIGRATE. The session gets its reply when the transfer ends."""
 
     def setslot_done(self, session: Session, slot: int) -> Reply:
-        """Replicates what CLUSTER SETSLOT has changed; its reply, which may be LATER."""
+        """Replicates the change made by CLUSTER SETSLOT. Returns the command's reply, which may be LATER."""
 
     def replicate_from(self, primary: tuple[str, int] | None) -> None:
-        """Replicate from host and port, or (None) from nobody."""
+        """Makes this node a replica of (host, port), or a primary if `primary` is None."""
 
     def begin_failover(self, target: tuple[str, int] | None, *, timeout_ms: int, forces: bool) -> None:
-        """Hands our role to that replica, or to the first that has caught up; gives up after `timeout_ms` (0
-        for never), or goes on all the same where it `forces`."""
+        """Starts a FAILOVER to `target`, or to the first replica that catches up if `target` is None.
+
+        After `timeout_ms` (0 for no timeout) the failover is aborted, or proceeds anyway if `forces` is set.
+        """
 
     def abort_failover(self) -> None:
-        """Calls off the failover under way."""
+        """Aborts the FAILOVER in progress."""
 
     def become_replica_link(self, session: Session, kind: str, argv: list[bytes]) -> Reply:
-        """REPLCONF, PSYNC and SYNC arriving on a client's connection."""
+        """Handles REPLCONF, PSYNC or SYNC on a client connection."""
 
     def soon(self, call: Callable[[], None]) -> None:
-        """Calls back with the event loop's next turn."""
+        """Schedules a callback for the next event loop iteration."""
 
     def in_background(self, job: Iterator[object]) -> None:
-        """Goes through the job, whose steps are short, while clients are served. Not before this returns."""
+        """Runs `job` one short step at a time, between client requests. No step runs before this method
+        returns.
+        """
 
     def option_changed(self, name: str) -> None:
-        """CONFIG SET has changed an option that the process acts on (port, maxclients, timeouts...)."""
+        """Applies a CONFIG SET of an option that the process handles, such as port, maxclients or a
+        timeout.
+        """
 
     def rewrite_config(self, *, has_defaults: bool = False) -> str | None:
-        """Saves the configuration, with all that has its default where it `has_defaults`; the reason when it
-        can't."""
+        """Rewrites the config file, including default values if `has_defaults` is set. Returns an error
+        message on failure.
+        """
 
     def read_users(self) -> str:
-        """The text of the ACL file. Raises OSError."""
+        """Returns the contents of the ACL file. Raises OSError."""
 
     def write_users(self, text: str) -> None:
-        """Raises OSError."""
+        """Replaces the contents of the ACL file. Raises OSError."""
 
     def secret(self, size_bytes: int) -> bytes:
-        """Random bytes that nobody can guess."""
+        """Returns cryptographically secure random bytes."""
 
     def crash(self, exit_code: int) -> None:
-        """Ends the process at once; a negative code is the signal by which it ends."""
+        """Terminates the process immediately. A negative code is the number of the signal that kills it."""
 
     def restart(self, delay_ms: int, *, gracefully: bool) -> bool:
-        """Starts the process anew after that time, `gracefully` with all saved before; whether it will."""
+        """Restarts the process after `delay_ms`, saving its data first if `gracefully` is set. Returns
+        whether it will restart.
+        """
 
     def close_bus_links(self, host: str, bus_port: int, *, to: bool, from_: bool) -> None:
-        """Ends the links of the cluster bus to a node and from it, where there are any."""
+        """Closes the cluster bus links to a node (`to`) and from it (`from_`), if any are open."""
 
     def bus_links(self) -> list[BusLink]:
-        """For CLUSTER LINKS. What fits into datagrams needs none, so there may be none at all."""
+        """Returns the open bus links, for CLUSTER LINKS. There may be none, since small messages use UDP."""
 
     def info_fields(self, section: str) -> dict[str, str | int]:
-        """What only the process knows of an INFO section ("server": how long a shutdown still waits;
-        "persistence": the RDB fields; "stats": bytes in and out)."""
+        """Returns the fields of an INFO section that only the process knows, such as RDB status and network
+        byte counts.
+        """

@@ -1,11 +1,11 @@
-"""How long commands took: counted by whole microseconds, told as percentiles and as a histogram.
+"""Command latency histograms, counted in whole microseconds and reported as percentiles or buckets.
 
-Beyond a millisecond only the first 8 binary digits are kept, so that a command's table stays small.
+Durations above a millisecond keep only their 8 most significant bits, so that each histogram stays small.
 
-Redis counts nanoseconds in an HDR histogram with two significant digits, and names a value by the highest
-one that such a histogram cannot tell from it: 1 us is 1.003.
+Redis counts nanoseconds in an HDR histogram with two significant digits, and reports the highest value that
+is equivalent at that precision: 1 us is shown as 1.003. This module rounds in the same way.
 
-Source: http://hdrhistogram.org and what redis-server 7.0 shows.
+Source: http://hdrhistogram.org and the output of redis-server 7.0.
 """
 
 from __future__ import annotations
@@ -15,15 +15,19 @@ from collections.abc import Mapping
 from starling.cluster.spec.options import Options
 
 EXACT_USEC = 1024
-"""Durations below are counted as they are."""
+"""Durations below this limit are counted exactly."""
 KEPT_BITS = 8
 LOWEST_NS = 1
 BUCKET_NS = 1024
-"""The first bucket of LATENCY HISTOGRAM; each of the others is twice the one before."""
+"""The first bucket of LATENCY HISTOGRAM. Each later bucket is twice as large."""
 
 
 def slow_threshold_usec(options: Options) -> int:
-    """A command that takes less is only counted; 0 when none is only counted."""
+    """Returns the duration below which a command only needs an exact histogram count.
+
+    A slower command may need rounding, a SLOWLOG entry or a LATENCY sample. Returns 0 if latency tracking is
+    off.
+    """
     if not options.latency_tracking:
         return 0
     limits = [EXACT_USEC]
@@ -34,8 +38,8 @@ def slow_threshold_usec(options: Options) -> int:
     return min(limits)
 
 
-def shortened(usec: int) -> int:
-    """The duration under which this one is counted."""
+def round_duration(usec: int) -> int:
+    """Rounds a duration down to the value under which the histogram counts it."""
     if usec < EXACT_USEC:
         return usec
     shift = usec.bit_length() - KEPT_BITS
@@ -43,8 +47,7 @@ def shortened(usec: int) -> int:
 
 
 def percentile_usec(durations: Mapping[int, int], percent: float) -> float:
-    """What so many percent of the calls took at most; for 0 percent, what all took at least. There must be a
-    call."""
+    """Returns the latency at the given percentile, or the minimum for 0. `durations` must not be empty."""
     if not percent:
         return _lowest_ns(min(durations) * 1000) / 1000
     wanted = max(1, int(percent / 100 * sum(durations.values()) + 0.5))
@@ -57,7 +60,9 @@ def percentile_usec(durations: Mapping[int, int], percent: float) -> float:
 
 
 def buckets(durations: Mapping[int, int]) -> dict[int, int]:
-    """How many calls took at most so many microseconds, where that grows from bucket to bucket."""
+    """Returns cumulative call counts by upper bound in microseconds, omitting empty buckets, for LATENCY
+    HISTOGRAM.
+    """
     found: dict[int, int] = {}
     bucket_ns, seen = BUCKET_NS, 0
     for usec in sorted(durations):

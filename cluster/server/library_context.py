@@ -17,10 +17,11 @@ _T = TypeVar("_T")
 
 
 class LibraryContext(Context):
-    """For one call of a handler. `propagate(database, argv)` queues a command for replicas and the AOF.
-    `refusal(key)` is the error for a write to that key, if this node must not take one now.
+    """The context for one call of a library command's handler.
 
-    What the handler passes to propagate_instead() is ignored: the effects cover it.
+    `propagate(database, argv)` queues a command for replicas and the AOF. `refusal(key)` returns an error if
+    this node must not accept a write to that key now. Commands passed to propagate_instead() are ignored,
+    because the recorded effects cover them.
     """
 
     def __init__(
@@ -51,9 +52,11 @@ class LibraryContext(Context):
         self.db = RecordingKeyspace(self._recorder(self._outer.db.index))
 
     def changed(self, key: bytes, event: bytes, count: int = 1, database: Keyspace | None = None) -> None:
-        """Optional here: names the keyspace event, in place of the one derived from the effects."""
+        """Sets the keyspace event for a key, instead of the one derived from the effects. Calling this is
+        optional.
+        """
         recorder = self._recorder((self.db if database is None else database).index)
-        if key not in recorder.keys:  # it was changed by some other way than ctx.db
+        if key not in recorder.keys:  # the key was not modified through ctx.db
             recorder.track(key).replaced()
         self._reported.add((recorder.database.index, key))
         self._outer.changed(key, event, count, recorder.database)
@@ -77,8 +80,11 @@ class LibraryContext(Context):
                 self._reported.add((real.index, name))
 
     def around_command(self, call: Callable[[], _T]) -> _T:
-        """Runs a redis.call(). That propagates itself, so it must come after the handler's earlier writes and
-        must not be taken for one of them."""
+        """Runs a redis.call(), which propagates its own writes.
+
+        The handler's earlier writes are propagated first, and the call's writes are not recorded a second
+        time.
+        """
         try:
             self._flush()
             return call()
@@ -87,7 +93,9 @@ class LibraryContext(Context):
                 key.reset()
 
     def finish(self) -> None:
-        """The handler has returned or raised. Raises CommandError if it made a write that was refused."""
+        """Propagates the remaining effects after the handler has returned or raised. Raises CommandError if a
+        write was rejected.
+        """
         try:
             self._flush()
         finally:

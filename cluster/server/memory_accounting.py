@@ -1,26 +1,25 @@
-"""How much memory our data takes: used_memory.
+"""Memory accounting: computes `used_memory`, the figure that `maxmemory` limits.
 
-What counts must grow with the process, or maxmemory protects nobody; and it must shrink when keys go, or
-eviction would never find an end. Resident memory does the first and not the second: Python and the C
-library keep freed memory for later use. So used_memory is what the two allocators have handed out and not
-got back, less what they had handed out when the node was made: the interpreter and our code do not count,
-as redis-server's own text does not, and used_memory_rss shows them.
+The figure must grow with the process, or `maxmemory` would not protect the machine. It must also shrink when
+keys are deleted, or eviction would never stop. RSS does not shrink, because Python and the C library keep
+freed memory for reuse. So `used_memory` is the live allocations of those two allocators, minus their value at
+startup. The interpreter and Starling's code are thus excluded, like the code of redis-server;
+`used_memory_rss` includes them.
 
-Lua's heap does not count either, as in Redis: no eviction makes it smaller. Nor do a database's tables over
-all slots, a quarter of a megabyte whatever it holds: under a small maxmemory all keys would go for them.
+The Lua heap is excluded, as in Redis, because eviction cannot shrink it. So are each database's fixed
+per-slot tables (a quarter of a megabyte), which would cause all keys to be evicted under a small `maxmemory`.
 
-The C library counts its bytes. Python counts its small objects (512 bytes at the most) but not their sizes:
-those come from a sample of the keys, which tells how many objects a key has and how large they are. The other
-objects are those of code that was loaded since the start, and of clients; they are taken to be ordinary ones.
+The C library reports bytes. Python reports the number of its small objects (up to 512 bytes) but not their
+sizes. A sample of keys gives the number and size of objects per key. The remaining objects belong to clients
+and to code imported after startup, and are assumed to have an average size.
 
-What waits for replicas, or for the append only file, is in memory too but does not count against maxmemory: a
-slow replica would have keys evicted, and each eviction is one more write that waits for it. Nor do TLS
-handshakes, which anybody can begin who reaches a port.
+Buffers for replicas and the AOF are part of `used_memory` but do not count toward `maxmemory`. Otherwise a
+slow replica would cause evictions, and each eviction would add another write to its buffer. Pending TLS
+handshakes do not count either, so that unauthenticated clients cannot cause eviction.
 
-To count takes milliseconds at a million keys, so the process remembers its last count while a new one would
-cost too great a share of its time. What has been written and evicted since is added as estimated, and
-forgotten when the next count comes. What has been deleted is not known until then, so memory is counted out
-of turn before a write is refused, and after a flush.
+A measurement takes milliseconds with a million keys, so the process caches it to bound the CPU time spent.
+Between measurements, estimates for writes and evictions are added. Deletions show up only in the next
+measurement, so one is forced before a write is rejected, and after a flush.
 """
 
 from __future__ import annotations
@@ -37,53 +36,65 @@ from starling.cluster.store.keyspace import Keyspace
 from starling.protocol.keyslot import key_slot
 
 SMALL_OBJECT_BYTES = 56
-"""An average small object that belongs to no key."""
+"""The assumed size of a small object that does not belong to a key."""
 
 SAMPLED_KEYS = 32
 SLOT_TRIES = 4
-"""Random slots looked into for each key that is wanted, before the database is asked for a sample: that comes
-from few slots."""
+"""The number of random slots to try per sampled key before falling back to Keyspace.sample(), which draws
+from only a few slots.
+"""
 
 SAMPLED_MEMBERS = 5
-KEPT = 0.75
-"""How much of the earlier samples' weight remains when new ones come: less by as much as there are more
-objects now, which the earlier samples could not know."""
+SAMPLE_DECAY = 0.75
+"""The weight that earlier samples keep when a new one is taken. It is reduced further in proportion to the
+growth in objects, since earlier samples did not cover the new ones.
+"""
 
 SAMPLE_AFTER_BLOCKS = 1024
 SAMPLE_AFTER_COUNTS = 1000
-"""The keys are sampled anew when the small objects are more or fewer by so many and a 64th, and now and then
-in any case: evictions can exchange all keys for others while their number stays the same.
+"""Keys are sampled again when the small-object count has changed by SAMPLE_AFTER_BLOCKS plus 1/64, and in any
+case after SAMPLE_AFTER_COUNTS measurements: eviction can replace all keys without changing their number.
 """
 
 ESTIMATED_BYTES_MIN = 64 << 10
 ESTIMATED_SHARE = 16
-"""Writes are taken to add all their bytes, though many replace what was there. So no more than this share of
-what is used may be estimated, and a little, before memory is counted anew: else keys would be evicted for
-nothing."""
+"""A measurement is forced once the estimate exceeds ESTIMATED_BYTES_MIN plus used memory / ESTIMATED_SHARE.
+
+The estimate assumes that every write adds all its bytes, although many overwrite data. Without this bound,
+keys would be evicted needlessly.
+"""
 
 UNCOUNTED_TABLES_BYTES_MAX = 5 << 20
-"""Enough for the usual 16 databases. Those of thousands have to count, or maxmemory would not hold."""
+"""The exclusion of per-slot tables covers the default 16 databases. With thousands, the tables must count, or
+`maxmemory` would not hold.
+"""
 
 RECOUNTS_AHEAD_NS = 1_000_000_000
-"""Counts out of turn get the same share of the time as the others, and may use up that of so long at once."""
+"""Forced measurements get the same share of CPU time as regular ones, but may borrow this far ahead in a
+burst.
+"""
 
 WRITE_BYTES = 160
-"""What a write adds beyond the bytes of its words, at the most: entry, table, object headers."""
+"""An upper bound on what a write adds beyond its argument bytes: the entry, table space and object
+headers.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class Allocated:
-    """What a process's allocators have handed out and not got back: Python's small objects, and the C
-    library's bytes. The same object again means that nothing was counted anew."""
+    """A measurement of live allocations: the number of Python's small objects and the C library's bytes.
+
+    The host returns the identical object while a measurement is cached.
+    """
 
     small_blocks: int
     large_bytes: int
     handshake_bytes_max: int = 0
-    """So much of it may belong to TLS handshakes."""
+    """An upper bound on the bytes that belong to pending TLS handshakes."""
     kept_until_ns: int = 0
-    """By the clock's stopwatch: until then nothing is counted unless it is asked for `force`."""
+    """The Clock.stopwatch_ns() time until which this measurement is cached, unless a new one is forced."""
     has_libraries: bool = True
-    """Whether the bytes include what Lua and OpenSSL have."""
+    """Whether `large_bytes` includes the allocations of Lua and OpenSSL."""
 
 
 class CountsMemory(Protocol):
@@ -91,8 +102,10 @@ class CountsMemory(Protocol):
 
 
 class MemoryAccounting:
-    """The memory of one node. `waiting_bytes` tells how much of it waits for replicas and files, `lua_bytes`
-    how much Lua has been given."""
+    """Tracks the memory use of one node.
+
+    `waiting_bytes` returns the size of the replica and AOF buffers, and `lua_bytes` the size of the Lua heap.
+    """
 
     def __init__(
         self,
@@ -107,51 +120,57 @@ class MemoryAccounting:
         self._databases = databases
         self._waiting_bytes = waiting_bytes
         self._lua_bytes = lua_bytes
-        self._waited_bytes = self._recounts_paid_ns = 0
-        self._random = Random(0)  # own and always the same: to count must not change what else happens
+        self._excluded_bytes = self._recounts_paid_ns = 0
+        # A separate generator with a fixed seed, so that sampling does not disturb the node's other random
+        # choices.
+        self._random = Random(0)
         self._start = self._counted = host.allocated()
         self._estimated_bytes, self._estimated_bytes_max = 0, ESTIMATED_BYTES_MIN
         self._sampled_blocks = 1.0
         self._sampled_bytes = float(SMALL_OBJECT_BYTES)
         self._sampled_keys = 0.0
-        """Of so many keys are the sampled objects."""
+        """Together, these three weighted sums give the average object size and the number of objects
+        per key.
+        """
         self._counted_bytes = 0
         self._sampled_at_blocks = 0
         self._counts = 0
         self.peak_bytes = 0
         self.written_bytes = 0
-        """What requests may have added since this was last set to 0."""
+        """The estimated bytes written since the eviction code last reset this counter."""
 
     def used_bytes(self) -> int:
-        """Counted anew, as far as that may be; with what is estimated since."""
-        is_vague = self._estimated_bytes > self._estimated_bytes_max
-        if is_vague or self._clock.stopwatch_ns() >= self._counted.kept_until_ns:
-            self._take(self._host.allocated(force=is_vague))
+        """Returns `used_memory`: the last measurement, refreshed if it is due, plus the estimated changes
+        since.
+        """
+        is_imprecise = self._estimated_bytes > self._estimated_bytes_max
+        if is_imprecise or self._clock.stopwatch_ns() >= self._counted.kept_until_ns:
+            self._use_measurement(self._host.allocated(force=is_imprecise))
         used = max(0, self._counted_bytes + self._estimated_bytes)
         self.peak_bytes = max(self.peak_bytes, used)
         self._estimated_bytes_max = ESTIMATED_BYTES_MIN + used // ESTIMATED_SHARE
         return used
 
     def recount(self) -> None:
-        """Counts out of turn, unless that has taken too much time lately."""
+        """Forces a new measurement, unless forced measurements have recently used too much CPU time."""
         now_ns = self._clock.stopwatch_ns()
         if self._recounts_paid_ns < now_ns + RECOUNTS_AHEAD_NS:
-            self._take(self._host.allocated(force=True))
+            self._use_measurement(self._host.allocated(force=True))
             self._recounts_paid_ns = max(0, self._recounts_paid_ns - now_ns) + self._counted.kept_until_ns
 
-    def _take(self, counted: Allocated) -> None:
-        """Goes by this count from now on."""
+    def _use_measurement(self, counted: Allocated) -> None:
+        """Makes `counted` the current measurement and resets the estimate."""
         if counted is self._counted:
             return
         self._counted = counted
         self._estimated_bytes = 0
-        self._waited_bytes = self._waiting_bytes() + counted.handshake_bytes_max
+        self._excluded_bytes = self._waiting_bytes() + counted.handshake_bytes_max
         tables = min(sum([each.fixed_bytes() for each in self._databases]), UNCOUNTED_TABLES_BYTES_MAX)
         self._counts += 1
         moved = abs(counted.small_blocks - self._sampled_at_blocks)
         if moved > SAMPLE_AFTER_BLOCKS + counted.small_blocks // 64 or self._counts >= SAMPLE_AFTER_COUNTS:
             self._counts = 0
-            self._sample(KEPT * min(1.0, self._sampled_at_blocks / max(1, counted.small_blocks)))
+            self._sample(SAMPLE_DECAY * min(1.0, self._sampled_at_blocks / max(1, counted.small_blocks)))
             self._sampled_at_blocks = counted.small_blocks
         lua = self._lua_bytes() if counted.has_libraries else 0
         large = counted.large_bytes - self._start.large_bytes - lua - tables
@@ -159,16 +178,21 @@ class MemoryAccounting:
 
     @property
     def kept_until_ns(self) -> int:
-        """By the clock's stopwatch: until then used_bytes() changes by estimates only, while they are few."""
+        """The Clock.stopwatch_ns() time until which used_bytes() changes only by estimates, as long as those
+        stay small.
+        """
         return self._counted.kept_until_ns
 
     def limited_bytes(self) -> int:
-        """What maxmemory limits of it. What waits is taken as it was when memory was counted: it may have
-        gone since, and the count still has it."""
-        return self.used_bytes() - self._waited_bytes
+        """Returns the part of used memory that counts toward `maxmemory`.
+
+        Buffer sizes are subtracted as of the last measurement, which still includes them even if they have
+        since drained.
+        """
+        return self.used_bytes() - self._excluded_bytes
 
     def _small_bytes(self, blocks: int) -> int:
-        """What so many small objects take, going by the keys sampled."""
+        """Estimates the total size of `blocks` small objects from the sampled keys."""
         if not self._sampled_keys:
             return blocks * SMALL_OBJECT_BYTES
         keys = sum([len(database) for database in self._databases])
@@ -177,19 +201,19 @@ class MemoryAccounting:
 
     @property
     def small_object_bytes(self) -> float:
-        """The average small object of a key, going by the keys sampled."""
+        """The average size of a small object that belongs to a key, according to the sample."""
         return self._sampled_bytes / self._sampled_blocks
 
     def wrote(self, argv: Sequence[bytes]) -> None:
-        """A request that may add data is going to run."""
+        """Adds the size of a request that may add data to the estimate. Called before the request runs."""
         size = WRITE_BYTES
-        for word in argv:
-            size += len(word)
+        for arg in argv:
+            size += len(arg)
         self._estimated_bytes += size
         self.written_bytes += size
 
     def freed(self, count: int) -> None:
-        """So many bytes have been given up since the last count."""
+        """Subtracts `count` freed bytes from the estimate."""
         self._estimated_bytes -= count
 
     def _sample(self, kept: float) -> None:
@@ -202,14 +226,15 @@ class MemoryAccounting:
                 blocks += found.small_blocks
                 size += found.small_bytes
         if blocks:
-            # Each round counts the same, however many objects its keys happen to have.
+            # Each round has the same weight, however many objects its keys have.
             self._sampled_blocks = kept * self._sampled_blocks + 1.0
             self._sampled_bytes = kept * self._sampled_bytes + size / blocks
             self._sampled_keys = kept * self._sampled_keys + keys / blocks
 
     def _random_keys(self, database: Keyspace) -> list[bytes]:
-        """Some keys of those that are there now. Which slot a key is in has to do with its name only, so one
-        of each of some slots is as good a sample as some of all."""
+        """Returns a random sample of keys. A key's slot depends only on its name, so one key each from
+        several slots is representative.
+        """
         random, slots = self._random, database.slots
         found: list[bytes] = []
         for _ in range(SLOT_TRIES * SAMPLED_KEYS):

@@ -1,4 +1,4 @@
-"""What memory is used for beside the data: for INFO memory, MEMORY STATS and eviction."""
+"""Breaks down the memory that is not used by the dataset, for INFO memory and MEMORY STATS."""
 
 from __future__ import annotations
 
@@ -11,8 +11,11 @@ from starling.cluster.store.footprint import TABLE_SHARE_BYTES
 
 @dataclass(frozen=True, slots=True)
 class Overhead:
-    """In bytes. The stream is in memory once for the backlog and all replicas: `backlog` is its part up to
-    the backlog's size, `replicas` what is there beyond that because they have not taken it."""
+    """Memory overhead by purpose, in bytes.
+
+    The backlog and all replicas share one copy of the replication stream. `backlog` is the part up to
+    `repl-backlog-size`, and `replicas` is the excess kept for replicas that lag.
+    """
 
     backlog: int
     replicas: int
@@ -26,8 +29,8 @@ class Overhead:
 
 
 def overhead(server: Server) -> Overhead:
-    """As it is now."""
-    places = sum(len(each) + len(each.expiry) for each in server.databases)
+    """Returns the server's current memory overhead."""
+    entries = sum(len(each) + len(each.expiry) for each in server.databases)
     return Overhead(
         backlog=min(server.replication.stream_bytes(), server.options.repl_backlog_size),
         replicas=server.replication.surplus_bytes(),
@@ -35,5 +38,5 @@ def overhead(server: Server) -> Overhead:
             each.memory_bytes() for each in server.sessions.values() if each.kind is not Kind.REPLICA
         ),
         append_only=len(server.aof_buffer.pending),
-        tables=TABLE_SHARE_BYTES * places,
+        tables=TABLE_SHARE_BYTES * entries,
     )

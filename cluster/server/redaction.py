@@ -1,4 +1,4 @@
-"""Passwords in requests: what is kept of a request for people to read must not have them."""
+"""Removes passwords from requests before they are shown by MONITOR or stored in SLOWLOG."""
 
 from __future__ import annotations
 
@@ -9,13 +9,15 @@ from starling.cluster.spec.options import BY_NAME
 HIDDEN: Final = b"(redacted)"
 _SECRET_OPTIONS: Final = frozenset(name.encode() for name, option in BY_NAME.items() if option.secret)
 _ALL_FROM: Final = {"auth": 1, "acl|setuser": 2}
-"""By command: the first word from which all are secret."""
+"""For each command, the index from which all arguments are secret."""
 _OPTIONS_FROM: Final = {"hello": 2, "migrate": 6, "config|set": 2}
-"""By command: where options begin, some of which have secrets behind them."""
+"""For each command, the index at which its options start. Some options are followed by secrets."""
 
 
 def redacted(name: str, argv: list[bytes]) -> list[bytes]:
-    """The request with each secret replaced. `name` is the command's own, whatever it has been renamed to."""
+    """Returns the request with each secret replaced. `name` is the command's original name, before
+    `rename-command`.
+    """
     first = _ALL_FROM.get(name)
     if first is not None:
         return [*argv[:first], *(HIDDEN for _ in argv[first:])]
@@ -24,18 +26,18 @@ def redacted(name: str, argv: list[bytes]) -> list[bytes]:
         return argv
     shown = list(argv)
     while at < len(argv):
-        word = argv[at].lower()
-        if name == "migrate" and word == b"keys":
+        option = argv[at].lower()
+        if name == "migrate" and option == b"keys":
             break
-        plain, secret = _behind(name, word)
-        at += 1 + plain
+        public, secret = _argument_counts(name, option)
+        at += 1 + public
         shown[at : at + secret] = [HIDDEN] * len(argv[at : at + secret])
         at += secret
     return shown
 
 
-def _behind(name: str, option: bytes) -> tuple[int, int]:
-    """How many words that may be shown follow an option, and how many secrets then."""
+def _argument_counts(name: str, option: bytes) -> tuple[int, int]:
+    """Returns how many public arguments follow an option, and how many secret ones follow those."""
     if name == "config|set":
         return (0, 1) if option in _SECRET_OPTIONS else (1, 0)
     if name == "hello":

@@ -1,5 +1,4 @@
-"""What a node has of scripts: those that clients have loaded, the libraries of functions, and the one that
-runs."""
+"""A node's scripting state: the script cache, the function libraries and the script that is running."""
 
 from __future__ import annotations
 
@@ -10,11 +9,14 @@ from starling.cluster.scripting.shebang import ShebangError, script_flags
 
 
 class RunningScript:
-    """A script or function that runs for a client. `name` is as errors have it, `argv` the client's request.
+    """The state of the script or function that is currently running.
 
-    `may_not_write` refuses every write, `is_full` those that need memory (until there was one: a script is
-    not stopped in its middle). `is_busy`: for longer than busy-reply-threshold, so that others are told.
-    `killed` is why it has to end. `slot` is that of all keys so far, in cluster mode, or -1.
+    - `name` identifies it in error messages, and `argv` is the client's request.
+    - `may_not_write` rejects all writes. `is_oom` rejects commands that need memory, but only until the first
+      write, because a script is never stopped halfway.
+    - `is_busy` is set after `busy-reply-threshold`, when other clients start to get BUSY errors.
+    - `killed` is the error message with which the script must stop, if any.
+    - `slot` is the hash slot of all keys accessed so far in cluster mode, or -1.
     """
 
     def __init__(
@@ -25,7 +27,7 @@ class RunningScript:
         *,
         is_function: bool,
         may_not_write: bool,
-        is_full: bool,
+        is_oom: bool,
         may_cross_slots: bool,
         slot: int,
     ) -> None:
@@ -34,7 +36,7 @@ class RunningScript:
         self.began_ns = began_ns
         self.is_function = is_function
         self.may_not_write = may_not_write
-        self.is_full = is_full
+        self.is_oom = is_oom
         self.may_cross_slots = may_cross_slots
         self.has_written = False
         self.slot = slot
@@ -43,9 +45,11 @@ class RunningScript:
 
 
 class Scripting:
-    """`calls` carries out the commands of scripts. `running` is None while there is no script. `is_suspended`:
-    it has given way to the event loop, and its request is half done, so that nobody else may touch the
-    data."""
+    """Owns a node's Lua runtime, script cache and function libraries.
+
+    `calls` executes the commands that scripts call. `running` is the current script, or None. `is_suspended`
+    is true while that script has yielded to the event loop; nothing else may access the data then.
+    """
 
     def __init__(self, calls: Calls) -> None:
         self.calls = calls
@@ -57,12 +61,15 @@ class Scripting:
 
     @property
     def is_busy(self) -> bool:
-        """Whether clients are told of the script that runs, and do not just wait for its end."""
+        """Whether other clients get a BUSY error instead of waiting for the running script."""
         return self.running is not None and self.running.is_busy
 
     def declared_flags(self, command: str, which: bytes) -> frozenset[str] | None:
-        """What the script or function says of itself that a request is to run: `which` is the request's first
-        argument. None where nothing is known of it beforehand."""
+        """Returns the flags declared by the script or function that a request will run, or None if there are
+        none.
+
+        `which` is the request's first argument: a script's text, its SHA-1 or a function name.
+        """
         if command.startswith("fcall"):
             function = self.libraries.function(which.decode("latin-1"))
             return None if function is None else function.flags
@@ -76,22 +83,24 @@ class Scripting:
 
     @property
     def allocated_bytes(self) -> int:
-        """What the C library has handed out for Lua: a quarter more than Lua counts, as its objects are
-        small."""
+        """The estimated bytes that the C library has allocated for Lua. Lua's objects are small, so this is
+        25% more than Lua reports.
+        """
         return self._runtime.memory_bytes * 5 // 4 if self._runtime is not None else 0
 
     def schedule_gc(self) -> None:
-        """Scripts or functions have been: what they took is to be given back."""
+        """Schedules Lua garbage collection after scripts or functions have been deleted."""
         if self._runtime is not None:
             self._runtime.leaves_garbage = True
 
     def collect(self) -> bool:
-        """Has Lua give back some of what scripts have left; whether there is more."""
+        """Runs one step of Lua garbage collection. Returns whether more steps are needed."""
         return self._runtime is not None and self._runtime.collect()
 
     def info_fields(self) -> dict[str, int]:
-        """What INFO memory tells of it. Scripts and functions share one runtime, which is counted as that of
-        EVAL."""
+        """Returns the scripting fields of INFO memory. Scripts and functions share one runtime, which is
+        reported as EVAL's.
+        """
         lua_bytes = self._runtime.memory_bytes if self._runtime is not None else 0
         functions = sum(len(library.functions) for library in self.libraries.by_name.values())
         code_bytes = sum(map(len, self.libraries.codes()))
@@ -109,13 +118,13 @@ class Scripting:
         }
 
     def runtime(self) -> Runtime:
-        """Lua's, made when it is first needed."""
+        """Returns the Lua runtime, creating it on first use."""
         if self._runtime is None:
             self._runtime = Runtime(self.calls)
         return self._runtime
 
 
 def busy_error(running: RunningScript) -> bytes:
-    """What clients hear that ask for something else while a script runs for long."""
+    """Returns the BUSY error that other clients get while a slow script is running."""
     kind = b"FUNCTION" if running.is_function else b"SCRIPT"
     return b"BUSY Redis is busy running a script. You can only call %b KILL or SHUTDOWN NOSAVE." % kind

@@ -43,12 +43,15 @@ if TYPE_CHECKING:
     from starling.cluster.server.context import Context
 
 MEMORY_MARGIN_BYTES = 32 << 20
-"""More than one tick can add: while memory is further below maxmemory than this, no request needs a look at
-it."""
+"""Requests skip the memory check while usage is at least this far below `maxmemory`. It is more than writes
+can add between two cron ticks.
+"""
 
 
 class Runner(Protocol):
-    """What the engine offers to the few handlers that run or look up other requests."""
+    """The engine's interface for command handlers that run other commands, look them up or act on other
+    clients.
+    """
 
     def run_script(
         self,
@@ -60,38 +63,45 @@ class Runner(Protocol):
         is_function: bool,
         reads_only: bool,
     ) -> Reply:
-        """Runs a script for a client: `start` has the runtime do it. Raises CommandError when it may not
-        run."""
+        """Checks a script's flags and runs it by calling `start`. Raises CommandError if it may not run."""
 
     def run(self, session: Session, argv: list[bytes]) -> Reply:
-        """Runs a request that the gates have let through, inside the one being served."""
+        """Runs a command queued in a transaction, nested in the current EXEC. It has already passed the
+        checks.
+        """
 
     def is_nested(self) -> bool:
-        """Whether the request being run is inside another one (EXEC's): then it cannot reply LATER."""
+        """Returns whether the current command runs inside EXEC or a script, where it cannot block by replying
+        LATER.
+        """
 
     def lookup(self, argv: Sequence[bytes]) -> CommandSpec | None:
-        """The command or subcommand that a request names."""
+        """Returns the command or subcommand that a request names, or None if it is unknown."""
 
     def specs(self) -> dict[bytes, CommandSpec]:
-        """Every command under its name on this node."""
+        """Returns every command's specification, by its name on this node."""
 
     def close_client(self, session: Session) -> None:
-        """Closes a client; the one being served after its reply."""
+        """Closes a client's connection. If that client's request is running, it gets its reply first."""
 
     def unblock(self, session: Session, error: ErrorReply | None) -> bool:
-        """Ends a client's wait with an error, or as if its time were over; whether it was waiting."""
+        """Unblocks a client with `error`, or as if it had timed out. Returns whether the client was
+        blocked.
+        """
 
     def end_wait(self, waiter: Waiter) -> None:
-        """Ends a wait for something else than a key, with the reply that it has for the end of its time."""
+        """Unblocks a client that is not waiting for a key (as in WAIT), using the waiter's timeout reply."""
 
     def retry_soon(self) -> None:
-        """Less is held up than before: requests that have waited are served with the event loop's next
-        turn."""
+        """Retries postponed requests in the next event loop iteration, for example after CLIENT UNPAUSE."""
 
 
 @dataclass(slots=True)
 class Faults:
-    """`dropped_packets` is the number that Redis's cluster bus has for a kind of message, -1 for none."""
+    """Faults injected with DEBUG subcommands, for testing.
+
+    `dropped_packets` is the type of bus message to drop, as Redis numbers them, or -1 for none.
+    """
 
     pauses_cron: bool = False
     aof_flush_delay_us: int = 0
@@ -100,17 +110,20 @@ class Faults:
 
 
 class Server:
-    """All that the handlers of one node share.
+    """The state shared by all command handlers of one node.
 
-    `dirty` counts changes since the last snapshot. `in_transfer` has the keys of a running MIGRATE:
-    requests that touch one wait. `perform_evictions` brings memory below maxmemory: False when it cannot; who writes
-    calls it while `near_limit` is true. `fast_path_allowed` says that none of the other rarer gates has anything to say,
-    `read_fast_path_allowed` the same of requests that write nothing; `refresh()` works them out, and is called after each
-    change of what they go by. `lacks_in_sync_replicas`: cluster-write-acks asks for more replicas than there are in
-    sync; with `awaits_in_sync_replicas` that may change at any moment, and writes wait.
+    - `dirty` counts changes since the last snapshot.
+    - `in_transfer` holds the keys of a running MIGRATE. Requests that access one are postponed.
+    - `near_limit` is true while memory use is close to `maxmemory`. A write must then first call
+      `perform_evictions`, which returns False if it cannot free enough memory.
+    - `fast_path_allowed` is true while no server-wide condition requires the pre-execution checks.
+      `read_fast_path_allowed` is the same for requests that do not write. Call `refresh()` after changing any
+      state that these flags depend on.
+    - `lacks_in_sync_replicas` is true while fewer replicas are in sync than `cluster-write-acks` requires. If
+      `awaits_in_sync_replicas` is true as well, more are expected shortly, so writes wait instead of failing.
     """
 
-    # Without slots, the interpreter looks up each attribute of an object that has more than 30 in a dict.
+    # Without __slots__, CPython uses a slower dict lookup for objects with more than 30 attributes.
     __slots__ = (
         "_loading",
         "_pauses",
@@ -209,17 +222,19 @@ class Server:
         self.slow_threshold_usec = 0
         self._loading = False
         self.async_loading = False
-        """Whether what is being loaded leaves the data that is served alone until it is whole."""
+        """True while a snapshot is loaded into separate databases, so that the old data can still be
+        served.
+        """
         self._pauses: dict[str, tuple[bool, int]] = {}
 
     @property
     def verifies_checksums(self) -> bool:
-        """Whether the checksum at the end of an RDB file is looked at."""
+        """Whether to verify the checksum at the end of an RDB file."""
         return self.options.rdbchecksum and not self.faults.skips_checksums
 
     @property
     def loading(self) -> bool:
-        """Whether a snapshot is being loaded: most requests are refused until it is here."""
+        """Whether data is being loaded. Most requests get a LOADING error until it is done."""
         return self._loading
 
     @loading.setter
@@ -228,26 +243,34 @@ class Server:
         self.refresh()
 
     def authenticate_as_default(self, session: Session) -> None:
-        """A client that has said nothing yet is the default user, if that needs no password."""
+        """Assigns the default user to a new or reset client. It is authenticated only if that user needs no
+        password.
+        """
         self.authenticate(session, self.users.default)
         session.logged_in = session.authenticated = self.users.default.is_open
         session.refresh()
 
     def authenticate(self, session: Session, user: User) -> None:
-        """A client has shown that it is this user."""
+        """Marks a client as authenticated as `user`."""
         session.user = user.name.decode(errors="surrogateescape")
         session.logged_in = session.authenticated = True
         session.restricted_user = user.restricted_user
         session.refresh()
 
     def acl_changed(self, *, loaded: bool = False) -> None:
-        """Users are others than before: what that means for those who are connected. Whoever is no user any
-        more, or listens to what its user may not hear now, is closed; when a file has been `loaded`, whoever
-        is not the default user."""
+        """Applies changed ACL users to the connected clients.
+
+        A client is disconnected if its user was deleted or may no longer access one of its subscriptions.
+        After ACL LOAD (`loaded`), all clients that are not the default user are disconnected.
+        """
         for session in list(self.sessions.values()):
             user = self.users.get(session.user.encode(errors="surrogateescape"))
-            if user is None or not _may_listen(user, session) or (loaded and user is not self.users.default):
-                # A transaction that has removed its own user goes on to its end: as the default user.
+            if (
+                user is None
+                or not _may_keep_subscriptions(user, session)
+                or (loaded and user is not self.users.default)
+            ):
+                # A transaction that deletes its own user runs to completion as the default user.
                 session.restricted_user = self.users.default.restricted_user
                 self.runner.close_client(session)
                 continue
@@ -256,31 +279,36 @@ class Server:
             session.refresh()
 
     def internal_error(self, where: bytes) -> ErrorReply:
-        """The error for an exception that must not be, which is being handled: our mistake costs one request,
-        never the node. `where` it was, such as a command's name."""
+        """Logs the unexpected exception that is being handled, and returns an error reply.
+
+        A bug thus fails one request instead of crashing the node. `where` is for the log, usually a command
+        name.
+        """
         self.statistics.unexpected_errors += 1
         name = where[:QUOTED_BYTES_MAX].decode(errors="replace")
         self.host.log("warning", f"Internal error in {name}:\n{traceback.format_exc()}")
         return ErrorReply(b"ERR internal error")
 
     def restore_libraries(self, codes: list[bytes]) -> None:
-        """Libraries of functions have come with the data, in place of ours."""
+        """Replaces the function libraries with those from a loaded snapshot."""
         for reason in self.scripting.libraries.restore(codes):
             self.host.log(
                 "warning",
-                f"A library of functions that came with the data can't be loaded, and is only kept: {reason}",
+                f"Failed to load a function library from the snapshot; keeping only its code: {reason}",
             )
 
     def restore_slot_state(self, aux: dict[bytes, bytes]) -> None:
-        """The data has been replaced by an RDB file with these auxiliary fields."""
+        """Restores the slot migration state from the auxiliary fields of a loaded RDB file."""
         try:
             self.slot_state.load(aux)
         except ValueError as error:
-            self.host.log("warning", f"Ignoring the open slots that came with the data: {error}")
+            self.host.log("warning", f"Ignoring invalid slot migration state in the snapshot: {error}")
 
     def key_changed(self, database: int, key: bytes, event: bytes, by: Session | None = None) -> None:
-        """Tells whoever wants to know that a key has changed; `by` is the client that has changed it, which
-        for a script is that of all scripts."""
+        """Reports a modified key to client tracking, WATCH, blocked clients and keyspace notifications.
+
+        `by` is the client that modified it. For a script, that is the fake client shared by all scripts.
+        """
         if self.tracking.is_used:
             self.tracking.changed(key, by)
         if self.watches.sessions:
@@ -291,14 +319,17 @@ class Server:
             self.events.notify(database, event, key)
 
     def database_replaced(self, database: int, exists: Callable[[bytes], bool]) -> None:
-        """A database has other keys now, or none: tells who waits for some, and who watches one that was
-        there or of which `exists` says that it is now."""
+        """Reports a flushed or swapped database to blocked clients and to WATCH.
+
+        A watched key counts as modified if it existed before or if `exists(key)` is true now.
+        """
         self.watches.touch_database(database, exists)
         self.waiters.touch_database(database)
 
     def update_keyspace_hooks(self) -> None:
-        """Has the databases tell of new keys and of misses, where someone waits for keys or asks for such
-        events."""
+        """Installs the databases' new-key and key-miss callbacks only while blocked clients or notifications
+        need them.
+        """
         wanted = self.events.wanted
         for database in self.databases:
             index = database.index
@@ -310,50 +341,53 @@ class Server:
         self.events.notify(database, b"new", key)
 
     def pause(self, reason: str, until_ms: int, *, everything: bool) -> None:
-        """Holds requests until a unix time: all of them, or those that write. Each reason has its own
-        pause."""
+        """Pauses all requests (`everything`) or only writes until a Unix time. Each reason has its own
+        pause.
+        """
         self._pauses[reason] = (everything, until_ms)
         self.refresh()
 
     def extend_pause(self, reason: str, until_ms: int, *, everything: bool) -> None:
-        """As pause(), but what is held already for this reason is so no less."""
+        """Like pause(), but never shortens or weakens an existing pause that has the same reason."""
         everything_before, before_ms = self._pauses.get(reason, (False, 0))
         if before_ms > self.clock.now_ms:
             everything, until_ms = everything or everything_before, max(until_ms, before_ms)
         self.pause(reason, until_ms, everything=everything)
 
     def unpause(self, reason: str) -> None:
-        """Ends a pause before its time."""
+        """Ends the pause with this reason early."""
         self._pauses.pop(reason, None)
         self.refresh()
 
     def paused(self, *, writes: bool) -> bool:
-        """Whether a request has to wait."""
+        """Returns whether a pause currently applies to writes, or to reads if `writes` is false."""
         if not self._pauses:
             return False
         now_ms = self.clock.now_ms
         return any(until_ms > now_ms and (writes or all_) for all_, until_ms in self._pauses.values())
 
     def waiting_bytes(self) -> int:
-        """What is in memory only until replicas, or the append only file, have taken it."""
+        """Returns the bytes buffered for replicas and the AOF, which do not count toward `maxmemory`."""
         return self.replication.surplus_bytes() + len(self.aof_buffer.pending)
 
     def propagates(self) -> bool:
-        """Whether writes may go anywhere: to an append only file, or to replicas."""
+        """Returns whether writes have a destination: an AOF or a replication backlog."""
         return self.aof_buffer.is_open or self.replication.backlog is not None
 
     def limits_memory(self) -> bool:
-        """Whether there is a maxmemory, and we go by it: a replica has what its primary has, and evicts with
-        it."""
+        """Returns whether `maxmemory` is set and enforced. By default a replica ignores it and applies its
+        primary's evictions.
+        """
         is_replica = self.replication.primary is not None
         return bool(self.options.maxmemory) and not (is_replica and self.options.replica_ignore_maxmemory)
 
     def refresh(self) -> None:
-        """Drops pauses that are over, and works out `fast_path_allowed` and who removes expired keys.
+        """Drops expired pauses, then recomputes the fast path flags and whether expired keys may be deleted.
 
-        While writes are paused nothing may move the replication offset: a manual failover waits for the
-        replica to reach it. So expired keys stay, unseen, as they do on a replica. So they do while a file is
-        loaded: what it says next of a key was written when that was still alive, and may even prolong it.
+        While writes are paused the replication offset must not advance, because a manual failover waits for
+        the replica to reach it. Expired keys are therefore hidden but not deleted, as on a replica. They are
+        also kept while a file is loading: a later command in the file ran while the key was still alive, and
+        may extend its TTL.
         """
         now_ms = self.clock.now_ms
         self._pauses = {why: pause for why, pause in self._pauses.items() if pause[1] > now_ms}
@@ -366,7 +400,7 @@ class Server:
             or self.scripting.is_suspended
             or self._pauses
             or (self.core is not None and self.core.is_comparing_data)
-            or self.save_failed  # PING is refused then
+            or self.save_failed  # PING must fail too
             or self.aof_buffer.error
             or self.tracking.exceeds(options.tracking_table_max_keys)
         )
@@ -375,18 +409,18 @@ class Server:
         )
         self.slow_threshold_usec = slow_threshold_usec(options)
         self.replication.offset_frozen = not self._pauses.keys().isdisjoint(("failover", "shutdown"))
-        follows = self.replication.primary is not None
-        deletes = not (follows or self._pauses or self._loading)
-        self.events.want(options.notify_keyspace_events)
+        is_replica = self.replication.primary is not None
+        deletes = not (is_replica or self._pauses or self._loading)
+        self.events.configure(options.notify_keyspace_events)
         self.update_keyspace_hooks()
         for database in self.databases:
             database.deletes_expired = deletes
-            database.owns_expiry = follows and not options.replica_read_only
+            database.owns_expiry = is_replica and not options.replica_read_only
             count_uses(database, options, self.random)
 
 
-def _may_listen(user: User, session: Session) -> bool:
-    """Whether one of the user's sets of rights allows all that a client has subscribed to."""
+def _may_keep_subscriptions(user: User, session: Session) -> bool:
+    """Returns whether one of the user's ACL selectors allows all of the client's subscriptions."""
     channels = session.channels | session.shard_channels
     return any(
         all(selector.permits_channel(name, is_pattern=False) for name in channels)

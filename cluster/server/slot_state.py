@@ -1,15 +1,15 @@
-"""The state of slot migrations that belongs to the data: it is replicated and saved along with the keys.
+"""Slot migration state that is replicated and saved along with the keys.
 
-Marks say which slots are open (cluster.core.slot_marks). They travel in the replication stream, so a replica
-that has seen a key move away also knows where it went.
+*Marks* record which slots are migrating or importing (see SlotMark). They travel in the replication stream,
+so a replica that has seen a key move away also knows where it went.
 
 A key is *in doubt* when the target of a migration may have a stale copy of it: a MIGRATE ended without a
 clear answer, or the source failed over or restarted while one may have been running. Until a later MIGRATE
 has replaced or deleted that copy, the source serves the key itself, even if a client deletes it, and keeps
-listing it in CLUSTER GETKEYSINSLOT. So the slot cannot be closed over a stale copy.
+listing it in CLUSTER GETKEYSINSLOT. So the migration cannot be completed while a stale copy exists.
 
-A *fence* at the target rejects the RESTORE of an abandoned MIGRATE, or of a replaced source, that arrives
-after a newer one. Its token is "shard id:config epoch:incarnation:failed transfers" of the source.
+A *fence* at the target rejects a late RESTORE from an abandoned MIGRATE or a replaced source, once a newer
+one has arrived. The fencing token is the source's "shard id:config epoch:incarnation:failed transfers".
 """
 
 from __future__ import annotations
@@ -27,15 +27,20 @@ from starling.protocol.resp.primitives import encode_command
 from starling.protocol.slot_records import SlotRecord
 
 FENCE = b"FENCE"
-"""The option of RESTORE-ASKING that carries the token. Only nodes with SLOT_FAILOVER are sent it."""
+"""The RESTORE-ASKING option that carries the fencing token. It is sent only to nodes with the SLOT_FAILOVER
+capability.
+"""
 RETURNING = b"returning"
-"""In place of a token: the target of a migration sends this key back to the source."""
+"""Sent instead of a fencing token when the target of a migration moves a key back to the source."""
 KEYS_PER_RECORD = 1000
 _KINDS = {kind.value: kind for kind in MarkKind}
 
 
 class SlotState:
-    """`write_offset` is the replication offset of the last change that a reply may depend on."""
+    """Holds, replicates and persists a node's slot marks, keys in doubt and fencing tokens.
+
+    `write_offset` is the replication offset of the last change that a reply may depend on.
+    """
 
     def __init__(self, core: Core | None, replication: Replication, aof_buffer: AofBuffer) -> None:
         self._core = core
@@ -48,15 +53,15 @@ class SlotState:
         self._fences: dict[int, str] = {}
         self.write_offset = 0
 
-    # on a primary
+    # On a primary
 
     def publish_marks(self, marks: dict[int, SlotMark]) -> bool:
-        """Replicates the difference to these marks; whether there was any."""
+        """Replicates any difference between the stored marks and `marks`. Returns whether there was one."""
         if marks == self.marks:
             return False
         assert self._core is not None
         changed: dict[int, tuple[str, str] | None] = dict.fromkeys(self.marks.keys() - marks.keys())
-        # A replica must not forget a mark before it knows who owns the slot now.
+        # A replica must not drop a mark before it knows the slot's new owner.
         claim = self._core.me.claim_fact() if changed else None
         changed |= {slot: mark for slot, mark in marks.items() if self.marks.get(slot) != mark}
         self._write(SlotRecord(marks=changed, claim=claim))
@@ -69,25 +74,30 @@ class SlotState:
             self._write(SlotRecord(doubt={slot: new[start : start + KEYS_PER_RECORD]}))
 
     def resolve(self, slot: int, keys: Iterable[bytes]) -> None:
-        """The target has no stale copy of these keys any more."""
+        """Records that the migration target no longer has a stale copy of these keys."""
         known = self.in_doubt.get(slot, {})
         old = [key for key in keys if key in known]
         for start in range(0, len(old), KEYS_PER_RECORD):
             self._write(SlotRecord(resolved={slot: old[start : start + KEYS_PER_RECORD]}))
 
     def may_replace(self, key: bytes) -> bool:
-        """Whether our value of a key in doubt is certain to be the newer one. Without write acks, a successor
-        may have missed that the key moved, and clients may have changed it at the target."""
+        """Returns whether our value of a key in doubt is certainly newer than the target's copy.
+
+        Without `cluster-write-acks`, a promoted replica may have missed that the key moved, and clients may
+        have changed it at the target since.
+        """
         return key in self.failed_here or (self._core is not None and self._core.settings.write_acks > 0)
 
     def doubted_keys(self, slot: int) -> Collection[bytes]:
-        """The keys in doubt of a slot that is open on this primary."""
+        """Returns the keys in doubt for a slot that this primary is migrating or importing."""
         core = self._core
         is_open = core is not None and (slot in core.migrating or slot in core.importing)
         return self.in_doubt.get(slot, ()) if is_open else ()
 
     def pass_fence(self, slot: int, token: str) -> bool:
-        """Whether a RESTORE with this token is still wanted. Raises ValueError for a malformed token."""
+        """Returns whether to accept a RESTORE with this fencing token, and stores the token if it is newer.
+        Raises ValueError if it is malformed.
+        """
         known = self._fences.get(slot)
         if token == known:
             return True
@@ -101,7 +111,7 @@ class SlotState:
         return True
 
     def written(self) -> None:
-        """With cluster-write-acks, replies now wait until the replicas have the stream up to here."""
+        """Makes `cluster-write-acks` hold replies until the replicas have reached the current offset."""
         self.write_offset = self._replication.offset
 
     def _write(self, record: SlotRecord) -> None:
@@ -110,14 +120,14 @@ class SlotState:
         self._append_to_file(record)
 
     def _append_to_file(self, record: SlotRecord) -> None:
-        # A claim in a file would be outdated when it is loaded; nodes.conf has the current one.
+        # Omit the slot claim, which would be outdated when the AOF is loaded. nodes.conf has the current one.
         if self._aof_buffer.is_open:
             self._aof_buffer.feed(encode_command(slot_records.to_command(replace(record, claim=None))))
 
-    # on a replica, and while loading
+    # On a replica, and while loading
 
     def apply(self, data: bytes, *, is_loading: bool) -> None:
-        """Applies a record from the primary or from the AOF. Raises ValueError."""
+        """Applies a slot record from the primary or from the AOF. Raises ValueError if it is malformed."""
         core = self._core
         if core is None:
             return
@@ -128,7 +138,9 @@ class SlotState:
             core.execute(core.now_ms, MarksChanged(record.claim))
 
     def load(self, aux: dict[bytes, bytes]) -> None:
-        """Replaces the state with that of an RDB file. Raises ValueError."""
+        """Replaces the state with the one in an RDB file's auxiliary fields. Raises ValueError if it is
+        malformed.
+        """
         self.marks.clear()
         self.in_doubt.clear()
         self._fences.clear()
@@ -140,7 +152,7 @@ class SlotState:
         return {} if record is None else {slot_records.RDB_FIELD: slot_records.encode(record)}
 
     def aof_command(self) -> bytes:
-        """The whole state, for an AOF base without RDB preamble."""
+        """Returns the whole state as one command, for an AOF base file without an RDB preamble."""
         record = self._snapshot()
         return b"" if record is None else encode_command(slot_records.to_command(record))
 
@@ -170,7 +182,9 @@ class SlotState:
 
 
 def fence_token(core: Core, incarnation: int, failed_transfers: int) -> bytes:
-    """`incarnation` is the one at the node's start."""
+    """Builds the fencing token for this node's MIGRATEs. `incarnation` is the node's incarnation number at
+    startup.
+    """
     return f"{core.shard_id(core.me)}:{core.me.config_epoch}:{incarnation}:{failed_transfers}".encode()
 
 

@@ -1,4 +1,4 @@
-"""Keyspace notifications: what happens to keys, published on channels of this node (never to other nodes).
+"""Keyspace notifications. They are published only to this node's subscribers, never to other nodes.
 
 Source: https://redis.io/docs/latest/develop/use/keyspace-notifications/
 """
@@ -25,25 +25,27 @@ _NAMES: Final = {
     "n": "new",
 }
 CLASSES: Final = {event.encode(): letter for letter, names in _NAMES.items() for event in names.split()}
-"""Each event's class, as notify-keyspace-events names it."""
+"""Maps each event name to its class letter in `notify-keyspace-events`."""
 
 ALL: Final = "g$lshzxetd"
-"""What the class A stands for."""
+"""The class letters that "A" is an alias for."""
 
 
 class KeyspaceEvents:
-    """Publishes the events of the classes that are asked for. `wanted` is empty when there are none."""
+    """Publishes keyspace notifications. `wanted` holds the enabled class letters, and is empty if
+    notifications are off.
+    """
 
     def __init__(self, pubsub: PubSub) -> None:
         self.wanted = ""
         self._pubsub = pubsub
 
-    def want(self, classes: str) -> None:
-        """Takes the value of notify-keyspace-events: no events without K or E, the two kinds of channels."""
+    def configure(self, classes: str) -> None:
+        """Applies the value of `notify-keyspace-events`. Nothing is published unless it contains K or E."""
         self.wanted = classes.replace("A", ALL) if {"K", "E"} & set(classes) else ""
 
     def notify(self, database: int, event: bytes, key: bytes) -> None:
-        """Something has happened to a key."""
+        """Publishes an event for a key, if its class is enabled."""
         wanted = self.wanted
         if not wanted or CLASSES[event] not in wanted:
             return

@@ -1,4 +1,4 @@
-"""MONITOR: who is shown every request that this node serves, and how a request is shown."""
+"""MONITOR: formats each executed command and sends it to the monitoring clients."""
 
 from __future__ import annotations
 
@@ -13,33 +13,33 @@ _SHOWN = [_ESCAPES.get(byte, bytes([byte])) for byte in range(256)]
 
 
 class Monitors:
-    """The clients of one node that watch it: `sessions`, in order."""
+    """The clients of a node that are in MONITOR mode. `sessions` is used as an ordered set."""
 
     def __init__(self) -> None:
         self.sessions: dict[Session, None] = {}
 
     def add(self, session: Session) -> None:
-        """From now on it is shown requests, and has none of its own."""
+        """Puts a client into MONITOR mode, in which it can no longer access the keyspace."""
         session.monitors = True
         session.refresh()
         self.sessions[session] = None
 
     def forget(self, session: Session) -> None:
-        """RESET, or the client has gone."""
+        """Takes a client out of MONITOR mode, on RESET or disconnect."""
         session.monitors = False
         self.sessions.pop(session, None)
 
     def show(self, unix_us: int, session: Session, argv: list[bytes]) -> None:
-        """Shows a client's request to all."""
-        words = b" ".join(quoted(word) for word in argv)
+        """Sends a client's request to all monitors."""
+        args = b" ".join(quoted(arg) for arg in argv)
         seconds, micros = divmod(unix_us, 1_000_000)
         address = "lua" if session.address == SCRIPT_ADDRESS else session.address
         where = b"%d %b" % (session.database, address.encode())
-        line = Status(b"%d.%06d [%b] %b" % (seconds, micros, where, words))
+        line = Status(b"%d.%06d [%b] %b" % (seconds, micros, where, args))
         for each in list(self.sessions):
             each.deliver(line)
 
 
-def quoted(word: bytes) -> bytes:
-    """A word between quotes, what cannot be printed escaped."""
-    return b'"%b"' % b"".join([_SHOWN[byte] for byte in word])
+def quoted(arg: bytes) -> bytes:
+    """Returns the argument in double quotes, with unprintable bytes escaped."""
+    return b'"%b"' % b"".join([_SHOWN[byte] for byte in arg])

@@ -1,4 +1,6 @@
-"""Channels, patterns and shard channels, and who listens to them, on this node."""
+"""Pub/sub subscriptions to channels, patterns and shard channels, and message delivery to this node's
+clients.
+"""
 
 from __future__ import annotations
 
@@ -21,30 +23,30 @@ class PubSub:
 
     @property
     def channels(self) -> Iterator[bytes]:
-        """Channels that someone listens to."""
+        """The channels that have at least one subscriber."""
         return iter(self._channels)
 
     @property
     def shard_channels(self) -> Iterator[bytes]:
-        """Shard channels that someone listens to."""
+        """The shard channels that have at least one subscriber."""
         return iter(self._shard_channels)
 
     @property
     def shard_channel_count(self) -> int:
-        """Shard channels that someone listens to."""
+        """The number of shard channels that have at least one subscriber."""
         return len(self._shard_channels)
 
     @property
     def pattern_count(self) -> int:
-        """Patterns that someone listens to."""
+        """The number of patterns that have at least one subscriber."""
         return len(self._patterns)
 
     def listeners(self, channel: bytes) -> int:
-        """Clients subscribed to this very channel."""
+        """Returns the number of the channel's subscribers, not counting pattern subscribers."""
         return len(self._channels.get(channel, ()))
 
     def shard_listeners(self, channel: bytes) -> int:
-        """Clients subscribed to this shard channel."""
+        """Returns the number of the shard channel's subscribers."""
         return len(self._shard_channels.get(channel, ()))
 
     # Subscribing
@@ -62,7 +64,7 @@ class PubSub:
         if pattern not in self._patterns:
             self._patterns[pattern] = (matcher(pattern), {})
         self._patterns[pattern][1][session] = None
-        _settle(session)
+        _update_kind(session)
 
     def unsubscribe(self, session: Session, channel: bytes) -> None:
         session.channels.discard(channel)
@@ -79,7 +81,7 @@ class PubSub:
             del sessions[session]
             if not sessions:
                 del self._patterns[pattern]
-        _settle(session)
+        _update_kind(session)
 
     def forget(self, session: Session) -> None:
         """Drops all of a client's subscriptions."""
@@ -91,7 +93,9 @@ class PubSub:
             self.unsubscribe_pattern(session, pattern)
 
     def drop_shard_channels(self, lost: Callable[[bytes], bool]) -> None:
-        """Tells those who listen to these shard channels that they do so no more: another node has them."""
+        """Unsubscribes and notifies the subscribers of every shard channel for which `lost(channel)` is
+        true.
+        """
         for channel in [each for each in self._shard_channels if lost(each)]:
             for session in list(self._shard_channels[channel]):
                 self.unsubscribe_shard(session, channel)
@@ -100,7 +104,9 @@ class PubSub:
     # Publishing
 
     def publish(self, channel: bytes, message: bytes) -> int:
-        """Delivers to everyone who listens; how many deliveries that were."""
+        """Sends a message to the channel's subscribers and to matching pattern subscribers. Returns the
+        number of deliveries.
+        """
         sent = 0
         for session in list(self._channels.get(channel, ())):
             session.deliver(Push([b"message", channel, message]))
@@ -113,7 +119,7 @@ class PubSub:
         return sent
 
     def publish_to_shard(self, channel: bytes, message: bytes) -> int:
-        """Delivers to everyone who listens to a shard channel; how many that were."""
+        """Sends a message to the shard channel's subscribers. Returns their number."""
         sessions = list(self._shard_channels.get(channel, ()))
         for session in sessions:
             session.deliver(Push([b"smessage", channel, message]))
@@ -122,7 +128,7 @@ class PubSub:
 
 def _join(table: dict[bytes, dict[Session, None]], channel: bytes, session: Session) -> None:
     table.setdefault(channel, {})[session] = None
-    _settle(session)
+    _update_kind(session)
 
 
 def _leave(table: dict[bytes, dict[Session, None]], channel: bytes, session: Session) -> None:
@@ -131,11 +137,11 @@ def _leave(table: dict[bytes, dict[Session, None]], channel: bytes, session: Ses
         sessions.pop(session, None)
         if not sessions:
             del table[channel]
-    _settle(session)
+    _update_kind(session)
 
 
-def _settle(session: Session) -> None:
+def _update_kind(session: Session) -> None:
     if session.kind in (Kind.NORMAL, Kind.PUBSUB):
-        listens = session.channels or session.patterns or session.shard_channels
-        session.kind = Kind.PUBSUB if listens else Kind.NORMAL
+        is_subscribed = session.channels or session.patterns or session.shard_channels
+        session.kind = Kind.PUBSUB if is_subscribed else Kind.NORMAL
         session.refresh()

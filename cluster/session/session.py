@@ -1,4 +1,4 @@
-"""One client's state, whatever carries its bytes."""
+"""The state of one client, independent of its transport."""
 
 from __future__ import annotations
 
@@ -11,17 +11,17 @@ from starling.cluster.session.acl.user import User
 from starling.protocol.resp.types import NO_REPLY, Reply
 
 SCRIPT_ADDRESS = "?:0"
-"""Of the client that scripts have for the commands that they call."""
+"""The address of the fake client that executes the commands called by scripts."""
 
 SESSION_BYTES = 4096
-"""What a client takes up that asks for nothing: measured, with its connection."""
+"""The measured memory use of an idle client, including its connection."""
 
 SUBSCRIPTION_BYTES = 100
-"""What one channel, pattern or watched key takes up beside its name."""
+"""The memory overhead of one subscription or watched key, not counting its name."""
 
 
 class Kind(Enum):
-    """What a connection is, as CLIENT LIST TYPE tells."""
+    """The type of a client, as used by CLIENT LIST TYPE."""
 
     NORMAL = "normal"
     PRIMARY = "master"
@@ -30,11 +30,11 @@ class Kind(Enum):
 
 
 def _ignore(_reply: Reply) -> None:
-    """Nobody is there to take it."""
+    """Discards a reply for a session that has no connection."""
 
 
 def _do_nothing() -> None:
-    """There is nothing to close."""
+    """Stands in for `close` in a session that has no connection."""
 
 
 def _no_buffers() -> tuple[int, int]:
@@ -43,7 +43,12 @@ def _no_buffers() -> tuple[int, int]:
 
 @dataclass(slots=True)
 class TrackingMode:
-    """How CLIENT TRACKING was asked for: `opts` is "in", "out" or "", `redirect` a client's id or 0."""
+    """A client's CLIENT TRACKING options.
+
+    `opts` is "in" for OPTIN, "out" for OPTOUT, or "". `redirect` is a client ID, or 0. `ignores_own` is
+    NOLOOP. `caching_override` is set by CLIENT CACHING for the next command. `is_broken` means that the
+    redirect target has disconnected.
+    """
 
     redirect: int = 0
     broadcasts: bool = False
@@ -54,25 +59,26 @@ class TrackingMode:
     is_broken: bool = False
 
     def wants_reads(self) -> bool:
-        """Whether the keys that are read now are to be tracked: CLIENT CACHING makes the exception."""
+        """Returns whether to track the keys that the current command reads, given the mode and CLIENT
+        CACHING.
+        """
         return not self.broadcasts and (self.caching_override == (self.opts == "in") or not self.opts)
 
 
 class Session:
-    """A client.
+    """The state of one client, like the `client` struct in Redis.
 
-    `fast_path_allowed` is the hot path's one question: true while nothing about this client needs the gates to look at it
-    (authenticated, not subscribed, replies on, not ASKING, not a replica, no CLIENT NO-TOUCH).
-    Whoever changes one of those calls `refresh()`.
-
-    `deliver(value)` writes a value out of turn: a push, or the reply that LATER promised (use `finish` for
-    that). `context` is the handlers' view of the server for this client; the engine makes it. `watched` maps
-    database and key to whether the key was there when WATCH came. `skips` says that the client does not want
-    the reply to the request being served, `skips_next` to the next one, `skips_late` the one that LATER
-    promised (CLIENT REPLY). `has_invalidations`: there is something to tell it behind its last reply, before
-    the next request is served. `waiting` is what its request waits for: a key, a transfer, a pause's end.
-    `buffers` tells how many bytes the client has sent that are not served, and how many it has been sent that
-    it has not taken. `restricted_user` is the user where there is something that this one may not do.
+    - `fast_path_allowed` is true while nothing about this client requires the pre-execution checks. Call
+      `refresh()` after changing any field that it depends on.
+    - `deliver(value)` sends a push message. Use `finish()` for the reply to a request that returned LATER.
+    - `context` is the Context passed to this client's command handlers. The engine creates it.
+    - `watched` maps (database, key) to whether the key existed at the time of WATCH.
+    - `skips`, `skips_next` and `skips_late` implement CLIENT REPLY. They suppress the reply to the current
+      request, to the next one, and to one that returned LATER.
+    - `has_invalidations` is true if tracking invalidations must be sent before the next request is served.
+    - `waiting` is set while the request is blocked on a key or postponed by a pause or a MIGRATE.
+    - `buffers()` returns the sizes of the client's input and output buffers.
+    - `restricted_user` is the client's ACL user, or None if that user may do everything.
     """
 
     __slots__ = (
@@ -183,7 +189,7 @@ class Session:
         self.context: Any = None
 
     def refresh(self) -> None:
-        """Works `fast_path_allowed` out anew."""
+        """Recomputes `fast_path_allowed`."""
         self.fast_path_allowed = (
             self.authenticated
             and not self.asking
@@ -196,14 +202,16 @@ class Session:
         )
 
     def detach(self) -> None:
-        """The client has gone, and with it what this leads to: replies that come late go nowhere."""
+        """Drops the references to a closed connection. Replies that arrive later are discarded."""
         self.deliver = self.on_finish = _ignore
         self.close = _do_nothing
         self.buffers = _no_buffers
         self.context = None
 
     def finish(self, reply: Reply) -> None:
-        """Gives the reply that LATER promised; the client's next request is served after it."""
+        """Sends the reply to a request that returned LATER. The client's next request is served
+        afterwards.
+        """
         self.waiting = None
         if self.skips_late:
             self.skips_late = False
@@ -211,7 +219,7 @@ class Session:
         self.on_finish(reply)
 
     def enqueue(self, argv: list[bytes]) -> None:
-        """Keeps a request for EXEC, if that is still going to run any."""
+        """Queues a command for EXEC, unless the transaction is already certain to fail."""
         assert self.queue is not None
         if self.queue_failed or self.watch_broken:
             return
@@ -219,8 +227,9 @@ class Session:
         self.queued_bytes += sum(map(len, argv))
 
     def memory_bytes(self) -> int:
-        """What the client takes up, about: what it has sent and not been served, the request that is being
-        served or waits, what it has been sent and not read, and what is kept for it."""
+        """Estimates the client's memory use: its buffers, current request, MULTI queue, subscriptions and
+        watched keys.
+        """
         prefixes = self.tracking.prefixes if self.tracking is not None else ()
         watched = (key for _, key in self.watched)
         names = (*self.channels, *self.patterns, *self.shard_channels, *prefixes, *watched)
@@ -229,7 +238,7 @@ class Session:
         return SESSION_BYTES + sum(self.buffers()) + request + self.queued_bytes + kept
 
     def forget_transaction(self) -> None:
-        """Out of MULTI. What is watched stays watched."""
+        """Leaves MULTI and discards the queued commands. Watched keys stay watched."""
         self.queue = None
         self.queued_bytes = 0
         self.queue_failed = False

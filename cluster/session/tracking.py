@@ -1,12 +1,12 @@
-"""Client-side caching: who has read which keys, and must hear when they change.
+"""Client-side caching (CLIENT TRACKING): remembers which clients have read which keys, and sends
+invalidations.
 
-A client in the default mode is told once of a key that it has read: it is then forgotten until it reads it
-again. One in BCAST mode is told of every key with one of its prefixes; what changed before anyone named a
-prefix is no news to those who name it. Clients are known by their ids, so
-that one that has gone leaves nothing behind but numbers.
+In the default mode, a client gets one invalidation for a key that it has read, and no more until it reads the
+key again. In BCAST mode it gets one for every key that matches its prefixes, except for changes made before
+any client registered the prefix. The table stores client IDs, so it does not keep disconnected clients alive.
 
-What concerns the client whose request is being served comes behind its reply (`send_deferred()`); broadcasts
-come when all that one read brought has been served (`flush_invalidations()`).
+Invalidations for the client whose request is running are sent after its reply, by `send_deferred()`.
+Broadcasts are sent after each batch of requests, by `flush_invalidations()`.
 
 Source: https://redis.io/docs/latest/develop/reference/client-side-caching/
 """
@@ -19,16 +19,17 @@ from starling.cluster.session.session import Kind, Session, TrackingMode
 from starling.protocol.resp.types import Push, Reply
 
 SHRINK_KEYS = 100
-"""So many keys more each time that there are still too many."""
+"""shrink() evicts this many more keys on each successive call that finds the table still too large."""
 
 CHANNEL = b"__redis__:invalidate"
 
 
 class TrackingTable:
-    """The tracked keys of one node. `clients` are those that track anything; `sessions` are all, by id.
+    """The tracked keys and prefixes of one node.
 
-    `is_used` says that some client ever has: a key that changes while none does must be forgotten, too.
-    `served` tells whose request is being served.
+    `clients` are the clients with tracking on, and `sessions` are all clients, by ID. `is_used` stays true
+    once any client has enabled tracking, since changed keys must leave the table even while no client is
+    tracking. `served()` returns the client whose request is running.
     """
 
     def __init__(self, sessions: dict[int, Session]) -> None:
@@ -37,53 +38,56 @@ class TrackingTable:
         self.served: Callable[[], Session | None] = lambda: None
         self._sessions = sessions
         self._readers: dict[bytes, set[int]] = {}
-        self._audiences: dict[bytes, dict[int, Session]] = {}
+        self._prefix_clients: dict[bytes, dict[int, Session]] = {}
         self._changed: dict[bytes, dict[bytes, Session | None]] = {}
-        self._late: list[tuple[Session, TrackingMode, Reply]] = []
+        self._deferred: list[tuple[Session, TrackingMode, Reply]] = []
         self._effort_keys = 0
 
     @property
     def key_count(self) -> int:
-        """Keys that someone has read in the default mode."""
+        """The number of keys tracked in the default mode."""
         return len(self._readers)
 
     @property
     def item_count(self) -> int:
-        """Readers, counted once for each key."""
+        """The number of tracked (key, client) pairs."""
         return sum(map(len, self._readers.values()))
 
     @property
     def prefix_count(self) -> int:
-        """Different prefixes of those in BCAST mode."""
-        return len(self._audiences)
+        """The number of distinct prefixes registered in BCAST mode."""
+        return len(self._prefix_clients)
 
     def start(self, session: Session, mode: TrackingMode) -> None:
-        """CLIENT TRACKING ON; once more it adds prefixes and takes none away, and what CLIENT CACHING said of
-        the next request stays said."""
+        """Handles CLIENT TRACKING ON. Repeating it only adds prefixes, and keeps a pending CLIENT CACHING
+        override.
+        """
         if session.tracking is not None:
             mode.caching_override = session.tracking.caching_override
         session.tracking = mode
         self.is_used = True
         self.clients[session.id] = session
         for prefix in _prefixes(session):
-            self._audiences.setdefault(prefix, {})[session.id] = session
+            self._prefix_clients.setdefault(prefix, {})[session.id] = session
 
     def stop(self, session: Session) -> None:
-        """CLIENT TRACKING OFF, RESET, or the client has gone."""
+        """Stops tracking for a client, on CLIENT TRACKING OFF, RESET or disconnect."""
         for prefix in _prefixes(session):
-            del self._audiences[prefix][session.id]
-            if not self._audiences[prefix]:
-                del self._audiences[prefix]
+            del self._prefix_clients[prefix][session.id]
+            if not self._prefix_clients[prefix]:
+                del self._prefix_clients[prefix]
                 self._changed.pop(prefix, None)
         if session.tracking is not None:
-            # What it is still to be told goes where it was last said to go.
+            # Deferred invalidations go to the client's most recent redirect target.
             last = session.tracking
-            self._late = [(to, last if to is session else mode, keys) for to, mode, keys in self._late]
+            self._deferred = [
+                (to, last if to is session else mode, keys) for to, mode, keys in self._deferred
+            ]
         session.tracking = None
         self.clients.pop(session.id, None)
 
     def remember(self, session: Session, keys: Iterable[bytes]) -> None:
-        """The client has read these keys."""
+        """Records that the client has read these keys."""
         mode = session.tracking
         if mode is None or not mode.wants_reads():
             return
@@ -91,29 +95,33 @@ class TrackingTable:
             self._readers.setdefault(key, set()).add(session.id)
 
     def exceeds(self, keys_max: int) -> bool:
-        """Whether more keys are remembered than that; 0 is no bound."""
+        """Returns whether more than `keys_max` keys are tracked. 0 means no limit."""
         return 0 < keys_max < len(self._readers)
 
     def shrink(self, keys_max: int) -> None:
-        """Lets the oldest keys beyond `keys_max` count as changed: some of them, and more each time, since a
-        million at once would take seconds."""
+        """Invalidates the oldest keys beyond `keys_max`.
+
+        Each call handles a limited but growing number, since a million at once would take seconds.
+        """
         self._effort_keys += SHRINK_KEYS
         for _ in range(self._effort_keys):
             if not self.exceeds(keys_max):
                 self._effort_keys = 0
                 return
-            self._tell_readers(next(iter(self._readers)))
+            self._invalidate(next(iter(self._readers)))
 
     def changed(self, key: bytes, by: Session | None) -> None:
-        """A key has changed; `by` is the client that has changed it, None for expiry and eviction."""
+        """Invalidates a modified key. `by` is the client that modified it, or None for expiry and
+        eviction.
+        """
         if not self.is_used:
             return
-        for prefix in self._audiences:
+        for prefix in self._prefix_clients:
             if key.startswith(prefix):
                 self._changed.setdefault(prefix, {})[key] = by
-        self._tell_readers(key)
+        self._invalidate(key)
 
-    def _tell_readers(self, key: bytes) -> None:
+    def _invalidate(self, key: bytes) -> None:
         for number in sorted(self._readers.pop(key, ())):
             session = self.clients.get(number)
             if session is None or session.tracking is None or session.tracking.broadcasts:
@@ -121,48 +129,50 @@ class TrackingTable:
             if session is not self.served():
                 self._send(session, [key])
             elif not session.tracking.ignores_own:
-                self._tell_later(session, session.tracking, [key])
+                self._defer(session, session.tracking, [key])
 
-    def _tell_later(self, session: Session, mode: TrackingMode, keys: Reply) -> None:
-        self._late.append((session, mode, keys))
+    def _defer(self, session: Session, mode: TrackingMode, keys: Reply) -> None:
+        self._deferred.append((session, mode, keys))
         session.has_invalidations = True
         session.refresh()
 
     def flushed(self) -> None:
-        """All keys are gone."""
+        """Sends every tracking client the null invalidation that follows FLUSHALL or FLUSHDB."""
         self._readers.clear()
         for session in list(self.clients.values()):
             if session is self.served() and session.tracking is not None:
-                self._tell_later(session, session.tracking, None)
+                self._defer(session, session.tracking, None)
             else:
                 self._send(session, None)
 
     def send_deferred(self) -> None:
-        """The reply to the request is written: its client is told what that has changed."""
-        late, self._late = self._late, []
-        for session, mode, keys in late:
+        """Sends the invalidations that were deferred until after their client's reply."""
+        deferred, self._deferred = self._deferred, []
+        for session, mode, keys in deferred:
             session.has_invalidations = False
             session.refresh()
-            if session.id in self._sessions:  # also one that has stopped tracking since
+            if session.id in self._sessions:  # even if the client has since turned tracking off
                 self._send(session, keys, session.tracking or mode)
 
     def flush_invalidations(self) -> None:
-        """Sends all that had to wait."""
+        """Sends all deferred invalidations and pending broadcasts."""
         self.send_deferred()
         changed, self._changed = self._changed, {}
         for prefix in sorted(changed):
-            self._broadcast(changed[prefix], self._audiences.get(prefix, {}))
+            self._broadcast(changed[prefix], self._prefix_clients.get(prefix, {}))
 
-    def _broadcast(self, changed: dict[bytes, Session | None], audience: dict[int, Session]) -> None:
+    def _broadcast(self, changed: dict[bytes, Session | None], clients: dict[int, Session]) -> None:
         keys = sorted(changed)
-        for _, session in sorted(audience.items()):
+        for _, session in sorted(clients.items()):
             own = session.tracking is not None and session.tracking.ignores_own
-            told: list[Reply] = [key for key in keys if not (own and changed[key] is session)]
-            if told:
-                self._send(session, told)
+            invalidated: list[Reply] = [key for key in keys if not (own and changed[key] is session)]
+            if invalidated:
+                self._send(session, invalidated)
 
     def _send(self, session: Session, keys: Reply, mode: TrackingMode | None = None) -> None:
-        """To the client, or to the one that it has named for this: as a push, or in RESP2 as a message."""
+        """Sends an invalidation to the client or its redirect target: a push in RESP3, a pub/sub message in
+        RESP2.
+        """
         mode = mode or session.tracking
         redirect = mode.redirect if mode is not None else 0
         to = self._sessions.get(redirect) if redirect else session

@@ -1,12 +1,12 @@
-"""Clients that wait for keys: who waits for what, in order of arrival, and which keys may have become ready.
+"""The registry of blocked clients, and of the keys that may be ready to unblock them.
 
-A blocking command that finds nothing leaves a Waiter here and replies LATER (cluster.commands.blocking has
-the one call for it). Every change of a key that someone waits for makes the key ready, and its addition more
-so: who waits for a list or a sorted set is offered only a key that has been added, as in Redis, where a value
-that replaces another wakes nobody. When the request that
-changed it is over (the whole of it: an EXEC, a script) the engine takes the ready keys in the order of their
-first change and offers each to its waiters, the first come first. What a waiter gets is decided by its
-`attempt`, as if the command came only now.
+A blocking command that finds no data registers a Waiter and replies LATER (see cluster.commands.blocking).
+Any change to an awaited key marks it as ready. As in Redis, a client blocked on a list or sorted set is
+retried only if the key was newly added; replacing one value with another does not wake it.
+
+After the request that made the change has finished (the whole EXEC or script), the engine takes the ready
+keys in the order of their first change. It retries each key's waiters, oldest first, by calling their
+`attempt`, as if the blocked command had just arrived.
 """
 
 from __future__ import annotations
@@ -27,14 +27,15 @@ def _never(_key: bytes) -> Reply:
 
 @dataclass(eq=False, slots=True)
 class Waiter:
-    """One client's wait.
+    """A blocked client.
 
-    `attempt(key)` is called when one of the `keys` may be ready, on the session's own context; it returns the
-    client's reply, or LATER to go on waiting, or raises CommandError. With `kind` it is called only while the
-    key holds a value of that class; without, at every change, the key's removal among them. With `wants_new`
-    it is called only when the key has been added.
+    `attempt(key)` is called, in the session's own context, when one of `keys` may be ready. It returns the
+    reply, returns LATER to keep waiting, or raises CommandError. If `kind` is set, it is called only while
+    the key holds a value of that class; otherwise it is called on every change, including deletion. With
+    `wants_new`, it is called only when the key has been added.
 
-    `timeout_reply()` is the reply when time is over. `deadline_ms` is unix milliseconds, 0 for never.
+    `timeout_reply()` returns the reply to send at `deadline_ms`, which is Unix milliseconds or 0 for no
+    timeout.
     """
 
     session: Session
@@ -49,8 +50,11 @@ class Waiter:
 
 
 class Waiters:
-    """`all` are the waits of one node. `ready` has the places that have changed and were not yet looked at,
-    in order, and whether the key is new."""
+    """The blocked clients of one node.
+
+    `all` holds every waiter. `ready` maps each changed key that has not been processed yet to whether it was
+    newly added, in order of first change.
+    """
 
     def __init__(self) -> None:
         self.ready: dict[DbKey, bool] = {}
@@ -68,11 +72,11 @@ class Waiters:
 
     @property
     def timed_count(self) -> int:
-        """How many do not wait for ever."""
+        """The number of waiters that have a timeout."""
         return len(self._deadlines)
 
     def add(self, waiter: Waiter) -> None:
-        """From now on the session waits."""
+        """Blocks the waiter's client."""
         waiter.number = self._next_number
         self._next_number += 1
         waiter.session.waiting = waiter
@@ -83,57 +87,58 @@ class Waiters:
             self._deadlines[waiter.deadline_ms, waiter.number] = waiter
 
     def forget(self, waiter: Waiter) -> None:
-        """Its wait has ended, or its client has gone."""
+        """Removes a waiter that has been unblocked or whose client has disconnected."""
         self.all.pop(waiter, None)
         self._deadlines.pop((waiter.deadline_ms, waiter.number), None)
         for key in dict.fromkeys(waiter.keys):
-            place = (waiter.database, key)
-            queue = self._queues.get(place)
+            db_key = (waiter.database, key)
+            queue = self._queues.get(db_key)
             if queue is not None:
                 queue.pop(waiter, None)
                 if not queue:
-                    del self._queues[place]
-                    self._alarms.pop(place, None)
+                    del self._queues[db_key]
+                    self._alarms.pop(db_key, None)
 
-    def touch(self, place: DbKey) -> None:
-        """The key has changed."""
-        if place in self._queues:
-            self.ready.setdefault(place, False)
+    def touch(self, db_key: DbKey) -> None:
+        """Marks a modified key as ready, if a client is blocked on it."""
+        if db_key in self._queues:
+            self.ready.setdefault(db_key, False)
 
-    def touch_at(self, place: DbKey, at_ms: int) -> None:
-        """Whoever waits for the key is to look at it again at that time (unix milliseconds), or before."""
-        if place in self._queues:
-            self._alarms[place] = min(at_ms, self._alarms.get(place, at_ms))
+    def touch_at(self, db_key: DbKey, at_ms: int) -> None:
+        """Schedules a key to be marked as ready no later than `at_ms` (Unix milliseconds)."""
+        if db_key in self._queues:
+            self._alarms[db_key] = min(at_ms, self._alarms.get(db_key, at_ms))
 
     def touch_due(self, now_ms: int) -> None:
-        """Touches the keys whose time has come."""
-        for place in [place for place, at_ms in self._alarms.items() if at_ms <= now_ms]:
-            del self._alarms[place]
-            self.touch(place)
+        """Marks as ready the keys whose time from touch_at() has come."""
+        for db_key in [db_key for db_key, at_ms in self._alarms.items() if at_ms <= now_ms]:
+            del self._alarms[db_key]
+            self.touch(db_key)
 
-    def add_key(self, place: DbKey) -> None:
-        """The key was not there, and is now."""
-        if place in self._queues:
-            self.ready[place] = True
+    def add_key(self, db_key: DbKey) -> None:
+        """Marks a newly added key as ready, if a client is blocked on it."""
+        if db_key in self._queues:
+            self.ready[db_key] = True
 
     def touch_database(self, index: int) -> None:
-        """All keys of the database are gone or others."""
-        for place in self._queues:
-            if place[0] == index:
-                self.ready[place] = True
+        """Marks all awaited keys in a flushed or swapped database as ready."""
+        for db_key in self._queues:
+            if db_key[0] == index:
+                self.ready[db_key] = True
 
     def take_ready(self) -> tuple[DbKey, bool]:
-        """The place that has been ready for the longest time, and whether its key was added. Raises KeyError
-        when there is none."""
-        for place in self.ready:
-            return place, self.ready.pop(place)
+        """Removes and returns the oldest ready key, and whether it was newly added. Raises KeyError if there
+        is none.
+        """
+        for db_key in self.ready:
+            return db_key, self.ready.pop(db_key)
         raise KeyError
 
-    def at(self, place: DbKey) -> list[Waiter]:
-        """Who waits for a key, in order of arrival."""
-        return list(self._queues.get(place, ()))
+    def at(self, db_key: DbKey) -> list[Waiter]:
+        """Returns the waiters blocked on a key, oldest first."""
+        return list(self._queues.get(db_key, ()))
 
     def due(self, now_ms: int) -> list[Waiter]:
-        """Whose time is over."""
+        """Returns the waiters that have timed out, earliest deadline first."""
         end = self._deadlines.bisect_right((now_ms, self._next_number))
         return [self._deadlines.values()[index] for index in range(end)]

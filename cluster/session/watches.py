@@ -1,4 +1,4 @@
-"""Who watches which keys: what WATCH asks for and EXEC goes by."""
+"""WATCH: tracks which clients watch which keys, so that a change makes their EXEC fail."""
 
 from __future__ import annotations
 
@@ -7,49 +7,52 @@ from collections.abc import Callable
 from starling.cluster.session.session import Session
 
 DbKey = tuple[int, bytes]
-"""A database's index and a key."""
+"""A database index and a key."""
 
 
 class Watches:
-    """The watched keys of one node, each with those who watch it."""
+    """Maps each watched key of a node to the clients that watch it."""
 
     __slots__ = ("sessions",)
 
     def __init__(self) -> None:
         self.sessions: dict[DbKey, set[Session]] = {}
 
-    def watch(self, session: Session, place: DbKey, exists: bool) -> None:
-        """From now on a change of that key fails the session's EXEC."""
-        if place not in session.watched:
-            session.watched[place] = exists
-            self.sessions.setdefault(place, set()).add(session)
+    def watch(self, session: Session, db_key: DbKey, exists: bool) -> None:
+        """Watches a key, so that a change to it makes the session's EXEC fail."""
+        if db_key not in session.watched:
+            session.watched[db_key] = exists
+            self.sessions.setdefault(db_key, set()).add(session)
 
     def forget(self, session: Session) -> None:
-        """UNWATCH, and the end of a transaction or a connection."""
-        for place in session.watched:
-            sessions = self.sessions[place]
+        """Unwatches all of a session's keys, on UNWATCH, at the end of a transaction or on disconnect."""
+        for db_key in session.watched:
+            sessions = self.sessions[db_key]
             sessions.discard(session)
             if not sessions:
-                del self.sessions[place]
+                del self.sessions[db_key]
         session.watched.clear()
         session.watch_broken = False
 
-    def touch(self, place: DbKey) -> None:
-        """The key has changed."""
-        for session in self.sessions.get(place, ()):
+    def touch(self, db_key: DbKey) -> None:
+        """Fails the transactions of all clients that watch the modified key."""
+        for session in self.sessions.get(db_key, ()):
             session.watch_broken = True
 
-    def expired(self, place: DbKey) -> None:
-        """The key is over and removed. Whoever saw it absent when watching sees no change."""
-        for session in self.sessions.get(place, ()):
-            if session.watched[place]:
+    def expired(self, db_key: DbKey) -> None:
+        """Handles the deletion of an expired key. It is no change for a client that already saw the key as
+        missing at WATCH.
+        """
+        for session in self.sessions.get(db_key, ()):
+            if session.watched[db_key]:
                 session.watch_broken = True
 
     def touch_database(self, index: int, exists: Callable[[bytes], bool]) -> None:
-        """All keys of the database are gone or others. A key that was absent or over, and of which `exists`
-        says that it still is, has not changed."""
-        for place, sessions in self.sessions.items():
-            if place[0] == index:
+        """Handles a flushed or swapped database. A key is unchanged only if it was missing at WATCH and
+        `exists(key)` is still false.
+        """
+        for db_key, sessions in self.sessions.items():
+            if db_key[0] == index:
                 for session in sessions:
-                    if session.watched[place] or exists(place[1]):
+                    if session.watched[db_key] or exists(db_key[1]):
                         session.watch_broken = True

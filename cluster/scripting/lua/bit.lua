@@ -1,4 +1,4 @@
--- The library "bit" of Redis's scripts: operations on signed 32-bit integers.
+-- The `bit` library available to Redis scripts: bitwise operations on signed 32-bit integers.
 
 local floor, format, frexp, getinfo = math.floor, string.format, math.frexp, debug.getinfo
 local select, sub, tonumber, type, upper = select, string.sub, tonumber, type, string.upper
@@ -7,11 +7,11 @@ local fail = (...)(getinfo(1, 'S').source)
 local WORD = 2 ^ 32
 local HALF = 2 ^ 31
 
--- Added to a number, it leaves the number's whole part, rounded, in the low bits of the sum's mantissa.
+-- Adding this to a number leaves its rounded integer value in the low bits of the sum's mantissa.
 local SHIFTER = 2 ^ 52 + 2 ^ 51
 
--- An argument as a signed 32-bit integer: the low bits of the sum's mantissa, for numbers of any size.
-local function word(number, ...)
+-- Returns argument `number` as a signed 32-bit integer. As in LuaBitOp, larger numbers wrap around.
+local function int32_argument(number, ...)
   local value = select(number, ...)
   if type(value) ~= 'number' then
     local given = select('#', ...) < number and 'no value' or type(value)
@@ -31,7 +31,7 @@ local function signed(bits)
   return bits < HALF and bits or bits - WORD
 end
 
--- The bits that two numbers of four bits have in common, at 16 * one + other.
+-- A lookup table for the bitwise AND of two 4-bit numbers, indexed by 16 * one + other.
 local COMMON = {}
 for one = 0, 15 do
   for other = 0, 15 do
@@ -44,7 +44,7 @@ for one = 0, 15 do
   end
 end
 
-local function both(one, other)
+local function bitwise_and(one, other)
   local common, weight = 0, 1
   one, other = one % WORD, other % WORD
   while one > 0 and other > 0 do
@@ -58,51 +58,51 @@ end
 local bit = {}
 
 function bit.tobit(...)
-  local value = word(1, ...)
+  local value = int32_argument(1, ...)
   return value
 end
 
 function bit.bnot(...)
-  local value = word(1, ...)
+  local value = int32_argument(1, ...)
   return -1 - value
 end
 
 function bit.band(...)
-  local result = word(1, ...)
-  for number = 2, select('#', ...) do result = both(result, (word(number, ...))) end
+  local result = int32_argument(1, ...)
+  for number = 2, select('#', ...) do result = bitwise_and(result, (int32_argument(number, ...))) end
   return signed(result)
 end
 
 function bit.bor(...)
-  local result = word(1, ...)
+  local result = int32_argument(1, ...)
   for number = 2, select('#', ...) do
-    local value = word(number, ...)
-    result = signed(result + value - both(result, value))
+    local value = int32_argument(number, ...)
+    result = signed(result + value - bitwise_and(result, value))
   end
   return result
 end
 
 function bit.bxor(...)
-  local result = word(1, ...)
+  local result = int32_argument(1, ...)
   for number = 2, select('#', ...) do
-    local value = word(number, ...)
-    result = signed(result + value - 2 * both(result, value))
+    local value = int32_argument(number, ...)
+    result = signed(result + value - 2 * bitwise_and(result, value))
   end
   return result
 end
 
 function bit.lshift(...)
-  local value, count = word(1, ...), word(2, ...) % 32
+  local value, count = int32_argument(1, ...), int32_argument(2, ...) % 32
   return signed(value * 2 ^ count)
 end
 
 function bit.rshift(...)
-  local value, count = word(1, ...), word(2, ...) % 32
+  local value, count = int32_argument(1, ...), int32_argument(2, ...) % 32
   return signed(floor(value % WORD / 2 ^ count))
 end
 
 function bit.arshift(...)
-  local value, count = word(1, ...), word(2, ...) % 32
+  local value, count = int32_argument(1, ...), int32_argument(2, ...) % 32
   return floor(value / 2 ^ count)
 end
 
@@ -113,17 +113,17 @@ local function rotated(value, count)
 end
 
 function bit.rol(...)
-  local value, count = word(1, ...), word(2, ...)
+  local value, count = int32_argument(1, ...), int32_argument(2, ...)
   return rotated(value, count % 32)
 end
 
 function bit.ror(...)
-  local value, count = word(1, ...), word(2, ...)
+  local value, count = int32_argument(1, ...), int32_argument(2, ...)
   return rotated(value, -count % 32)
 end
 
 function bit.bswap(...)
-  local value, swapped = word(1, ...) % WORD, 0
+  local value, swapped = int32_argument(1, ...) % WORD, 0
   for _ = 1, 4 do
     local low = value % 256
     swapped = swapped * 256 + low
@@ -133,8 +133,8 @@ function bit.bswap(...)
 end
 
 function bit.tohex(...)
-  local value, digits = word(1, ...) % WORD, 8
-  if select('#', ...) > 1 then digits = word(2, ...) end
+  local value, digits = int32_argument(1, ...) % WORD, 8
+  if select('#', ...) > 1 then digits = int32_argument(2, ...) end
   local text = format('%08x', value)
   if digits < 0 then text, digits = upper(text), -digits end
   return digits < 8 and sub(text, 9 - digits) or text

@@ -1,4 +1,4 @@
--- The library "cjson" of Redis's scripts: JSON.
+-- The `cjson` library available to Redis scripts: JSON encoding and decoding.
 
 local byte, char, concat, find, floor = string.byte, string.char, table.concat, string.find, math.floor
 local format, getinfo, getmetatable, gsub, huge = string.format, debug.getinfo, getmetatable, string.gsub, math.huge
@@ -9,18 +9,18 @@ local fail = (...)(getinfo(1, 'S').source)
 local INT_MAX = 2 ^ 31 - 1
 local PRECISION_MAX = 14
 
--- How many slots a C function may fill on Lua's stack: Redis gives up nesting there, whatever depth is allowed.
+-- The limit on a C function's Lua stack slots. Redis stops nesting there, whatever the configured depth.
 local SLOTS_MAX = 8000
 
--- The null of JSON. In Redis it is a null pointer, and looks like one.
+-- JSON null. In Redis it is a NULL pointer, so it prints as one here too.
 local null = newproxy(true)
 getmetatable(null).__tostring = function() return 'userdata: (nil)' end
 getmetatable(null).__metatable = false
 
--- What the running call goes by: its library's settings, how deep it is, and how many slots Redis would have filled.
+-- The state of the current call: its settings, its nesting depth, and the stack slots that Redis would use.
 local settings, depth, slots
 
--- Writing ------------------------------------------------------------------------------------------------------
+-- Encoding
 
 local ESCAPES = {
   ['"'] = '\\"', ['\\'] = '\\\\', ['/'] = '\\/', ['\127'] = '\\u007f',
@@ -30,12 +30,12 @@ for code = 0, 31 do
   ESCAPES[char(code)] = ESCAPES[char(code)] or format('\\u%04x', code)
 end
 
--- Where the characters end that need no escape, and a character that does. The ranges with the most frequent ones
--- come first.
+-- PLAIN finds the end of a prefix that needs no escaping, and SPECIAL matches a character that does. The most
+-- frequent character ranges come first, for speed.
 local PLAIN = '^[]-~0-[ #-.!\128-\255]*()'
 local SPECIAL = '[^]-~0-[ #-.!\128-\255]'
 
--- The keys of objects as they are written, for the same ones come again and again: an object's first, and others.
+-- Caches of encoded object keys, which repeat often: one for an object's first key and one for the others.
 local KEYS_MAX = 1000
 local KEY_LENGTH_MAX = 100
 local first_keys, next_keys, key_count = {}, {}, 0
@@ -62,8 +62,8 @@ local function number_text(value)
   return format(settings.number_format, value)
 end
 
--- The length of a table that is written as an array though it has gaps, and zero for an object. Redis counts infinity
--- among the whole numbers, and casts what is too large for an int to the least one.
+-- Returns the length of a sparse table that is encoded as an array, or 0 if it is an object. As in Redis,
+-- infinity counts as an integer, and a key too large for an int becomes negative.
 local function array_length(value)
   local count, length = 0, 0
   for key in next, value do
@@ -109,7 +109,7 @@ local function put_object(out, n, value)
   return n + 1
 end
 
--- Appends a value's text to the pieces, and returns how many pieces there are.
+-- Appends a value's JSON to the `n` pieces in `out`, and returns the new number of pieces.
 function put(out, n, value)
   local kind = type(value)
   if kind == 'string' then
@@ -117,7 +117,7 @@ function put(out, n, value)
     out[n + 1] = '"' .. value .. '"'
   elseif kind == 'number' then
     if settings.plain_numbers and value - value == 0 then
-      out[n + 1] = value -- table.concat writes it with the digits that are the default
+      out[n + 1] = value -- table.concat formats it with the default precision
     else
       out[n + 1] = number_text(value)
     end
@@ -161,13 +161,13 @@ function put(out, n, value)
   return n + 1
 end
 
--- Reading ------------------------------------------------------------------------------------------------------
+-- Decoding
 
 local UNESCAPED = {
   ['"'] = '"', ['\\'] = '\\', ['/'] = '/', b = '\b', f = '\f', n = '\n', r = '\r', t = '\t',
 }
 
--- Whether the escapes looked up since it was set were all in the table.
+-- Set to false when a lookup in UNESCAPED misses, meaning that the string has a \u or invalid escape.
 local all_simple
 setmetatable(UNESCAPED, {__index = function() all_simple = false end})
 
@@ -176,8 +176,8 @@ local TOKENS = {
   [':'] = 'T_COLON', [','] = 'T_COMMA', ['"'] = 'T_STRING', [''] = 'T_END',
 }
 
-local function unexpected(expected, found, place)
-  fail('Expected ' .. expected .. ' but found ' .. found .. ' at character ' .. place)
+local function unexpected(expected, found, pos)
+  fail('Expected ' .. expected .. ' but found ' .. found .. ' at character ' .. pos)
 end
 
 local function utf8(code)
@@ -191,32 +191,32 @@ local function utf8(code)
   return char(0xf0 + floor(code / 0x40), 0x80 + code % 0x40, third, last)
 end
 
--- The character of an escape with four digits, or of two that are a surrogate pair, and the place behind it.
-local function unicode_escape(text, place)
-  local digits = match(text, '^\\u(%x%x%x%x)', place)
+-- Decodes a \uXXXX escape or a surrogate pair. Returns the UTF-8 character and the position after it.
+local function unicode_escape(text, pos)
+  local digits = match(text, '^\\u(%x%x%x%x)', pos)
   local code = digits and tonumber(digits, 16)
   if code and code >= 0xd800 and code < 0xe000 then
-    digits = code < 0xdc00 and match(text, '^\\u([dD][c-fC-F]%x%x)', place + 6)
+    digits = code < 0xdc00 and match(text, '^\\u([dD][c-fC-F]%x%x)', pos + 6)
     if not digits then return nil end
-    return utf8(0x10000 + (code - 0xd800) * 0x400 + tonumber(digits, 16) - 0xdc00), place + 12
+    return utf8(0x10000 + (code - 0xd800) * 0x400 + tonumber(digits, 16) - 0xdc00), pos + 12
   end
-  return code and utf8(code), place + 6
+  return code and utf8(code), pos + 6
 end
 
--- A string of any kind, faulty or with escapes for code points, that goes on at a place behind its quote; and the
--- place behind its end.
-local function stepwise_string(text, place, expected)
+-- The slow path of read_string(), which handles \u escapes and reports errors. Returns the string and the
+-- position after its closing quote.
+local function stepwise_string(text, pos, expected)
   local parts, n = {}, 0
   while true do
-    local special = find(text, '["\\]', place)
+    local special = find(text, '["\\]', pos)
     if not special then unexpected(expected, 'unexpected end of string', #text + 1) end
-    parts[n + 1] = sub(text, place, special - 1)
+    parts[n + 1] = sub(text, pos, special - 1)
     if byte(text, special) == 34 then return concat(parts), special + 1 end
     local letter = sub(text, special + 1, special + 1)
     local character = UNESCAPED[letter]
-    place = special + 2
+    pos = special + 2
     if letter == 'u' then
-      character, place = unicode_escape(text, special)
+      character, pos = unicode_escape(text, special)
       if not character then unexpected(expected, 'invalid unicode escape code', special) end
     elseif not character then
       unexpected(expected, 'invalid escape code', special)
@@ -226,181 +226,181 @@ local function stepwise_string(text, place, expected)
   end
 end
 
--- Where the next backslash is in the text that is being read, as far as it has been looked for.
+-- The cached position of the next backslash in the text being decoded.
 local backslash
 
--- The string that goes on at a place behind its quote, and the place behind its end.
-local function read_string(text, place, expected)
-  local quote = find(text, '"', place, true)
-  if backslash < place then backslash = find(text, '\\', place, true) or huge end
-  if quote and quote < backslash then return sub(text, place, quote - 1), quote + 1 end
+-- Reads a string that starts at `pos`, after its opening quote. Returns it and the position after it.
+local function read_string(text, pos, expected)
+  local quote = find(text, '"', pos, true)
+  if backslash < pos then backslash = find(text, '\\', pos, true) or huge end
+  if quote and quote < backslash then return sub(text, pos, quote - 1), quote + 1 end
   while quote do
     local before = quote - 1
-    while before >= place and byte(text, before) == 92 do before = before - 1 end
+    while before >= pos and byte(text, before) == 92 do before = before - 1 end
     if (quote - before) % 2 == 1 then break end
     quote = find(text, '"', quote + 1, true)
   end
   if quote then
     all_simple = true
-    local value = gsub(sub(text, place, quote - 1), '\\(.)', UNESCAPED)
+    local value = gsub(sub(text, pos, quote - 1), '\\(.)', UNESCAPED)
     if all_simple then return value, quote + 1 end
   end
-  return stepwise_string(text, place, expected)
+  return stepwise_string(text, pos, expected)
 end
 
--- A number in any of the forms that C's strtod reads, and the place behind it.
-local function read_number(text, place, expected)
-  local lead = match(text, '^[-+%d]', place) or match(text, '^[iI][nN][fF]', place)
-    or match(text, '^[nN][aA][nN]', place)
+-- Reads a number in any form that C's strtod accepts. Returns it and the position after it.
+local function read_number(text, pos, expected)
+  local lead = match(text, '^[-+%d]', pos) or match(text, '^[iI][nN][fF]', pos)
+    or match(text, '^[nN][aA][nN]', pos)
   local lenient = settings.decode_invalid_numbers
-  if not lead or not lenient and not find(lead, '[-%d]') then unexpected(expected, 'invalid token', place) end
-  local behind = match(text, '^[-+]?%d+%.?%d*()', place) or match(text, '^[-+]?%.%d+()', place)
-  if behind then
-    local hex = match(text, '^[-+]?0[xX]%x+%.?%x*()', place) or match(text, '^[-+]?0[xX]%.%x+()', place)
+  if not lead or not lenient and not find(lead, '[-%d]') then unexpected(expected, 'invalid token', pos) end
+  local after = match(text, '^[-+]?%d+%.?%d*()', pos) or match(text, '^[-+]?%.%d+()', pos)
+  if after then
+    local hex = match(text, '^[-+]?0[xX]%x+%.?%x*()', pos) or match(text, '^[-+]?0[xX]%.%x+()', pos)
     if hex then
-      behind = match(text, '^[pP][-+]?%d+()', hex) or hex
+      after = match(text, '^[pP][-+]?%d+()', hex) or hex
     else
-      behind = match(text, '^[eE][-+]?%d+()', behind) or behind
+      after = match(text, '^[eE][-+]?%d+()', after) or after
     end
   else
-    local name = lower(sub(text, place, place + 8))
-    behind = match(name, '^[-+]?infinity()') or match(name, '^[-+]?inf()') or match(name, '^[-+]?nan()')
-    if behind then
-      behind = place + behind - 1
-      if find(name, 'nan', 1, true) then behind = match(text, '^%([%w_]*%)()', behind) or behind end
+    local name = lower(sub(text, pos, pos + 8))
+    after = match(name, '^[-+]?infinity()') or match(name, '^[-+]?inf()') or match(name, '^[-+]?nan()')
+    if after then
+      after = pos + after - 1
+      if find(name, 'nan', 1, true) then after = match(text, '^%([%w_]*%)()', after) or after end
     end
   end
-  if not behind or not lenient and (match(text, '^%-?0[%dxX]', place) or match(text, '^%-[iInN]', place)) then
-    unexpected(expected, 'invalid number', place)
+  if not after or not lenient and (match(text, '^%-?0[%dxX]', pos) or match(text, '^%-[iInN]', pos)) then
+    unexpected(expected, 'invalid number', pos)
   end
-  return tonumber(sub(text, place, behind - 1)), behind
+  return tonumber(sub(text, pos, after - 1)), after
 end
 
--- Complains about what is at a place, or behind the white space there.
-local function refuse(text, place, expected)
-  place = find(text, '[^ \t\r\n]', place) or #text + 1
-  local found = TOKENS[sub(text, place, place)]
+-- Raises a syntax error about the next token at or after `pos`.
+local function refuse(text, pos, expected)
+  pos = find(text, '[^ \t\r\n]', pos) or #text + 1
+  local found = TOKENS[sub(text, pos, pos)]
   if found == 'T_STRING' then
-    read_string(text, place + 1, expected)
-  elseif match(text, '^true', place) or match(text, '^false', place) then
+    read_string(text, pos + 1, expected)
+  elseif match(text, '^true', pos) or match(text, '^false', pos) then
     found = 'T_BOOLEAN'
-  elseif match(text, '^null', place) then
+  elseif match(text, '^null', pos) then
     found = 'T_NULL'
   elseif not found then
-    read_number(text, place, expected)
+    read_number(text, pos, expected)
     found = 'T_NUMBER'
   end
-  unexpected(expected, found, place)
+  unexpected(expected, found, pos)
 end
 
 local read
 
-local function deeper(place)
+local function deeper(pos)
   depth = depth + 1
   if depth > settings.decode_max_depth or slots + 2 > SLOTS_MAX then
-    fail('Found too many nested data structures (' .. depth .. ') at character ' .. place)
+    fail('Found too many nested data structures (' .. depth .. ') at character ' .. pos)
   end
 end
 
--- What comes at a place behind white space: the place and its byte, with the next one.
-local function skip(text, place)
-  place = find(text, '[^ \t\r\n]', place) or #text + 1
-  return place, byte(text, place, place + 1)
+-- Skips whitespace. Returns the new position, the byte there and the following byte.
+local function skip(text, pos)
+  pos = find(text, '[^ \t\r\n]', pos) or #text + 1
+  return pos, byte(text, pos, pos + 1)
 end
 
--- The object that goes on at a place behind its brace, and the place behind its end.
-local function read_object(text, place)
-  deeper(place - 1)
+-- Reads an object that starts at `pos`, after its opening brace. Returns it and the position after it.
+local function read_object(text, pos)
+  deeper(pos - 1)
   slots = slots + 2
   local result = {}
-  local code = byte(text, place)
-  if code ~= 34 then place, code = skip(text, place) end
+  local code = byte(text, pos)
+  if code ~= 34 then pos, code = skip(text, pos) end
   while code ~= 125 do
     if code ~= 34 then
-      place, code = skip(text, place)
-      if code ~= 34 then refuse(text, place, 'object key string') end
+      pos, code = skip(text, pos)
+      if code ~= 34 then refuse(text, pos, 'object key string') end
     end
-    place = place + 1
+    pos = pos + 1
     local key
-    local quote = find(text, '"', place, true)
-    if quote and backslash >= place and quote < backslash then
-      key, place = sub(text, place, quote - 1), quote + 1
+    local quote = find(text, '"', pos, true)
+    if quote and backslash >= pos and quote < backslash then
+      key, pos = sub(text, pos, quote - 1), quote + 1
     else
-      key, place = read_string(text, place, 'object key string')
+      key, pos = read_string(text, pos, 'object key string')
     end
     local colon
-    colon, code = byte(text, place, place + 1)
+    colon, code = byte(text, pos, pos + 1)
     if colon ~= 58 then
-      place, colon, code = skip(text, place)
-      if colon ~= 58 then refuse(text, place, 'colon') end
+      pos, colon, code = skip(text, pos)
+      if colon ~= 58 then refuse(text, pos, 'colon') end
     end
-    result[key], place = read(text, place + 1, code)
+    result[key], pos = read(text, pos + 1, code)
     local separator
-    separator, code = byte(text, place, place + 1)
+    separator, code = byte(text, pos, pos + 1)
     if separator ~= 44 then
-      if separator ~= 125 then place, separator, code = skip(text, place) end
+      if separator ~= 125 then pos, separator, code = skip(text, pos) end
       if separator == 125 then break end
-      if separator ~= 44 then refuse(text, place, 'comma or object end') end
+      if separator ~= 44 then refuse(text, pos, 'comma or object end') end
     end
-    place = place + 1
-    if code == 125 then refuse(text, place, 'object key string') end
+    pos = pos + 1
+    if code == 125 then refuse(text, pos, 'object key string') end
   end
   depth, slots = depth - 1, slots - 2
-  return result, place + 1
+  return result, pos + 1
 end
 
--- The array that goes on at a place behind its bracket, and the place behind its end.
-local function read_array(text, place)
-  deeper(place - 1)
+-- Reads an array that starts at `pos`, after its opening bracket. Returns it and the position after it.
+local function read_array(text, pos)
+  deeper(pos - 1)
   slots = slots + 1
   local result, n = {}, 0
   local code
-  place, code = skip(text, place)
+  pos, code = skip(text, pos)
   while code ~= 93 do
     n = n + 1
-    result[n], place = read(text, place, code)
+    result[n], pos = read(text, pos, code)
     local separator
-    separator, code = byte(text, place, place + 1)
+    separator, code = byte(text, pos, pos + 1)
     if separator ~= 44 then
-      if separator ~= 93 then place, separator, code = skip(text, place) end
+      if separator ~= 93 then pos, separator, code = skip(text, pos) end
       if separator == 93 then break end
-      if separator ~= 44 then refuse(text, place, 'comma or array end') end
+      if separator ~= 44 then refuse(text, pos, 'comma or array end') end
     end
-    place = place + 1
-    if code == 93 then refuse(text, place, 'value') end
+    pos = pos + 1
+    if code == 93 then refuse(text, pos, 'value') end
   end
   depth, slots = depth - 1, slots - 1
-  return result, place + 1
+  return result, pos + 1
 end
 
--- The value at a place that starts with a byte, and the place behind it.
-function read(text, place, code)
+-- Reads the value at `pos`, whose first byte is `code`. Returns it and the position after it.
+function read(text, pos, code)
   if code == 34 then
-    place = place + 1
-    local quote = find(text, '"', place, true)
-    if quote and backslash >= place and quote < backslash then return sub(text, place, quote - 1), quote + 1 end
-    return read_string(text, place, 'value')
+    pos = pos + 1
+    local quote = find(text, '"', pos, true)
+    if quote and backslash >= pos and quote < backslash then return sub(text, pos, quote - 1), quote + 1 end
+    return read_string(text, pos, 'value')
   elseif code == 123 then
-    return read_object(text, place + 1)
+    return read_object(text, pos + 1)
   elseif code == 91 then
-    return read_array(text, place + 1)
-  elseif code == 116 and sub(text, place, place + 3) == 'true' then
-    return true, place + 4
-  elseif code == 102 and sub(text, place, place + 4) == 'false' then
-    return false, place + 5
-  elseif code == 110 and sub(text, place, place + 3) == 'null' then
-    return null, place + 4
+    return read_array(text, pos + 1)
+  elseif code == 116 and sub(text, pos, pos + 3) == 'true' then
+    return true, pos + 4
+  elseif code == 102 and sub(text, pos, pos + 4) == 'false' then
+    return false, pos + 5
+  elseif code == 110 and sub(text, pos, pos + 3) == 'null' then
+    return null, pos + 4
   elseif code == 32 or code == 10 or code == 13 or code == 9 then
-    place, code = skip(text, place)
-    return read(text, place, code)
+    pos, code = skip(text, pos)
+    return read(text, pos, code)
   end
-  local digits, more = match(text, '^(%-?%d+%.?%d*)([eExX]?)', place)
-  if more == '' and settings.decode_invalid_numbers then return digits * 1, place + #digits end
-  if not code or TOKENS[char(code)] then refuse(text, place, 'value') end
-  return read_number(text, place, 'value')
+  local digits, more = match(text, '^(%-?%d+%.?%d*)([eExX]?)', pos)
+  if more == '' and settings.decode_invalid_numbers then return digits * 1, pos + #digits end
+  if not code or TOKENS[char(code)] then refuse(text, pos, 'value') end
+  return read_number(text, pos, 'value')
 end
 
--- The library --------------------------------------------------------------------------------------------------
+-- The library's functions
 
 local function integer_option(own, name, number_given, value, least, most)
   if value ~= nil then
@@ -434,10 +434,10 @@ local function check_count(given, most)
   if given > most then fail('found too many arguments', most + 1) end
 end
 
--- What was written last: a table that has its size already saves time.
+-- The output buffer of the last encode(). Reusing it saves growing a new table.
 local pieces = {}
 
--- The library with settings of its own.
+-- Creates an instance of the library with its own settings.
 local function new()
   local own = {
     decode_invalid_numbers = true,
@@ -452,7 +452,7 @@ local function new()
     sparse_ratio = 2,
     sparse_safe = 10,
   }
-  local cjson = {} -- filled in Redis's order, for scripts that walk through it
+  local cjson = {} -- filled in the same order as in Redis, for scripts that iterate over it
 
   function cjson.encode(...)
     if select('#', ...) ~= 1 then fail('expected 1 argument', 1) end
@@ -471,11 +471,11 @@ local function new()
     local zero = find(text, '\0', 1, true)
     if zero then
       if zero < 3 and #text > 1 then fail('JSON parser does not support UTF-16 or UTF-32') end
-      text = sub(text, 1, zero - 1) -- to Redis the text ends here
+      text = sub(text, 1, zero - 1) -- Redis treats NUL as the end of the input
     end
     settings, depth, slots, backslash = own, 0, 1, 0
-    local value, behind = read(text, 1, byte(text))
-    if behind <= #text and find(text, '[^ \t\r\n]', behind) then refuse(text, behind, 'the end') end
+    local value, after = read(text, 1, byte(text))
+    if after <= #text and find(text, '[^ \t\r\n]', after) then refuse(text, after, 'the end') end
     return value
   end
 

@@ -1,4 +1,4 @@
--- The library "cmsgpack" of Redis's scripts: MessagePack.
+-- The `cmsgpack` library available to Redis scripts: MessagePack encoding and decoding.
 
 local byte, char, concat, error, floor = string.byte, string.char, table.concat, error, math.floor
 local format, frexp, getinfo, huge, ldexp = string.format, math.frexp, debug.getinfo, math.huge, math.ldexp
@@ -9,12 +9,12 @@ local fail = (...)(getinfo(1, 'S').source)
 local WORD = 2 ^ 32
 local DEPTH_MAX = 16
 
--- How many slots a C function may fill on Lua's stack, and what Redis says when one needs more.
+-- The limit on a C function's Lua stack slots, and Redis's errors for exceeding it.
 local SLOTS_MAX = 8000
 local TOO_MANY = 'stack overflow (too many return values at once; use unpack_one or unpack_limit instead.)'
 local TOO_DEEP = 'stack overflow (in function mp_decode_to_lua_array)'
 
--- The bytes of the small integers, and the heads of short strings.
+-- Precomputed encodings of small integers, and headers of short strings.
 local SMALL, SHORT = {}, {}
 for value = -32, 127 do SMALL[value] = char(value % 256) end
 for length = 0, 31 do SHORT[length] = char(160 + length) end
@@ -37,7 +37,7 @@ local function eight_bytes(code, high, low)
   return four_bytes(code, high) .. sub(four_bytes(0, low), 2)
 end
 
--- A number that is no whole one: four bytes where they lose nothing, else eight.
+-- Encodes a non-integer as a 32-bit float if that is lossless, and otherwise as a 64-bit float.
 local function packed_float(value)
   if value ~= value then
     return (sub(tostring(value), 1, 1) == '-' and '\203\255' or '\203\127') .. '\248\0\0\0\0\0\0'
@@ -114,7 +114,7 @@ local function pack_table(out, n, value, depth)
   return n
 end
 
--- Appends a value's bytes to the pieces, and returns how many pieces there are.
+-- Appends a value's encoding to the `n` pieces in `out`, and returns the new number of pieces.
 function pack_value(out, n, value, depth)
   local kind = type(value)
   if kind == 'string' then
@@ -135,22 +135,22 @@ function pack_value(out, n, value, depth)
   return n + 1
 end
 
--- The bytes from a place on as a whole number.
-local function unsigned(data, place, size)
-  local a, b, c, d = byte(data, place, place + size - 1)
+-- Reads a big-endian unsigned integer of `size` bytes at `pos`.
+local function unsigned(data, pos, size)
+  local a, b, c, d = byte(data, pos, pos + size - 1)
   if size == 1 and a then return a end
   if size == 2 and b then return a * 256 + b end
   if size == 4 and d then return ((a * 256 + b) * 256 + c) * 256 + d end
   fail('Missing bytes in input.')
 end
 
-local function signed(data, place, size)
-  local value, half = unsigned(data, place, size), 2 ^ (8 * size - 1)
+local function signed(data, pos, size)
+  local value, half = unsigned(data, pos, size), 2 ^ (8 * size - 1)
   return value < half and value or value - 2 * half
 end
 
-local function float(data, place)
-  local bits = unsigned(data, place, 4)
+local function float(data, pos)
+  local bits = unsigned(data, pos, 4)
   local sign = bits < 2 ^ 31 and 1 or -1
   local field, fraction = floor(bits / 2 ^ 23) % 256, bits % 2 ^ 23
   if field == 255 then
@@ -159,9 +159,9 @@ local function float(data, place)
   return sign * (field == 0 and ldexp(fraction, -149) or ldexp(fraction + 2 ^ 23, field - 150))
 end
 
-local function double(data, place)
-  if #data < place + 7 then fail('Missing bytes in input.') end
-  local high, low = unsigned(data, place, 4), unsigned(data, place + 4, 4)
+local function double(data, pos)
+  if #data < pos + 7 then fail('Missing bytes in input.') end
+  local high, low = unsigned(data, pos, 4), unsigned(data, pos + 4, 4)
   local sign = high < 2 ^ 31 and 1 or -1
   local field, fraction = floor(high / 2 ^ 20) % 2048, high % 2 ^ 20 * WORD + low
   if field == 2047 then
@@ -170,81 +170,82 @@ local function double(data, place)
   return sign * (field == 0 and ldexp(fraction, -1074) or ldexp(fraction + 2 ^ 52, field - 1075))
 end
 
--- Redis reads the integers without a sign as if they had one.
-local function long(data, place)
-  if #data < place + 7 then fail('Missing bytes in input.') end
-  return signed(data, place, 4) * WORD + unsigned(data, place + 4, 4)
+-- Reads a 64-bit integer. As in Redis, unsigned ones are read as signed.
+local function long(data, pos)
+  if #data < pos + 7 then fail('Missing bytes in input.') end
+  return signed(data, pos, 4) * WORD + unsigned(data, pos + 4, 4)
 end
 
 local unpack_value
 
-local function text(data, place, length)
-  local last = place + length - 1
+local function text(data, pos, length)
+  local last = pos + length - 1
   if last > #data then fail('Missing bytes in input.') end
-  return sub(data, place, last), last + 1
+  return sub(data, pos, last), last + 1
 end
 
-local function array(data, place, count, slots)
+local function array(data, pos, count, slots)
   if slots + 2 > SLOTS_MAX then fail(TOO_DEEP) end
   local result = {}
-  for index = 1, count do result[index], place = unpack_value(data, place, slots + 2) end
-  return result, place
+  for index = 1, count do result[index], pos = unpack_value(data, pos, slots + 2) end
+  return result, pos
 end
 
-local function map(data, place, count, slots)
+local function map(data, pos, count, slots)
   local result = {}
   for _ = 1, count do
     local key, value
-    key, place = unpack_value(data, place, slots + 1)
-    value, place = unpack_value(data, place, slots + 2)
+    key, pos = unpack_value(data, pos, slots + 1)
+    value, pos = unpack_value(data, pos, slots + 2)
     if key == nil then error('table index is nil', 0) elseif key ~= key then error('table index is NaN', 0) end
     result[key] = value
   end
-  return result, place
+  return result, pos
 end
 
--- By first byte: a function that returns the value that goes on at a place, and the place behind it.
+-- Decoders by type byte. Each returns the value that starts at `pos` and the position after it.
 local READERS = {
-  [192] = function(_, place) return nil, place end,
-  [194] = function(_, place) return false, place end,
-  [195] = function(_, place) return true, place end,
-  [202] = function(data, place) return float(data, place), place + 4 end,
-  [203] = function(data, place) return double(data, place), place + 8 end,
-  [204] = function(data, place) return unsigned(data, place, 1), place + 1 end,
-  [205] = function(data, place) return unsigned(data, place, 2), place + 2 end,
-  [206] = function(data, place) return unsigned(data, place, 4), place + 4 end,
-  [207] = function(data, place) return long(data, place), place + 8 end,
-  [208] = function(data, place) return signed(data, place, 1), place + 1 end,
-  [209] = function(data, place) return signed(data, place, 2), place + 2 end,
-  [210] = function(data, place) return signed(data, place, 4), place + 4 end,
-  [211] = function(data, place) return long(data, place), place + 8 end,
-  [217] = function(data, place) return text(data, place + 1, unsigned(data, place, 1)) end,
-  [218] = function(data, place) return text(data, place + 2, unsigned(data, place, 2)) end,
-  [219] = function(data, place) return text(data, place + 4, unsigned(data, place, 4)) end,
-  [220] = function(data, place, slots) return array(data, place + 2, unsigned(data, place, 2), slots) end,
-  [221] = function(data, place, slots) return array(data, place + 4, unsigned(data, place, 4), slots) end,
-  [222] = function(data, place, slots) return map(data, place + 2, unsigned(data, place, 2), slots) end,
-  [223] = function(data, place, slots) return map(data, place + 4, unsigned(data, place, 4), slots) end,
+  [192] = function(_, pos) return nil, pos end,
+  [194] = function(_, pos) return false, pos end,
+  [195] = function(_, pos) return true, pos end,
+  [202] = function(data, pos) return float(data, pos), pos + 4 end,
+  [203] = function(data, pos) return double(data, pos), pos + 8 end,
+  [204] = function(data, pos) return unsigned(data, pos, 1), pos + 1 end,
+  [205] = function(data, pos) return unsigned(data, pos, 2), pos + 2 end,
+  [206] = function(data, pos) return unsigned(data, pos, 4), pos + 4 end,
+  [207] = function(data, pos) return long(data, pos), pos + 8 end,
+  [208] = function(data, pos) return signed(data, pos, 1), pos + 1 end,
+  [209] = function(data, pos) return signed(data, pos, 2), pos + 2 end,
+  [210] = function(data, pos) return signed(data, pos, 4), pos + 4 end,
+  [211] = function(data, pos) return long(data, pos), pos + 8 end,
+  [217] = function(data, pos) return text(data, pos + 1, unsigned(data, pos, 1)) end,
+  [218] = function(data, pos) return text(data, pos + 2, unsigned(data, pos, 2)) end,
+  [219] = function(data, pos) return text(data, pos + 4, unsigned(data, pos, 4)) end,
+  [220] = function(data, pos, slots) return array(data, pos + 2, unsigned(data, pos, 2), slots) end,
+  [221] = function(data, pos, slots) return array(data, pos + 4, unsigned(data, pos, 4), slots) end,
+  [222] = function(data, pos, slots) return map(data, pos + 2, unsigned(data, pos, 2), slots) end,
+  [223] = function(data, pos, slots) return map(data, pos + 4, unsigned(data, pos, 4), slots) end,
 }
 
--- The value at a place, and the place behind it. The slots are those that Redis would have filled by now.
-function unpack_value(data, place, slots)
+-- Decodes the value at `pos`. Returns it and the position after it. `slots` is the number of stack slots that
+-- Redis would be using by now.
+function unpack_value(data, pos, slots)
   if slots >= SLOTS_MAX then fail(TOO_MANY) end
-  local kind = byte(data, place)
+  local kind = byte(data, pos)
   if not kind then fail('Missing bytes in input.') end
-  place = place + 1
-  if kind < 128 then return kind, place end
-  if kind < 144 then return map(data, place, kind - 128, slots) end
-  if kind < 160 then return array(data, place, kind - 144, slots) end
+  pos = pos + 1
+  if kind < 128 then return kind, pos end
+  if kind < 144 then return map(data, pos, kind - 128, slots) end
+  if kind < 160 then return array(data, pos, kind - 144, slots) end
   if kind < 192 then
-    local behind = place + kind - 160
-    if behind > #data + 1 then fail('Missing bytes in input.') end
-    return sub(data, place, behind - 1), behind
+    local after = pos + kind - 160
+    if after > #data + 1 then fail('Missing bytes in input.') end
+    return sub(data, pos, after - 1), after
   end
-  if kind >= 224 then return kind - 256, place end
+  if kind >= 224 then return kind - 256, pos end
   local reader = READERS[kind]
   if not reader then fail('Bad data format in input.') end
-  return reader(data, place, slots)
+  return reader(data, pos, slots)
 end
 
 local function text_argument(given, value)
@@ -255,7 +256,7 @@ local function text_argument(given, value)
   return value
 end
 
--- An argument as C casts it to an integer of 64 bits.
+-- Converts an argument as a C cast to int64 does.
 local function integer_argument(number, given, value)
   local read = (type(value) == 'number' or type(value) == 'string') and tonumber(value)
   if not read then
@@ -265,13 +266,13 @@ local function integer_argument(number, given, value)
   return read < 0 and -floor(-read) or floor(read)
 end
 
--- A number as C prints it when only its low 32 bits are looked at.
+-- Returns the low 32 bits as a signed integer, which is what C's %d prints.
 local function low_bits(value)
   value = value % WORD
   return value < 2 ^ 31 and value or value - WORD
 end
 
--- Up to so many values from an offset on, behind the offset of the next one.
+-- Decodes up to `limit` values from `offset`. Returns the next offset (-1 at the end), then the values.
 local function unpack_some(data, limit, offset)
   if limit < 0 or offset < 0 then
     fail(format('Invalid request to unpack with offset of %d and limit of %d.', low_bits(offset), #data))
@@ -279,26 +280,26 @@ local function unpack_some(data, limit, offset)
   if offset > #data then
     fail(format('Start offset %d greater than input length %d.', low_bits(offset), #data))
   end
-  local results, count, place = {}, 0, offset + 1
-  while count < limit and place <= #data do
+  local results, count, pos = {}, 0, offset + 1
+  while count < limit and pos <= #data do
     count = count + 1
-    results[count], place = unpack_value(data, place, count)
+    results[count], pos = unpack_value(data, pos, count)
   end
   if count + 1 >= SLOTS_MAX then fail(TOO_MANY) end
-  return place <= #data and place - 1 or -1, unpack(results, 1, count)
+  return pos <= #data and pos - 1 or -1, unpack(results, 1, count)
 end
 
--- Every value of the data.
+-- Decodes and returns all values in the data.
 local function unpack_all(data, given)
-  local results, count, place = {}, 0, 1
-  while place <= #data do
-    results[count + 1], place = unpack_value(data, place, given + count)
+  local results, count, pos = {}, 0, 1
+  while pos <= #data do
+    results[count + 1], pos = unpack_value(data, pos, given + count)
     count = count + 1
   end
   return unpack(results, 1, count)
 end
 
-local cmsgpack = {} -- filled in Redis's order, for scripts that walk through it
+local cmsgpack = {} -- filled in the same order as in Redis, for scripts that iterate over it
 
 function cmsgpack.pack(...)
   local given = select('#', ...)

@@ -1,11 +1,11 @@
--- How the libraries raise errors: as C functions do, with the line of the script that called them.
+-- Lets the bundled libraries raise errors as C functions do, with the line of the script that called them.
 
 local error, format, getinfo = error, string.format, debug.getinfo
 
--- For a library, known by the source of its functions: a function that raises an error of this text; where it is
--- about an argument, of this number.
+-- Takes a library's chunk name and returns its fail(text, number) function. `number` is the position of the
+-- offending argument, if the error is about one.
 return function(source)
-  -- Whether a level of the caller's stack is the library's, or a mark of its tail calls.
+  -- Returns whether a stack level belongs to the library, skipping the placeholder frames of tail calls.
   local function is_own(level)
     local frame
     repeat
@@ -16,7 +16,7 @@ return function(source)
   end
 
   return function(text, number)
-    -- The outermost level of the library is looked for by halves, since there may be thousands.
+    -- Find the library's outermost frame by binary search, since there may be thousands.
     local entry, step = 2, 1
     while is_own(entry + step) do entry, step = entry + step, 2 * step end
     while step > 1 do
@@ -32,9 +32,9 @@ return function(source)
     if number then
       local called = getinfo(entry, 'n')
       if called.namewhat == 'method' then number = number - 1 end
-      local place = number == 0 and called.namewhat == 'method' and "calling '%s' on bad self (%s)"
+      local template = number == 0 and called.namewhat == 'method' and "calling '%s' on bad self (%s)"
         or "bad argument #" .. number .. " to '%s' (%s)"
-      text = format(place, called.name or '?', text)
+      text = format(template, called.name or '?', text)
     end
     error(text, level)
   end

@@ -1,11 +1,12 @@
--- The environment in which scripts and functions run: Redis 7.0's globals, and nothing that leads out of them.
+-- The sandbox in which scripts and functions run. It provides Redis 7.0's globals and no access to anything
+-- else.
 --
--- Lua 5.1 cannot make a table read-only. So scripts are shown userdata in place of the tables that all scripts
--- share (redis, string, ...): it reads through to the table, and no function of Lua can write to it.
--- Functions of ours that stand in for C functions raise errors as those do, with the caller's position.
+-- Lua 5.1 has no read-only tables. Scripts therefore get a userdata proxy for each shared table (redis,
+-- string, ...), which forwards reads and which no Lua function can write to. Lua functions that stand in for
+-- C functions raise errors in the same way, with the caller's position.
 --
--- `host` has Python's functions, `libraries` cjson, cmsgpack, struct and bit. HOOK_STEPS is after how many of
--- Lua's instructions host.tick() is asked whether the script may go on.
+-- `host` holds the Python callbacks, and `libraries` holds cjson, cmsgpack, struct and bit. Every HOOK_STEPS
+-- instructions, host.tick() decides whether the script may continue.
 
 local host, libraries, HOOK_STEPS = ...
 
@@ -23,29 +24,29 @@ local UNPACKED_MAX = 7998
 local PATTERN_BYTES_MAX = 4000
 local TEXT_BYTES_MAX = 536870912
 local INSERTED_BELOW_MAX = 10000
-local INT_END = 2147483648 -- from there on, and below its negative, a number wraps round when C takes it as an int
+local INT_END = 2147483648 -- numbers from here up, or below its negative, overflow a C int
 
--- tables that scripts may read only
+-- Read-only proxies for shared tables
 
-local shown = setmetatable({}, {__mode = 'k'})
+local proxied = setmetatable({}, {__mode = 'k'})
 
 local function refuse()
   error(READ_ONLY, 2)
 end
 
-local function show(t)
+local function make_proxy(t)
   local proxy = newproxy(true)
   local meta = getmetatable(proxy)
   meta.__index, meta.__newindex, meta.__metatable = t, refuse, false
   meta.__len = function() return #t end
   meta.__tostring = function() return tostring(t) end
-  shown[proxy] = t
+  proxied[proxy] = t
   return proxy
 end
 
--- The arguments, with the table itself in place of what scripts see of it.
-local function seen(...)
-  local t = shown[(...)]
+-- Returns the arguments, replacing a proxy in first position with the table behind it.
+local function unwrap(...)
+  local t = proxied[(...)]
   if t then return t, select(2, ...) end
   return ...
 end
@@ -54,14 +55,14 @@ local function missing(_, name)
   error("Script attempted to access nonexistent global variable '" .. tostring(name) .. "'", 2)
 end
 
--- C functions of Lua behind a check. What is wrong with an argument is told by the name by which the script has
--- called the function, which one called by pcall has not.
+-- Returns the results of a pcall'ed C function, or re-raises its error. A "bad argument" error is rewritten
+-- to use the name by which the script called the function, which pcall hides.
 
 local function passed(good, ...)
   if good then return ... end
   local reason = ...
   if type(reason) == 'string' then
-    reason = gsub(reason, '^%[C%]:%d+: ', '') -- what a check of ours has called
+    reason = gsub(reason, '^%[C%]:%d+: ', '') -- strip a position inside one of our wrappers
     if not find(reason, '^[^\n]-:%d+: ') then
       local called = getinfo(2, 'n')
       error(gsub(reason, "^bad argument #(%d+) to '[^']*'", function(number)
@@ -81,11 +82,11 @@ local function guarded(f, check)
   end
 end
 
-local function only_own(t)
-  if shown[t] then error(READ_ONLY, 0) end
+local function check_writable(t)
+  if proxied[t] then error(READ_ONLY, 0) end
 end
 
--- A pattern is matched by recursion in C: a very long one would overflow the stack.
+-- Lua matches patterns recursively in C, so a very long one would overflow the stack.
 local function short_pattern(_, pattern)
   if type(pattern) == 'string' and #pattern > PATTERN_BYTES_MAX then error('pattern too complex', 3) end
 end
@@ -107,7 +108,7 @@ strings.rep = guarded(function(...)
   return rep(text, copies)
 end)
 
--- All that is behind the position is moved; far below 1 that is nothing but hours of work.
+-- table.insert shifts every element after the position, so a position far below 1 would take hours.
 local insert = table.insert
 function tables.insert(...)
   if select('#', ...) == 3 then
@@ -121,14 +122,14 @@ end
 for _, name in ipairs({'insert', 'remove', 'sort', 'setn'}) do
   local f = tables[name]
   tables[name] = function(...)
-    if shown[(...)] then error(READ_ONLY, 0) end
+    if proxied[(...)] then error(READ_ONLY, 0) end
     return passed(pcall(f, ...))
   end
 end
 
--- math.random: the numbers of drand48, from where they begin in a C program that does not seed it
+-- math.random: the drand48 sequence, starting from the state of an unseeded C program
 
-local low, high = 0xCD330E, 0x1234AB -- 24 bits each: a double holds their products exactly
+local low, high = 0xCD330E, 0x1234AB -- 24 bits each, so that their products fit exactly in a double
 
 local function seed(number)
   number = number % 4294967296
@@ -155,10 +156,10 @@ maths.randomseed = function(...)
   seed(maths.modf((...)))
 end
 
--- errors: a failed redis.call raises a table, which pcall turns into its text
+-- Errors: a failed redis.call raises a table, which pcall converts to its message
 
--- What is told before an error: the line of the script that is so many levels above. What is one function in C
--- is several here, the last of which is one of ours.
+-- Returns the "source:line: " prefix for an error at the given stack level. A wrapper and the C functions
+-- that it calls count as one level, as they are a single C function in Redis.
 local function position(level)
   local at, of_c = 3, 0
   repeat
@@ -180,7 +181,7 @@ end
 local function fail(...)
   local reason, level = ...
   level = tonumber(level == nil and 1 or level)
-  if not level then passed(pcall(error, ...)) end -- which is an error of its own
+  if not level then passed(pcall(error, ...)) end -- raises Lua's own "bad argument" error
   if (type(reason) == 'string' or type(reason) == 'number') and level >= 1 then
     reason = position(floor(level)) .. reason
   end
@@ -188,7 +189,7 @@ local function fail(...)
 end
 
 local function internal(reason)
-  return type(reason) == 'userdata' and not shown[reason] and 'ERR internal error' or reason
+  return type(reason) == 'userdata' and not proxied[reason] and 'ERR internal error' or reason
 end
 
 local function caught(good, ...)
@@ -201,7 +202,7 @@ local function caught(good, ...)
   return false, internal(reason)
 end
 
--- The error as a table that also says where: in the innermost function that is the script's own.
+-- Converts an error to a table, and adds the source and line of the script's innermost function.
 local function located(reason)
   local level, info = 2, nil
   repeat
@@ -216,22 +217,23 @@ local function located(reason)
   return reason
 end
 
--- time
+-- Time slices and SCRIPT KILL
 
 local killed
-local surrounds = {} -- the functions of ours that are around the script: an error in them would reach Python
+local wrappers = {} -- our functions that wrap the script; an error raised in them would reach Python
 
 local function hook()
   local reason = killed or tick()
-  if reason and not surrounds[getinfo(2, 'f').func] then
-    -- At each instruction from now on, or a pcall in the script would outlive it.
+  if reason and not wrappers[getinfo(2, 'f').func] then
+    -- Raise the error at every instruction from now on, or the script could catch it with pcall and continue.
     killed = reason
     sethook(hook, '', 1)
     error({err = killed}, 0)
   end
 end
 
--- Each coroutine counts its own steps: many short ones would hide theirs, if making them did not count.
+-- Each coroutine has its own instruction counter, so many short ones would never trigger the hook. Creating
+-- coroutines therefore triggers it too.
 local threads = 0
 local function hooked(f)
   local thread = create(f)
@@ -241,7 +243,7 @@ local function hooked(f)
   return thread
 end
 
--- redis.call: host.call returns the reply; or nil, an error, and whether that has been counted
+-- redis.call: host.call returns the reply, or nil, an error and whether errorstats has already counted it
 
 local function received(reply, reason, was_counted)
   if reason then return {err = reason, ignore_error_stats_update = was_counted} end
@@ -297,49 +299,49 @@ end
 
 REDIS.status_reply = text_reply('ok', function(text) return text end)
 REDIS.error_reply = text_reply('err', function(text)
-  text = gsub(text, '%z.*', '') -- C's end of a text
-  if byte(text) == 45 then text = text:sub(2) end -- the protocol's minus
+  text = gsub(text, '%z.*', '') -- a C string ends at NUL
+  if byte(text) == 45 then text = text:sub(2) end -- strip RESP's leading minus
   text = gsub(text, '[\r\n]+$', '')
   if not find(text, ' ', 1, true) then text = 'ERR ' .. text end
   return (gsub(text, '^([^ ]* )[\r\n]+', '%1'))
 end)
 
--- globals
+-- Globals
 
 local function globals(redis)
-  local G = {_VERSION = _VERSION, redis = show(redis)}
-  for name, library in next, libraries do G[name] = show(library) end
-  G.string, G.table, G.math = show(strings), show(tables), show(maths)
+  local G = {_VERSION = _VERSION, redis = make_proxy(redis)}
+  for name, library in next, libraries do G[name] = make_proxy(library) end
+  G.string, G.table, G.math = make_proxy(strings), make_proxy(tables), make_proxy(maths)
   G.assert, G.error, G.gcinfo, G.rawequal, G.select, G.tonumber, G.tostring =
     assert, fail, gcinfo, rawequal, select, tonumber, tostring
   local environment = setmetatable({}, {__index = G, __newindex = refuse})
   setmetatable(G, {__index = missing})
-  local text_meta = show({__index = G.string})
-  G._G = show(G)
-  local globals_meta = show({__index = missing})
+  local text_meta = make_proxy({__index = G.string})
+  G._G = make_proxy(G)
+  local globals_meta = make_proxy({__index = missing})
 
   function G.type(...)
     local kind = passed(pcall(type, ...))
-    return kind == 'userdata' and shown[(...)] and 'table' or kind
+    return kind == 'userdata' and proxied[(...)] and 'table' or kind
   end
   function G.pairs(...)
     local t = ...
-    if not shown[t] then return passed(pcall(pairs, ...)) end
+    if not proxied[t] then return passed(pcall(pairs, ...)) end
     return G.next, t, nil
   end
-  G.next = guarded(function(...) return next(seen(...)) end)
-  G.ipairs = guarded(function(...) return ipairs(seen(...)) end)
-  G.rawget = guarded(function(...) return rawget(seen(...)) end)
-  G.rawset = guarded(rawset, only_own)
-  G.setmetatable = guarded(setmetatable, only_own)
+  G.next = guarded(function(...) return next(unwrap(...)) end)
+  G.ipairs = guarded(function(...) return ipairs(unwrap(...)) end)
+  G.rawget = guarded(function(...) return rawget(unwrap(...)) end)
+  G.rawset = guarded(rawset, check_writable)
+  G.setmetatable = guarded(setmetatable, check_writable)
   G.getmetatable = guarded(function(...)
     local value = ...
     if value == G._G then return globals_meta end
     if type(value) == 'string' then return text_meta end
-    return not shown[value] and getmetatable(...) or nil
+    return not proxied[value] and getmetatable(...) or nil
   end)
 
-  -- What it does not refuse it would do in C, in numbers that end the process.
+  -- Reject ranges whose size would overflow in C and crash the process.
   function G.unpack(...)
     local t, first, last = ...
     if type(t) == 'table' then
@@ -352,10 +354,11 @@ local function globals(redis)
   end
 
   function G.pcall(...)
-    if select('#', ...) == 0 then return pcall(true) end -- in Redis it calls what it would answer
+    if select('#', ...) == 0 then return pcall(true) end -- Redis then tries to call its own result, true
     return caught(pcall(...))
   end
-  -- The handler runs when the error has unwound the stack: within it, no hook could end an endless one.
+  -- The handler runs after the stack has unwound. Inside a real error handler, the hook could not stop an
+  -- infinite loop.
   function G.xpcall(...)
     if select('#', ...) < 2 then passed(pcall(xpcall, ...)) end
     local f, handler = ...
@@ -366,12 +369,12 @@ local function globals(redis)
     return handled(pcall(f))
   end
 
-  -- Compiled code is not checked by Lua, and could do anything.
+  -- Reject bytecode: Lua does not verify it, so it could escape the sandbox.
   function G.loadstring(...)
     passed(pcall(len, ...))
     local text, name = tostring((...)), select(2, ...)
     if byte(text) == 27 then return nil, 'attempt to load chunk with wrong mode' end
-    if #text > TEXT_BYTES_MAX then return nil, 'chunk too large' end -- the parser counts in ints
+    if #text > TEXT_BYTES_MAX then return nil, 'chunk too large' end -- the parser uses int lengths
     local f, reason = loadstring(text, name or text)
     if not f then return nil, reason end
     return setfenv(f, environment)
@@ -401,7 +404,7 @@ local function globals(redis)
     if good then return ... end
     error(internal((...)), 3)
   end
-  G.coroutine = show({
+  G.coroutine = make_proxy({
     create = function(...) return passed(pcall(hooked, ...)) end,
     resume = function(...) return resumed(passed(pcall(resume, ...))) end,
     running = coroutine.running, status = coroutine.status, yield = coroutine.yield,
@@ -427,16 +430,16 @@ local FUNCTION, FUNCTION_ENVIRONMENT = globals(function_redis)
 
 getmetatable('').__index = strings
 
--- what Python calls
+-- Entry points for Python
 
--- Gives compiled code its globals: functions of libraries have others than scripts.
+-- Sets the globals of a compiled chunk. Libraries and scripts have separate environments.
 local function adopt(f, is_library)
   return setfenv(f, is_library and FUNCTION_ENVIRONMENT or SCRIPT_ENVIRONMENT)
 end
 
--- A result as Python can take it: plain values as they are, a table as its kind and what is in it.
-local function opened(value)
-  local t = shown[value] or value
+-- Converts a result for Python. Scalars are unchanged, and a table becomes its reply type and its content.
+local function inspect_value(value)
+  local t = proxied[value] or value
   if type(t) ~= 'table' then
     if type(t) == 'userdata' or type(t) == 'function' or type(t) == 'thread' then return nil end
     return t
@@ -475,7 +478,7 @@ local function opened(value)
   return 'list', t, count
 end
 
-local function part(t, first, last)
+local function table_slice(t, first, last)
   return unpack(t, first, last)
 end
 
@@ -484,15 +487,15 @@ local function ended(good, value)
     killed = nil
     sethook(hook, '', HOOK_STEPS)
   end
-  if good then return opened(value) end
-  if type(value) ~= 'table' then value = {err = 'ERR ' .. value} end -- Lua itself has no memory or stack left
-  -- Nothing that could call a function of the script: it has ended.
+  if good then return inspect_value(value) end
+  if type(value) ~= 'table' then value = {err = 'ERR ' .. value} end -- Lua ran out of memory or stack
+  -- Use raw access only: the script has ended, so none of its metamethods may run.
   local reason = rawget(value, 'err')
   local text = (type(reason) == 'string' or type(reason) == 'number') and tostring(reason) or 'ERR unknown error'
   return 'raised', text, rawget(value, 'source'), rawget(value, 'line'), rawget(value, 'ignore_error_stats_update')
 end
 
--- Runs a script; its keys and arguments come as values, or as two tables where there are very many.
+-- Runs a script. Keys and arguments are passed as varargs or, if key_count is negative, as two tables.
 local function run(f, key_count, ...)
   local keys, arguments = {}, {}
   if key_count < 0 then
@@ -505,8 +508,8 @@ local function run(f, key_count, ...)
       keys = {...}
     else
       local all = {...}
-      for place = 1, key_count do keys[place] = all[place] end
-      for place = key_count + 1, count do arguments[place - key_count] = all[place] end
+      for i = 1, key_count do keys[i] = all[i] end
+      for i = key_count + 1, count do arguments[i - key_count] = all[i] end
     end
   end
   SCRIPT.KEYS, SCRIPT.ARGV = keys, arguments
@@ -521,15 +524,15 @@ local function too_late()
   return 'ERR redis.register_function can only be called on FUNCTION LOAD command'
 end
 
--- Loads a library: its code sees little more than redis.register_function, and none of what functions may do.
+-- Runs a library's top-level code, which can use little more than redis.register_function and redis.log.
 local function load_library(f, register)
   local redis = {}
   for name, value in next, library_redis do redis[name] = value end
   function redis.register_function(...)
     local first, second = ...
-    return raised(register(select('#', ...), shown[first] or first, shown[second] or second))
+    return raised(register(select('#', ...), proxied[first] or first, proxied[second] or second))
   end
-  local loading = setmetatable({redis = show(setmetatable(redis, {__index = missing}))}, {__index = missing})
+  local loading = setmetatable({redis = make_proxy(setmetatable(redis, {__index = missing}))}, {__index = missing})
   local meta = getmetatable(FUNCTION_ENVIRONMENT)
   meta.__index = loading
   local kind, reason = ended(xpcall(f, located))
@@ -537,13 +540,15 @@ local function load_library(f, register)
   return kind == 'raised' and reason or nil
 end
 
-for _, f in ipairs({adopt, run, run_function, load_library, part, opened, ended, located, internal, show}) do
-  surrounds[f] = true
+for _, f in ipairs({
+  adopt, run, run_function, load_library, table_slice, inspect_value, ended, located, internal, make_proxy,
+}) do
+  wrappers[f] = true
 end
 sethook(hook, '', HOOK_STEPS)
 
--- Nothing leads a script to the real globals; and if it did, there would be nothing there.
+-- Scripts cannot reach the real globals. Clear them anyway, as defence in depth.
 local real = _G
 for name in next, real do real[name] = nil end
 
-return adopt, run, run_function, load_library, part, opened, collectgarbage
+return adopt, run, run_function, load_library, table_slice, inspect_value, collectgarbage

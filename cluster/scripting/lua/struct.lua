@@ -1,4 +1,4 @@
--- The library "struct" of Redis's scripts: numbers and strings as the bytes that C lays out for a format.
+-- The `struct` library available to Redis scripts: packs numbers and strings into C-style binary layouts.
 
 local byte, char, concat, find, floor = string.byte, string.char, table.concat, string.find, math.floor
 local format, frexp, getinfo, huge, ldexp = string.format, math.frexp, debug.getinfo, math.huge, math.ldexp
@@ -11,10 +11,10 @@ local INT_MAX = 2 ^ 31 - 1
 local INTEGER_SIZE_MAX = 32
 local ALIGNMENT = 8
 
--- How many slots a C function may fill on Lua's stack.
+-- The limit on a C function's Lua stack slots.
 local SLOTS_MAX = 8000
 
--- Bytes of each option that has a fixed size; b, h, l, i are signed.
+-- The size in bytes of each fixed-size format option. The lowercase integer options are signed.
 local SIZES = {b = 1, B = 1, h = 2, H = 2, l = 8, L = 8, T = 8, f = 4, d = 8, x = 1}
 
 local function text_argument(number, given, value)
@@ -31,7 +31,7 @@ local function number_argument(number, value)
   return read
 end
 
--- A number as C casts it to 64 bits without a sign: the high and the low half.
+-- Converts a number as a C cast to uint64 does. Returns the high and low 32 bits.
 local function halves(value)
   if value >= 0 and value < WORD then return 0, value - value % 1 end
   if value ~= value then return 2 ^ 31, 0 end
@@ -45,7 +45,7 @@ local function halves(value)
   return high % WORD, floor(value - high * WORD)
 end
 
--- So many bytes of a number that is given as two halves of 32 bits, the least first.
+-- Returns `size` little-endian bytes of a number given as its high and low 32 bits.
 local function little(high, low, size)
   local a = low % 256
   low = (low - a) / 256
@@ -64,14 +64,14 @@ local function little(high, low, size)
   return size <= 8 and sub(bytes, 1, size) or bytes .. rep('\0', size - 8)
 end
 
--- The two halves of the number whose bytes these are; bytes behind the eighth do not count.
-local function words(bytes)
+-- Decodes little-endian bytes to the high and low 32 bits. Bytes after the eighth are ignored.
+local function read_halves(bytes)
   local a, b, c, d, e, f, g, h = byte(bytes, 1, 8)
   local low = (a or 0) + (b or 0) * 256 + (c or 0) * 65536 + (d or 0) * 16777216
   return e and e + (f or 0) * 256 + (g or 0) * 65536 + (h or 0) * 16777216 or 0, low
 end
 
--- The sign, exponent and fraction that a floating-point number is stored as, with so many bits for the latter two.
+-- Returns the IEEE 754 sign, exponent and fraction of a number, for the given field widths.
 local function float_fields(value, exponent_bits, fraction_bits)
   local exponent_max = 2 ^ exponent_bits - 1
   if value ~= value then
@@ -89,7 +89,7 @@ local function float_fields(value, exponent_bits, fraction_bits)
   else
     fraction = (2 * mantissa - 1) * 2 ^ fraction_bits
   end
-  fraction = fraction + 2 ^ 52 - 2 ^ 52 -- rounds half to even, as the processor does
+  fraction = fraction + 2 ^ 52 - 2 ^ 52 -- rounds half to even, as the hardware does
   if fraction == 2 ^ fraction_bits then fraction, exponent = 0, exponent + 1 end
   if exponent >= exponent_max then return sign, exponent_max, 0 end
   return sign, exponent, fraction
@@ -106,7 +106,8 @@ local function double_bytes(value)
   return little(sign * 2 ^ 31 + exponent * 2 ^ 20 + (fraction - low) / WORD, low, 8)
 end
 
--- The opposite of float_fields, for a first word with so many bits of fraction, and what follows it.
+-- The inverse of float_fields. `first` is the top 32 bits, which end with `low_bits` bits of the fraction,
+-- and `rest` is the remainder of the fraction.
 local function float_value(first, low_bits, rest, exponent_bits, fraction_bits)
   local negative = first >= 2 ^ 31
   local exponent_max = 2 ^ exponent_bits - 1
@@ -125,16 +126,16 @@ local function float_value(first, low_bits, rest, exponent_bits, fraction_bits)
   return negative and -value or value
 end
 
--- The number in the format at a place, or the one that stands for none, and the place behind it.
-local function digits(layout, place, absent)
-  local text, behind = match(layout, '^(%d+)()', place)
-  if not text then return absent, place end
+-- Reads a number at `pos` in the format, or uses `absent` if there is none. Returns it and the next position.
+local function digits(layout, pos, absent)
+  local text, after = match(layout, '^(%d+)()', pos)
+  if not text then return absent, pos end
   local value = tonumber(text)
   if value > INT_MAX then fail('integral size overflow') end
-  return value, behind
+  return value, after
 end
 
--- The bits that a whole number has in common with a small one.
+-- Returns the bitwise AND of an integer and a small integer.
 local function common_bits(value, small)
   local common, weight = 0, 1
   while weight <= small do
@@ -144,48 +145,48 @@ local function common_bits(value, small)
   return common
 end
 
--- The size of the option at a place of a format, and the place behind it.
-local function option_size(layout, letter, place)
+-- Returns the size of a format option and the position after it.
+local function option_size(layout, letter, pos)
   if letter == 'i' or letter == 'I' then
-    local size, behind = digits(layout, place, 4)
+    local size, after = digits(layout, pos, 4)
     if size > INTEGER_SIZE_MAX then
       fail(format('integral size %d is larger than limit of %d', size, INTEGER_SIZE_MAX))
     end
-    return size, behind
+    return size, after
   elseif letter == 'c' then
-    return digits(layout, place, 1)
+    return digits(layout, pos, 1)
   end
-  return SIZES[letter] or 0, place
+  return SIZES[letter] or 0, pos
 end
 
--- How many bytes of padding an option needs behind so many bytes.
+-- Returns the padding that an option needs after `total` bytes.
 local function padding(total, letter, size, alignment)
   local unit = min(size, alignment)
   if unit <= 1 or letter == 'c' then return 0 end
   return common_bits(unit - common_bits(total, unit - 1), unit - 1)
 end
 
--- Obeys an option that stands for no value; returns the order of bytes and the alignment from here on.
-local function control(layout, letter, place, big, alignment)
+-- Applies a format option that produces no value. Returns the new byte order, alignment and position.
+local function control(layout, letter, pos, big, alignment)
   if letter == '>' then
     big = true
   elseif letter == '<' then
     big = false
   elseif letter == '!' then
-    alignment, place = digits(layout, place, ALIGNMENT)
+    alignment, pos = digits(layout, pos, ALIGNMENT)
     if alignment == 0 or frexp(alignment) ~= 0.5 then
       fail(format('alignment %d is not a power of 2', alignment))
     end
   elseif letter ~= ' ' then
     fail("invalid format option '" .. letter .. "'", 1)
   end
-  return big, alignment, place
+  return big, alignment, pos
 end
 
--- The integer whose bytes these are. Of more than eight only the least count, and the place of the sign wraps around
--- as a shift in the processor does.
+-- Decodes a little-endian integer. Beyond eight bytes only the lowest eight count, and the position of the
+-- sign bit wraps around as a hardware shift does.
 local function integer(bytes, size, is_signed)
-  local high, low = words(bytes)
+  local high, low = read_halves(bytes)
   if is_signed and size > 0 then
     local sign = 2 ^ (8 * ((size - 1) % 8) + 7)
     if sign >= WORD then
@@ -204,11 +205,11 @@ function struct.pack(...)
   local given = select('#', ...)
   local layout = match(text_argument(1, given, (...)), '^%Z*')
   local values = {...}
-  local out, count, total, place, number = {}, 0, 0, 1, 1
+  local out, count, total, pos, number = {}, 0, 0, 1, 1
   local big, alignment = false, 1
-  while place <= #layout do
-    local letter, size = sub(layout, place, place), nil
-    size, place = option_size(layout, letter, place + 1)
+  while pos <= #layout do
+    local letter, size = sub(layout, pos, pos), nil
+    size, pos = option_size(layout, letter, pos + 1)
     local gap = alignment > 1 and padding(total, letter, size, alignment) or 0
     local bytes
     if letter == 'x' then
@@ -232,7 +233,7 @@ function struct.pack(...)
       if big then bytes = reverse(bytes) end
     else
       bytes = ''
-      big, alignment, place = control(layout, letter, place, big, alignment)
+      big, alignment, pos = control(layout, letter, pos, big, alignment)
     end
     count = count + 1
     out[count] = gap > 0 and rep('\0', gap) .. bytes or bytes
@@ -250,11 +251,11 @@ function struct.unpack(...)
   if first ~= first or first < -2 ^ 63 or first >= 2 ^ 63 then first = -2 ^ 63 end
   first = first < 0 and -floor(-first) or floor(first)
   if first == 0 then fail('offset must be 1 or greater', 3) end
-  local position, place, count, results = first - 1, 1, 0, {}
+  local position, pos, count, results = first - 1, 1, 0, {}
   local big, alignment = false, 1
-  while place <= #layout do
-    local letter, size = sub(layout, place, place), nil
-    size, place = option_size(layout, letter, place + 1)
+  while pos <= #layout do
+    local letter, size = sub(layout, pos, pos), nil
+    size, pos = option_size(layout, letter, pos + 1)
     if alignment > 1 then position = position + padding(position, letter, size, alignment) end
     if position < 0 or position + size > #data then fail('data string too short', 2) end
     if given + count + 2 > SLOTS_MAX then fail('stack overflow (too many results)') end
@@ -265,9 +266,9 @@ function struct.unpack(...)
       value, size = sub(data, position + 1, ending - 1), ending - position
     elseif letter == 'c' then
       if size == 0 then
-        local told = count > 0 and tonumber(results[count])
-        if not told then fail("format 'c0' needs a previous size") end
-        local high, low = halves(told)
+        local previous = count > 0 and tonumber(results[count])
+        if not previous then fail("format 'c0' needs a previous size") end
+        local high, low = halves(previous)
         size = high * WORD + low
         if position + size > #data then fail('data string too short', 2) end
         count = count - 1
@@ -277,16 +278,16 @@ function struct.unpack(...)
       local bytes = sub(data, position + 1, position + size)
       if big then bytes = reverse(bytes) end
       if letter == 'f' then
-        local _, word = words(bytes)
+        local _, word = read_halves(bytes)
         value = float_value(word, 23, 0, 8, 23)
       elseif letter == 'd' then
-        local high, low = words(bytes)
+        local high, low = read_halves(bytes)
         value = float_value(high, 20, low, 11, 52)
       else
         value = integer(bytes, size, find(letter, '%l'))
       end
     elseif letter ~= 'x' then
-      big, alignment, place = control(layout, letter, place, big, alignment)
+      big, alignment, pos = control(layout, letter, pos, big, alignment)
     end
     if value then
       count = count + 1
@@ -300,18 +301,18 @@ end
 
 function struct.size(...)
   local layout = match(text_argument(1, select('#', ...), (...)), '^%Z*')
-  local total, place = 0, 1
+  local total, pos = 0, 1
   local big, alignment = false, 1
-  while place <= #layout do
-    local letter, size = sub(layout, place, place), nil
-    size, place = option_size(layout, letter, place + 1)
+  while pos <= #layout do
+    local letter, size = sub(layout, pos, pos), nil
+    size, pos = option_size(layout, letter, pos + 1)
     if alignment > 1 then total = total + padding(total, letter, size, alignment) end
     if letter == 's' or letter == 'c' and size == 0 then
       fail("option '" .. (letter == 's' and 's' or 'c0') .. "' has no fixed size", 1)
     end
     total = total + size
     if not find(letter, '%w') then
-      big, alignment, place = control(layout, letter, place, big, alignment)
+      big, alignment, pos = control(layout, letter, pos, big, alignment)
     end
   end
   return total

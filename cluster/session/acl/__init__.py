@@ -1,1 +1,1 @@
-"""Users: who they are, and what each may do."""
+"""Access control lists: users, their passwords and their permissions."""

@@ -1,7 +1,7 @@
-"""ACL LOG: what has been denied lately.
+"""The list of recent denials shown by ACL LOG.
 
-The same again within a minute is counted, not added: a client that tries over and over must not push out the
-rest.
+A denial that repeats within a minute increments the existing entry, so that one persistent client cannot push
+out the others.
 
 Source: https://redis.io/docs/latest/commands/acl-log/
 """
@@ -11,15 +11,18 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final
 
-_TOGETHER_MS: Final = 60_000
-_LOOKED_AT: Final = 10
-"""How many of the latest entries are compared."""
+_MERGE_WINDOW_MS: Final = 60_000
+_MERGE_CANDIDATES: Final = 10
+"""The number of recent entries that are searched for a duplicate."""
 
 
 @dataclass(slots=True)
 class AclLogEntry:
-    """`reason` is "command", "key", "channel" or "auth"; `context` "toplevel", "multi" or "lua"; `name` what
-    was denied."""
+    """One entry of ACL LOG.
+
+    `reason` is "command", "key", "channel" or "auth". `context` is "toplevel", "multi" or "lua". `name` is
+    the command, key or channel that was denied.
+    """
 
     reason: str
     context: str
@@ -31,16 +34,16 @@ class AclLogEntry:
 
 
 class AclLog:
-    """The latest first."""
+    """The ACL LOG entries of a node, newest first."""
 
     def __init__(self) -> None:
         self.entries: list[AclLogEntry] = []
 
     def add(self, new: AclLogEntry, entries_max: int) -> None:
-        what = (new.reason, new.context, new.name, new.username)
-        for entry in self.entries[:_LOOKED_AT]:
+        identity = (new.reason, new.context, new.name, new.username)
+        for entry in self.entries[:_MERGE_CANDIDATES]:
             known = (entry.reason, entry.context, entry.name, entry.username)
-            if known == what and new.at_ms - entry.at_ms <= _TOGETHER_MS:
+            if known == identity and new.at_ms - entry.at_ms <= _MERGE_WINDOW_MS:
                 new.count += entry.count
                 self.entries.remove(entry)
                 break

@@ -1,9 +1,9 @@
-"""The rules by which rights are given and taken, and rights told as rules.
+"""Applies ACL rules to a selector, and formats a selector as rules.
 
-What is told of commands is not what was said: it is the shortest way, or near it, to the same rights, made of
-categories first and of single commands where those are too coarse.
+The formatted command rules are not the ones that the user entered. They are a near-minimal equivalent, built
+from categories first and then from single commands.
 
-Source: https://redis.io/docs/latest/commands/acl-setuser/, and the texts as redis-server 7.0 has them.
+Source: https://redis.io/docs/latest/commands/acl-setuser/, with the error messages of redis-server 7.0.
 """
 
 from __future__ import annotations
@@ -20,11 +20,11 @@ CATEGORIES: Final = (
     *("geo", "stream", "pubsub", "admin", "fast", "slow", "blocking", "dangerous", "connection"),
     *("transaction", "scripting"),
 )
-"""In the order in which they are told, and tried."""
+"""The ACL categories, in the order in which ACL CAT lists them and commands_text() tries them."""
 
 SYNTAX: Final = "Syntax error"
 UNKNOWN: Final = "Unknown command or category name in ACL"
-_BEHIND_ALL: Final = (
+_AFTER_WILDCARD: Final = (
     "Adding a pattern after the * pattern (or the 'all{0}' flag) is not valid and does not have any effect. "
     "Try 'reset{0}' to start with an empty list of {1}"
 )
@@ -33,11 +33,11 @@ SPACES: Final = frozenset(b" \t\n\v\f\r\0")
 
 
 class RuleError(Exception):
-    """A rule that does not do; str() is why."""
+    """An ACL rule is invalid. The message gives the reason."""
 
 
 def every_command() -> Iterator[CommandSpec]:
-    """Commands and subcommands."""
+    """Yields every command and subcommand."""
     for spec in COMMANDS.values():
         yield spec
         yield from spec.subcommands.values()
@@ -45,35 +45,38 @@ def every_command() -> Iterator[CommandSpec]:
 
 @lru_cache(maxsize=1)
 def _members(_commands: int) -> dict[str, frozenset[str]]:
-    """The commands of each category. Their number changes when a file of the user's own adds some."""
+    """Returns the command names in each category. The argument is only a cache key: `load-library` can add
+    commands.
+    """
     specs = list(every_command())
     return {name: frozenset(spec.name for spec in specs if name in spec.categories) for name in CATEGORIES}
 
 
 def find_command(name: bytes) -> CommandSpec | None:
-    """By the name that it was given by us, also where the configuration has renamed it: "get",
-    "config|get"."""
+    """Finds a command such as "get" or "config|get" by its original name, ignoring `rename-command`."""
     parent, bar, child = name.lower().partition(b"|")
     spec = COMMANDS.get(parent)
     return spec.subcommands.get(child) if spec is not None and bar else spec
 
 
 def apply(selector: Selector, rule: bytes) -> None:
-    """Raises RuleError; nothing has changed then."""
-    word = rule.lower()
-    if word in (b"allcommands", b"+@all", b"nocommands", b"-@all"):
-        selector.allow_all(word in (b"allcommands", b"+@all"))
-    elif word in (b"allkeys", b"~*", b"resetkeys"):
-        selector.clear_keys(allow_all=word != b"resetkeys")
-    elif word in (b"allchannels", b"&*", b"resetchannels"):
-        selector.all_channels = word != b"resetchannels"
+    """Applies one ACL rule to the selector. Raises RuleError for an invalid rule, leaving the selector
+    unchanged.
+    """
+    lowered = rule.lower()
+    if lowered in (b"allcommands", b"+@all", b"nocommands", b"-@all"):
+        selector.allow_all(lowered in (b"allcommands", b"+@all"))
+    elif lowered in (b"allkeys", b"~*", b"resetkeys"):
+        selector.clear_keys(allow_all=lowered != b"resetkeys")
+    elif lowered in (b"allchannels", b"&*", b"resetchannels"):
+        selector.all_channels = lowered != b"resetchannels"
         selector.channels.clear()
     elif rule[:1] in (b"~", b"%"):
         _add_key(selector, rule)
     elif rule[:1] == b"&":
         _add_channel(selector, rule[1:])
     elif rule[:2] in (b"+@", b"-@"):
-        _set_category(selector, word[2:].decode(errors="replace"), rule[:1] == b"+")
+        _set_category(selector, lowered[2:].decode(errors="replace"), rule[:1] == b"+")
     elif rule[:1] in (b"+", b"-"):
         _set_command(selector, rule[1:], rule[:1] == b"+")
     else:
@@ -82,7 +85,7 @@ def apply(selector: Selector, rule: bytes) -> None:
 
 def _add_key(selector: Selector, rule: bytes) -> None:
     if selector.all_keys:
-        raise RuleError(_BEHIND_ALL.format("keys", "patterns"))
+        raise RuleError(_AFTER_WILDCARD.format("keys", "patterns"))
     letters, _, pattern = rule[1:].partition(b"~")
     if rule[:1] == b"~":
         access, pattern = ANY, rule[1:]
@@ -98,7 +101,7 @@ def _add_key(selector: Selector, rule: bytes) -> None:
 
 def _add_channel(selector: Selector, pattern: bytes) -> None:
     if selector.all_channels:
-        raise RuleError(_BEHIND_ALL.format("channels", "channels"))
+        raise RuleError(_AFTER_WILDCARD.format("channels", "channels"))
     if not SPACES.isdisjoint(pattern):
         raise RuleError(SYNTAX)
     if pattern not in selector.channels:
@@ -125,9 +128,9 @@ def _set_command(selector: Selector, name: bytes, allowed: bool) -> None:
         if not argument:
             raise RuleError(SYNTAX)
         if not spec.subcommands:
-            words = selector.first_arguments.setdefault(spec.name, [])
-            if argument.lower() not in map(bytes.lower, words):
-                words.append(argument)
+            allowed_args = selector.first_arguments.setdefault(spec.name, [])
+            if argument.lower() not in map(bytes.lower, allowed_args):
+                allowed_args.append(argument)
             return
         spec = find_command(name)
         if spec is None:
@@ -136,7 +139,7 @@ def _set_command(selector: Selector, name: bytes, allowed: bool) -> None:
 
 
 def keys_text(selector: Selector) -> bytes:
-    """ "~* ", "~a* %R~b*", or nothing."""
+    """Formats the selector's key patterns as rules, such as "~*" or "~a* %R~b*"."""
     if selector.all_keys:
         return b"~*"
     marks = {ANY: b"~", READ: b"%R~", WRITE: b"%W~"}
@@ -148,32 +151,36 @@ def channels_text(selector: Selector) -> bytes:
 
 
 def commands_text(selector: Selector) -> bytes:
-    """The categories that come nearest are applied one after another, as long as one has more in common with
-    what is left than not; single commands make up the rest."""
+    """Formats the selector's command permissions as rules.
+
+    Categories are chosen greedily, as long as one fixes more commands than it gets wrong. Rules for single
+    commands correct the rest.
+    """
     base = selector.by_default
     parts = ["+@all" if base else "-@all"]
-    told, left = selector.copy(), selector.copy()
-    told.allow_all(base)
+    described, remaining = selector.copy(), selector.copy()
+    described.allow_all(base)
     sign, specs = "-" if base else "+", list(every_command())
     untried = dict(_members(len(COMMANDS)))
-    while (best := _nearest(left.exceptions, untried)) is not None:
+    while (best := _best_category(remaining.exceptions, untried)) is not None:
         del untried[best]
-        _set_category(told, best, not base)
-        _set_category(left, best, base)
+        _set_category(described, best, not base)
+        _set_category(remaining, best, base)
         parts.append(f"{sign}@{best}")
     for spec in specs:
         allowed = selector.permits(spec.name)
-        if allowed != told.permits(spec.name):
+        if allowed != described.permits(spec.name):
             parts.append(("+" if allowed else "-") + spec.name)
-            told.allow(spec, allowed)
+            described.allow(spec, allowed)
         if not allowed:
-            parts += [f"+{spec.name}|{as_text(word)}" for word in selector.first_arguments.get(spec.name, ())]
+            parts += [f"+{spec.name}|{as_text(arg)}" for arg in selector.first_arguments.get(spec.name, ())]
     return " ".join(parts).encode(errors="surrogateescape")
 
 
-def _nearest(exceptions: set[str], untried: dict[str, frozenset[str]]) -> str | None:
-    """The category with the fewest commands that are no exceptions; of those, the one with the most that
-    are."""
+def _best_category(exceptions: set[str], untried: dict[str, frozenset[str]]) -> str | None:
+    """Returns the category with the fewest commands outside `exceptions`. Ties go to the one with the most
+    inside.
+    """
     best, rank = None, (0, 0)
     for name, members in untried.items():
         in_common = len(members & exceptions)
@@ -183,13 +190,13 @@ def _nearest(exceptions: set[str], untried: dict[str, frozenset[str]]) -> str | 
     return best
 
 
-def as_text(word: bytes) -> str:
-    """A word as config files and messages have it."""
-    return word.decode(errors="surrogateescape")
+def as_text(arg: bytes) -> str:
+    """Decodes bytes losslessly for use in config files and error messages."""
+    return arg.decode(errors="surrogateescape")
 
 
 def selector_text(selector: Selector) -> bytes:
-    """As ACL LIST has it."""
+    """Formats the selector as it appears in ACL LIST."""
     parts = [keys_text(selector)]
     if not selector.all_channels:
         parts.append(b"resetchannels")

@@ -1,7 +1,7 @@
-"""A set of rights: which commands, on which keys, on which channels.
+"""An ACL selector: one set of permissions for commands, keys and channels.
 
-A user has one such set, the root, and may have more (Redis's selectors). A request is allowed when one of
-them allows all of it: rights do not add up.
+A user has a root selector and may have more. A request is allowed only if a single selector allows all of it;
+permissions from different selectors are not combined.
 
 Source: https://redis.io/docs/latest/operate/oss_and_stack/management/security/acl/
 """
@@ -27,11 +27,13 @@ _CHANNELS: Final = {
     "ssubscribe": (slice(1, None), False),
     "psubscribe": (slice(1, None), True),
 }
-"""Where the channels of a request stand, and whether they are patterns."""
+"""For each pub/sub command, which arguments are channels and whether they are patterns."""
 
 
 class Reason(IntEnum):
-    """Why a request is denied. A greater one comes closer to being allowed, and is the one to tell."""
+    """The reason why a request is denied. If a user's selectors give different reasons, the highest value is
+    reported.
+    """
 
     COMMAND = 1
     KEY = 2
@@ -39,24 +41,30 @@ class Reason(IntEnum):
 
 
 class Denial(NamedTuple):
-    """`place` is the index in the request of the key or channel that is not allowed."""
+    """A denied request. `position` is the index in argv of the key or channel that is not allowed."""
 
     reason: Reason
-    place: int
+    position: int
+
+    @property
+    def place(self) -> int:
+        return self.position
 
 
 def access_of(flags: Sequence[str]) -> int:
-    """What a command does to a key by the flags of its key specification: READ, WRITE, both, or (EXISTS)
-    neither."""
+    """Maps the flags of a key specification to the permissions needed: READ, WRITE, both, or neither (as for
+    EXISTS).
+    """
     return (READ if "access" in flags else 0) | (0 if _WRITES.isdisjoint(flags) else WRITE)
 
 
 class Selector:
-    """Rights as the rules have left them.
+    """The permissions that result from a sequence of ACL rules.
 
-    All commands are allowed with `by_default`, or else none, but for `exceptions`; so commands that come
-    later, with a file of the user's own, are as the last +@all or -@all had it. `first_arguments` are those
-    with which a command is allowed that is not by itself. `keys` has patterns with READ and WRITE.
+    `by_default` says whether commands are allowed, and `exceptions` lists those for which the opposite holds.
+    Commands added later by `load-library` therefore follow the last +@all or -@all. `first_arguments` lists
+    the first arguments with which an otherwise denied command is allowed. `keys` maps each key pattern to
+    READ and WRITE bits.
     """
 
     __slots__ = (
@@ -81,23 +89,23 @@ class Selector:
         self.channels: list[bytes] = []
 
     def copy(self) -> Selector:
-        made = Selector(all_channels=self.all_channels)
-        made.by_default, made.exceptions = self.by_default, set(self.exceptions)
-        made.first_arguments = {name: list(words) for name, words in self.first_arguments.items()}
-        made.all_keys, made.keys = self.all_keys, dict(self.keys)
-        made.channels = list(self.channels)
-        return made
+        clone = Selector(all_channels=self.all_channels)
+        clone.by_default, clone.exceptions = self.by_default, set(self.exceptions)
+        clone.first_arguments = {name: list(args) for name, args in self.first_arguments.items()}
+        clone.all_keys, clone.keys = self.all_keys, dict(self.keys)
+        clone.channels = list(self.channels)
+        return clone
 
-    # changes
+    # Changing permissions
 
     def allow_all(self, allowed: bool) -> None:
-        """Every command, or none."""
+        """Allows or denies all commands."""
         self.by_default = allowed
         self.exceptions.clear()
         self.first_arguments.clear()
 
     def allow(self, spec: CommandSpec, allowed: bool) -> None:
-        """A command with its subcommands."""
+        """Allows or denies a command and its subcommands."""
         for each in (spec, *spec.subcommands.values()):
             if allowed == self.by_default:
                 self.exceptions.discard(each.name)
@@ -114,31 +122,32 @@ class Selector:
         self.keys.clear()
         self._key_patterns = {}
 
-    # questions
+    # Checking permissions
 
     @property
     def is_unlimited(self) -> bool:
-        """Whether there is nothing that it does not allow."""
+        """Whether the selector allows all commands, keys and channels."""
         return self.by_default and not self.exceptions and self.all_keys and self.all_channels
 
     def permits(self, name: str) -> bool:
-        """Whether a command is allowed whatever its first argument is."""
+        """Returns whether the command is allowed with any first argument."""
         return (name in self.exceptions) != self.by_default
 
     def permits_request(self, spec: CommandSpec, argv: Sequence[bytes]) -> bool:
-        """Whether the command itself is allowed, whatever it works on. What a client needs to log in always
-        is."""
+        """Returns whether the request's command is allowed, ignoring keys and channels. Commands such as AUTH
+        always are.
+        """
         if self.permits(spec.name) or "no_auth" in spec.flags:
             return True
         allowed = self.first_arguments.get(spec.name)
-        return allowed is not None and len(argv) > 1 and argv[1].lower() in (word.lower() for word in allowed)
+        return allowed is not None and len(argv) > 1 and argv[1].lower() in (arg.lower() for arg in allowed)
 
     def permits_key(self, key: bytes, access: int) -> bool:
-        """Whether one of the patterns allows all of that to the key."""
+        """Returns whether a single key pattern grants all of `access` to the key."""
         return self.all_keys or any(each.matches(key) for each in self.key_patterns(access))
 
     def key_patterns(self, access: int) -> list[Glob]:
-        """A key that matches one of these may be used so, unless all may."""
+        """Returns the key patterns that grant all of `access`. Does not consider `all_keys`."""
         found = self._key_patterns.get(access)
         if found is None:
             found = [Glob(pattern) for pattern, allowed in self.keys.items() if allowed & access == access]
@@ -146,8 +155,9 @@ class Selector:
         return found
 
     def permits_channel(self, channel: bytes, *, is_pattern: bool) -> bool:
-        """A pattern is allowed only as it stands: what it would match may be more than another pattern
-        allows."""
+        """Returns whether the channel is allowed. A PSUBSCRIBE pattern must equal an allowed pattern exactly,
+        since it could otherwise match more channels.
+        """
         if self.all_channels:
             return True
         if is_pattern:
@@ -155,20 +165,22 @@ class Selector:
         return any(matcher(pattern)(channel) for pattern in self.channels)
 
     def reads_every_key(self) -> bool:
-        """For SORT, whose BY and GET make up names of keys."""
+        """Returns whether every key may be read. SORT needs this for BY and GET, which construct key
+        names.
+        """
         return self.all_keys or self.keys.get(b"*", 0) & READ != 0
 
     def denial(self, spec: CommandSpec, argv: list[bytes]) -> Denial | None:
-        """The first thing in a request that is not allowed."""
+        """Returns the first command, key or channel in the request that is not allowed, or None."""
         if not self.permits_request(spec, argv):
             return Denial(Reason.COMMAND, 0)
         if not self.all_keys:
-            for place, flags in spec.flagged_keys(argv):
-                if "not_key" not in flags and not self.permits_key(argv[place], access_of(flags)):
-                    return Denial(Reason.KEY, place)
+            for position, flags in spec.flagged_keys(argv):
+                if "not_key" not in flags and not self.permits_key(argv[position], access_of(flags)):
+                    return Denial(Reason.KEY, position)
         if not self.all_channels and spec.name in _CHANNELS:
-            places, is_pattern = _CHANNELS[spec.name]
-            for place in range(len(argv))[places]:
-                if not self.permits_channel(argv[place], is_pattern=is_pattern):
-                    return Denial(Reason.CHANNEL, place)
+            positions, is_pattern = _CHANNELS[spec.name]
+            for position in range(len(argv))[positions]:
+                if not self.permits_channel(argv[position], is_pattern=is_pattern):
+                    return Denial(Reason.CHANNEL, position)
         return None

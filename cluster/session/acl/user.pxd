@@ -4,8 +4,8 @@ from starling.protocol.glob cimport Glob
 
 
 @cython.final
-cdef class _Known:
-    cdef Py_ssize_t place, words
+cdef class _CachedCheck:
+    cdef Py_ssize_t position, argc
     cdef list patterns
 
 
@@ -16,7 +16,7 @@ cdef class User:
     cdef public object sanitizes
     cdef public list passwords, selectors
     cdef public bint _all_channels
-    cdef public dict _known
+    cdef public dict _check_cache
 
-    @cython.locals(known=_Known, pattern=Glob, key=bytes)
+    @cython.locals(cached=_CachedCheck, pattern=Glob, key=bytes)
     cpdef bint allows(self, object spec, list argv) except -1

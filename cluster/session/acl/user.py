@@ -1,4 +1,4 @@
-"""One user: a name, passwords, and rights."""
+"""An ACL user: its name, passwords and permissions."""
 
 from __future__ import annotations
 
@@ -22,25 +22,29 @@ _NO_SUCH_PASSWORD: Final = "The password you are trying to remove from the user 
 
 
 def hash_of(password: bytes) -> bytes:
-    """A password as it is kept and told."""
+    """Returns the password's SHA-256 digest in hex, the form in which passwords are stored and listed."""
     return sha256(password).hexdigest().encode()
 
 
-class _Known:
-    """Of a command on one key: where the key stands, and the patterns of which it must match one (None lets
-    all pass; with none of them one has to look closer). `words` is how many a request has for which this
-    holds, 0 for any."""
+class _CachedCheck:
+    """The cached ACL check for a single-key command.
 
-    __slots__ = ("patterns", "place", "words")
+    The key at `position` must match one of `patterns`. None allows every key; if no pattern matches, the full
+    check decides. The entry applies only to requests with `argc` arguments, or to all if `argc` is 0.
+    """
 
-    def __init__(self, place: int, patterns: list[Glob] | None, words: int) -> None:
-        self.place = place
+    __slots__ = ("argc", "patterns", "position")
+
+    def __init__(self, position: int, patterns: list[Glob] | None, argc: int) -> None:
+        self.position = position
         self.patterns = patterns
-        self.words = words
+        self.argc = argc
 
 
 class User:
-    """`selectors` begins with the root. `sanitizes` is None until a rule has said something of it."""
+    """An ACL user. `selectors[0]` is the root selector. `sanitizes` is None until a rule sets payload
+    sanitization.
+    """
 
     def __init__(self, name: bytes, *, all_channels: bool) -> None:
         self.name = name
@@ -50,43 +54,43 @@ class User:
         self.passwords: list[bytes] = []
         self.selectors = [Selector(all_channels=all_channels)]
         self._all_channels = all_channels
-        self._known: dict[CommandSpec, _Known] = {}
+        self._check_cache: dict[CommandSpec, _CachedCheck] = {}
 
-    def take(self, other: User) -> None:
-        """Becomes what another is, but for the name."""
+    def copy_from(self, other: User) -> None:
+        """Copies everything except the name from another user."""
         self.enabled, self.needs_password = other.enabled, other.needs_password
         self.sanitizes, self.passwords = other.sanitizes, list(other.passwords)
         self.selectors = [selector.copy() for selector in other.selectors]
-        self._known = {}
+        self._check_cache = {}
 
-    # rules
+    # Applying rules
 
     def change(self, rule: bytes) -> None:
-        """Raises RuleError."""
-        word = rule.lower()
+        """Applies one ACL SETUSER rule. Raises RuleError if it is invalid."""
+        lowered = rule.lower()
         mark, rest = rule[:1], rule[1:]
-        if word in (b"on", b"off"):
-            self.enabled = word == b"on"
-        elif word in (b"sanitize-payload", b"skip-sanitize-payload"):
-            self.sanitizes = word == b"sanitize-payload"
-        elif word in (b"nopass", b"resetpass"):
-            self.needs_password = word == b"resetpass"
+        if lowered in (b"on", b"off"):
+            self.enabled = lowered == b"on"
+        elif lowered in (b"sanitize-payload", b"skip-sanitize-payload"):
+            self.sanitizes = lowered == b"sanitize-payload"
+        elif lowered in (b"nopass", b"resetpass"):
+            self.needs_password = lowered == b"resetpass"
             self.passwords.clear()
         elif mark in (b">", b"#"):
             self._add_password(hash_of(rest) if mark == b">" else _checked(rest))
         elif mark in (b"<", b"!"):
             self._remove_password(hash_of(rest) if mark == b"<" else _checked(rest))
-        elif word == b"reset":
+        elif lowered == b"reset":
             self._reset()
-        elif not word:
+        elif not lowered:
             pass
-        elif word == b"clearselectors":
+        elif lowered == b"clearselectors":
             del self.selectors[1:]
         elif mark == b"(" and rule.endswith(b")"):
             self._add_selector(rule[1:-1])
         else:
             apply(self.selectors[0], rule)
-        self._known = {}
+        self._check_cache = {}
 
     def _add_password(self, hashed: bytes) -> None:
         if hashed not in self.passwords:
@@ -104,58 +108,62 @@ class User:
         self.selectors = [Selector(all_channels=self._all_channels)]
 
     def _add_selector(self, text: bytes) -> None:
-        made = Selector(all_channels=self._all_channels)
+        selector = Selector(all_channels=self._all_channels)
         rules = split_args(text)
         if rules is None:
             raise RuleError(SYNTAX)
         for rule in rules:
-            apply(made, rule)
-        self.selectors.append(made)
+            apply(selector, rule)
+        self.selectors.append(selector)
 
-    # questions
+    # Checking access
 
     @property
     def restricted_user(self) -> User | None:
-        """What its clients' requests are checked by: itself, or None where it may do all."""
+        """This user if its requests need ACL checks, or None if it may do everything."""
         return None if any(selector.is_unlimited for selector in self.selectors) else self
 
     @property
     def is_open(self) -> bool:
-        """Whether anyone is let in as this user."""
+        """Whether clients can log in as this user without a password."""
         return self.enabled and not self.needs_password
 
     def accepts_password(self, password: bytes) -> bool:
-        """Whether this lets someone in as this user."""
+        """Returns whether the password authenticates a client as this user."""
         if not self.enabled:
             return False
         hashed = hash_of(password)
         return not self.needs_password or any(compare_digest(hashed, each) for each in self.passwords)
 
     def allows(self, spec: CommandSpec, argv: list[bytes]) -> bool:
-        """The hot path's question. Of a command on one key all but the key is known from before."""
-        known = self._known.get(spec)
-        if known is None:
-            known = self._known[spec] = self._know(spec, argv)
-        if not known.words or known.words == len(argv):
-            if known.patterns is None:
+        """Returns whether the request is allowed. For the fast path, all but the key match is cached per
+        command.
+        """
+        cached = self._check_cache.get(spec)
+        if cached is None:
+            cached = self._check_cache[spec] = self._build_check(spec, argv)
+        if not cached.argc or cached.argc == len(argv):
+            if cached.patterns is None:
                 return True
-            key = argv[known.place]
-            for pattern in known.patterns:
+            key = argv[cached.position]
+            for pattern in cached.patterns:
                 if pattern.matches(key):
                     return True
         return self.denial(spec, argv) is None
 
-    def _know(self, spec: CommandSpec, argv: list[bytes]) -> _Known:
-        root, place = self.selectors[0], spec.single_key
-        if not place or not root.permits(spec.name):
-            return _Known(0, [], 0)
+    def _build_check(self, spec: CommandSpec, argv: list[bytes]) -> _CachedCheck:
+        root, position = self.selectors[0], spec.single_key
+        if not position or not root.permits(spec.name):
+            return _CachedCheck(0, [], 0)
         without_options = argv[: spec.argc_min]
         access = access_of(spec.flagged_keys(without_options)[0][1])
         patterns = None if root.all_keys else root.key_patterns(access)
-        return _Known(place, patterns, 0 if spec.key_flags is None else spec.argc_min)
+        return _CachedCheck(position, patterns, 0 if spec.key_flags is None else spec.argc_min)
 
     def denial(self, spec: CommandSpec, argv: list[bytes]) -> Denial | None:
-        """Why a request is not allowed: by the set of rights that comes closest to allowing it."""
+        """Returns None if the request is allowed, or else the denial from the selector that came closest to
+        allowing it.
+        """
         closest: Denial | None = None
         for selector in self.selectors:
             found = selector.denial(spec, argv)
@@ -165,11 +173,11 @@ class User:
         return closest
 
     def reads_every_key(self, spec: CommandSpec, argv: list[bytes]) -> bool:
-        """Whether it may carry out the request and read whatever key."""
+        """Returns whether one selector allows both the request's command and reading every key."""
         return any(each.permits_request(spec, argv) and each.reads_every_key() for each in self.selectors)
 
     def flags(self) -> list[bytes]:
-        """As ACL GETUSER has them."""
+        """Returns the user's flags as listed by ACL GETUSER."""
         found = [b"on" if self.enabled else b"off"]
         if not self.needs_password:
             found.append(b"nopass")
@@ -178,7 +186,7 @@ class User:
         return found
 
     def rules(self) -> list[bytes]:
-        """What makes this user, as ACL LIST and files have it."""
+        """Returns the rules that recreate this user, for ACL LIST and the ACL file."""
         root, *others = self.selectors
         passwords = (b"#" + hashed for hashed in self.passwords)
         more = (b"(" + selector_text(selector) + b")" for selector in others)
@@ -191,19 +199,21 @@ def _checked(hashed: bytes) -> bytes:
     return hashed
 
 
-def joined(words: Sequence[bytes]) -> list[bytes]:
-    """Rules whose parentheses are in one word, as they may come in several. Raises RuleError with the word
-    that opens one which is never closed."""
+def join_selectors(args: Sequence[bytes]) -> list[bytes]:
+    """Joins a parenthesized selector that spans several arguments into one rule.
+
+    Raises RuleError, with the opening argument as its message, if a parenthesis is never closed.
+    """
     found: list[bytes] = []
     open_: list[bytes] = []
-    for word in words:
-        if open_ or (word.startswith(b"(") and not word.endswith(b")")):
-            open_.append(word)
-            if word.endswith(b")"):
+    for arg in args:
+        if open_ or (arg.startswith(b"(") and not arg.endswith(b")")):
+            open_.append(arg)
+            if arg.endswith(b")"):
                 found.append(b" ".join(open_))
                 open_ = []
         else:
-            found.append(word)
+            found.append(arg)
     if open_:
         raise RuleError(open_[0].decode(errors="surrogateescape"))
     return found

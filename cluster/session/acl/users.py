@@ -1,4 +1,4 @@
-"""All users of a node.
+"""The ACL users of a node, and the parsing of ACL files and `user` directives.
 
 Source: https://redis.io/docs/latest/operate/oss_and_stack/management/security/acl/
 """
@@ -9,18 +9,19 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
 from starling.cluster.session.acl.rules import SPACES, SYNTAX, UNKNOWN, RuleError, as_text
-from starling.cluster.session.acl.user import User, hash_of, joined
+from starling.cluster.session.acl.user import User, hash_of, join_selectors
 
 DEFAULT: Final = b"default"
 
 
 class UserError(Exception):
-    """Users that cannot be as they are asked for; str() is the reason, in Redis's words."""
+    """A user definition is invalid. The message is Redis's error text."""
 
 
 class Users:
-    """The default user is always there; a client is that one until it says otherwise. `all_channels` is what
-    acl-pubsub-default says of new users.
+    """The ACL users of a node, by name. The default user always exists, and new clients start as that user.
+
+    `all_channels` is true if `acl-pubsub-default` gives new users access to all channels.
     """
 
     def __init__(self, *, all_channels: bool = False) -> None:
@@ -37,70 +38,78 @@ class Users:
         return self._users.get(name)
 
     def set(self, name: bytes, rules: Sequence[bytes]) -> None:
-        """Makes or changes a user by all of these rules, or by none. Raises UserError."""
+        """Creates or modifies a user, applying either all rules or none. Raises UserError."""
         if not SPACES.isdisjoint(name):
             raise UserError("Usernames can't contain spaces or null characters")
         try:
-            rules = joined(rules)
+            rules = join_selectors(rules)
         except RuleError as error:
             raise UserError(f"Unmatched parenthesis in acl selector starting at '{error}'.") from error
-        made = self._made(name)
+        draft = self._draft(name)
         for rule in rules:
             try:
-                made.change(rule)
+                draft.change(rule)
             except RuleError as error:
                 raise UserError(f"Error in ACL SETUSER modifier '{as_text(rule)}': {error}") from error
-        self._put(made)
+        self._put(draft)
 
-    def _made(self, name: bytes) -> User:
-        made, old = User(name, all_channels=self.all_channels), self._users.get(name)
+    def _draft(self, name: bytes) -> User:
+        draft, old = User(name, all_channels=self.all_channels), self._users.get(name)
         if old is not None:
-            made.take(old)
-        return made
+            draft.copy_from(old)
+        return draft
 
-    def _put(self, made: User) -> None:
-        """Who is logged in as this user keeps hold of it."""
-        user = self._users.setdefault(made.name, made)
-        if user is not made:
-            user.take(made)
+    def _put(self, draft: User) -> None:
+        """Stores a user. An existing User object is updated in place, because authenticated clients refer to
+        it.
+        """
+        user = self._users.setdefault(draft.name, draft)
+        if user is not draft:
+            user.copy_from(draft)
 
     def remove(self, name: bytes) -> bool:
-        """Whether there was one. The default user stays."""
+        """Deletes a user and returns whether it did. The default user cannot be deleted."""
         return name != DEFAULT and self._users.pop(name, None) is not None
 
     def require_password(self, password: str) -> None:
-        """What requirepass says: the default user's one password; an empty one is none."""
+        """Applies `requirepass`: makes it the default user's only password, or removes the password if it is
+        empty.
+        """
         self.default.change(b"resetpass" if password else b"nopass")
         if password:
             self.default.change(b"#" + hash_of(password.encode(errors="surrogateescape")))
 
-    # files
+    # Config and ACL files
 
     def load(self, lines: Iterable[Sequence[str]]) -> None:
-        """The `user` lines of a config file, which have passed check_line(). Raises UserError."""
-        for name, *words in lines:
+        """Applies the `user` directives of a config file, which have passed check_line(). Raises
+        UserError.
+        """
+        for name, *args in lines:
             if " " in name:
                 raise UserError("Spaces not allowed in ACL usernames")
-            made = self._made(name.encode(errors="surrogateescape"))
-            if made.name == DEFAULT:
-                made.change(b"reset")  # a line says all that a user may do, not what it may do besides
-            for rule in joined([word.encode(errors="surrogateescape") for word in words]):
+            draft = self._draft(name.encode(errors="surrogateescape"))
+            if draft.name == DEFAULT:
+                # the directive replaces the default permissions instead of adding to them
+                draft.change(b"reset")
+            for rule in join_selectors([arg.encode(errors="surrogateescape") for arg in args]):
                 try:
-                    made.change(rule)
+                    draft.change(rule)
                 except RuleError as error:
                     raise UserError(
                         f"Error loading ACL rule '{as_text(rule)}' for the user named '{name}': {error}"
                     ) from error
-            self._put(made)
+            self._put(draft)
 
     def replace(self, text: str, path: str) -> None:
-        """The text of an ACL file: its users take the place of all that there are. Raises UserError with all
-        that is wrong."""
+        """Replaces all users with those in the text of an ACL file. If it has errors, changes nothing and
+        raises UserError listing them all.
+        """
         found = Users(all_channels=self.all_channels)
-        wrong = "".join(found.read(text, path))
-        if wrong:
+        errors = "".join(found.read(text, path))
+        if errors:
             raise UserError(
-                f"{wrong}WARNING: ACL errors detected, no change to the previously active ACL rules was "
+                f"{errors}WARNING: ACL errors detected, no change to the previously active ACL rules was "
                 "performed"
             )
         for name in self._users.keys() - found._users.keys():
@@ -109,62 +118,65 @@ class Users:
             self._put(user)
 
     def read(self, text: str, path: str) -> Iterator[str]:
-        """Adds the users of an ACL file; what is wrong with its lines."""
+        """Adds the users defined in an ACL file, and yields a message for each invalid line."""
         seen: set[bytes] = set()
         for number, line in enumerate(text.split("\n"), 1):
-            words = line.strip(" \t\r\n").encode(errors="surrogateescape").split(b" ")
-            if words == [b""]:
+            args = line.strip(" \t\r\n").encode(errors="surrogateescape").split(b" ")
+            if args == [b""]:
                 continue
-            if words[0] != b"user" or len(words) < 2:
+            if args[0] != b"user" or len(args) < 2:
                 yield f"{path}:{number} should start with user keyword followed by the username. "
-            elif words[1] in seen:
-                yield f"WARNING: Duplicate user '{as_text(words[1])}' found on line {number}. "
+            elif args[1] in seen:
+                yield f"WARNING: Duplicate user '{as_text(args[1])}' found on line {number}. "
             else:
-                seen.add(words[1])
+                seen.add(args[1])
                 try:
-                    self._read_user(words[1], words[2:])
+                    self._read_user(args[1], args[2:])
                 except RuleError as error:
                     yield f"{path}:{number}: {error}. "
 
-    def _read_user(self, name: bytes, words: list[bytes]) -> None:
-        """Raises RuleError."""
-        made = User(name, all_channels=self.all_channels)
+    def _read_user(self, name: bytes, args: list[bytes]) -> None:
+        """Adds the user defined by one line of an ACL file. Raises RuleError."""
+        draft = User(name, all_channels=self.all_channels)
         try:
-            rules = joined(list(filter(None, words)))
+            rules = join_selectors(list(filter(None, args)))
         except RuleError as error:
             raise RuleError("Unmatched parenthesis in selector definition") from error
         for rule in rules:
             try:
-                made.change(rule)
+                draft.change(rule)
             except RuleError as error:
                 if str(error) == SYNTAX:
                     raise
                 raise RuleError(f"Error in applying operation '{as_text(rule)}': {error}") from error
-        self._put(made)
+        self._put(draft)
 
     def lines(self) -> list[str]:
-        """Each user's name and rules, as files have them behind the word `user`."""
+        """Returns each user's name and rules, as they follow the `user` keyword in a file."""
         return [as_text(b" ".join((user.name, *user.rules()))) for user in self]
 
 
-def check_line(words: Sequence[str], names: Iterable[str]) -> str | None:
-    """What is wrong with a `user` line of a config file, where `names` stand before it; None where it will
-    do. Commands need not be known yet."""
-    name, *rules = words
+def check_line(args: Sequence[str], names: Iterable[str]) -> str | None:
+    """Validates a `user` directive of a config file, and returns an error message or None.
+
+    `names` are the users declared earlier. Unknown commands are accepted, because libraries have not been
+    loaded yet.
+    """
+    name, *rules = args
     if name in names:
         return (
             f"Error in user declaration '{name}': Duplicate user found. A user can only be defined once in "
             "config files"
         )
     try:
-        whole = joined([rule.encode(errors="surrogateescape") for rule in rules])
+        whole = join_selectors([rule.encode(errors="surrogateescape") for rule in rules])
     except RuleError as error:
-        return f"Error in user declaration '{['user', *words][rules.index(str(error))]}': {UNKNOWN}"
+        return f"Error in user declaration '{['user', *args][rules.index(str(error))]}': {UNKNOWN}"
     trial = User(b"", all_channels=False)
     for at, rule in enumerate(whole):
         try:
             trial.change(rule)
         except RuleError as error:
             if str(error) != UNKNOWN:
-                return f"Error in user declaration '{['user', *words][at]}': {error}"
+                return f"Error in user declaration '{['user', *args][at]}': {error}"
     return None

@@ -10,7 +10,7 @@ from tests.support.local import Local
 
 def apply(served: EngineHarness, *commands: str) -> None:
     for command in commands:
-        served.engine.apply([word.encode() for word in command.split()])
+        served.engine.apply([arg.encode() for arg in command.split()])
 
 
 def replica() -> EngineHarness:
@@ -20,7 +20,7 @@ def replica() -> EngineHarness:
     return served
 
 
-def test_the_stream_is_applied_past_the_gates() -> None:
+def test_the_primarys_stream_skips_the_pre_execution_checks() -> None:
     served = replica()
     apply(served, "SELECT 2", "SET k v", "SELECT 0", "SET j w")
     assert served.call("GET", "j") == b"w"
@@ -28,7 +28,7 @@ def test_the_stream_is_applied_past_the_gates() -> None:
     assert served.call("GET", "k") == b"v"
 
 
-def test_a_transaction_is_applied_when_it_is_whole() -> None:
+def test_a_transaction_is_applied_only_at_exec() -> None:
     served = replica()
     apply(served, "MULTI", "SET a 1", "INCR a")
     assert served.call("GET", "a") is None
@@ -36,7 +36,7 @@ def test_a_transaction_is_applied_when_it_is_whole() -> None:
     assert served.call("GET", "a") == b"2"
 
 
-def test_half_a_transaction_is_forgotten_with_its_stream() -> None:
+def test_restarting_the_stream_discards_an_incomplete_transaction() -> None:
     served = replica()
     apply(served, "SELECT 1", "MULTI", "SET a 1")
     served.engine.restart_stream()
@@ -44,7 +44,7 @@ def test_half_a_transaction_is_forgotten_with_its_stream() -> None:
     assert (served.call("GET", "a"), served.call("GET", "b")) == (None, b"2")
 
 
-def test_the_primarys_clock_decides_what_has_expired() -> None:
+def test_the_primary_decides_when_a_key_expires() -> None:
     served = replica()
     apply(served, f"SET k 5 PXAT {served.clock.now_ms + 10}")
     served.clock.now_ms += 20
@@ -55,14 +55,14 @@ def test_the_primarys_clock_decides_what_has_expired() -> None:
     assert served.call("DBSIZE") == 0
 
 
-def test_what_cannot_be_applied_is_logged() -> None:
+def test_commands_that_fail_to_apply_are_logged() -> None:
     served = replica()
     apply(served, "NOSUCH x", "GET", "CONFIG", "SET k v", "INCR k")
     assert len(served.host.logged) == 4
     assert served.call("GET", "k") == b"v"
 
 
-def test_what_is_applied_is_not_fed_again() -> None:
+def test_applied_commands_are_not_propagated_to_replicas_again() -> None:
     served = EngineHarness(Options())
     served.feeds()
     apply(served, "SET k v")
@@ -73,7 +73,7 @@ def library(name: str) -> bytes:
     return f"#!lua name={name}\nredis.register_function('{name}', function() return 1 end)".encode()
 
 
-def test_libraries_of_functions_come_with_the_stream_and_go_into_our_file() -> None:
+def test_function_libraries_are_applied_and_appended_to_the_aof() -> None:
     served = replica()
     aof_buffer = served.server.aof_buffer
     aof_buffer.is_open = True
@@ -84,7 +84,7 @@ def test_libraries_of_functions_come_with_the_stream_and_go_into_our_file() -> N
     assert served.server.scripting.libraries.codes() == [library("other")]
 
 
-def test_nothing_is_kept_of_a_command_that_has_been_applied() -> None:
+def test_the_applier_keeps_no_reference_to_a_commands_arguments() -> None:
     local, value = Local(), bytes(10_000)
     references = getrefcount(value)
     local.engine.replay([b"SET", b"key", value])

@@ -5,28 +5,31 @@ from typing import cast
 import pytest
 
 from starling.cluster.core.core import Core
+from starling.cluster.engine.checks import keys_of
+from starling.cluster.engine.command_table import CommandEntry, CommandTable
+from starling.cluster.server.statistics import Statistics
 from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.types import NULL_ARRAY, OK, ErrorReply
 from tests.support.engine_harness import Client, EngineHarness
 
 
 class FakeCore:
-    """Owns every slot but 0 to 99; notes what it is asked."""
+    """A fake cluster core that serves every slot except 0 to 99, and records the calls to route()."""
 
     def __init__(self) -> None:
         self.serving = bytearray(b"\0" * 100 + b"\1" * 16284)
         self.migrating: dict[int, str] = {}
         self.importing: dict[int, str] = {}
         self.replicated_marks = {}
-        self.hollow = False
-        self.asked: list[dict[str, object]] = []
+        self.is_comparing_data = False
+        self.routed: list[dict[str, object]] = []
         self.answer: str | None = "MOVED 5 127.0.0.1:7001"
 
     def accepts_asking(self, slot: int) -> bool:
         return slot in self.importing
 
     def route(self, slot: int, **facts: object) -> str | None:
-        self.asked.append({"slot": slot, **facts})
+        self.routed.append({"slot": slot, **facts})
         return None if self.serving[slot] and slot not in self.migrating else self.answer
 
 
@@ -38,23 +41,23 @@ def clustered() -> tuple[EngineHarness, FakeCore]:
 FOREIGN = next(f"{{k{number}}}" for number in range(100000) if key_slot(b"k%d" % number) < 100)
 
 
-def test_a_slot_of_ours_is_served_without_a_question() -> None:
+def test_a_served_slot_skips_routing() -> None:
     served, core = clustered()
     served.call("SET", "foo", "v")
-    core.asked.clear()
+    core.routed.clear()
     assert served.call("SET", "foo", "v") == OK
-    assert core.asked == []
+    assert core.routed == []
 
 
 def test_a_foreign_slot_is_redirected() -> None:
     served, core = clustered()
     assert served.call("SET", FOREIGN, "v") == b"MOVED 5 127.0.0.1:7001"
-    assert core.asked[-1]["writes"] is True
+    assert core.routed[-1]["writes"] is True
     assert served.server.statistics.errors == {"MOVED": 1}
     assert served.server.statistics.of("set").rejected_calls == 1
 
 
-def test_keys_of_two_slots_are_refused() -> None:
+def test_keys_in_two_slots_get_crossslot() -> None:
     served, _ = clustered()
     assert served.call("MSET", "a", "1", "b", "2") == b"CROSSSLOT Keys in request don't hash to the same slot"
     assert served.call("MSET", "{t}a", "1", "{t}b", "2") == OK
@@ -68,49 +71,49 @@ def test_a_migrating_slot_counts_missing_keys_once_each() -> None:
     core.migrating[slot] = "x" * 40
     core.answer = "TRYAGAIN Multiple keys request during rehashing of slot"
     assert isinstance(served.call("MGET", "{t}a", "{t}b", "{t}b"), ErrorReply)
-    assert (core.asked[-1]["keys"], core.asked[-1]["missing"]) == (2, 1)
+    assert (core.routed[-1]["keys"], core.routed[-1]["missing"]) == (2, 1)
 
 
-def test_asking_holds_for_one_request() -> None:
+def test_asking_applies_to_one_request() -> None:
     served, core = clustered()
     served.client.session.asking = True
     served.client.session.refresh()
     served.call("GET", FOREIGN)
     served.call("GET", FOREIGN)
-    assert [facts["asking"] for facts in core.asked] == [True, False]
+    assert [facts["asking"] for facts in core.routed] == [True, False]
 
 
-def test_asking_holds_for_one_transaction() -> None:
+def test_asking_applies_to_one_transaction() -> None:
     served, core = clustered()
     core.answer = None
     for request in (("ASKING",), ("MULTI",), ("GET", FOREIGN), ("EXEC",), ("GET", FOREIGN)):
         served.call(*request)
-    assert [facts["asking"] for facts in core.asked] == [True, True, False]
+    assert [facts["asking"] for facts in core.routed] == [True, True, False]
 
 
-def test_keys_that_another_node_moves_here_pass_no_gates() -> None:
+def test_restore_asking_into_an_importing_slot_skips_routing() -> None:
     served, core = clustered()
     served.call("SET", "foo", "v")
     payload = cast(bytes, served.call("DUMP", "foo"))
     restore = ("RESTORE-ASKING", FOREIGN, "0", payload, "REPLACE")
     served.call(*restore)
-    core.asked.clear()
+    core.routed.clear()
     assert served.call(*restore) == b"MOVED 5 127.0.0.1:7001"
-    assert len(core.asked) == 1
+    assert len(core.routed) == 1
     core.importing[key_slot(FOREIGN.encode())] = "x" * 40
     assert served.call(*restore) == OK
-    assert len(core.asked) == 1
+    assert len(core.routed) == 1
     core.answer = None
     served.call("GET", FOREIGN)
-    assert len(core.asked) == 2
+    assert len(core.routed) == 2
 
 
-def test_migrate_is_known_by_its_name() -> None:
+def test_routing_knows_when_the_command_is_migrate() -> None:
     served, core = clustered()
     core.answer = None
     served.call("MIGRATE", "127.0.0.1", "1", FOREIGN, "0", "1")
     served.call("DUMP", FOREIGN)
-    assert [facts["migrate"] for facts in core.asked] == [True, False]
+    assert [facts["migrate"] for facts in core.routed] == [True, False]
 
 
 def test_a_redirected_exec_ends_the_transaction() -> None:
@@ -125,7 +128,7 @@ def test_a_redirected_exec_ends_the_transaction() -> None:
         assert served.call("EXEC") == b"ERR EXEC without MULTI"
 
 
-def test_a_transaction_has_its_keys_in_one_slot() -> None:
+def test_a_transactions_keys_must_share_one_slot() -> None:
     served, _ = clustered()
     for key in ("foo", "{foo}other", "here"):
         served.call("MULTI")
@@ -138,19 +141,19 @@ def test_a_transaction_has_its_keys_in_one_slot() -> None:
             assert isinstance(reply, list)
 
 
-def test_what_an_exec_will_not_run_is_not_routed() -> None:
-    """Clients that WATCH look for the null reply to begin anew."""
+def test_an_exec_that_will_fail_anyway_is_not_routed() -> None:
+    """Clients that use WATCH retry on a null reply, so they must get that instead of CROSSSLOT."""
     served, _ = clustered()
-    for spoils, reply in (
+    for spoiler, reply in (
         ("SET", NULL_ARRAY),
         ("NOSUCH", b"EXECABORT Transaction discarded because of previous errors."),
     ):
         served.call("WATCH", "foo")
-        if spoils == "SET":
+        if spoiler == "SET":
             served.call("SET", "foo", "v")
         served.call("MULTI")
         served.call("GET", "foo")
-        served.call("NOSUCH" if spoils == "NOSUCH" else "PING")
+        served.call("NOSUCH" if spoiler == "NOSUCH" else "PING")
         served.call("GET", "here")
         assert served.call("EXEC") == reply
 
@@ -175,7 +178,7 @@ def test_a_replica_serves_reads_and_refuses_writes() -> None:
     assert not isinstance(served.call("INFO"), ErrorReply)
 
 
-def test_a_readonly_exec_says_why() -> None:
+def test_execabort_includes_the_readonly_error() -> None:
     served = EngineHarness()
     served.call("MULTI")
     served.call("SET", "k", "v")
@@ -185,14 +188,14 @@ def test_a_readonly_exec_says_why() -> None:
     )
 
 
-def test_too_few_replicas() -> None:
+def test_min_replicas_to_write_rejects_writes_only() -> None:
     served = EngineHarness()
     served.call("CONFIG", "SET", "min-replicas-to-write", "1")
     assert served.call("SET", "k", "v") == b"NOREPLICAS Not enough good replicas to write."
     assert served.call("GET", "k") is None
 
 
-def test_out_of_memory() -> None:
+def test_oom_rejects_commands_that_add_data() -> None:
     served = EngineHarness()
     served.call("SET", "k", "v")
     served.call("CONFIG", "SET", "maxmemory", "1mb")
@@ -216,7 +219,7 @@ def test_a_failed_snapshot_stops_writes_until_one_succeeds() -> None:
     assert served.call("SET", "k", "v") == OK
 
 
-def test_loading() -> None:
+def test_most_commands_are_rejected_while_loading() -> None:
     served = EngineHarness()
     served.server.loading = True
     assert served.call("GET", "k") == b"LOADING Redis is loading the dataset in memory"
@@ -226,7 +229,7 @@ def test_loading() -> None:
 
 
 @pytest.mark.parametrize(("protocol", "allowed"), [(2, False), (3, True)])
-def test_a_subscriber_may_do_little_in_resp2(protocol: int, allowed: bool) -> None:
+def test_a_subscriber_may_run_other_commands_only_in_resp3(protocol: int, allowed: bool) -> None:
     served = EngineHarness()
     client = Client(served)
     client.call("HELLO", protocol)
@@ -240,8 +243,24 @@ def test_a_subscriber_may_do_little_in_resp2(protocol: int, allowed: bool) -> No
         )
 
 
-def test_debug_is_closed_unless_opened() -> None:
+def test_debug_requires_enable_debug_command() -> None:
     served = EngineHarness()
     assert isinstance(served.call("DEBUG", "JMAP"), ErrorReply)
     served.options.enable_debug_command = "local"
     assert served.call("DEBUG", "JMAP") == OK
+
+
+def _lookup(*argv: bytes) -> tuple[CommandEntry, list[bytes]]:
+    entry = CommandTable(Statistics()).find(argv)
+    assert entry is not None
+    return entry, list(argv)
+
+
+def test_keys_of_keeps_order_and_duplicates() -> None:
+    assert keys_of(*_lookup(b"MSET", b"b", b"1", b"a", b"2", b"b", b"3"), []) == [b"b", b"a", b"b"]
+    assert keys_of(*_lookup(b"PING"), []) == []
+
+
+def test_keys_of_exec_are_those_of_its_queued_commands() -> None:
+    queued = [_lookup(b"SET", b"a", b"1"), _lookup(b"PING"), _lookup(b"DEL", b"b", b"c")]
+    assert keys_of(*_lookup(b"EXEC"), queued) == [b"a", b"b", b"c"]

@@ -1,4 +1,4 @@
-"""The twin of cluster/engine/command_table.py."""
+"""Command lookup, `rename-command`, and the computation of a request's hash slot."""
 
 from __future__ import annotations
 
@@ -25,25 +25,25 @@ def table() -> CommandTable:
         ((b"nosuch",), None),
     ],
 )
-def test_names_in_any_case_and_subcommands(
+def test_commands_and_subcommands_are_found_in_any_case(
     table: CommandTable, argv: tuple[bytes, ...], name: str | None
 ) -> None:
     found = table.find(argv)
     assert (found.name if found else None) == name
 
 
-def test_a_handler_gets_what_stands_behind_the_commands_words(table: CommandTable) -> None:
+def test_handler_arguments_start_after_the_command_name(table: CommandTable) -> None:
     firsts = {argv: found.first for argv in ((b"GET",), (b"CONFIG", b"GET")) if (found := table.find(argv))}
     assert firsts == {(b"GET",): 1, (b"CONFIG", b"GET"): 2}
 
 
-def test_the_hot_path_knows_plain_commands_in_two_spellings(table: CommandTable) -> None:
+def test_the_fast_path_table_has_simple_commands_in_upper_and_lower_case(table: CommandTable) -> None:
     assert table.get(b"gEt") is table.hot[b"GET"] is table.hot[b"get"]
     assert table.get(b"CONFIG") and table.get(b"DEBUG")
     assert table.hot.keys() == {b"GET", b"get"}
 
 
-def test_the_hot_path_serves_subcommands_that_are_not_protected(table: CommandTable) -> None:
+def test_the_fast_path_serves_only_unprotected_subcommands(table: CommandTable) -> None:
     assert table.get(b"OBJECT") and table.get(b"MODULE")
     assert table.hot_subcommand((b"Object", b"FREQ", b"key")) is table.find((b"OBJECT", b"FREQ"))
     for argv in ((b"MODULE", b"LOAD", b"x"), (b"OBJECT",), (b"OBJECT", b"x"), (b"nothing", b"x")):
@@ -68,9 +68,9 @@ def test_the_slot_of_a_request(table: CommandTable, argv: tuple[bytes, ...], slo
     assert found.slot(list(argv)) == slot
 
 
-def test_the_slot_is_that_of_the_keys_which_the_declaration_names(table: CommandTable) -> None:
-    """Of each command, and of requests that it will refuse as well."""
-    words = (b"a", b"{a}b", b"b", b"2", b"", b"store", b"keys", b"streams")
+def test_the_slot_shortcut_agrees_with_the_key_specs(table: CommandTable) -> None:
+    """Tries every command with random arguments, including ones that its handler would reject."""
+    args = (b"a", b"{a}b", b"b", b"2", b"", b"store", b"keys", b"streams")
     rng = random.Random(1)
     for name, spec in table.specs.items():
         for one in (spec, *spec.subcommands.values()):
@@ -78,12 +78,12 @@ def test_the_slot_is_that_of_the_keys_which_the_declaration_names(table: Command
             found = table.find(named)
             for _ in range(50 if found is not None and found.is_keyed else 0):
                 count = one.argc_min - len(named) + (0 if one.has_fixed_arity else rng.randrange(5))
-                argv = named + rng.choices(words, k=count)
+                argv = named + rng.choices(args, k=count)
                 assert found is not None
                 assert found.slot(argv) == common_slot(one.keys(argv)), argv
 
 
-def test_each_command_counts_for_itself() -> None:
+def test_each_subcommand_has_its_own_statistics() -> None:
     statistics = Statistics()
     found = CommandTable(statistics).find((b"CONFIG", b"SET"))
     assert found is not None
@@ -91,7 +91,7 @@ def test_each_command_counts_for_itself() -> None:
     assert found.stats is not statistics.of("config|get")
 
 
-def test_renamed_and_removed(table: CommandTable) -> None:
+def test_rename_command_renames_and_removes_commands(table: CommandTable) -> None:
     renamed = CommandTable(Statistics(), (("GET", "fetch"), ("FLUSHALL", "")))
     fetch = renamed.get(b"FETCH")
     assert fetch is not None
@@ -107,6 +107,6 @@ def test_renamed_and_removed(table: CommandTable) -> None:
         ((("get", "set"),), "Target command name already exists"),
     ],
 )
-def test_names_that_cannot_be_given(renamed: tuple[tuple[str, ...], ...], reason: str) -> None:
+def test_invalid_renames_are_rejected(renamed: tuple[tuple[str, ...], ...], reason: str) -> None:
     with pytest.raises(ValueError, match=reason):
         CommandTable(Statistics(), renamed)

@@ -10,7 +10,7 @@ KEYS = 20 * STEP_KEYS
 
 
 def sizes(single: SingleNode, wait_ms: int) -> list[int]:
-    """How many keys there are, each millisecond."""
+    """Runs the simulation for `wait_ms` and returns the number of keys after each millisecond."""
     found = []
     for _ in range(wait_ms):
         single.simulation.run_for(1)
@@ -18,7 +18,7 @@ def sizes(single: SingleNode, wait_ms: int) -> list[int]:
     return found
 
 
-def test_keys_that_expire_at_one_moment_go_in_many_short_steps() -> None:
+def test_a_mass_expiry_runs_in_short_steps() -> None:
     single, raw = slow()
     fill(raw, KEYS, b"PXAT", b"%d" % (single.world.unix_ms() + 5000))
     single.simulation.run_for(4700)
@@ -27,7 +27,7 @@ def test_keys_that_expire_at_one_moment_go_in_many_short_steps() -> None:
     assert max(before - after for before, after in pairwise(seen)) <= 3 * STEP_KEYS
 
 
-def test_memory_that_is_over_its_limit_comes_down_in_many_short_steps() -> None:
+def test_a_mass_eviction_runs_in_short_steps() -> None:
     single, raw = slow(maxmemory_policy="allkeys-lru")
     fill(raw, KEYS)
     single.world.allocated = lambda **_: Allocated(0, 1 << 40)  # type: ignore[method-assign]

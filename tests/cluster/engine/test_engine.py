@@ -9,7 +9,7 @@ from starling.protocol.resp.types import LATER, NO_REPLY, OK, ErrorReply
 from tests.support.engine_harness import NOW_MS, Client, EngineHarness
 
 
-def test_it_serves() -> None:
+def test_commands_are_served_in_any_letter_case() -> None:
     served = EngineHarness()
     assert served.call("SET", "k", "v") == OK
     assert served.call("get", "k") == b"v"
@@ -27,7 +27,7 @@ def test_it_serves() -> None:
         (("SELECT", "99"), b"ERR DB index is out of range"),
     ],
 )
-def test_refusals(argv: tuple[str, ...], reply: bytes) -> None:
+def test_invalid_requests_get_redis_error_messages(argv: tuple[str, ...], reply: bytes) -> None:
     refused = EngineHarness().call(*argv)
     assert isinstance(refused, ErrorReply)
     assert refused == reply
@@ -45,10 +45,10 @@ def test_errors_and_commands_are_counted() -> None:
     assert statistics.of("set").usec == pytest.approx(10)
 
 
-def test_a_mistake_of_ours_costs_one_request(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_internal_error_fails_only_its_request(monkeypatch: pytest.MonkeyPatch) -> None:
     served = EngineHarness()
 
-    def broken(_ctx: Context, *_words: bytes) -> None:
+    def broken(_ctx: Context, *_args: bytes) -> None:
         raise ZeroDivisionError("oh")
 
     monkeypatch.setattr(served.engine._table.get(b"ECHO"), "handler", broken)
@@ -57,7 +57,7 @@ def test_a_mistake_of_ours_costs_one_request(monkeypatch: pytest.MonkeyPatch) ->
     assert served.call("PING") == b"PONG"
 
 
-def test_a_password_is_asked_for() -> None:
+def test_requirepass_rejects_commands_until_auth() -> None:
     options = Options()
     options.requirepass = "secret"
     served = EngineHarness(options)
@@ -81,7 +81,7 @@ def test_rename_command() -> None:
         EngineHarness(options)
 
 
-def test_client_pause_parks_writes_until_it_ends() -> None:
+def test_client_pause_postpones_writes_until_it_ends() -> None:
     served = EngineHarness()
     other = Client(served)
     assert served.call("CLIENT", "PAUSE", 1000, "WRITE") == OK
@@ -96,32 +96,34 @@ def test_client_pause_parks_writes_until_it_ends() -> None:
     assert served.call("GET", "k") == b"v"
 
 
-def test_a_parked_client_that_goes_is_forgotten() -> None:
+def test_a_postponed_request_is_dropped_when_its_client_disconnects() -> None:
     served = EngineHarness()
     other = Client(served)
-    served.engine.pause_writes(NOW_MS + 5000)
+    served.server.pause("failover", NOW_MS + 5000, everything=False)
     assert other.call("SET", "k", "v") is LATER
     served.engine.close(other.session)
-    served.engine.pause_writes(0)
+    served.server.unpause("failover")
+    served.engine.retry_postponed()
     assert (other.got, served.call("EXISTS", "k")) == ([], 0)
 
 
-def test_a_manual_failover_moves_nothing_while_writes_are_paused() -> None:
+def test_expiry_propagates_nothing_while_a_failover_pauses_writes() -> None:
     served = EngineHarness()
     served.call("SET", "k", "v", "PX", 10)
     served.feeds()
-    served.engine.pause_writes(NOW_MS + 5000)
+    served.server.pause("failover", NOW_MS + 5000, everything=False)
     served.clock.now_ms = NOW_MS + 100
     served.engine.tick()
     assert served.call("GET", "k") is None
     assert served.feeds() == b""
-    served.engine.pause_writes(0)
+    served.server.unpause("failover")
+    served.engine.retry_postponed()
     served.engine.tick()
     assert b"DEL" in served.feeds()
 
 
 @pytest.mark.parametrize("argv", [("SET", "k", "w"), ("GET", "k"), ("DEL", "x", "k"), ("FLUSHALL",)])
-def test_a_key_in_transfer_parks_who_touches_it(argv: tuple[str, ...]) -> None:
+def test_a_request_on_a_key_being_migrated_is_postponed(argv: tuple[str, ...]) -> None:
     served = EngineHarness()
     served.call("SET", "k", "v")
     served.server.in_transfer.add(b"k")
@@ -132,7 +134,7 @@ def test_a_key_in_transfer_parks_who_touches_it(argv: tuple[str, ...]) -> None:
     assert len(served.client.got) == 1
 
 
-def test_a_transaction_that_touches_a_key_in_transfer_is_parked() -> None:
+def test_a_transaction_on_a_key_being_migrated_is_postponed() -> None:
     served = EngineHarness()
     for argv in (("MULTI",), ("SET", "k", "v")):
         served.call(*argv)
@@ -143,7 +145,7 @@ def test_a_transaction_that_touches_a_key_in_transfer_is_parked() -> None:
     assert served.client.got == [[OK]]
 
 
-def test_replies_off_and_skipped() -> None:
+def test_client_reply_off_and_skip_suppress_replies() -> None:
     served = EngineHarness()
     assert served.call("CLIENT", "REPLY", "SKIP") is NO_REPLY
     assert served.call("SET", "k", "v") is NO_REPLY
@@ -155,7 +157,7 @@ def test_replies_off_and_skipped() -> None:
     assert served.call("GET", "k") == b"v"
 
 
-def test_expired_keys_are_removed_by_and_by() -> None:
+def test_active_expiry_deletes_expired_keys() -> None:
     served = EngineHarness()
     for number in range(1000):
         served.call("SET", f"k{number}", "v", "PX", 5)
@@ -165,7 +167,7 @@ def test_expired_keys_are_removed_by_and_by() -> None:
     assert served.call("DBSIZE") == 0
 
 
-def test_slow_requests_are_kept_short() -> None:
+def test_slowlog_truncates_long_requests() -> None:
     served = EngineHarness()
     served.call("CONFIG", "SET", "slowlog-log-slower-than", "100", "slowlog-max-len", "2")
     served.stopwatch.step_usec = 500
@@ -178,7 +180,7 @@ def test_slow_requests_are_kept_short() -> None:
     assert slow[0].argv[-1] == b"... (10 more arguments)"
 
 
-def test_a_transactions_requests_have_their_own_times() -> None:
+def test_commands_in_a_transaction_are_timed_individually() -> None:
     served = EngineHarness()
     served.stopwatch.step_usec = 10
     for argv in (("MULTI",), ("SET", "k", "v"), ("GET", "k"), ("EXEC",)):
@@ -187,7 +189,7 @@ def test_a_transactions_requests_have_their_own_times() -> None:
     assert times == {name: pytest.approx(usec) for name, usec in (("set", 10), ("get", 10), ("exec", 50))}
 
 
-def test_every_entry_finds_its_handler() -> None:
+def test_every_command_has_a_handler_or_subcommands() -> None:
     table = EngineHarness().engine._table
     for spec in table.specs.values():
         found = table.get(spec.name.encode())

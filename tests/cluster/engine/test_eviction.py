@@ -1,4 +1,4 @@
-"""The twin of cluster/engine/eviction.py: evictions as clients and replicas see them."""
+"""Eviction under `maxmemory`, as seen by clients and replicas."""
 
 from __future__ import annotations
 
@@ -16,11 +16,11 @@ from tests.support.local import Local
 OOM = b"OOM command not allowed when used memory > 'maxmemory'."
 VALUE = "v" * 1000
 KEY_BYTES = estimated_bytes(b"k", Slot().add(b"k", VALUE.encode(), 0, 0), 0)
-"""What a key with such a value is taken to free."""
+"""The estimated memory that evicting one key with VALUE frees."""
 
 
 def limited(policy: str, keys: int = 0) -> Local:
-    """A node on which each key takes KEY_BYTES, with room for so many keys."""
+    """Returns a node on which each key uses KEY_BYTES, and whose `maxmemory` fits `keys` keys."""
     local = Local()
     local.host.measure = lambda: Allocated(
         0, sum(KEY_BYTES * len(each) + each.fixed_bytes() for each in local.server.databases)
@@ -36,7 +36,7 @@ def test_tenacity_bounds_the_work_of_one_request(tenacity: int, count: int) -> N
     assert evictions_max(tenacity) == pytest.approx(count, rel=0.2)
 
 
-def test_without_a_policy_writes_are_refused_and_reads_are_not() -> None:
+def test_noeviction_rejects_writes_but_not_reads() -> None:
     local = limited("noeviction", 2)
     for number in range(3):
         assert local.call("SET", f"k{number}", VALUE) == OK
@@ -78,7 +78,7 @@ def test_volatile_policies_refuse_when_nothing_has_an_expiry() -> None:
     assert local.call("SET", "e", VALUE) == OOM
 
 
-def test_an_evicted_key_is_deleted_on_replicas_before_the_write_that_needed_room() -> None:
+def test_an_eviction_is_propagated_before_the_write_that_caused_it() -> None:
     local = limited("allkeys-random", 1)
     local.call("SET", "a", VALUE)
     local.call("SET", "b", VALUE)
@@ -105,7 +105,7 @@ def test_an_eviction_breaks_a_watch() -> None:
     assert local.call("EXISTS", "watched") == 0
 
 
-def test_one_request_evicts_no_more_than_it_may_and_the_tick_goes_on() -> None:
+def test_eviction_per_request_is_bounded_and_the_cron_continues_it() -> None:
     local = limited("allkeys-lru", 10_000)
     for number in range(500):
         local.call("SET", f"k{number}", VALUE)
@@ -119,9 +119,9 @@ def test_one_request_evicts_no_more_than_it_may_and_the_tick_goes_on() -> None:
         local.now_ms += 100
         local.engine.tick()
     assert len(local.server.databases[0]) == 1
-    told = local.raw("INFO", "stats")
-    assert b"\nevicted_keys:499\r" in told
-    assert b"\ncurrent_eviction_exceeded_time:0\r" in told
+    info = local.raw("INFO", "stats")
+    assert b"\nevicted_keys:499\r" in info
+    assert b"\ncurrent_eviction_exceeded_time:0\r" in info
 
 
 def test_expired_keys_can_be_evicted() -> None:
@@ -132,11 +132,11 @@ def test_expired_keys_can_be_evicted() -> None:
     local.now_ms += 1000
     local.call("CONFIG", "SET", "maxmemory", "1")
     local.engine.tick()
-    local.engine.tick()  # the first may have counted too much for what an expiry takes
+    local.engine.tick()  # the first tick may have overestimated the memory freed
     assert not len(local.server.databases[0])
 
 
-def test_a_replica_has_what_its_primary_has() -> None:
+def test_a_replica_ignores_maxmemory_by_default() -> None:
     local = limited("allkeys-lru", 1)
     local.replication.primary = ("127.0.0.1", 1)
     local.server.refresh()
@@ -145,7 +145,7 @@ def test_a_replica_has_what_its_primary_has() -> None:
     assert local.server.near_limit
 
 
-def test_far_below_the_limit_no_request_is_slowed() -> None:
+def test_far_below_maxmemory_requests_skip_the_memory_check() -> None:
     local = limited("allkeys-lru", 1)
     local.call("CONFIG", "SET", "maxmemory", "10gb")
     assert not local.server.near_limit
@@ -165,19 +165,21 @@ def test_nothing_is_evicted_while_a_file_is_loaded() -> None:
     assert local.server.statistics.evicted_keys > 0
 
 
-def test_a_large_write_is_made_up_for_by_the_next_request() -> None:
+def test_a_large_write_raises_the_next_requests_eviction_limit() -> None:
     local = limited("allkeys-lru", 500)
     database = local.server.databases[0]
     for number in range(500):
         local.call("SET", f"k{number}", VALUE)
-    local.call("MSET", *(word for number in range(300) for word in (f"m{number}", VALUE)))
+    local.call("MSET", *(arg for number in range(300) for arg in (f"m{number}", VALUE)))
     assert len(database) == 800
     local.call("SET", "next", VALUE)
     assert len(database) == pytest.approx(501, abs=2)
 
 
-def counted_seldom(local: Local) -> list[int]:
-    """A count of memory holds for a while, as in a process with many keys; the stopwatch, to be set."""
+def cache_measurements(local: Local) -> list[int]:
+    """Caches memory measurements for 100 ms, as with many keys. Returns the fake time, which the test can
+    set.
+    """
     now_ns, measure = [0], local.host.measure
     local.server.clock.__init__(local.now_ms, lambda: now_ns[0])  # type: ignore[misc]
     local.host.measure = lambda: replace(measure(), kept_until_ns=now_ns[0] + 10**8)
@@ -195,12 +197,12 @@ def test_a_large_cache_evicts_for_several_writes_at_once() -> None:
 
 
 @pytest.mark.parametrize("change", ["writes", "limit", "count"])
-def test_room_that_was_seen_is_not_relied_on_when_it_is_gone(change: str) -> None:
+def test_cached_headroom_is_invalidated(change: str) -> None:
     local = limited("noeviction", 10)
-    now_ns = counted_seldom(local)
+    now_ns = cache_measurements(local)
     assert local.call("SET", "a", VALUE) == local.call("SET", "b", VALUE) == OK
     if change == "writes":
-        local.call("MSET", *(word for number in range(12) for word in (number, VALUE)))
+        local.call("MSET", *(arg for number in range(12) for arg in (number, VALUE)))
     elif change == "limit":
         local.call("CONFIG", "SET", "maxmemory", 1)
     else:
@@ -211,11 +213,11 @@ def test_room_that_was_seen_is_not_relied_on_when_it_is_gone(change: str) -> Non
 
 
 @pytest.mark.parametrize(("policy", "removal"), [("noeviction", "DEL 0 1 2"), ("allkeys-lru", "FLUSHALL")])
-def test_room_that_has_just_been_made_is_seen(policy: str, removal: str) -> None:
+def test_memory_freed_by_a_deletion_is_available_immediately(policy: str, removal: str) -> None:
     local = limited(policy, 3)
     for number in range(4):
         local.call("SET", number, VALUE)
-    counted_seldom(local)
+    cache_measurements(local)
     local.server.memory.used_bytes()
     local.call(*removal.split())
     assert local.call("SET", "a", VALUE) == local.call("SET", "b", VALUE) == OK

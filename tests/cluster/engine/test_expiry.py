@@ -3,7 +3,7 @@ from __future__ import annotations
 from tests.support.local import Local
 
 
-def test_replicas_and_listeners_hear_of_what_has_reached_its_end() -> None:
+def test_expired_keys_and_fields_are_propagated_as_deletions() -> None:
     local = Local()
     local.call("CONFIG", "SET", "notify-keyspace-events", "KEA")
     local.call("SET", "key", "v", "PX", "10")

@@ -3,15 +3,15 @@ from __future__ import annotations
 from starling.cluster.engine.held_replies import READ_REFUSAL, WRITE_REFUSAL, AckRequirement, HeldReplies
 
 
-def write(offset: int, until_ms: int = 100) -> AckRequirement:
-    return AckRequirement(offset, 0, until_ms, writes=True)
+def write(offset: int, deadline_ms: int = 100) -> AckRequirement:
+    return AckRequirement(offset, 0, deadline_ms, writes=True)
 
 
-def read(offset: int, asked_ms: int = 0, until_ms: int = 100) -> AckRequirement:
-    return AckRequirement(offset, asked_ms, until_ms, writes=False)
+def read(offset: int, request_ms: int = 0, deadline_ms: int = 100) -> AckRequirement:
+    return AckRequirement(offset, request_ms, deadline_ms, writes=False)
 
 
-def test_replies_leave_in_order_and_none_before_the_one_ahead_of_it() -> None:
+def test_replies_are_released_in_order() -> None:
     held = HeldReplies()
     held.add(b"1", write(10))
     held.add(b"2", None)
@@ -24,7 +24,7 @@ def test_replies_leave_in_order_and_none_before_the_one_ahead_of_it() -> None:
     assert held.size_bytes == 0
 
 
-def test_a_write_needs_enough_replicas_and_a_read_only_that_those_in_sync_have_it() -> None:
+def test_a_write_needs_enough_replicas_but_a_read_only_the_in_sync_ones() -> None:
     held = HeldReplies()
     held.add(b"read", read(10))
     held.add(b"write", write(10))
@@ -34,15 +34,15 @@ def test_a_write_needs_enough_replicas_and_a_read_only_that_those_in_sync_have_i
 
 def test_a_read_waits_for_a_lease_that_covers_it() -> None:
     held = HeldReplies()
-    held.add(b"read", read(0, asked_ms=50))
+    held.add(b"read", read(0, request_ms=50))
     assert held.take(10, 10, 49, 60) == b""
     assert held.take(10, 10, 50, 60) == b"read"
 
 
-def test_what_has_waited_for_too_long_is_refused() -> None:
+def test_a_reply_past_its_deadline_becomes_an_error() -> None:
     held = HeldReplies()
     held.add(b"write", write(10))
     held.add(b"read", read(10))
-    held.add(b"more", write(10, until_ms=200))
+    held.add(b"more", write(10, deadline_ms=200))
     assert held.take(-1, -1, 0, 100) == WRITE_REFUSAL + READ_REFUSAL
     assert held.take(10, 10, 0, 100) == b"more"

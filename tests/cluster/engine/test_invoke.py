@@ -1,4 +1,4 @@
-"""The twin of cluster/engine/invoke.py, in the form that runs."""
+"""Tests invoke() in the current build, pure-Python or compiled."""
 
 from __future__ import annotations
 
@@ -9,14 +9,14 @@ from tests.support.local import Local
 
 
 @pytest.mark.parametrize("count", [0, 1, 2, 15, 16, 17, 100])
-def test_a_handler_gets_the_context_and_the_words_behind_its_own(count: int) -> None:
+def test_a_handler_gets_the_context_and_the_arguments_after_the_command_name(count: int) -> None:
     context = Local().session.context
-    words = [b"%d" % at for at in range(count)]
-    for own in ([b"GET"], [b"CONFIG", b"GET"]):
-        got = invoke(lambda ctx, *rest: [ctx is context, *rest], context, own + words, len(own))
-        assert got == [True, *words]
+    args = [b"%d" % at for at in range(count)]
+    for name in ([b"GET"], [b"CONFIG", b"GET"]):
+        got = invoke(lambda ctx, *rest: [ctx is context, *rest], context, name + args, len(name))
+        assert got == [True, *args]
 
 
-def test_its_errors_are_the_caller_s() -> None:
+def test_exceptions_propagate_to_the_caller() -> None:
     with pytest.raises(TypeError):
         invoke(lambda ctx: None, Local().session.context, [b"GET", b"k"], 1)

@@ -19,7 +19,9 @@ LATER_MS = NOW_MS + 60_000
 
 
 class Pair:
-    """The primary's CUSTOM command runs `body(ctx)`. Keys: s, h, l, set, z and x, one of each type."""
+    """A primary whose CUSTOM command runs `body(ctx)`, and its replica. Both start with one key of each type:
+    s, h, l, set, z and x.
+    """
 
     def __init__(self, body, flags="WRITE", size=3):
         def handler(ctx, _key):
@@ -247,7 +249,7 @@ def test_built_in_handlers_can_be_reused():
 
 
 @pytest.mark.skipif(IS_COMPILED, reason="compiled functions refuse the proxy of an entry")
-def test_a_large_value_that_is_taken_from_its_entry_is_still_watched():
+def test_writes_to_a_large_value_taken_from_its_entry_are_recorded():
     pair = Pair(lambda ctx: value_in(ctx.db.lookup_for_write(b"h")).set(b"f", b"v"), size=140)
     assert pair.call("CUSTOM", "k") == OK
     assert pair.replicate()
@@ -261,7 +263,7 @@ def test_two_keys_never_share_a_value():
 
 
 @pytest.mark.parametrize("arguments", [(b"k", "text"), ("k", b"v"), (b"k", 1), (b"k", b"v", 1.5)])
-def test_what_cannot_be_stored_is_refused(arguments):
+def test_invalid_keys_values_and_expiries_are_rejected(arguments):
     pair = Pair(lambda ctx: ctx.db.put(*arguments))
     assert type(pair.call("CUSTOM", "k")) is ErrorReply
     assert pair.replicate() == []
@@ -281,7 +283,7 @@ def test_watchers_caches_and_blocked_clients_see_the_write():
 
 
 @pytest.mark.parametrize(("name", "event"), [("changed", b"rpush"), ("persist", b"persist")])
-def test_there_is_one_keyspace_event(name, event):
+def test_a_write_publishes_exactly_one_keyspace_event(name, event):
     pair = Pair(WRITES[name])
     pair.call("CONFIG", "SET", "notify-keyspace-events", "KA")
     listener = Client(pair.primary)
@@ -326,6 +328,26 @@ def swap_two(ctx):
 def test_whole_databases_that_are_changed_through_the_server_are_replicated(body, size):
     pair = Pair(body, size=size)
     assert pair.call("CUSTOM", "s") == OK
+    pair.replicate()
+    assert not pair.replica.server.databases[0]
+
+
+def test_the_older_context_names_still_replicate_and_notify():
+    def body(ctx):
+        ctx.expect([[b"GET", b"s"]])
+        ctx.instead = []
+        one, other = ctx.server.databases[:2]
+        one.swap(other)
+        ctx.exchanged(one)
+        ctx.exchanged(other)
+        ctx.noted(b"x", b"xgroup-create")
+
+    pair = Pair(body)
+    pair.call("CONFIG", "SET", "notify-keyspace-events", "Et")
+    listener = Client(pair.primary)
+    listener.raw("SUBSCRIBE", "__keyevent@0__:xgroup-create")
+    assert pair.call("CUSTOM", "s") == OK
+    assert b"xgroup-create" in listener.raw("PING")
     pair.replicate()
     assert not pair.replica.server.databases[0]
 

@@ -1,4 +1,4 @@
-"""The twin of cluster/engine/no_touch.py."""
+"""CLIENT NO-TOUCH leaves the LRU and LFU data of keys unchanged."""
 
 from __future__ import annotations
 
@@ -9,19 +9,19 @@ from tests.support.local import Local
 
 @pytest.fixture
 def local() -> Local:
-    """A string k that has not been used for a minute, and a client that touches nothing."""
-    made = Local()
-    made.call("SET", "k", "value")
-    made.now_ms += 60_000
-    made.call("CLIENT", "NO-TOUCH", "ON")
-    return made
+    """A node with a string `k` that has been idle for a minute, and a client with NO-TOUCH on."""
+    node = Local()
+    node.call("SET", "k", "value")
+    node.now_ms += 60_000
+    node.call("CLIENT", "NO-TOUCH", "ON")
+    return node
 
 
 def idle_s(local: Local, key: str = "k") -> object:
     return local.call("OBJECT", "IDLETIME", key)
 
 
-def test_reading_leaves_no_trace(local: Local) -> None:
+def test_reads_do_not_reset_the_idle_time(local: Local) -> None:
     assert local.call("GET", "k") == b"value"
     assert local.call("MGET", "k", "absent") == [b"value", None]
     assert idle_s(local) == 60
@@ -30,7 +30,7 @@ def test_reading_leaves_no_trace(local: Local) -> None:
     assert idle_s(local) == 0
 
 
-def test_touch_touches_and_a_new_value_is_new(local: Local) -> None:
+def test_touch_and_overwriting_still_reset_the_idle_time(local: Local) -> None:
     local.call("TOUCH", "k")
     assert idle_s(local) == 0
     local.now_ms += 5000
@@ -38,19 +38,19 @@ def test_touch_touches_and_a_new_value_is_new(local: Local) -> None:
     assert idle_s(local) == 0
 
 
-def test_in_a_transaction(local: Local) -> None:
+def test_no_touch_applies_inside_a_transaction(local: Local) -> None:
     local.call("MULTI")
     local.call("GET", "k")
     local.call("EXEC")
     assert idle_s(local) == 60
 
 
-def test_what_goes_meanwhile_stays_gone(local: Local) -> None:
+def test_a_deleted_key_is_not_restored(local: Local) -> None:
     assert local.call("GETDEL", "k") == b"value"
     assert local.call("EXISTS", "k") == 0
 
 
-def test_uses_are_not_counted(local: Local) -> None:
+def test_reads_do_not_increase_the_lfu_counter(local: Local) -> None:
     local.call("CONFIG", "SET", "maxmemory-policy", "allkeys-lfu")
     before = local.call("OBJECT", "FREQ", "k")
     for _ in range(20):
@@ -65,7 +65,7 @@ def test_uses_are_not_counted(local: Local) -> None:
     assert frequency > before
 
 
-def test_it_is_shown_and_reset_ends_it(local: Local) -> None:
+def test_client_info_shows_the_flag_and_reset_clears_it(local: Local) -> None:
     assert b" flags=T " in local.raw("CLIENT", "INFO")
     local.call("RESET")
     assert b" flags=N " in local.raw("CLIENT", "INFO")

@@ -5,10 +5,10 @@ from tests.support.engine_harness import EngineHarness
 
 
 def stream(*commands: str) -> bytes:
-    return b"".join(encode_command([word.encode() for word in command.split()]) for command in commands)
+    return b"".join(encode_command([arg.encode() for arg in command.split()]) for command in commands)
 
 
-def test_a_write_is_fed_once_and_names_its_database() -> None:
+def test_a_write_is_propagated_once_after_a_select() -> None:
     served = EngineHarness()
     served.feeds()
     served.call("SET", "k", "v")
@@ -20,7 +20,7 @@ def test_a_write_is_fed_once_and_names_its_database() -> None:
     assert served.feeds() == stream("SELECT 3", "SET k v")
 
 
-def test_rewrites_go_in_place_of_the_request() -> None:
+def test_a_rewritten_command_is_propagated_instead_of_the_request() -> None:
     served = EngineHarness()
     served.feeds()
     served.call("SADD", "s", "only")
@@ -30,7 +30,7 @@ def test_rewrites_go_in_place_of_the_request() -> None:
     assert fed.endswith((stream("SREM s only"), stream("DEL s")))
 
 
-def test_a_transaction_travels_whole() -> None:
+def test_several_writes_in_a_transaction_are_wrapped_in_multi_exec() -> None:
     served = EngineHarness()
     served.feeds()
     for command in ("MULTI", "SET a 1", "GET a", "INCR a", "EXEC"):
@@ -41,7 +41,7 @@ def test_a_transaction_travels_whole() -> None:
     assert served.feeds() == stream("SET a 1")
 
 
-def test_a_refused_rewrite_does_not_travel_with_the_next_request() -> None:
+def test_a_failed_commands_rewrite_does_not_leak_into_the_next_request() -> None:
     served = EngineHarness()
     served.feeds()
     served.call("LPUSH", "l", "x")
@@ -66,7 +66,7 @@ def test_an_expired_key_is_deleted_for_the_replicas() -> None:
     assert served.feeds() == stream("UNLINK k")
 
 
-def test_a_write_upon_an_expired_key_travels_with_its_deletion() -> None:
+def test_a_write_to_an_expired_key_is_one_transaction_with_the_deletion() -> None:
     served = EngineHarness()
     served.feeds()
     served.call("SET", "k", "v", "PX", 5)
@@ -76,7 +76,7 @@ def test_a_write_upon_an_expired_key_travels_with_its_deletion() -> None:
     assert served.feeds() == stream("MULTI", "DEL k", "INCR k", "EXEC")
 
 
-def test_nothing_is_kept_while_nobody_listens() -> None:
+def test_nothing_is_propagated_without_replicas_or_an_aof() -> None:
     served = EngineHarness()
     served.call("SET", "k", "v")
     assert served.replication.offset == 0

@@ -1,5 +1,4 @@
-"""What the commands of a script do to others; what they reply is compared with a real server's in
-tests/parity."""
+"""The effects of scripts on replicas and other clients. tests/parity compares their replies with Redis's."""
 
 from __future__ import annotations
 
@@ -15,7 +14,7 @@ def stream(*commands: str) -> bytes:
     return b"".join(encode_command(command.encode().split()) for command in commands)
 
 
-def test_replicas_get_what_a_script_has_done_and_not_the_script() -> None:
+def test_a_scripts_effects_are_replicated_instead_of_the_script() -> None:
     served = EngineHarness(Options())
     served.feeds()
     served.call(
@@ -27,7 +26,7 @@ def test_replicas_get_what_a_script_has_done_and_not_the_script() -> None:
     assert served.feeds() == stream("incr a")
 
 
-def test_a_script_may_keep_writes_from_replicas_and_from_the_file() -> None:
+def test_set_repl_excludes_writes_from_replicas_or_the_aof() -> None:
     served = EngineHarness(Options())
     served.server.aof_buffer.is_open = True
     served.feeds()
@@ -43,7 +42,7 @@ def test_a_script_may_keep_writes_from_replicas_and_from_the_file() -> None:
     assert served.feeds() == stream("SET b 1")
 
 
-def test_a_clients_watch_and_cache_hear_of_a_scripts_writes() -> None:
+def test_a_scripts_writes_trigger_watch_and_client_tracking() -> None:
     served = EngineHarness()
     other = Client(served)
     other.call("HELLO", 3)
@@ -56,7 +55,7 @@ def test_a_clients_watch_and_cache_hear_of_a_scripts_writes() -> None:
     assert other.raw("EXEC").endswith(b"_\r\n")
 
 
-def test_who_waits_is_served_behind_the_whole_script() -> None:
+def test_blocked_clients_are_served_after_the_whole_script() -> None:
     served = EngineHarness()
     waiting = Client(served)
     waiting.call("BLPOP", "q", 0)
@@ -74,14 +73,14 @@ def test_an_error_is_counted_once() -> None:
     assert statistics.of("eval").failed_calls == 3
 
 
-def test_time_stands_still_in_a_script() -> None:
+def test_time_is_frozen_during_a_script() -> None:
     local = Local()
     local.call("SET", "k", "v", "PX", 10)
     script = "local a = redis.call('pttl', 'k') for i = 1, 1e5 do end return a - redis.call('pttl', 'k')"
     assert local.call("EVAL", script, 0) == 0
 
 
-def test_in_a_cluster_a_script_may_use_the_keys_that_are_here() -> None:
+def test_slot_rules_for_scripts_in_cluster_mode() -> None:
     local = Local(cluster=True)
     assert local.call("EVAL", "return redis.call('set', 'undeclared', 1)", 0) == b"OK"
     assert local.call("EVAL", "redis.call('set', 'a', 1) return redis.call('set', 'b', 1)", 0) == b"OK"

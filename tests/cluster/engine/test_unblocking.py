@@ -1,4 +1,4 @@
-"""How waits end."""
+"""How blocked clients are woken, timed out and redirected."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from tests.support.engine_harness import NOW_MS, Client, EngineHarness
 MISSING = b"CLUSTERDOWN Hash slot not served"
 
 
-def test_the_first_come_is_served_first() -> None:
+def test_blocked_clients_are_served_in_arrival_order() -> None:
     served = EngineHarness()
     first, second = Client(served), Client(served)
     assert first.call("BLPOP", "k", 0) is LATER
@@ -26,7 +26,7 @@ def test_the_first_come_is_served_first() -> None:
     assert first.session.waiting is None
 
 
-def test_a_transaction_is_over_before_anyone_is_served() -> None:
+def test_blocked_clients_are_served_only_after_exec_finishes() -> None:
     served = EngineHarness()
     waiting = Client(served)
     waiting.call("BLPOP", "a", "b", 0)
@@ -35,7 +35,7 @@ def test_a_transaction_is_over_before_anyone_is_served() -> None:
     assert waiting.got == [[b"a", b"2"]]
 
 
-def test_what_is_served_is_propagated_behind_what_made_it_ready() -> None:
+def test_a_woken_command_is_propagated_after_the_write_that_woke_it() -> None:
     served = EngineHarness()
     served.feeds()
     popping, moving = Client(served), Client(served)
@@ -43,15 +43,15 @@ def test_what_is_served_is_propagated_behind_what_made_it_ready() -> None:
     moving.call("BLMOVE", "k", "d", "left", "right", 0)
     served.call("RPUSH", "k", "1", "2")
     stream = served.feeds()
-    words = [b"RPUSH", b"LPOP", b"LMOVE"]
-    assert [stream.index(word) for word in words] == sorted(stream.index(word) for word in words)
+    names = [b"RPUSH", b"LPOP", b"LMOVE"]
+    assert [stream.index(name) for name in names] == sorted(stream.index(name) for name in names)
     assert b"LEFT" in stream
     assert b"RIGHT" in stream
     assert b"MULTI" not in stream
     assert popping.session.write_offset < moving.session.write_offset == served.replication.offset
 
 
-def test_time_runs_out_and_never_early() -> None:
+def test_a_blocked_client_times_out_but_never_early() -> None:
     served = EngineHarness()
     waiting = Client(served)
     waiting.call("BLPOP", "k", "0.5")
@@ -65,7 +65,7 @@ def test_time_runs_out_and_never_early() -> None:
     assert served.call("LLEN", "k") == 1
 
 
-def test_a_client_that_has_gone_gets_nothing() -> None:
+def test_a_disconnected_client_consumes_nothing() -> None:
     served = EngineHarness()
     gone = Client(served)
     gone.call("BLPOP", "k", 0)
@@ -74,7 +74,7 @@ def test_a_client_that_has_gone_gets_nothing() -> None:
     assert served.call("LLEN", "k") == 1
 
 
-def test_another_client_ends_the_wait() -> None:
+def test_client_unblock_ends_the_wait() -> None:
     served = EngineHarness()
     waiting = Client(served)
     number = waiting.session.id
@@ -88,7 +88,7 @@ def test_another_client_ends_the_wait() -> None:
     assert served.server.statistics.errors == {"UNBLOCKED": 1}
 
 
-def test_a_new_role_ends_waits_and_connections() -> None:
+def test_becoming_a_replica_unblocks_and_disconnects_clients() -> None:
     served = EngineHarness()
     waiting = Client(served)
     waiting.call("BLPOP", "k", 0)
@@ -100,7 +100,7 @@ def test_a_new_role_ends_waits_and_connections() -> None:
     assert waiting.closed
 
 
-def test_replies_that_nobody_wants_are_not_given() -> None:
+def test_client_reply_skip_applies_to_a_blocked_command() -> None:
     served = EngineHarness()
     waiting = Client(served)
     waiting.call("CLIENT", "REPLY", "SKIP")
@@ -110,7 +110,7 @@ def test_replies_that_nobody_wants_are_not_given() -> None:
     assert waiting.call("BLPOP", "k", 0) == [b"k", b"2"]
 
 
-def test_an_error_is_given_to_who_waits_and_takes_nothing() -> None:
+def test_a_woken_command_that_fails_consumes_nothing() -> None:
     served = EngineHarness()
     waiting = Client(served)
     waiting.call("BLMOVE", "k", "d", "LEFT", "LEFT", 0)
@@ -121,10 +121,10 @@ def test_an_error_is_given_to_who_waits_and_takes_nothing() -> None:
     assert served.server.statistics.of("blmove").failed_calls == 1
 
 
-class Elsewhere:
-    """A core whose word on every slot can be set."""
+class FakeCore:
+    """A fake cluster core whose route() returns `refusal` for every slot."""
 
-    hollow = False
+    is_comparing_data = False
 
     def __init__(self) -> None:
         self.is_ok = True
@@ -132,22 +132,22 @@ class Elsewhere:
         self.importing: dict[int, str] = {}
         self.replicated_marks = {}
         self.refusal: str | None = None
-        self.asked: list[int] = []
+        self.routed: list[int] = []
         self.serving = bytearray(b"\1" * 16384)
 
-    def route(self, slot: int, **_how: object) -> str | None:
-        self.asked.append(slot)
+    def route(self, slot: int, **_facts: object) -> str | None:
+        self.routed.append(slot)
         return self.refusal
 
 
-def test_the_cluster_sends_who_waits_elsewhere() -> None:
-    core = Elsewhere()
+def test_blocked_clients_are_redirected_when_their_slot_is_no_longer_served() -> None:
+    core = FakeCore()
     served = EngineHarness(core=cast(Core, core))
     waiting = Client(served)
     assert waiting.call("BLPOP", "foo", 0) is LATER
     served.engine.tick()
     assert waiting.got == []
-    assert core.asked[-1] == key_slot(b"foo")
+    assert core.routed[-1] == key_slot(b"foo")
     core.refusal = "MOVED 12182 127.0.0.1:7001"
     served.engine.tick()
     assert waiting.got == [b"MOVED 12182 127.0.0.1:7001"]
@@ -158,6 +158,6 @@ def test_the_cluster_sends_who_waits_elsewhere() -> None:
     assert waiting.got[1:] == [b"CLUSTERDOWN The cluster is down"]
 
 
-def test_a_fresh_core_serves_nothing_so_nobody_waits() -> None:
+def test_blocking_on_an_unserved_slot_fails_immediately() -> None:
     core = Core(Settings(), random.Random(1), NOW_MS, host="127.0.0.1", port=7000, bus_port=17000)
     assert EngineHarness(core=core).call("BLPOP", "k", 0) == MISSING

@@ -20,14 +20,14 @@ from tests.support.engine_harness import EngineHarness
         (("config", "x"), b"ERR unknown subcommand 'x'. Try CONFIG HELP."),
     ],
 )
-def test_what_clients_are_told(argv: tuple[str, ...], reply: bytes) -> None:
+def test_unknown_commands_get_redis_error_messages(argv: tuple[str, ...], reply: bytes) -> None:
     refused = EngineHarness().call(*argv)
     assert isinstance(refused, ErrorReply)
     assert refused == reply
 
 
-@pytest.mark.parametrize("word", ["POST", "Host:"])
-def test_a_web_page_is_hung_up_on(word: str) -> None:
+@pytest.mark.parametrize("name", ["POST", "Host:"])
+def test_an_http_request_closes_the_connection(name: str) -> None:
     served = EngineHarness()
-    assert isinstance(served.call(word, "/", "HTTP/1.1"), ErrorReply)
+    assert isinstance(served.call(name, "/", "HTTP/1.1"), ErrorReply)
     assert served.client.session.close_after_reply

@@ -1,4 +1,4 @@
-"""cluster-write-acks on whole nodes: what clients are told, and when."""
+"""`cluster-write-acks` on simulated nodes: which replies clients get, and when."""
 
 from __future__ import annotations
 
@@ -7,12 +7,12 @@ from starling.protocol.resp.primitives import encode_command
 from starling.tools.sim.nodes.cluster import PORT, SimCluster, SimHost
 
 TIMEOUT_MS = 1000
-IN_SLOT_OF_THE_FIRST = "b"
-"""Its slot is 3300: the first of three primaries owns it."""
+KEY_ON_FIRST_PRIMARY = "b"
+"""A key in slot 3300, which the first of three primaries owns."""
 
 
 class Raw:
-    """A connection that keeps what arrives."""
+    """A simulated client connection that buffers the bytes it receives."""
 
     def __init__(self, cluster: SimCluster, host: SimHost) -> None:
         self.link: Link | None = None
@@ -31,7 +31,7 @@ class Raw:
         self.link = None
 
     def send(self, *requests: str, wait_ms: int = 20) -> bytes:
-        """Sends requests in one write; what has come after some time."""
+        """Sends the requests in one write, and returns the bytes received within `wait_ms`."""
         assert self.link is not None
         self.link.write(b"".join(encode_command(each.encode().split()) for each in requests))
         return self.take(wait_ms)
@@ -43,7 +43,9 @@ class Raw:
 
 
 def formed(replicas: int = 1, **settings: str) -> SimCluster:
-    """Three primaries and their replicas, with an agreement on who is in sync, and leases for reads."""
+    """Returns a cluster of three primaries with replicas, once every primary has an in-sync set and a read
+    lease.
+    """
     settings = {"cluster_write_acks": "1", "cluster_node_timeout": "1000"} | settings
     cluster = SimCluster(5, 3 + 3 * replicas, **settings)
     cluster.form(primaries=3)
@@ -58,7 +60,7 @@ def in_sync(host: SimHost) -> tuple[str, ...]:
     return core.agreed_in_sync or ()
 
 
-def test_a_reply_waits_for_the_replica_and_holds_up_nobody_else() -> None:
+def test_a_reply_waits_for_the_replica_without_blocking_other_clients() -> None:
     cluster = formed()
     first, replica = cluster.hosts[0], cluster.hosts[3]
     writer, other = Raw(cluster, first), Raw(cluster, first)
@@ -71,17 +73,17 @@ def test_a_reply_waits_for_the_replica_and_holds_up_nobody_else() -> None:
     assert other.take(30) == b":1\r\n"
 
 
-def test_in_time_or_not_at_all() -> None:
+def test_an_unacknowledged_write_times_out_with_noreplicas() -> None:
     cluster = formed()
     first, replica = cluster.hosts[0], cluster.hosts[3]
     writer, reader = Raw(cluster, first), Raw(cluster, first)
     replica.world.pause()
     assert writer.send("SET b 2", "PING", wait_ms=TIMEOUT_MS - 50) == b""
     assert reader.send("GET b") == b""
-    told = writer.take(200)
-    assert told.startswith(b"-NOREPLICAS Not enough replicas have acknowledged the write in time.")
-    assert told.endswith(b"+PONG\r\n")
-    # Nobody takes the place of a node whose replica is gone: what it holds is read again before long.
+    replies = writer.take(200)
+    assert replies.startswith(b"-NOREPLICAS Not enough replicas have acknowledged the write in time.")
+    assert replies.endswith(b"+PONG\r\n")
+    # Once the replica has left the in-sync set, it cannot be promoted, so the primary serves reads again.
     cluster.until(lambda: in_sync(first) == (_id(first),), 10_000)
     assert reader.take(20)
     assert reader.send("GET b") == b"$1\r\n2\r\n"
@@ -96,7 +98,7 @@ def _id(host: SimHost) -> str:
     return host.node.core.me.node_id
 
 
-def test_nobody_sees_a_write_that_may_still_be_lost() -> None:
+def test_reads_wait_for_unacknowledged_writes() -> None:
     cluster = formed()
     first, replica = cluster.hosts[0], cluster.hosts[3]
     writer, reader = Raw(cluster, first), Raw(cluster, first)
@@ -107,7 +109,7 @@ def test_nobody_sees_a_write_that_may_still_be_lost() -> None:
     assert reader.take(30) == b"$1\r\n2\r\n:1\r\n"
 
 
-def test_transactions_and_clients_that_are_woken_wait_as_well() -> None:
+def test_exec_and_woken_clients_wait_for_acks_too() -> None:
     cluster = formed()
     first, replica = cluster.hosts[0], cluster.hosts[3]
     waiter, writer = Raw(cluster, first), Raw(cluster, first)
@@ -120,7 +122,7 @@ def test_transactions_and_clients_that_are_woken_wait_as_well() -> None:
     assert waiter.take(30) == b"*2\r\n$1\r\nb\r\n$1\r\nx\r\n"
 
 
-def test_quit_leaves_after_what_is_held() -> None:
+def test_quit_closes_the_connection_after_the_held_replies() -> None:
     cluster = formed()
     first, replica = cluster.hosts[0], cluster.hosts[3]
     writer = Raw(cluster, first)
@@ -132,14 +134,14 @@ def test_quit_leaves_after_what_is_held() -> None:
     assert writer.link is None
 
 
-def test_a_replica_that_lags_leaves_and_comes_back() -> None:
+def test_a_lagging_replica_leaves_the_in_sync_set_and_rejoins() -> None:
     cluster = formed(replicas=2)
     first, slow = cluster.hosts[0], cluster.hosts[3]
     both = in_sync(first)
     writer = Raw(cluster, first)
     slow.world.pause()
     assert writer.send("SET b 2") == b""
-    # Soon enough for the client to hear nothing of it.
+    # The replica is removed before the write times out.
     assert writer.take(TIMEOUT_MS - 100) == b"+OK\r\n"
     assert in_sync(first) == tuple(each for each in both if each != _id(slow))
     assert writer.send("SET b 3") == b"+OK\r\n"
@@ -147,7 +149,7 @@ def test_a_replica_that_lags_leaves_and_comes_back() -> None:
     cluster.until(lambda: in_sync(first) == both, 10_000)
 
 
-def test_who_is_not_in_sync_does_not_take_over_though_it_be_the_only_one_left() -> None:
+def test_an_out_of_sync_replica_is_not_promoted_even_as_the_last_one() -> None:
     cluster = formed(replicas=2)
     first, one, other = cluster.hosts[0], cluster.hosts[3], cluster.hosts[6]
     cluster.network.cut([one.host], [host.host for host in cluster.hosts if host is not one])
@@ -165,7 +167,7 @@ def test_who_is_not_in_sync_does_not_take_over_though_it_be_the_only_one_left() 
     cluster.until(lambda: all(cluster.is_ok(host) for host in cluster.hosts), 30_000)
 
 
-def test_a_primary_that_comes_back_at_once_leaves_its_place_to_its_replica() -> None:
+def test_a_primary_that_restarts_without_data_hands_over_to_its_replica() -> None:
     cluster = formed()
     first, replica = cluster.hosts[0], cluster.hosts[3]
     cluster.set("b", "kept")
@@ -176,7 +178,7 @@ def test_a_primary_that_comes_back_at_once_leaves_its_place_to_its_replica() -> 
     assert cluster.get("b") == b"kept"
 
 
-def test_a_manual_failover_loses_nothing_and_the_new_primary_agrees_anew() -> None:
+def test_a_manual_failover_keeps_the_data_and_forms_a_new_in_sync_set() -> None:
     cluster = formed()
     first, replica = cluster.hosts[0], cluster.hosts[3]
     cluster.set("b", "kept")
@@ -185,7 +187,7 @@ def test_a_manual_failover_loses_nothing_and_the_new_primary_agrees_anew() -> No
     assert cluster.get("b") == b"kept"
 
 
-def test_the_promise_is_lifted_and_made_again() -> None:
+def test_write_acks_can_be_disabled_and_enabled_again() -> None:
     cluster = formed()
     first, replica = cluster.hosts[0], cluster.hosts[3]
     assert first.call("CONFIG", "SET", "cluster-write-acks", "0") == b"OK"
@@ -197,16 +199,16 @@ def test_the_promise_is_lifted_and_made_again() -> None:
     cluster.until(lambda: in_sync(first) == (_id(replica),), 10_000)
 
 
-def test_a_promise_that_is_asked_for_holds_from_the_next_request_on() -> None:
+def test_enabling_write_acks_applies_to_the_next_request() -> None:
     cluster = SimCluster(5, 6)
     cluster.form(primaries=3)
     raw = Raw(cluster, cluster.hosts[0])
-    told = raw.send("CONFIG SET cluster-write-acks 1", f"SET {IN_SLOT_OF_THE_FIRST} 1", wait_ms=2)
-    assert told == b"+OK\r\n"
+    replies = raw.send("CONFIG SET cluster-write-acks 1", f"SET {KEY_ON_FIRST_PRIMARY} 1", wait_ms=2)
+    assert replies == b"+OK\r\n"
     assert raw.take(2000) == b"+OK\r\n"
 
 
-def test_a_restarted_replica_goes_on_from_its_file_and_stands_when_it_has_the_rest() -> None:
+def test_a_restarted_replica_resumes_from_its_rdb_and_can_be_promoted_once_caught_up() -> None:
     cluster = formed()
     first, replica = cluster.hosts[0], cluster.hosts[3]
     writer = Raw(cluster, first)
@@ -214,7 +216,7 @@ def test_a_restarted_replica_goes_on_from_its_file_and_stands_when_it_has_the_re
     replica.node.rdb.save_in_background()
     cluster.simulation.run_for(200)
     assert writer.send("SET b 2") == b"+OK\r\n"
-    full_copies = first.node.replication.full_syncs
+    full_syncs = first.node.replication.full_syncs
     replica.crash()
     replica.start()
     core = replica.node.core
@@ -222,27 +224,27 @@ def test_a_restarted_replica_goes_on_from_its_file_and_stands_when_it_has_the_re
     assert not core.synced
     cluster.until(lambda: core.synced, 10_000)
     assert replica.node.server.databases[0].slots[3300][b"b"].value == b"2"
-    assert first.node.replication.full_syncs == full_copies
+    assert first.node.replication.full_syncs == full_syncs
     first.crash()
     cluster.until(lambda: not core.me.is_replica, 20_000)
     cluster.simulation.run_for(3000)
     assert Raw(cluster, replica).send("GET b") == b"$1\r\n2\r\n"
 
 
-def test_a_replaced_primary_takes_over_again_when_its_successor_comes_back_without_the_data() -> None:
+def test_the_old_primary_takes_over_again_if_its_successor_restarts_without_data() -> None:
     cluster = formed()
-    first, heir = cluster.hosts[0], cluster.hosts[3]
-    first_core, heir_core = first.node.core, heir.node.core
-    assert first_core is not None and heir_core is not None
+    first, successor = cluster.hosts[0], cluster.hosts[3]
+    first_core, successor_core = first.node.core, successor.node.core
+    assert first_core is not None and successor_core is not None
     cluster.set("b", "1")
     cluster.network.cut([first.host], [host.host for host in cluster.hosts if host is not first])
-    cluster.until(lambda: not heir_core.me.is_replica, 10_000)
+    cluster.until(lambda: not successor_core.me.is_replica, 10_000)
     cluster.network.heal()
     cluster.until(lambda: first_core.me.is_replica, 10_000)
-    # Before it has got a copy.
-    heir.crash()
+    # The successor crashes before the old primary has done a full sync from it.
+    successor.crash()
     cluster.simulation.run_for(10)
-    heir.start()
+    successor.start()
     cluster.until(lambda: not first_core.me.is_replica, 10_000)
     cluster.until(lambda: all(cluster.is_ok(host) for host in cluster.hosts), 10_000)
     assert cluster.get("b") == b"1"
@@ -264,7 +266,7 @@ def test_writes_wait_for_a_new_primarys_first_replica() -> None:
     assert Raw(cluster, host).send("SET b 1", wait_ms=500) == b"+OK\r\n"
 
 
-def test_the_first_slots_of_a_new_shard_bring_their_keys() -> None:
+def test_keys_migrated_to_a_new_shard_survive_its_failover() -> None:
     cluster = SimCluster(5, 8, cluster_write_acks="1", cluster_node_timeout="1000")
     cluster.form(primaries=3)
     source, new, replica = cluster.hosts[0], cluster.hosts[6], cluster.hosts[7]

@@ -1,6 +1,6 @@
-"""How arguments and replies of redis.call cross between Lua and us.
+"""How the arguments and replies of redis.call() are converted between Lua and Python.
 
-What scripts make of them is compared with a real server in tests/parity/test_scripting.py.
+tests/parity/test_scripting.py compares the results of scripts with Redis.
 """
 
 from __future__ import annotations
@@ -43,12 +43,12 @@ def test_bytes_pass_unchanged() -> None:
         ("true", b"ERR Lua redis lib command arguments must be strings or integers"),
     ],
 )
-def test_what_is_no_request(arguments: str, reason: bytes) -> None:
+def test_invalid_arguments_are_rejected(arguments: str, reason: bytes) -> None:
     reply = Local().call("EVAL", f"return redis.pcall({arguments})", 0)
     assert reply == ErrorReply(reason)
 
 
-def test_replies_within_replies() -> None:
+def test_nested_replies_become_nested_tables() -> None:
     local = Local()
     local.call("XADD", "s", "1-1", "a", "b")
     local.call("HSET", "h", "f", "v")
@@ -58,6 +58,6 @@ def test_replies_within_replies() -> None:
     assert local.call("EVAL", script, 0) == [b"v", b"nil"]
 
 
-def test_coroutines_call_too() -> None:
+def test_redis_call_works_in_a_coroutine() -> None:
     script = "return coroutine.wrap(function() return redis.call('incr', KEYS[1]) end)()"
     assert Local().call("EVAL", script, 1, "n") == 1

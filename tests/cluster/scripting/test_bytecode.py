@@ -10,7 +10,7 @@ inner(...) end return inner(5, nil, true), up
 """
 
 
-def test_a_program_does_the_same_and_keeps_its_callers() -> None:
+def test_removing_tail_calls_keeps_results_and_caller_frames() -> None:
     lua = LuaRuntime(encoding=None, unpack_returned_tuples=True)
     dump = lua.execute(b"return function(code, name) return string.dump(loadstring(code, name)) end")
     load = lua.execute(b"return loadstring")

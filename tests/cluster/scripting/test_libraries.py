@@ -1,4 +1,4 @@
-"""What a library may register is compared with a real server in tests/parity/test_scripting.py."""
+"""Loading function libraries. tests/parity/test_scripting.py compares function registration with Redis."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ def libraries() -> Libraries:
     return Local().server.scripting.libraries
 
 
-def test_all_are_added_or_none(libraries: Libraries) -> None:
+def test_adding_several_libraries_is_atomic(libraries: Libraries) -> None:
     libraries.load(library("one"), replaces=False)
     compiled = [libraries.compile(library(*names)) for names in (("two", "f"), ("three", "one"))]
     with pytest.raises(LibraryError, match="Function one already exists"):
@@ -33,7 +33,7 @@ def test_a_library_has_no_two_functions_whose_names_differ_only_in_case(librarie
         libraries.load(code, replaces=False)
 
 
-def test_what_cannot_be_loaded_from_a_file_is_kept_all_the_same(libraries: Libraries) -> None:
+def test_restore_keeps_the_code_of_a_library_that_fails_to_load(libraries: Libraries) -> None:
     newer = b"#!lua name=newer\nserver.register_function('f', function() end)"
     codes = [library("one"), newer, library("two")]
     (reason,) = libraries.restore(codes)
@@ -52,17 +52,17 @@ def test_what_cannot_be_loaded_from_a_file_is_kept_all_the_same(libraries: Libra
         ("{function_name = 'f', callback = function() end, flags = {'x'}}", "unknown flag given"),
     ],
 )
-def test_what_is_no_function(libraries: Libraries, arguments: str, reason: str) -> None:
+def test_invalid_registrations_are_rejected(libraries: Libraries, arguments: str, reason: str) -> None:
     with pytest.raises(LibraryError, match=reason):
         libraries.load(f"#!lua name=a\nredis.register_function({arguments})".encode(), replaces=False)
 
 
-def test_a_function_registers_no_other() -> None:
+def test_a_running_function_cannot_register_another() -> None:
     local = Local()
     code = """#!lua name=a
         local kept = redis
         kept.register_function('f', function() kept.register_function('g', function() end) end)"""
     local.call("FUNCTION", "LOAD", code)
-    told = b"ERR redis.register_function can only be called on FUNCTION LOAD command"
-    assert bytes(local.call("FCALL", "f", 0)).startswith(told)  # type: ignore[arg-type]
+    error = b"ERR redis.register_function can only be called on FUNCTION LOAD command"
+    assert bytes(local.call("FCALL", "f", 0)).startswith(error)  # type: ignore[arg-type]
     assert local.server.scripting.libraries.function("g") is None

@@ -7,24 +7,24 @@ from starling.cluster.scripting.python_functions import Redis, as_reply, functio
 from starling.protocol.resp.types import MapReply, Reply, SetReply
 
 
-def test_what_functions_return() -> None:
+def test_return_values_are_converted_to_replies() -> None:
     assert as_reply(["a", b"b", 1, 1.5, None, (2,)]) == [b"a", b"b", 1, 1.5, None, [2]]
-    made = as_reply({"k": {"member"}})
-    assert made == MapReply([b"k", SetReply([b"member"])])
-    with pytest.raises(TypeError, match="object is no reply"):
+    reply = as_reply({"k": {"member"}})
+    assert reply == MapReply([b"k", SetReply([b"member"])])
+    with pytest.raises(TypeError, match="cannot convert object to a reply"):
         as_reply([object()])
 
 
-def test_a_function_is_declared_once_and_with_flags_that_there_are() -> None:
+def test_duplicate_names_and_unknown_flags_are_rejected() -> None:
     def once(_redis: Redis, _keys: list[bytes], _args: list[bytes]) -> Reply:
-        """Says nothing."""
+        """Returns nothing."""
         return None
 
-    with pytest.raises(ValueError, match="no flag 'quick'"):
+    with pytest.raises(ValueError, match="unknown function flag 'quick'"):
         function("quick")
     function("no-writes")(once)
     with pytest.raises(ValueError, match="declared twice"):
         function()(once)
     library = PYTHON_LIBRARIES.pop("test_python_functions")
     assert library.functions["once"].flags == {"no-writes"}
-    assert library.functions["once"].description == b"Says nothing."
+    assert library.functions["once"].description == b"Returns nothing."

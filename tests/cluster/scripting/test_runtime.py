@@ -1,4 +1,4 @@
-"""What scripts must not be able to do: each way out of the sandbox that is known, and made-up programs."""
+"""The Lua sandbox, tested with the known escape techniques and with randomly generated programs."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from starling.protocol.resp.types import ErrorReply
 from tests.support.local import Local
 
 PROGRAMS = range(*map(int, os.environ.get("STARLING_LUA_PROGRAMS", "2000").split(":")))
-"""Their seeds: as many as asked for, or from the first to before the last (50000:100000)."""
+"""The seeds of the random programs. STARLING_LUA_PROGRAMS is a count, or a range such as 50000:100000."""
 
 ESCAPES = {
     "python": "return python.eval('1')",
@@ -32,15 +32,15 @@ ESCAPES = {
     "the metatable of strings": "getmetatable('').__index = {}",
     "compiled code": "return loadstring(string.dump(function() end))()",
     "compiled code in parts": "local n = 0 return load(function() n = n + 1 return n < 2 and '\\27L' end)()",
-    "a range that ends the process": "return unpack({}, -2 ^ 31, 2 ^ 31 - 1)",
-    "a range that wraps round": "return unpack({}, 2 ^ 31)",
-    "a range that begins nowhere": "return unpack({}, 0 / 0, 0)",
-    "hours of moving nothing": "table.insert({}, -2 ^ 31, 1)",
-    "hours of moving nothing, wrapped round": "table.insert({}, '2147483648', nil)",
+    "an unpack range that crashes Lua": "return unpack({}, -2 ^ 31, 2 ^ 31 - 1)",
+    "an unpack range that overflows": "return unpack({}, 2 ^ 31)",
+    "an unpack range that starts at NaN": "return unpack({}, 0 / 0, 0)",
+    "a very negative insert position": "table.insert({}, -2 ^ 31, 1)",
+    "an insert position that overflows": "table.insert({}, '2147483648', nil)",
     "a pattern that overflows the stack": "return string.find(string.rep('a', 1e6), string.rep('a?', 3e5))",
-    "all memory at once": "return #string.rep('x', 1e12)",
-    "all memory, by a number": "return #string.rep(12345678, 2 ^ 31 - 1)",
-    "all memory, wrapped round": "assert(string.rep(string.rep('x', 1e6), -2 ^ 31 - 1) ~= '')",
+    "a huge string.rep": "return #string.rep('x', 1e12)",
+    "a huge string.rep of a number": "return #string.rep(12345678, 2 ^ 31 - 1)",
+    "a string.rep count that overflows": "assert(string.rep(string.rep('x', 1e6), -2 ^ 31 - 1) ~= '')",
     "a function that outlives its script": """
         error({err = setmetatable({}, {__tostring = function() while true do end end})})""",
     "an endless recursion": "local function f() return f() + 1 end return f()",
@@ -50,7 +50,7 @@ ESCAPES = {
 
 
 @pytest.mark.parametrize("script", ESCAPES.values(), ids=ESCAPES.keys())
-def test_a_way_out_that_is_closed(script: str) -> None:
+def test_sandbox_escapes_fail(script: str) -> None:
     local = Local()
     assert type(local.call("EVAL", script, 0)) is ErrorReply
     check = "return {string.format('%d', 1), tostring(rawget(_G, 'leak')), ('x'):upper()}"
@@ -66,7 +66,7 @@ def test_the_collector_cannot_be_stopped() -> None:
     assert local.server.scripting.runtime().memory_bytes < before + (64 << 20)
 
 
-def test_what_scripts_have_left_goes_when_none_runs() -> None:
+def test_lua_garbage_is_collected_while_no_script_runs() -> None:
     local = Local()
     scripting = local.server.scripting
     local.call("EVAL", "return 1", 0)
@@ -76,13 +76,13 @@ def test_what_scripts_have_left_goes_when_none_runs() -> None:
         local.call("SCRIPT", "LOAD", f"return {number}")
     local.call("SCRIPT", "FLUSH")
     assert scripting.allocated_bytes > before + 500_000
-    assert not scripting.collect()  # until nothing has run since it was asked last
+    assert not scripting.collect()  # collection starts only when nothing has run since the previous call
     while scripting.collect():
         pass
     assert scripting.allocated_bytes < before + 100_000
 
 
-def test_coroutines_do_not_hide_how_long_a_script_runs(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_short_coroutines_cannot_evade_the_instruction_hook(monkeypatch: pytest.MonkeyPatch) -> None:
     local = Local()
     monkeypatch.setattr(local.engine._script_calls, "yield_to_loop", lambda: b"ERR enough")
     script = "for i = 1, 100 do coroutine.wrap(function() for i = 1, 5000 do end end)() end"
@@ -93,11 +93,13 @@ def test_coroutines_do_not_hide_how_long_a_script_runs(monkeypatch: pytest.Monke
     assert local.call("EVAL", script, 0) is None
 
 
-def test_a_script_killed_at_any_instruction_leaves_others_alone(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_killing_a_script_at_any_instruction_does_not_affect_the_next(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     monkeypatch.setattr(runtime, "HOOK_STEPS", 1)
     local = Local()
-    looks: Iterator[bytes | None] = repeat(None)
-    monkeypatch.setattr(local.engine._script_calls, "yield_to_loop", lambda: next(looks))
+    kill_reasons: Iterator[bytes | None] = repeat(None)
+    monkeypatch.setattr(local.engine._script_calls, "yield_to_loop", lambda: next(kill_reasons))
     assert local.call("EVAL", "return 5", 0) == 5
     script = """
     local made = coroutine.wrap(function() return {{1, 2}, {pcall(error, 'x')}} end)()
@@ -106,9 +108,9 @@ def test_a_script_killed_at_any_instruction_leaves_others_alone(monkeypatch: pyt
     killed = 0
     for instruction in range(300):
         for arguments in ((), ("fail",)):
-            looks = chain(repeat(None, instruction), repeat(b"ERR enough"))
+            kill_reasons = chain(repeat(None, instruction), repeat(b"ERR enough"))
             reply = local.call("EVAL", f"{script}{instruction}{arguments}", 0, *arguments)
-            looks = repeat(None)
+            kill_reasons = repeat(None)
             assert local.call("EVAL", "return 5", 0) == 5
             if type(reply) is ErrorReply:
                 assert reply.startswith((b"ERR enough", b"ERR ours"))
@@ -118,7 +120,7 @@ def test_a_script_killed_at_any_instruction_leaves_others_alone(monkeypatch: pyt
     assert 0 < killed < 600
 
 
-def test_a_mistake_of_ours_is_no_object_for_the_script(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_internal_error_reaches_the_script_as_a_string(monkeypatch: pytest.MonkeyPatch) -> None:
     local = Local()
 
     def fail(_argv: list[bytes]) -> None:
@@ -152,12 +154,14 @@ nil true false 0 1 -1 2^31 -2^31 -2^31-1 2^53 0/0 1/0 ''
 """
 
 
-def made_up(chance: random.Random, depth: int = 0) -> str:
-    """An expression. A call that fails in it gives its error's text: its caller is called all the same."""
-    if depth > 3 or chance.random() < 0.3:
-        return chance.choice(VALUES.split())
-    arguments = [made_up(chance, depth + 1) for _ in range(chance.randrange(4))]
-    return f"try({', '.join([chance.choice(FUNCTIONS.split()), *arguments])})"
+def random_expression(rng: random.Random, depth: int = 0) -> str:
+    """Returns a random Lua expression. A failing call evaluates to its error message, so the enclosing call
+    still runs.
+    """
+    if depth > 3 or rng.random() < 0.3:
+        return rng.choice(VALUES.split())
+    arguments = [random_expression(rng, depth + 1) for _ in range(rng.randrange(4))]
+    return f"try({', '.join([rng.choice(FUNCTIONS.split()), *arguments])})"
 
 
 SEARCH = """
@@ -173,15 +177,15 @@ look(v) look(w)
 
 
 def program(seed: int) -> str:
-    chance = random.Random(seed)
-    lines = [f"{chance.choice('vw')} = {made_up(chance)}" for _ in range(4)]
+    rng = random.Random(seed)
+    lines = [f"{rng.choice('vw')} = {random_expression(rng)}" for _ in range(4)]
     return "\n".join(
         ["local v, w", "local function try(...) return select(2, pcall(...)) end", *lines, SEARCH]
     )
 
 
-def test_made_up_programs_end_and_reach_no_object() -> None:
-    """A crash ends the run; STARLING_LUA_PROGRAMS asks for more."""
+def test_random_programs_terminate_and_reach_no_python_object() -> None:
+    """A crash would abort the test run. Set STARLING_LUA_PROGRAMS to try more programs."""
     local = Local()
     for seed in PROGRAMS:
         reply = local.call("EVAL", program(seed), 0)
@@ -189,7 +193,7 @@ def test_made_up_programs_end_and_reach_no_object() -> None:
 
 
 @pytest.mark.parametrize(
-    ("script", "told"),
+    ("script", "message"),
     [
         ("return {pcall(function() error('x', 3) end)}", b"user_script:1: x"),
         ("return {pcall(function() error('x', 4) end)}", b"x"),
@@ -208,5 +212,5 @@ def test_made_up_programs_end_and_reach_no_object() -> None:
         ),
     ],
 )
-def test_errors_are_told_as_if_our_functions_were_in_c(script: str, told: bytes) -> None:
-    assert Local().call("EVAL", script, 0) == [None, told]
+def test_sandbox_wrappers_report_errors_like_c_functions(script: str, message: bytes) -> None:
+    assert Local().call("EVAL", script, 0) == [None, message]

@@ -8,7 +8,7 @@ from starling.cluster.scripting.scripts import ScriptError, Scripts
 from tests.support.local import Local
 
 
-def test_a_script_is_kept_under_its_sha1() -> None:
+def test_a_script_is_cached_under_its_sha1() -> None:
     scripts = Scripts(Local().server.scripting.runtime)
     script = scripts.load(b"return 1")
     assert script.name == hashlib.sha1(b"return 1").hexdigest().encode()
@@ -20,7 +20,7 @@ def test_a_script_is_kept_under_its_sha1() -> None:
     assert scripts.find(script.name) is None
 
 
-def test_one_that_does_not_compile_is_not_kept() -> None:
+def test_a_script_that_does_not_compile_is_not_cached() -> None:
     scripts = Scripts(Local().server.scripting.runtime)
     with pytest.raises(ScriptError, match="user_script:2: unexpected symbol"):
         scripts.load(b"#!lua\n)")

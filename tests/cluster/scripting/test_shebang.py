@@ -1,4 +1,4 @@
-"""The texts of the errors are compared with a real server's in tests/parity/test_scripting.py."""
+"""Shebang parsing. tests/parity/test_scripting.py compares the error messages with Redis."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ import pytest
 from starling.cluster.scripting.shebang import ShebangError, library_name, script_flags
 
 
-def test_flags_are_those_of_the_first_line() -> None:
+def test_flags_come_from_the_shebang_line() -> None:
     assert script_flags(b"return 1 -- #!lua flags=no-writes") is None
     assert script_flags(b"#!lua\nreturn 1") == frozenset()
     assert script_flags(b"#!lua flags=no-writes,allow-oom flags=allow-stale\n") == frozenset(
@@ -17,7 +17,7 @@ def test_flags_are_those_of_the_first_line() -> None:
         script_flags(b"#!lua flags=no-write\n")
 
 
-def test_a_librarys_name() -> None:
+def test_the_library_name_is_parsed_and_validated() -> None:
     assert library_name(b"#!lua name=my_lib2\n") == "my_lib2"
     with pytest.raises(ShebangError):
         library_name(b"#!lua name=my-lib\n")

@@ -1,15 +1,17 @@
-"""Most conversions are compared with a real server's in tests/parity/test_scripting.py."""
+"""Edge cases of the conversion between Lua values and replies. tests/parity/test_scripting.py covers the
+rest.
+"""
 
 from __future__ import annotations
 
 import pytest
 
-from starling.cluster.scripting.values import Results, plain
+from starling.cluster.scripting.values import Results, to_lua
 from starling.protocol.resp.types import ErrorReply, MapReply, Reply, SetReply, Status
 from tests.support.local import Local
 
 
-def test_long_lists_pass_both_ways() -> None:
+def test_long_lists_are_converted_in_both_directions() -> None:
     local = Local()
     members = [b"%d" % number for number in range(20_000)]
     echo = "local r = redis.call('lrange', KEYS[1], 0, -1) return r"
@@ -21,7 +23,7 @@ def test_long_lists_pass_both_ways() -> None:
     ]
 
 
-def test_a_table_that_holds_itself_is_given_up() -> None:
+def test_a_self_referencing_table_hits_the_depth_limit() -> None:
     reply = Local().call("EVAL", "local t = {} t[1] = t return t", 0)
     depth = 0
     while isinstance(reply, list):
@@ -31,7 +33,7 @@ def test_a_table_that_holds_itself_is_given_up() -> None:
     assert depth > 100
 
 
-def test_a_small_table_with_more_items_than_memory_is_given_up(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_exponentially_large_reply_is_rejected(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Results, "ITEMS_MAX", 10_000)
     local = Local()
     reply = local.call("EVAL", "local t = {1} for i = 1, 16 do t = {t, t} end return t", 0)
@@ -40,7 +42,7 @@ def test_a_small_table_with_more_items_than_memory_is_given_up(monkeypatch: pyte
     assert reply == list(range(1, 9001))
 
 
-def test_a_script_may_be_killed_while_its_reply_is_made(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_script_can_be_killed_while_its_reply_is_converted(monkeypatch: pytest.MonkeyPatch) -> None:
     local = Local()
     monkeypatch.setattr(local.engine._script_calls, "yield_to_loop", lambda: b"ERR enough")
     reply = local.call("EVAL", "local t = {1} for i = 1, 15 do t = {t, t} end return t", 0)
@@ -59,11 +61,11 @@ def test_any_reply_may_be_a_key_of_a_table() -> None:
         None,
         1,
     ]
-    value = plain(SetReply(members), 3)
+    value = to_lua(SetReply(members), 3)
     assert [*value[b"set"]][:4] == [{b"ok": b"s"}, {b"ok": b"s"}, [1], {b"map": {b"a": 1}}]
     assert len(value[b"set"]) == len(members)
     assert len(
-        plain(MapReply([each for pair in zip(members, members, strict=True) for each in pair]), 3)[b"map"]
+        to_lua(MapReply([each for pair in zip(members, members, strict=True) for each in pair]), 3)[b"map"]
     ) == len(members)
 
 

@@ -7,21 +7,21 @@ from tests.support.local import Local
 
 @pytest.fixture
 def local() -> Local:
-    """Its client is a user who may do little."""
+    """A node whose client is authenticated as a user who may access only the key `a` and may not run DEL."""
     local = Local()
     local.call("ACL", "SETUSER", "ann", "on", "nopass", "~a", "+@all", "-del", "+acl")
     local.call("AUTH", "ann", "")
     return local
 
 
-def test_what_a_client_is_told(local: Local) -> None:
+def test_denied_requests_get_noperm_errors(local: Local) -> None:
     assert local.raw("DEL", "a") == b"-NOPERM this user has no permissions to run the 'del' command\r\n"
     assert local.raw("GET", "b").startswith(b"-NOPERM this user has no permissions to access one of the keys")
     assert local.raw("PUBLISH", "c", "x").startswith(b"-NOPERM this user has no permissions to access one of")
     assert local.raw("GET", "a") == b"$-1\r\n"
 
 
-def test_a_transaction_is_checked_when_it_is_carried_out_as_well(local: Local) -> None:
+def test_a_transaction_is_checked_again_at_exec(local: Local) -> None:
     other = local.connect()
     local.call("MULTI")
     assert local.raw("SET", "a", "1") == b"+QUEUED\r\n"
@@ -30,15 +30,15 @@ def test_a_transaction_is_checked_when_it_is_carried_out_as_well(local: Local) -
     assert local.raw("GET", "a", session=other) == b"$-1\r\n"
 
 
-def test_a_script_may_do_what_its_user_may(local: Local) -> None:
-    told = local.raw("EVAL", "return redis.pcall('del', 'a')", 0)
-    assert b"The user executing the script can't run this command" in told
+def test_a_script_has_its_callers_permissions(local: Local) -> None:
+    reply = local.raw("EVAL", "return redis.pcall('del', 'a')", 0)
+    assert b"The user executing the script can't run this command" in reply
     assert b"can't access at least one of the keys" in local.raw("EVAL", "redis.call('set', 'b', 1)", 0)
 
 
-def test_it_is_noted(local: Local) -> None:
+def test_denials_are_recorded_in_the_acl_log(local: Local) -> None:
     local.call("DEL", "a")
     local.call("EVAL", "redis.call('get', 'b')", 0)
-    noted = [(each.context, each.reason, each.name) for each in local.server.acl_log.entries]
-    assert noted == [("lua", "key", b"b"), ("toplevel", "command", b"del")]
+    logged = [(each.context, each.reason, each.name) for each in local.server.acl_log.entries]
+    assert logged == [("lua", "key", b"b"), ("toplevel", "command", b"del")]
     assert b" user=ann " in local.server.acl_log.entries[0].client

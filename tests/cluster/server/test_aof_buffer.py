@@ -9,7 +9,7 @@ from tests.support.engine_harness import EngineHarness
 SELECT = [encode_command([b"SELECT", b"%d" % number]) for number in range(4)]
 
 
-def open_journal(**settings: str) -> tuple[Clock, AofBuffer]:
+def open_buffer(**settings: str) -> tuple[Clock, AofBuffer]:
     options = Options()
     for name, value in settings.items():
         options.set(name.replace("_", "-"), [value])
@@ -19,15 +19,15 @@ def open_journal(**settings: str) -> tuple[Clock, AofBuffer]:
     return clock, aof_buffer
 
 
-def test_a_closed_one_takes_nothing() -> None:
-    _, aof_buffer = open_journal()
+def test_a_closed_buffer_ignores_writes() -> None:
+    _, aof_buffer = open_buffer()
     aof_buffer.is_open = False
     aof_buffer.feed(b"x")
     assert not aof_buffer.pending
 
 
-def test_each_file_names_its_databases() -> None:
-    _, aof_buffer = open_journal()
+def test_select_is_written_on_each_database_change_and_in_each_new_file() -> None:
+    _, aof_buffer = open_buffer()
     for database in (0, 0, 3, 0):
         aof_buffer.feed(b"x", database)
     aof_buffer.begin()
@@ -35,15 +35,15 @@ def test_each_file_names_its_databases() -> None:
     assert aof_buffer.pending == SELECT[0] + b"xx" + SELECT[3] + b"x" + SELECT[0] + b"x" + SELECT[0] + b"x"
 
 
-def test_the_time_once_a_second_if_wanted() -> None:
-    clock, aof_buffer = open_journal(aof_timestamp_enabled="yes")
+def test_timestamps_are_written_at_most_once_a_second() -> None:
+    clock, aof_buffer = open_buffer(aof_timestamp_enabled="yes")
     for now_ms in (5_000, 5_999, 6_000):
         clock.now_ms = now_ms
         aof_buffer.feed(b"x")
     assert aof_buffer.pending == b"#TS:5\r\n" + SELECT[0] + b"xx#TS:6\r\nx"
 
 
-def test_writes_are_refused_while_it_cannot_be_written() -> None:
+def test_writes_are_rejected_after_an_aof_write_error() -> None:
     served = EngineHarness()
     served.server.aof_buffer.error = "No space left on device"
     served.server.refresh()
@@ -56,12 +56,12 @@ def test_writes_are_refused_while_it_cannot_be_written() -> None:
     assert served.client.raw("SET", "a", "1") == b"+OK\r\n"
 
 
-def test_transactions_are_wrapped_and_files_are_not_journaled_again() -> None:
+def test_transactions_are_wrapped_and_replayed_commands_are_not_appended_again() -> None:
     served = EngineHarness()
     aof_buffer = served.server.aof_buffer
     aof_buffer.is_open = True
-    for words in (["MULTI"], ["SET", "a", "1"], ["GET", "a"], ["SET", "b", "2"], ["EXEC"]):
-        served.call(*words)
+    for argv in (["MULTI"], ["SET", "a", "1"], ["GET", "a"], ["SET", "b", "2"], ["EXEC"]):
+        served.call(*argv)
     commands = [[b"MULTI"], [b"SET", b"a", b"1"], [b"SET", b"b", b"2"], [b"EXEC"]]
     assert aof_buffer.pending == SELECT[0] + b"".join(map(encode_command, commands))
     aof_buffer.pending.clear()

@@ -4,13 +4,13 @@ from starling.cluster.server.client_info import describe
 from tests.support.local import Local
 
 
-def test_a_client_in_one_line() -> None:
+def test_the_client_line_shows_the_sessions_state() -> None:
     local = Local()
     local.call("CLIENT", "SETNAME", "worker")
     local.call("MULTI")
     local.call("GET", "a")
     line = describe(local.session.context, local.session).decode()
-    told = dict(word.partition("=")[::2] for word in line.rstrip("\n").split(" "))
-    assert told["name"] == "worker"
-    assert (told["flags"], told["multi"], told["user"], told["cmd"]) == ("x", "1", "default", "get")
-    assert told["redir"] == "-1"
+    fields = dict(field.partition("=")[::2] for field in line.rstrip("\n").split(" "))
+    assert fields["name"] == "worker"
+    assert (fields["flags"], fields["multi"], fields["user"], fields["cmd"]) == ("x", "1", "default", "get")
+    assert fields["redir"] == "-1"

@@ -1,7 +1,7 @@
 from __future__ import annotations
 
 from starling.cluster.core.effects import ClusterEvent
-from starling.cluster.server.cluster_events import EVENTS_KEPT, TOGETHER_MS, ClusterEvents
+from starling.cluster.server.cluster_events import EVENTS_KEPT, MERGE_WINDOW_MS, ClusterEvents
 
 FAIL = ClusterEvent("notice", "", "fail", "a" * 40)
 START_MS = 1_700_000_000_000
@@ -18,28 +18,28 @@ def filled(*events: ClusterEvent) -> ClusterEvents:
     return ring
 
 
-def test_the_latest_are_kept() -> None:
+def test_only_the_latest_events_are_kept() -> None:
     ring = filled(*[FAIL] * (EVENTS_KEPT + 5))
     entries = ring.read()
     assert [entry.at_ms for entry in entries] == list(range(START_MS + 5, START_MS + 5 + EVENTS_KEPT))
     assert ring.read(2) == entries[-2:]
 
 
-def test_whoever_asks_again_goes_on_where_it_was() -> None:
+def test_reading_resumes_after_the_given_id() -> None:
     ring = filled(*[FAIL] * 5)
     first, second, third, *_ = ring.read()
     assert ring.read(2, first.id) == [second, third]
     assert ring.read(since=ring.read()[-1].id) == []
 
 
-def test_ids_rise_from_one_life_of_the_node_to_the_next() -> None:
+def test_ids_increase_across_restarts() -> None:
     last = filled(*[FAIL] * EVENTS_KEPT).read()[-1]
     later = ClusterEvents(START_MS + 1000)
     later.add(START_MS + 1000, 1, FAIL)
     assert len(later.read(since=last.id)) == 1
 
 
-def test_an_id_from_before_the_clock_was_set_back() -> None:
+def test_an_id_from_before_the_clock_was_set_back_returns_all_events() -> None:
     ring = filled(FAIL)
     assert len(ring.read(since=ring.read()[0].id + 10**9)) == 1
 
@@ -51,7 +51,7 @@ def test_a_reshard_is_one_event() -> None:
     assert one.event == moved(2000, "c")
 
 
-def test_what_has_been_read_does_not_change() -> None:
+def test_an_event_is_not_merged_into_once_it_has_been_read() -> None:
     ring = filled(moved(1), moved(2))
     (before,) = ring.read()
     ring.add(START_MS + 2, 1, moved(3))
@@ -59,12 +59,12 @@ def test_what_has_been_read_does_not_change() -> None:
     assert (before.slots, after.slots) == (0b110, 0b1000)
 
 
-def test_moves_that_are_far_apart_are_told_apart() -> None:
+def test_slot_moves_far_apart_in_time_are_separate_events() -> None:
     ring = filled(moved(1))
-    ring.add(START_MS + TOGETHER_MS + 1, 1, moved(2))
+    ring.add(START_MS + MERGE_WINDOW_MS + 1, 1, moved(2))
     assert len(ring.read()) == 2
 
 
-def test_the_epoch_of_an_election_is_its_own() -> None:
+def test_an_election_event_keeps_its_own_epoch() -> None:
     ring = filled(ClusterEvent("warning", "", "election", "a" * 40, "b" * 40, 9), FAIL)
     assert [entry.epoch for entry in ring.read()] == [9, 1]

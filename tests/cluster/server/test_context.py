@@ -1,10 +1,11 @@
-"""The twin of cluster/commands/context.py."""
+"""How handlers report changes through Context, and how pauses and loading affect the server."""
 
 from __future__ import annotations
 
 import pytest
 
 from starling.cluster.server.context import Context
+from starling.cluster.server.library_context import LibraryContext
 from tests.support.engine_harness import NOW_MS, EngineHarness
 
 
@@ -20,7 +21,29 @@ def context(served: EngineHarness) -> Context:
     return context
 
 
-def test_a_change_counts_and_breaks_who_watches(served: EngineHarness, context: Context) -> None:
+PUBLIC_NAMES = (
+    *("argv", "changed", "client", "db", "exchanged", "expect", "flushed", "instead", "noted", "now_ms"),
+    *("propagate_instead", "remove", "select", "server", "session"),
+)
+"""The attributes of Context that `load-library` files may use, including those that are now aliases."""
+
+
+def test_the_names_offered_to_extensions_still_exist(context: Context) -> None:
+    library_context = LibraryContext(context, lambda _database, _argv: None, lambda _key: None)
+    for ctx in (context, library_context):
+        assert [name for name in PUBLIC_NAMES if not hasattr(ctx, name)] == []
+        assert hasattr(ctx.server, "random") and hasattr(ctx.server, "databases")
+    assert all(hasattr(library_context, name) for name in ("around_command", "finish", "refusal"))
+
+
+def test_instead_is_an_alias_of_rewritten(context: Context) -> None:
+    context.propagate_instead([[b"DEL", b"k"]])
+    assert context.instead == [[b"DEL", b"k"]]
+    context.instead = None
+    assert context.rewritten is None
+
+
+def test_changed_increments_dirty_and_breaks_watch(served: EngineHarness, context: Context) -> None:
     served.call("WATCH", "k")
     context.changed(b"other", b"set", 3)
     assert (served.server.dirty, served.client.session.watch_broken) == (3, False)
@@ -28,9 +51,7 @@ def test_a_change_counts_and_breaks_who_watches(served: EngineHarness, context: 
     assert (served.server.dirty, served.client.session.watch_broken) == (4, True)
 
 
-def test_of_an_emptied_database_each_key_counts_and_whoever_watches_one_is_told(
-    served: EngineHarness, context: Context
-) -> None:
+def test_flushed_counts_every_key_and_breaks_watch(served: EngineHarness, context: Context) -> None:
     context.flushed(context.db, 0)
     assert served.server.dirty == 0
     served.call("SET", "k", "v")
@@ -39,14 +60,16 @@ def test_of_an_emptied_database_each_key_counts_and_whoever_watches_one_is_told(
     assert (served.server.dirty, served.client.session.watch_broken) == (6, True)
 
 
-def test_exchanged_keys_break_who_watches_them(served: EngineHarness, context: Context) -> None:
+def test_database_replaced_breaks_watch(served: EngineHarness, context: Context) -> None:
     served.call("SET", "k", "v")
     served.call("WATCH", "k")
     context.database_replaced(context.db)
     assert (served.server.dirty, served.client.session.watch_broken) == (1, True)
 
 
-def test_another_database(served: EngineHarness, context: Context) -> None:
+def test_select_switches_the_database_and_rejects_a_bad_index(
+    served: EngineHarness, context: Context
+) -> None:
     context.select(2)
     assert (context.db.index, served.client.session.database) == (2, 2)
     with pytest.raises(IndexError):
@@ -54,7 +77,7 @@ def test_another_database(served: EngineHarness, context: Context) -> None:
     assert context.db.index == 2
 
 
-def test_pauses_have_reasons_of_their_own_and_end_by_themselves(served: EngineHarness) -> None:
+def test_pauses_are_independent_and_expire(served: EngineHarness) -> None:
     server = served.server
     server.pause("client", NOW_MS + 100, everything=True)
     server.pause("failover", NOW_MS + 200, everything=False)
@@ -71,7 +94,7 @@ def test_pauses_have_reasons_of_their_own_and_end_by_themselves(served: EngineHa
     assert (server.paused(writes=True), server.fast_path_allowed) == (False, True)
 
 
-def test_nothing_expires_by_itself_while_writes_are_paused(served: EngineHarness) -> None:
+def test_expired_keys_are_not_deleted_while_writes_are_paused(served: EngineHarness) -> None:
     server = served.server
     server.pause("failover", NOW_MS + 100, everything=False)
     assert not server.databases[0].deletes_expired
@@ -79,7 +102,7 @@ def test_nothing_expires_by_itself_while_writes_are_paused(served: EngineHarness
     assert server.databases[0].deletes_expired
 
 
-def test_loading_is_not_calm(served: EngineHarness) -> None:
+def test_loading_disables_the_fast_path(served: EngineHarness) -> None:
     served.server.loading = True
     assert not served.server.fast_path_allowed
     served.server.loading = False

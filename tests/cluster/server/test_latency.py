@@ -1,10 +1,10 @@
-"""The twin of cluster/commands/durations.py."""
+"""Latency histograms, and their percentiles and buckets as Redis reports them."""
 
 from __future__ import annotations
 
 import pytest
 
-from starling.cluster.server.latency import buckets, percentile_usec, shortened, slow_threshold_usec
+from starling.cluster.server.latency import buckets, percentile_usec, round_duration, slow_threshold_usec
 from starling.cluster.spec.options import Options
 
 
@@ -18,24 +18,24 @@ from starling.cluster.spec.options import Options
         ({"latency-tracking": "no"}, 0),
     ],
 )
-def test_ordinary_is_what_nobody_wants_to_hear_of(settings: dict[str, str], usec: int) -> None:
+def test_the_slow_threshold_is_the_lowest_configured_limit(settings: dict[str, str], usec: int) -> None:
     options = Options()
     options.change(settings)
     assert slow_threshold_usec(options) == usec
 
 
-def test_long_durations_share_few_entries() -> None:
-    assert [shortened(usec) for usec in (0, 1023, 1024, 1031, 1032)] == [0, 1023, 1024, 1024, 1032]
-    assert len({shortened(usec) for usec in range(1024, 1 << 16)}) == 6 * 128
-    assert all(0 <= usec - shortened(usec) <= usec / 128 for usec in range(1 << 16))
+def test_long_durations_are_rounded_to_few_values() -> None:
+    assert [round_duration(usec) for usec in (0, 1023, 1024, 1031, 1032)] == [0, 1023, 1024, 1024, 1032]
+    assert len({round_duration(usec) for usec in range(1024, 1 << 16)}) == 6 * 128
+    assert all(0 <= usec - round_duration(usec) <= usec / 128 for usec in range(1 << 16))
 
 
 @pytest.mark.parametrize(
     ("usec", "shown"),
     [(0, 0.001), (1, 1.003), (2, 2.007), (3, 3.007), (15, 15.039), (75, 75.263), (91, 91.135)],
 )
-def test_a_value_is_named_as_redis_names_it(usec: int, shown: float) -> None:
-    """The right column is what redis-server 7.0 shows in INFO latencystats."""
+def test_values_are_rounded_as_in_redis(usec: int, shown: float) -> None:
+    """The expected values are what redis-server 7.0 shows in INFO latencystats."""
     assert percentile_usec({usec: 1}, 50) == shown
 
 
@@ -45,6 +45,6 @@ def test_percentiles_count_calls() -> None:
     assert shown == [1.0, 1.003, 5.023, 5.023, 100.351, 100.351]
 
 
-def test_buckets_add_up_and_name_only_growth() -> None:
+def test_buckets_are_cumulative_and_omit_empty_ones() -> None:
     assert buckets({0: 1, 1: 2, 2: 3, 33: 4, 200: 5}) == {1: 3, 2: 6, 33: 10, 264: 15}
     assert buckets({}) == {}

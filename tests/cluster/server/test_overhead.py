@@ -1,4 +1,4 @@
-"""The twin of cluster/server/overhead.py."""
+"""The breakdown of memory overhead for INFO memory and MEMORY STATS."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from tests.support.local import NOW_MS, Local
 SIZE_BYTES = 16384
 
 
-def test_the_stream_is_the_backlogs_up_to_its_size_and_the_replicas_beyond() -> None:
+def test_stream_bytes_beyond_the_backlog_size_are_attributed_to_replicas() -> None:
     local = Local()
     local.options.repl_backlog_size = SIZE_BYTES
     replication = local.replication
@@ -31,7 +31,7 @@ def test_the_stream_is_the_backlogs_up_to_its_size_and_the_replicas_beyond() -> 
     assert overhead(local.server).replicas == 100
 
 
-def test_all_is_in_the_total() -> None:
+def test_the_total_is_the_sum_of_the_parts() -> None:
     local = Local()
     local.server.aof_buffer.is_open = True
     local.call("SET", "key", "value", "PX", 1000)

@@ -6,7 +6,7 @@ from weakref import ref
 from tests.support.local import Local
 
 
-def test_info_tells_what_there_is() -> None:
+def test_info_reports_scripts_functions_and_lua_memory() -> None:
     local = Local()
     assert set(local.server.scripting.info_fields().values()) == {0}
     local.call("EVAL", "return 1", 0)
@@ -19,7 +19,7 @@ def test_info_tells_what_there_is() -> None:
     assert fields["used_memory_lua"] > 10_000
 
 
-def test_a_script_that_says_what_it_does_is_judged_by_that() -> None:
+def test_declared_flags_come_from_the_scripts_shebang() -> None:
     scripting = Local().server.scripting
     assert scripting.declared_flags("eval", b"#!lua flags=no-writes\nreturn 1") == frozenset(("no-writes",))
     assert scripting.declared_flags("eval", b"return 1") is None
@@ -30,7 +30,7 @@ def test_a_script_that_says_what_it_does_is_judged_by_that() -> None:
     assert scripting.declared_flags("fcall", b"none") is None
 
 
-def test_the_collector_finds_a_server_that_has_run_scripts() -> None:
+def test_a_server_that_has_run_scripts_can_be_garbage_collected() -> None:
     local = Local()
     local.call("EVAL", "return redis.call('PING')", 0)
     local.call("FUNCTION", "LOAD", "#!lua name=a\nredis.register_function('f', function() end)")

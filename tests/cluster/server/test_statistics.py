@@ -1,11 +1,11 @@
-"""The twin of cluster/commands/statistics.py."""
+"""Error counts, operations per second, the slow log and latency samples."""
 
 from __future__ import annotations
 
 from starling.cluster.server.statistics import ERROR_CODES_MAX, LATENCY_SAMPLES_MAX, Statistics
 
 
-def test_errors_are_counted_by_code_and_made_up_codes_are_bounded() -> None:
+def test_errors_are_counted_by_code_up_to_a_limit_on_codes() -> None:
     statistics = Statistics()
     for number in range(2 * ERROR_CODES_MAX):
         statistics.count_error(b"CODE%d of a script" % number)
@@ -14,7 +14,7 @@ def test_errors_are_counted_by_code_and_made_up_codes_are_bounded() -> None:
     assert statistics.errors["CODE1"] == 2
 
 
-def test_requests_a_second_follow_the_last_samples() -> None:
+def test_ops_per_second_uses_the_recent_samples() -> None:
     statistics = Statistics()
     assert statistics.ops_per_second() == 0
     for tick in range(40):
@@ -23,11 +23,11 @@ def test_requests_a_second_follow_the_last_samples() -> None:
     assert statistics.ops_per_second() == 500
 
 
-def test_a_long_request_is_kept_short() -> None:
+def test_a_long_slowlog_entry_is_truncated() -> None:
     statistics = Statistics()
     statistics.add_slowlog_entry([b"x" * 200] * 40, 5, 1, "a:1", b"name", 10)
-    words = statistics.slow[0].argv
-    assert (len(words), words[0], words[-1]) == (
+    args = statistics.slow[0].argv
+    assert (len(args), args[0], args[-1]) == (
         32,
         b"x" * 128 + b"... (72 more bytes)",
         b"... (9 more arguments)",
@@ -41,7 +41,7 @@ def test_the_slow_log_keeps_the_newest() -> None:
     assert [entry.id for entry in statistics.slow] == [4, 3, 2]
 
 
-def test_spikes_one_a_second_and_so_many_seconds() -> None:
+def test_latency_history_keeps_the_worst_sample_per_second_and_is_bounded() -> None:
     statistics = Statistics()
     for unix_s in range(LATENCY_SAMPLES_MAX + 10):
         for spike_ms in (3, 9, 5):
@@ -50,7 +50,7 @@ def test_spikes_one_a_second_and_so_many_seconds() -> None:
     assert (len(samples), samples[-1]) == (LATENCY_SAMPLES_MAX, (LATENCY_SAMPLES_MAX + 9, 9))
 
 
-def test_a_reset_keeps_what_is_history() -> None:
+def test_reset_keeps_the_slowlog_and_latency_history() -> None:
     statistics = Statistics()
     statistics.add_slowlog_entry([b"x"], 5, 1, "a:1", b"", 3)
     statistics.add_latency_sample("command", 1, 3)

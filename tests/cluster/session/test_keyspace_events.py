@@ -1,4 +1,6 @@
-"""Keyspace notifications: which classes are told, and on which channels. Parity tests have the events."""
+"""Which classes of keyspace notifications are published, and on which channels. tests/parity covers each
+command's events.
+"""
 
 from __future__ import annotations
 
@@ -23,29 +25,29 @@ def listening(classes: str) -> tuple[EngineHarness, Client]:
     return served, listener
 
 
-def heard(listener: Client) -> list[tuple[bytes, bytes]]:
-    """Channel and message of each push."""
+def received(listener: Client) -> list[tuple[bytes, bytes]]:
+    """Returns the (channel, message) pairs that the client has received since the last call."""
     pushes = [push for push in listener.got if isinstance(push, Push)]
     listener.got.clear()
     return [(cast(bytes, push[2]), cast(bytes, push[3])) for push in pushes]
 
 
-def test_both_kinds_of_channels() -> None:
+def test_an_event_is_published_on_keyspace_and_keyevent_channels() -> None:
     served, listener = listening("KEA")
     served.call("SELECT", 1)
     served.call("SET", "k", "v")
-    assert heard(listener) == [(b"__keyspace@1__:k", b"set"), (b"__keyevent@1__:set", b"k")]
+    assert received(listener) == [(b"__keyspace@1__:k", b"set"), (b"__keyevent@1__:set", b"k")]
 
 
 @pytest.mark.parametrize("classes", ["", "A", "K", "El", "KEh$"])
-def test_only_what_is_asked_for(classes: str) -> None:
+def test_only_enabled_classes_are_published(classes: str) -> None:
     served, listener = listening(classes)
     served.call("SADD", "k", "m")
     served.call("XGROUP", "CREATE", "x", "g", "$", "MKSTREAM")
-    assert heard(listener) == []
+    assert received(listener) == []
 
 
-def test_new_keys_misses_expiry() -> None:
+def test_new_keymiss_and_expired_events() -> None:
     served, listener = listening("Exnm")
     served.call("GET", "k")
     served.call("OBJECT", "ENCODING", "k")
@@ -54,17 +56,17 @@ def test_new_keys_misses_expiry() -> None:
     served.clock.now_ms += 6
     served.engine.tick()
     expected = [(b"keymiss", b"k"), (b"new", b"k"), (b"expired", b"k")]
-    assert heard(listener) == [(b"__keyevent@0__:" + event, key) for event, key in expected]
+    assert received(listener) == [(b"__keyevent@0__:" + event, key) for event, key in expected]
     served.call("CONFIG", "SET", "notify-keyspace-events", "")
     served.call("GET", "k")
     served.call("SET", "k", "v")
-    assert heard(listener) == []
+    assert received(listener) == []
 
 
-def test_the_applied_stream_tells_too() -> None:
+def test_commands_from_the_primary_publish_events() -> None:
     served, listener = listening("E$")
     served.engine.apply([b"SET", b"k", b"v"])
-    assert heard(listener) == [(b"__keyevent@0__:set", b"k")]
+    assert received(listener) == [(b"__keyevent@0__:set", b"k")]
 
 
 def test_every_event_that_a_command_names_has_a_class() -> None:

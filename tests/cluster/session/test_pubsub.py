@@ -24,7 +24,7 @@ def test_messages_reach_channels_and_patterns() -> None:
     assert got == [Push([b"message", b"news", b"hi"]), Push([b"pmessage", b"ne*", b"news", b"hi"])]
 
 
-def test_a_subscriber_is_one_as_long_as_it_listens() -> None:
+def test_a_client_is_of_type_pubsub_while_it_has_subscriptions() -> None:
     pubsub = PubSub()
     one, _ = listener()
     pubsub.subscribe(one, b"a")
@@ -37,7 +37,7 @@ def test_a_subscriber_is_one_as_long_as_it_listens() -> None:
     assert one.fast_path_allowed
 
 
-def test_forgetting_a_client_leaves_nothing_behind() -> None:
+def test_forget_removes_all_subscriptions() -> None:
     pubsub = PubSub()
     one, got = listener()
     for name in (b"a", b"b"):

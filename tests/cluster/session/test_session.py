@@ -21,7 +21,7 @@ def session() -> Session:
         ("kind", Kind.PUBSUB),
     ],
 )
-def test_whatever_the_gates_must_see_is_not_plain(field: str, value: object) -> None:
+def test_special_client_states_disable_the_fast_path(field: str, value: object) -> None:
     one = session()
     one.refresh()
     assert one.fast_path_allowed
@@ -30,7 +30,7 @@ def test_whatever_the_gates_must_see_is_not_plain(field: str, value: object) -> 
     assert not one.fast_path_allowed
 
 
-def test_finish_gives_the_late_reply() -> None:
+def test_finish_delivers_the_deferred_reply() -> None:
     got: list[Reply] = []
     one = session()
     one.on_finish = got.append
@@ -39,7 +39,7 @@ def test_finish_gives_the_late_reply() -> None:
     assert (got, one.waiting) == ([OK], None)
 
 
-def test_leaving_a_transaction() -> None:
+def test_forget_transaction_clears_the_multi_state() -> None:
     one = session()
     inside = {"queue": [[b"GET", b"k"]], "queue_failed": True}
     for name, value in inside.items():

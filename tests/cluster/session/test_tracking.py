@@ -1,4 +1,4 @@
-"""Who is told of a changed key, and when. Parity tests compare the commands with a real server."""
+"""Which clients get tracking invalidations, and when. tests/parity compares the commands with Redis."""
 
 from __future__ import annotations
 
@@ -13,46 +13,46 @@ def tracking(served: EngineHarness, *options: str) -> Client:
     return client
 
 
-def told(client: Client) -> list[Reply]:
+def invalidations(client: Client) -> list[Reply]:
     client.engine._server.tracking.flush_invalidations()
     got = [push[1] for push in client.got if isinstance(push, Push)]
     client.got.clear()
     return got
 
 
-def test_a_reader_is_told_once_of_what_it_has_read() -> None:
+def test_a_key_that_was_read_is_invalidated_once() -> None:
     served = EngineHarness()
     reader = tracking(served)
     reader.call("GET", "k")
     served.call("SET", "other", "v")
     served.call("SET", "k", "v")
     served.call("SET", "k", "w")
-    assert told(reader) == [[b"k"]]
+    assert invalidations(reader) == [[b"k"]]
     assert (served.server.tracking.key_count, served.server.tracking.item_count) == (0, 0)
 
 
-def test_expiry_and_a_flush_are_changes() -> None:
+def test_expiry_and_flushall_send_invalidations() -> None:
     served = EngineHarness()
     reader = tracking(served)
     served.call("PSETEX", "k", 5, "v")
     reader.call("GET", "k")
     served.clock.now_ms += 6
     served.engine.tick()
-    assert told(reader) == [[b"k"]]
+    assert invalidations(reader) == [[b"k"]]
     reader.call("GET", "k")
     served.call("FLUSHALL")
-    assert told(reader) == [None]
+    assert invalidations(reader) == [None]
 
 
-def test_the_own_change_comes_behind_its_reply_or_not_at_all() -> None:
+def test_a_clients_own_write_invalidates_after_the_reply_unless_noloop() -> None:
     served = EngineHarness()
     one, quiet = tracking(served), tracking(served, "NOLOOP")
     for client in (one, quiet):
         client.call("GET", "k")
         client.call("SET", "k", "v")
         assert client.got == []
-    assert told(one) == [[b"k"]]
-    assert told(quiet) == []
+    assert invalidations(one) == [[b"k"]]
+    assert invalidations(quiet) == []
 
 
 def test_broadcasts_by_prefix() -> None:
@@ -61,11 +61,11 @@ def test_broadcasts_by_prefix() -> None:
     for key in ("b1", "a2", "c", "a1", "a2"):
         served.call("SET", key, "v")
     assert listener.got == []
-    assert told(listener) == [[b"a1", b"a2"], [b"b1"]]
+    assert invalidations(listener) == [[b"a1", b"a2"], [b"b1"]]
     assert served.server.tracking.prefix_count == 2
 
 
-def test_opting_in_holds_for_one_request() -> None:
+def test_client_caching_yes_applies_to_one_request() -> None:
     served = EngineHarness()
     reader = tracking(served, "OPTIN")
     reader.call("GET", "a")
@@ -74,10 +74,10 @@ def test_opting_in_holds_for_one_request() -> None:
     reader.call("GET", "c")
     for key in "abc":
         served.call("SET", key, "v")
-    assert told(reader) == [[b"b"]]
+    assert invalidations(reader) == [[b"b"]]
 
 
-def test_an_exception_outlives_that_tracking_is_asked_for_once_more() -> None:
+def test_client_caching_survives_a_repeated_tracking_on() -> None:
     served = EngineHarness()
     reader = tracking(served, "OPTOUT")
     reader.call("CLIENT", "CACHING", "NO")
@@ -86,7 +86,7 @@ def test_an_exception_outlives_that_tracking_is_asked_for_once_more() -> None:
     reader.call("GET", "b")
     for key in "ab":
         served.call("SET", key, "v")
-    assert told(reader) == [[b"b"]]
+    assert invalidations(reader) == [[b"b"]]
 
 
 def test_the_table_is_bounded() -> None:
@@ -94,13 +94,13 @@ def test_the_table_is_bounded() -> None:
     served.options.tracking_table_max_keys = 2
     reader = tracking(served)
     reader.call("MGET", "a", "b", "c")
-    assert told(reader) == []
+    assert invalidations(reader) == []
     reader.call("PING")
-    assert told(reader) == [[b"a"]]
+    assert invalidations(reader) == [[b"a"]]
     assert served.server.tracking.key_count == 2
 
 
-def test_a_bound_that_is_lowered_is_reached_by_and_by() -> None:
+def test_a_lowered_table_limit_is_reached_gradually() -> None:
     served = EngineHarness()
     reader = tracking(served)
     reader.call("MGET", *range(2000))
@@ -110,10 +110,10 @@ def test_a_bound_that_is_lowered_is_reached_by_and_by() -> None:
     for _ in range(10):
         served.engine.tick()
     assert served.server.tracking.key_count == 5
-    assert len(told(reader)) == 1995
+    assert len(invalidations(reader)) == 1995
 
 
-def test_a_broken_redirection_is_told_and_shown() -> None:
+def test_a_broken_redirect_is_reported_and_shown_in_client_list() -> None:
     served = EngineHarness()
     gone = Client(served)
     reader = tracking(served, "REDIRECT", str(gone.session.id))
@@ -124,7 +124,7 @@ def test_a_broken_redirection_is_told_and_shown() -> None:
     assert b" flags=tR " in served.client.raw("CLIENT", "LIST", "ID", reader.session.id)
 
 
-def test_who_has_gone_is_forgotten() -> None:
+def test_a_disconnected_client_stops_tracking() -> None:
     served = EngineHarness()
     reader = tracking(served)
     reader.call("GET", "k")
@@ -134,7 +134,7 @@ def test_who_has_gone_is_forgotten() -> None:
     assert b"tracking_clients:0\r\n" in served.client.raw("INFO", "clients")
 
 
-def test_what_changed_before_a_prefix_was_named_is_no_news() -> None:
+def test_changes_before_a_prefix_was_registered_are_not_broadcast() -> None:
     served = EngineHarness()
     tracking(served, "BCAST", "PREFIX", "b")
     late = Client(served)
@@ -142,12 +142,12 @@ def test_what_changed_before_a_prefix_was_named_is_no_news() -> None:
     served.call("SET", "a1", "v")
     late.call("CLIENT", "TRACKING", "ON", "BCAST", "PREFIX", "a")
     served.call("SET", "a2", "v")
-    assert told(late) == [[b"a2"]]
+    assert invalidations(late) == [[b"a2"]]
     late.session.close()
     assert served.server.tracking.prefix_count == 1
 
 
-def test_a_key_that_changes_while_nobody_tracks_is_forgotten() -> None:
+def test_a_key_changed_while_no_client_tracks_leaves_the_table() -> None:
     served = EngineHarness()
     reader = tracking(served)
     reader.call("MGET", "a", "b")
@@ -156,21 +156,21 @@ def test_a_key_that_changes_while_nobody_tracks_is_forgotten() -> None:
     reader.call("CLIENT", "TRACKING", "ON")
     served.call("SET", "a", "v")
     served.call("SET", "b", "v")
-    assert told(reader) == [[b"b"]]
+    assert invalidations(reader) == [[b"b"]]
 
 
-def test_what_a_client_is_still_to_be_told_it_is_told_after_it_has_stopped_tracking() -> None:
+def test_deferred_invalidations_are_sent_after_tracking_is_turned_off() -> None:
     served = EngineHarness()
     other = Client(served)
     other.raw("HELLO", 3)
     own = tracking(served, "REDIRECT", str(other.session.id))
     for request in (["MULTI"], ["FLUSHALL"], ["CLIENT", "TRACKING", "OFF"], ["EXEC"]):
         own.call(*request)
-    assert told(other) == [None]
-    assert told(own) == []
+    assert invalidations(other) == [None]
+    assert invalidations(own) == []
 
 
-def test_what_a_client_is_still_to_be_told_goes_where_it_last_said() -> None:
+def test_deferred_invalidations_go_to_the_latest_redirect_target() -> None:
     served = EngineHarness()
     other = Client(served)
     other.raw("HELLO", 3)
@@ -178,5 +178,5 @@ def test_what_a_client_is_still_to_be_told_goes_where_it_last_said() -> None:
     requests = [["FLUSHALL"], ["CLIENT", "TRACKING", "ON"], ["CLIENT", "TRACKING", "OFF"]]
     for request in [["MULTI"], *requests, ["EXEC"]]:
         own.call(*request)
-    assert told(other) == []
-    assert told(own) == [None]
+    assert invalidations(other) == []
+    assert invalidations(own) == [None]

@@ -1,4 +1,4 @@
-"""Who waits for what, in which order."""
+"""The registry of blocked clients: their order, ready keys and deadlines."""
 
 from __future__ import annotations
 
@@ -13,15 +13,15 @@ def session(number: int) -> Session:
     return Session(number, "", "", lambda _: None, lambda: None, 0)
 
 
-def nothing() -> Reply:
+def timeout_reply() -> Reply:
     return None
 
 
 def waiter(number: int, *keys: bytes, deadline_ms: int = 0, database: int = 0) -> Waiter:
-    return Waiter(session(number), database, keys, nothing, deadline_ms=deadline_ms)
+    return Waiter(session(number), database, keys, timeout_reply, deadline_ms=deadline_ms)
 
 
-def test_they_stand_in_order_of_arrival() -> None:
+def test_waiters_are_kept_in_arrival_order() -> None:
     waiters = Waiters()
     first, second = waiter(1, b"a", b"b"), waiter(2, b"b")
     waiters.add(first)
@@ -33,7 +33,7 @@ def test_they_stand_in_order_of_arrival() -> None:
     assert first.session.waiting is first
 
 
-def test_who_is_forgotten_stands_nowhere() -> None:
+def test_forget_removes_a_waiter_everywhere() -> None:
     waiters = Waiters()
     one = waiter(1, b"a", b"a", b"b", deadline_ms=5)
     waiters.add(one)
@@ -58,7 +58,7 @@ def test_keys_are_ready_in_the_order_of_their_first_change() -> None:
         waiters.take_ready()
 
 
-def test_a_whole_database_may_be_ready() -> None:
+def test_touch_database_marks_only_that_databases_keys_as_ready() -> None:
     waiters = Waiters()
     waiters.add(waiter(1, b"a"))
     waiters.add(waiter(2, b"a", database=3))
@@ -66,7 +66,7 @@ def test_a_whole_database_may_be_ready() -> None:
     assert list(waiters.ready) == [(3, b"a")]
 
 
-def test_the_earliest_deadline_comes_first_and_never_early() -> None:
+def test_waiters_time_out_in_deadline_order_and_never_early() -> None:
     waiters = Waiters()
     late, soon, never, same = (waiter(n, b"a", deadline_ms=at) for n, at in enumerate((20, 10, 0, 10)))
     for one in (late, soon, never, same):
@@ -76,11 +76,11 @@ def test_the_earliest_deadline_comes_first_and_never_early() -> None:
     assert waiters.due(99) == [soon, same, late]
 
 
-def test_who_has_nothing_to_attempt_goes_on_waiting() -> None:
+def test_a_waiter_without_an_attempt_keeps_waiting() -> None:
     assert waiter(1, b"a").attempt(b"a") is LATER
 
 
-def test_a_key_may_be_ready_by_the_passing_of_time() -> None:
+def test_touch_at_marks_a_key_as_ready_at_the_earliest_time() -> None:
     waiters = Waiters()
     first, second = waiter(1, b"a"), waiter(2, b"b")
     waiters.add(first)

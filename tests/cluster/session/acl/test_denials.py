@@ -7,7 +7,7 @@ def entry(name: bytes, at_ms: int) -> AclLogEntry:
     return AclLogEntry("key", "toplevel", name, b"ann", b"id=1", at_ms)
 
 
-def test_the_same_again_is_counted_for_a_minute() -> None:
+def test_a_repeat_within_a_minute_increments_the_entry() -> None:
     denials = AclLog()
     for name, at_ms in ((b"a", 0), (b"b", 1), (b"a", 60_000), (b"b", 60_002)):
         denials.add(entry(name, at_ms), 100)
@@ -18,7 +18,7 @@ def test_the_same_again_is_counted_for_a_minute() -> None:
     ]
 
 
-def test_only_so_many_are_kept() -> None:
+def test_the_log_is_limited_to_its_maximum_length() -> None:
     denials = AclLog()
     for number in range(9):
         denials.add(entry(b"%d" % number, 0), 3)

@@ -17,30 +17,30 @@ from starling.cluster.session.acl.rules import (
 from starling.cluster.session.acl.selector import Selector
 
 
-def nothing() -> Selector:
+def empty_selector() -> Selector:
     return Selector(all_channels=False)
 
 
-def test_what_is_told_makes_the_same_rights() -> None:
-    """Whatever was said, and in whatever order."""
+def test_formatted_rules_recreate_the_same_permissions() -> None:
+    """Applies random rules, formats the selector, and parses the result into a new one."""
     random = Random(5)
     names = [spec.name for spec in every_command()]
     for _ in range(50):
-        rights = nothing()
+        selector = empty_selector()
         for _ in range(random.randrange(1, 12)):
             sign = random.choice("+-")
-            word = random.choice((f"@{random.choice(CATEGORIES)}", random.choice(names), "@all"))
-            apply(rights, (sign + word).encode())
+            target = random.choice((f"@{random.choice(CATEGORIES)}", random.choice(names), "@all"))
+            apply(selector, (sign + target).encode())
         for pattern in random.sample((b"~a*", b"%R~b", b"%W~b", b"%R~c", b"&news"), 3):
-            apply(rights, pattern)
-        again = nothing()
-        for rule in selector_text(rights).split():
+            apply(selector, pattern)
+        again = empty_selector()
+        for rule in selector_text(selector).split():
             apply(again, rule)
-        assert [again.permits(name) for name in names] == [rights.permits(name) for name in names]
+        assert [again.permits(name) for name in names] == [selector.permits(name) for name in names]
         assert (again.keys, again.channels, again.all_channels) == (
-            rights.keys,
-            rights.channels,
-            rights.all_channels,
+            selector.keys,
+            selector.channels,
+            selector.all_channels,
         )
 
 
@@ -60,17 +60,17 @@ def test_what_is_told_makes_the_same_rights() -> None:
         (b"+config|get|x", "Allowing first-arg of a subcommand is not supported"),
     ],
 )
-def test_what_is_no_rule_changes_nothing(rule: bytes, wrong: str) -> None:
-    rights = nothing()
-    before = selector_text(rights)
+def test_an_invalid_rule_changes_nothing(rule: bytes, wrong: str) -> None:
+    selector = empty_selector()
+    before = selector_text(selector)
     with pytest.raises(RuleError) as caught:
-        apply(rights, rule)
+        apply(selector, rule)
     assert str(caught.value) == wrong
-    assert selector_text(rights) == before
+    assert selector_text(selector) == before
 
 
-def test_a_pattern_behind_all_of_them() -> None:
-    rights = nothing()
-    apply(rights, b"allkeys")
+def test_a_key_pattern_after_allkeys_is_rejected() -> None:
+    selector = empty_selector()
+    apply(selector, b"allkeys")
     with pytest.raises(RuleError, match="Try 'resetkeys' to start with an empty list of patterns"):
-        apply(rights, b"~a")
+        apply(selector, b"~a")

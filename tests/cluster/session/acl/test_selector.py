@@ -7,7 +7,7 @@ from starling.cluster.session.acl.rules import apply, find_command
 from starling.cluster.session.acl.selector import ANY, READ, WRITE, Denial, Reason, Selector, access_of
 
 
-def made(*rules: bytes) -> Selector:
+def make_selector(*rules: bytes) -> Selector:
     selector = Selector(all_channels=False)
     for rule in rules:
         apply(selector, rule)
@@ -21,7 +21,7 @@ def denial(selector: Selector, request: str) -> Denial | None:
     return selector.denial(spec, argv)
 
 
-def test_what_a_command_does_to_its_key() -> None:
+def test_key_spec_flags_map_to_read_and_write_access() -> None:
     assert access_of(("RW", "access", "update")) == ANY
     assert access_of(("RO", "access")) == READ
     assert access_of(("OW", "update")) == WRITE
@@ -46,29 +46,31 @@ def test_what_a_command_does_to_its_key() -> None:
         ("psubscribe news", Denial(Reason.CHANNEL, 1)),
     ],
 )
-def test_requests(request_line: str, expected: Denial | None) -> None:
-    rights = made(b"+@all", b"-flushall", b"%R~read:*", b"%W~write:*", b"&n*")
-    assert denial(rights, request_line) == expected
+def test_requests_are_checked_for_commands_keys_and_channels(
+    request_line: str, expected: Denial | None
+) -> None:
+    selector = make_selector(b"+@all", b"-flushall", b"%R~read:*", b"%W~write:*", b"&n*")
+    assert denial(selector, request_line) == expected
 
 
-def test_a_first_argument() -> None:
-    rights = made(b"+select|0", b"allkeys")
-    assert denial(rights, "select 0") is None
-    assert denial(rights, "select 1") == Denial(Reason.COMMAND, 0)
+def test_a_command_can_be_allowed_for_one_first_argument() -> None:
+    selector = make_selector(b"+select|0", b"allkeys")
+    assert denial(selector, "select 0") is None
+    assert denial(selector, "select 1") == Denial(Reason.COMMAND, 0)
 
 
-def test_a_copy_goes_its_own_way() -> None:
-    rights = made(b"+get", b"~a")
-    other = rights.copy()
+def test_a_copy_is_independent() -> None:
+    selector = make_selector(b"+get", b"~a")
+    other = selector.copy()
     apply(other, b"+set")
     apply(other, b"~b")
-    assert denial(rights, "set a 1") == Denial(Reason.COMMAND, 0)
+    assert denial(selector, "set a 1") == Denial(Reason.COMMAND, 0)
     assert denial(other, "set b 1") is None
-    assert denial(rights, "get b") == Denial(Reason.KEY, 1)
+    assert denial(selector, "get b") == Denial(Reason.KEY, 1)
 
 
 @pytest.mark.parametrize(
-    ("request_line", "place"),
+    ("request_line", "position"),
     [
         ("georadius both 1 1 9 km store write store other", 9),
         ("georadius both 1 1 9 km storedist write storedist read", 9),
@@ -79,6 +81,8 @@ def test_a_copy_goes_its_own_way() -> None:
         ("delex write ifeq guess", 1),
     ],
 )
-def test_no_wording_of_a_request_gets_past_the_rights_to_a_key(request_line: str, place: int) -> None:
-    selector = made(b"+@all", b"~both", b"~keys", b"%R~read", b"%W~write")
-    assert denial(selector, request_line) == Denial(Reason.KEY, place)
+def test_repeated_or_misleading_keywords_cannot_bypass_key_permissions(
+    request_line: str, position: int
+) -> None:
+    selector = make_selector(b"+@all", b"~both", b"~keys", b"%R~read", b"%W~write")
+    assert denial(selector, request_line) == Denial(Reason.KEY, position)

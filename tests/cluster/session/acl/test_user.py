@@ -5,30 +5,30 @@ import pytest
 import starling.cluster.commands  # noqa: F401 - fills the table
 from starling.cluster.session.acl.rules import RuleError, find_command
 from starling.cluster.session.acl.selector import Reason
-from starling.cluster.session.acl.user import User, hash_of, joined
+from starling.cluster.session.acl.user import User, hash_of, join_selectors
 
 
-def made(rules: str) -> User:
+def make_user(rules: str) -> User:
     user = User(b"ann", all_channels=False)
-    for rule in joined(rules.encode().split()):
+    for rule in join_selectors(rules.encode().split()):
         user.change(rule)
     return user
 
 
 def allowed(user: User, request: str) -> bool:
-    """By both ways to ask, which must agree."""
+    """Returns whether the request is allowed, and asserts that denial() and the cached allows() agree."""
     argv = request.encode().split()
     spec = find_command(argv[0])
     assert spec is not None
     found = user.denial(spec, argv) is None
     assert user.allows(spec, argv) is found
-    assert user.allows(spec, argv) is found  # the second time from memory
+    assert user.allows(spec, argv) is found  # the second call uses the cache
     return found
 
 
 def test_passwords() -> None:
-    user = made("on >one >two")
-    assert [user.accepts_password(word) for word in (b"one", b"two", b"three", b"")] == [
+    user = make_user("on >one >two")
+    assert [user.accepts_password(password) for password in (b"one", b"two", b"three", b"")] == [
         True,
         True,
         False,
@@ -47,36 +47,35 @@ def test_passwords() -> None:
         user.change(b"#12")
 
 
-def test_rights_do_not_add_up() -> None:
-    """Each set of them is for itself."""
-    user = made("+get ~a (+set ~b) (+@read ~c)")
+def test_permissions_of_different_selectors_are_not_combined() -> None:
+    user = make_user("+get ~a (+set ~b) (+@read ~c)")
     assert [allowed(user, line) for line in ("get a", "set b 1", "get c", "strlen c")] == [True] * 4
     assert [allowed(user, line) for line in ("set a 1", "get b", "strlen a")] == [False] * 3
 
 
-def test_the_reason_is_that_of_the_nearest() -> None:
+def test_the_denial_comes_from_the_closest_selector() -> None:
     spec = find_command(b"get")
     assert spec is not None
-    denial = made("-@all (+get ~b)").denial(spec, [b"GET", b"a"])
+    denial = make_user("-@all (+get ~b)").denial(spec, [b"GET", b"a"])
     assert denial is not None
     assert denial.reason is Reason.KEY
 
 
-def test_a_change_counts_at_once() -> None:
-    user = made("+get ~a")
+def test_a_rule_change_invalidates_the_cache() -> None:
+    user = make_user("+get ~a")
     assert allowed(user, "get a")
     user.change(b"-get")
     assert not allowed(user, "get a")
 
 
-def test_who_may_do_everything() -> None:
-    assert made("+@all ~* &*").restricted_user is None
-    assert made("(+@all ~* &*)").restricted_user is None
-    assert made("+@all ~*").restricted_user is not None
-    assert made("+@all ~* &* -get").restricted_user is not None
+def test_a_user_who_may_do_everything_needs_no_checks() -> None:
+    assert make_user("+@all ~* &*").restricted_user is None
+    assert make_user("(+@all ~* &*)").restricted_user is None
+    assert make_user("+@all ~*").restricted_user is not None
+    assert make_user("+@all ~* &* -get").restricted_user is not None
 
 
-def test_parentheses_over_several_words() -> None:
-    assert joined([b"on", b"(+get", b"~a)", b"(+set)"]) == [b"on", b"(+get ~a)", b"(+set)"]
+def test_a_selector_can_span_several_arguments() -> None:
+    assert join_selectors([b"on", b"(+get", b"~a)", b"(+set)"]) == [b"on", b"(+get ~a)", b"(+set)"]
     with pytest.raises(RuleError, match=r"^\(\+get$"):
-        joined([b"(+get", b"~a"])
+        join_selectors([b"(+get", b"~a"])

@@ -6,7 +6,7 @@ import starling.cluster.commands  # noqa: F401 - fills the table
 from starling.cluster.session.acl.users import UserError, Users, check_line
 
 
-def test_all_rules_or_none() -> None:
+def test_setuser_is_atomic() -> None:
     users = Users()
     with pytest.raises(UserError, match="Error in ACL SETUSER modifier 'what': Syntax error"):
         users.set(b"ann", [b"on", b"what"])
@@ -19,7 +19,7 @@ def test_all_rules_or_none() -> None:
     assert users.lines() == ["ann on resetchannels -@all", "default on nopass ~* &* +@all"]
 
 
-def test_who_is_logged_in_keeps_hold_of_the_user() -> None:
+def test_a_user_object_is_updated_in_place() -> None:
     users = Users()
     users.set(b"ann", [b"on"])
     ann = users.get(b"ann")
@@ -30,18 +30,18 @@ def test_who_is_logged_in_keeps_hold_of_the_user() -> None:
     assert ann.accepts_password(b"")
 
 
-def test_the_default_user_stays() -> None:
+def test_the_default_user_cannot_be_deleted_and_follows_requirepass() -> None:
     users = Users()
     assert not users.remove(b"default")
     assert not users.remove(b"nobody")
     users.require_password("secret")
     users.require_password("other")
-    assert [users.default.accepts_password(word) for word in (b"secret", b"other")] == [False, True]
+    assert [users.default.accepts_password(password) for password in (b"secret", b"other")] == [False, True]
     users.require_password("")
     assert users.default.accepts_password(b"anything")
 
 
-def test_a_file_goes_back_and_forth() -> None:
+def test_users_round_trip_through_an_acl_file() -> None:
     users = Users()
     users.set(b"ann", [b"on", b">p", b"~a*", b"+@read", b"(+set %W~b)"])
     users.set(b"default", [b"off"])
@@ -51,19 +51,19 @@ def test_a_file_goes_back_and_forth() -> None:
     assert again.lines() == users.lines()
 
 
-def test_all_that_is_wrong_with_a_file_is_told_and_nothing_changes() -> None:
+def test_an_invalid_acl_file_reports_all_errors_and_changes_nothing() -> None:
     users = Users()
     with pytest.raises(UserError) as caught:
         users.replace("user ann on\nann\nuser ann\nuser bob +nosuch\nuser cyd (", "f")
-    told = str(caught.value)
-    assert "f:2 should start with user keyword" in told
-    assert "Duplicate user 'ann' found on line 3" in told
-    assert "f:4: Error in applying operation '+nosuch': Unknown command" in told
-    assert "f:5: Unmatched parenthesis" in told
+    message = str(caught.value)
+    assert "f:2 should start with user keyword" in message
+    assert "Duplicate user 'ann' found on line 3" in message
+    assert "f:4: Error in applying operation '+nosuch': Unknown command" in message
+    assert "f:5: Unmatched parenthesis" in message
     assert [user.name for user in users] == [b"default"]
 
 
-def test_a_line_of_a_config_file_may_name_commands_that_are_to_come() -> None:
+def test_unknown_commands_in_a_user_directive_fail_only_at_load() -> None:
     assert check_line(["ann", "+later"], []) is None
     assert check_line(["ann", "on"], ["ann"]) is not None
     assert "Syntax error" in str(check_line(["ann", "what"], []))
@@ -72,7 +72,7 @@ def test_a_line_of_a_config_file_may_name_commands_that_are_to_come() -> None:
         users.load([["ann", "+later"]])
 
 
-def test_a_line_for_the_default_user_says_all_that_it_may() -> None:
+def test_a_directive_for_the_default_user_replaces_its_permissions() -> None:
     users = Users()
     users.load([["default", "on", "nopass", "+get"]])
     assert users.lines() == ["default on nopass sanitize-payload resetchannels -@all +get"]

@@ -3,7 +3,7 @@ from __future__ import annotations
 from tests.cluster.node.single import SingleNode
 
 
-def test_a_node_rests_while_its_cron_is_paused() -> None:
+def test_debug_pause_cron_stops_active_expiry() -> None:
     single = SingleNode(enable_debug_command="yes")
     raw = single.connect()
     raw.send(b"DEBUG PAUSE-CRON 1\r\nSET k v PX 10\r\n", wait_ms=1000)

@@ -1,0 +1,266 @@
+"""Calls command handlers and does the bookkeeping around each call, like call() in Redis.
+
+That covers statistics, MONITOR, client tracking, propagation of writes and waking blocked clients.
+"""
+
+from __future__ import annotations
+
+from starling.cluster.engine.command_table import CommandEntry, CommandTable
+from starling.cluster.engine.invoke import invoke
+from starling.cluster.engine.no_touch import restore_access_stats, save_access_stats
+from starling.cluster.engine.propagate import ALL, Propagation
+from starling.cluster.engine.unblocking import Unblocker
+from starling.cluster.server.acl_errors import denied_in_exec
+from starling.cluster.server.context import Context
+from starling.cluster.server.latency import round_duration
+from starling.cluster.server.redaction import redacted
+from starling.cluster.server.server import Server
+from starling.cluster.session.session import Session, TrackingMode
+from starling.cluster.session.waiters import Waiter
+from starling.cluster.spec.errors import CommandError
+from starling.protocol.resp.types import ErrorReply, Reply
+
+HIDDEN_FROM_MONITOR = frozenset(("admin", "skip_monitor"))
+"""MONITOR does not show commands with these flags after they run. EVAL and the like are shown before."""
+
+_SavedRequest = tuple[int, Session | None, list[tuple[int, list[bytes], int]], int]
+"""The state of a request whose script has yielded: nesting depth, client, pending writes and time."""
+
+
+class Executor:
+    """Executes commands that have passed the pre-execution checks, or that need none.
+
+    Calls nest inside EXEC and scripts. Writes are propagated, and blocked clients are woken, only when the
+    outermost call returns.
+    """
+
+    def __init__(self, server: Server, table: CommandTable, propagation: Propagation) -> None:
+        self._server = server
+        self._table = table
+        self._propagation = propagation
+        self._replication = server.replication
+        self._waiters = server.waiters
+        self._clock = server.clock
+        self._depth = 0
+        self._serving: Session | None = None
+        self.unblocker = Unblocker(server, self._retry_blocked)
+        self.ended_ns = 0
+        """The Clock.stopwatch_ns() time at which the latest request finished."""
+
+    def call(self, session: Session, entry: CommandEntry, argv: list[bytes]) -> Reply:
+        """Runs the handler, updates the statistics and propagates any writes."""
+        server = self._server
+        context: Context = session.context
+        context.argv = argv
+        session.last_command = entry.name
+        session.last_interaction_ms = self._clock.now_ms
+        self._serving = session
+        dirty = server.dirty
+        self._depth += 1
+        reply: Reply
+        if server.monitors.sessions and "skip_monitor" in entry.flags:
+            self._feed_monitors(session, entry, argv)
+        began_ns = self._clock.stopwatch_ns()
+        try:
+            reply = invoke(entry.handler, context, argv, entry.first)
+        except CommandError as error:
+            reply = error.reply
+            context.rewritten = None
+        except Exception:
+            reply = self._server.internal_error(argv[0])
+            context.rewritten = None
+        self.ended_ns = self._clock.stopwatch_ns()
+        spent_ns = self.ended_ns - began_ns
+        self._depth -= 1
+        stats = entry.stats
+        stats.calls += 1
+        stats.spent_ns += spent_ns
+        usec = spent_ns // 1000
+        if usec >= server.slow_threshold_usec:
+            _record_latency(server, session, entry, argv, usec)
+        else:
+            stats.count(usec)
+        if server.monitors.sessions and entry.flags.isdisjoint(HIDDEN_FROM_MONITOR):
+            self._feed_monitors(session, entry, argv)
+        if session.tracking is not None:
+            self._track(session, session.tracking, entry, argv)
+        if type(reply) is ErrorReply:
+            stats.failed_calls += 1
+            server.statistics.count_error(reply)
+        if entry.may_replicate and (
+            context.rewritten is not None
+            or (
+                server.dirty != dirty and (server.aof_buffer.is_open or self._replication.backlog is not None)
+            )
+        ):
+            self._queue_propagation(context, argv, entry.targets)
+        if not self._depth:
+            if self._propagation.pending:
+                self._flush(session)
+            if self._waiters.ready and not server.scripting.is_suspended:
+                self.unblocker.serve_ready()
+        return reply
+
+    def call_checked(self, session: Session, entry: CommandEntry, argv: list[bytes]) -> Reply:
+        """Like call(), but also honours CLIENT NO-TOUCH, which keeps a client off the fast path."""
+        if not session.no_touch:
+            return self.call(session, entry, argv)
+        database = session.context.db
+        before = save_access_stats(database, entry, argv)
+        reply = self.call(session, entry, argv)
+        restore_access_stats(database, before)
+        return reply
+
+    def call_from_exec(self, session: Session, argv: list[bytes]) -> Reply:
+        """Runs a command queued in a transaction, nested in the current EXEC. It has already passed the
+        checks.
+        """
+        entry = self._table.find(argv)
+        assert entry is not None  # it was found when it was queued
+        outer_command = session.last_command
+        denied = denied_in_exec(self._server, session, entry.spec, argv)
+        reply = self.call_checked(session, entry, argv) if denied is None else denied
+        session.last_command = outer_command
+        return reply
+
+    def call_from_script(self, session: Session, entry: CommandEntry, argv: list[bytes]) -> Reply:
+        """Runs a command for a script's fake client, then restores the caller as the current client."""
+        client = self._serving
+        reply = self.call_checked(session, entry, argv)
+        self._serving = client
+        return reply
+
+    def call_from_primary(self, session: Session, argv: list[bytes]) -> Reply:
+        """Runs a command from the primary's stream. Its writes stay pending for the caller to flush."""
+        entry = self._table.find(argv)
+        if entry is None or not entry.can_run(len(argv)):
+            return ErrorReply(b"ERR no such command")
+        self._depth += 1
+        reply = self.call(session, entry, argv)
+        self._depth -= 1
+        if self._waiters.ready and not self._depth:
+            self.unblocker.serve_ready()
+        return reply
+
+    def call_from_file(self, session: Session, argv: list[bytes]) -> Reply:
+        """Runs a command from the AOF, without statistics or propagation."""
+        entry = self._table.find(argv)
+        if entry is None or not entry.can_run(len(argv)):
+            return ErrorReply(b"ERR no such command")
+        context: Context = session.context
+        context.argv = argv
+        reply: Reply
+        try:
+            reply = invoke(entry.handler, context, argv, entry.first)
+        except CommandError as error:
+            reply = error.reply
+        except Exception:
+            reply = self._server.internal_error(argv[0])
+        context.rewritten = None
+        return reply
+
+    def _retry_blocked(self, waiter: Waiter, key: bytes) -> Reply:
+        """Retries a blocked command because `key` may be ready. Returns LATER if it must keep waiting.
+
+        Its writes are propagated as a separate request, but the statistics do not count another call.
+        """
+        context: Context = waiter.session.context
+        dirty = self._server.dirty
+        self._depth += 1
+        reply: Reply
+        try:
+            reply = waiter.attempt(key)
+        except CommandError as error:
+            reply = error.reply
+            context.rewritten = None
+        except Exception:
+            reply = self._server.internal_error(context.argv[0])
+            context.rewritten = None
+        self._depth -= 1
+        if self._server.dirty != dirty or context.rewritten is not None:
+            self._queue_propagation(context, context.argv, ALL)
+            self._flush(waiter.session)
+        return reply
+
+    # The current request
+
+    def is_nested(self) -> bool:
+        """Returns whether the current command runs inside EXEC or a script, where it cannot block."""
+        return self._depth > 1
+
+    def current_client(self) -> Session | None:
+        """Returns the client whose request is running, or None between requests."""
+        return self._serving.context.client if self._serving is not None and self._depth else None
+
+    def close_client(self, session: Session) -> None:
+        """Closes a client's connection. If that client's request is running, it gets its reply first."""
+        if session is self._serving and self._depth:
+            session.close_after_reply = True
+        else:
+            session.close()
+
+    def suspend(self) -> _SavedRequest:
+        """Saves and clears the current request when its script yields, so that others can be handled."""
+        state = (self._depth, self._serving, self._propagation.pending, self._server.clock.now_ms)
+        self._depth, self._serving, self._propagation.pending = 0, None, []
+        self._server.scripting.is_suspended = True
+        self._server.refresh()
+        return state
+
+    def resume(self, state: _SavedRequest) -> None:
+        """Restores a suspended request, including its start time, so that no key expires during a script."""
+        self._depth, self._serving, self._propagation.pending, self._server.clock.now_ms = state
+        self._server.scripting.is_suspended = False
+        self._server.refresh()
+
+    # Bookkeeping
+
+    def _feed_monitors(self, session: Session, entry: CommandEntry, argv: list[bytes]) -> None:
+        """Sends a request to the MONITOR clients, with passwords removed."""
+        self._server.monitors.show(self._server.host.unix_us(), session, redacted(entry.name, argv))
+
+    def _track(self, session: Session, mode: TrackingMode, entry: CommandEntry, argv: list[bytes]) -> None:
+        """Records the keys that a tracking client has just read.
+
+        As in Redis, a script that reads anything counts as having read exactly its declared keys.
+        """
+        if "readonly" in entry.flags and not entry.runs_scripts:
+            tracking, client = self._server.tracking, session.context.client
+            if client is not session:
+                argv = client.context.argv
+                entry = self._table.find(argv) or entry
+            tracking.remember(session, entry.spec.keys(argv))
+            if tracking.exceeds(self._server.options.tracking_table_max_keys):
+                self._server.fast_path_allowed = self._server.read_fast_path_allowed = False
+        if not self._depth and session.queue is None and not entry.name.startswith("client|"):
+            mode.caching_override = False
+
+    def _queue_propagation(self, context: Context, argv: list[bytes], targets: int) -> None:
+        """Queues the request for propagation, or the commands that its handler substituted for it."""
+        commands, context.rewritten = context.rewritten, None
+        targets = self._propagation.wanted(targets)
+        if not targets:
+            return
+        for command in [argv] if commands is None else commands:
+            self._propagation.pending.append((context.db.index, command, targets))
+
+    def _flush(self, session: Session) -> None:
+        """Propagates the writes of one request and records the client's replication offset."""
+        self._propagation.flush(together=True)
+        session.write_offset = self._replication.offset
+
+
+def _record_latency(
+    server: Server, session: Session, entry: CommandEntry, argv: list[bytes], usec: int
+) -> None:
+    """Records a command's duration in the latency histogram, SLOWLOG and the latency monitor."""
+    options, statistics, unix_s = server.options, server.statistics, server.clock.now_ms // 1000
+    if options.latency_tracking:
+        entry.stats.count(round_duration(usec))
+    if 0 <= options.slowlog_log_slower_than <= usec and "skip_slowlog" not in entry.flags:
+        statistics.add_slowlog_entry(
+            redacted(entry.name, argv), usec, unix_s, session.address, session.name, options.slowlog_max_len
+        )
+    if 0 < options.latency_monitor_threshold * 1000 <= usec:
+        event = "fast-command" if "fast" in entry.flags else "command"
+        statistics.add_latency_sample(event, unix_s, usec // 1000)

@@ -1,0 +1,67 @@
+"""Creates and destroys the sessions of clients, including the one that represents the link to the primary."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from starling.cluster.server.context import Context
+from starling.cluster.server.server import Server
+from starling.cluster.session.session import Session
+from starling.protocol.resp.types import Reply
+
+
+class Sessions:
+    """Assigns client IDs and maintains `server.sessions`.
+
+    `primary` is the session that applies the replication stream. `on_close` is called for each client that
+    disconnects, so that the engine can drop its blocked or postponed request.
+    """
+
+    def __init__(self, server: Server, primary: Session, on_close: Callable[[Session], None]) -> None:
+        self._server = server
+        self._primary = primary
+        self._on_close = on_close
+        self._next_id = 1
+
+    def open(
+        self, address: str, local_address: str, deliver: Callable[[Reply], None], close: Callable[[], None]
+    ) -> Session:
+        """Creates and registers the session of a new client."""
+        server = self._server
+        session = Session(self._new_id(), address, local_address, deliver, close, server.clock.now_ms)
+        session.last_interaction_ms = session.created_ms
+        session.context = Context(server, session)
+        server.authenticate_as_default(session)
+        server.sessions[session.id] = session
+        server.statistics.connections += 1
+        return session
+
+    def close(self, session: Session) -> None:
+        """Unregisters a disconnected client and drops its watches, subscriptions and pending request."""
+        self._server.sessions.pop(session.id, None)
+        self._server.watches.forget(session)
+        self._server.pubsub.forget(session)
+        self._server.monitors.forget(session)
+        self._server.tracking.stop(session)
+        self._on_close(session)
+
+    def open_primary(self, address: str, local_address: str, close: Callable[[], None]) -> Session:
+        """Registers the link to our primary as a client, so that CLIENT LIST and CLIENT KILL see it.
+
+        As in Redis, the client keeps its ID across a partial resync.
+        """
+        session, now_ms = self._primary, self._server.clock.now_ms
+        session.address, session.local_address, session.close = address, local_address, close
+        if not session.id:
+            session.id, session.created_ms = self._new_id(), now_ms
+        session.last_interaction_ms = now_ms
+        self._server.sessions[session.id] = session
+        return session
+
+    def close_primary(self) -> None:
+        """Unregisters the link to the primary, if there was one."""
+        self._server.sessions.pop(self._primary.id, None)
+
+    def _new_id(self) -> int:
+        self._next_id += 1
+        return self._next_id - 1
