@@ -1,1 +1,1 @@
-"""Replication's decisions, without its sockets."""
+"""The replication state and protocol logic. The socket I/O is in cluster.node.replication."""

@@ -1,5 +1,7 @@
-"""The last bytes of the stream, for replicas that come back after a short time away and for those that cannot
-keep up: each is sent from here what it lacks, so that it is in memory once, however many of them there are.
+"""The replication backlog: the most recent bytes of the replication stream.
+
+It serves both partial resyncs and connected replicas that lag. Every replica is sent its missing bytes from
+here, so the stream is in memory only once, however many replicas there are.
 """
 
 from __future__ import annotations
@@ -10,16 +12,17 @@ BLOCK_BYTES = 64 << 10
 
 
 class Backlog:
-    """`first_offset` is the stream offset of the oldest byte kept; the first byte of a stream has offset 1.
-    `size_bytes` is how much is kept in any case.
+    """Stores the tail of the replication stream in fixed-size blocks. Only the last block, a bytearray, is
+    mutable.
 
-    It is in blocks of one size. Only the last one still changes (a bytearray).
+    `first_offset` is the offset of the oldest byte kept; the first byte of a stream has offset 1. Trimming
+    never shrinks the backlog below `size_bytes`.
     """
 
     def __init__(self, size_bytes: int, next_offset: int) -> None:
         self.size_bytes = size_bytes
         self.first_offset = self.next_offset = next_offset
-        """That of the next byte to come."""
+        """The offset of the next byte to be appended."""
         self._blocks: deque[bytes | bytearray] = deque()
         self._blocks_offset = next_offset
 
@@ -27,7 +30,6 @@ class Backlog:
         return self.next_offset - self.first_offset
 
     def append(self, data: bytes | bytearray) -> None:
-        """Adds to the end."""
         self.next_offset += len(data)
         taken = 0
         while taken < len(data):
@@ -41,7 +43,9 @@ class Backlog:
                 self._blocks[-1] = bytes(last)
 
     def trim(self, needed_offset: int) -> None:
-        """Lets go of what is too much, but for what from this offset on somebody has still to be sent."""
+        """Drops data beyond `size_bytes`, but keeps everything from `needed_offset` on, which a replica still
+        needs.
+        """
         surplus_end = min(self.next_offset - self.size_bytes, needed_offset)
         self.first_offset = max(self.first_offset, surplus_end)
         while self.first_offset - self._blocks_offset >= BLOCK_BYTES:
@@ -49,11 +53,15 @@ class Backlog:
             self._blocks_offset += BLOCK_BYTES
 
     def covers(self, offset: int) -> bool:
-        """Whether all from this offset on is here (nothing at all, when it is the next one)."""
+        """Returns whether the backlog holds all bytes from `offset` on. This is trivially true for
+        `next_offset`.
+        """
         return self.first_offset <= offset <= self.next_offset
 
     def piece(self, offset: int) -> bytes:
-        """Some of what is here from an offset on that it covers; nothing where that is the next one."""
+        """Returns the bytes from `offset` to the end of its block, or b"" at `next_offset`. The offset must
+        be covered.
+        """
         if offset == self.next_offset:
             return b""
         index, skipped = divmod(offset - self._blocks_offset, BLOCK_BYTES)
@@ -61,7 +69,7 @@ class Backlog:
         return bytes(block[skipped:] if skipped else block)
 
     def since(self, offset: int) -> bytes:
-        """All from an offset on that it covers."""
+        """Returns all bytes from `offset` on. The offset must be covered."""
         pieces = []
         while piece := self.piece(offset):
             pieces.append(piece)

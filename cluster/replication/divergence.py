@@ -1,11 +1,11 @@
-"""What a replica does when it could not apply a command from its primary.
+"""Tracks a replica's state after it has failed to apply a command from its primary.
 
-Its data is no longer what its offset says, and only a full sync repairs that. Until then it keeps applying
-the stream, but it sends no acknowledgements, feeds no replicas, and is promoted only by force.
+The replica's data no longer matches its offset, and only a full sync repairs that. Until then it keeps
+applying the stream, but it sends no acknowledgements, feeds no replicas, and is promoted only by force.
 
-A command that this release does not know will fail again, and the snapshot that holds its result may not even
-load. So the replica keeps the data that it has, until it is restarted or gets another primary. After any
-other error it asks for a full sync itself, with a delay that doubles each time.
+A command that this release does not know would fail again, and the snapshot that holds its result may not
+even load. In that case the replica keeps its data until it is restarted or gets another primary. After any
+other error it requests a full sync itself, with a delay that doubles each time.
 """
 
 from __future__ import annotations
@@ -16,8 +16,11 @@ _SHOWN_CHARACTERS = 200
 
 
 class Divergence:
-    """`error` describes the first command that failed, and is empty while the data is sound. `good_offset`
-    is an offset before that command. Times are unix milliseconds."""
+    """Records apply errors and schedules the full sync that repairs them.
+
+    `error` describes the first command that failed, and is empty while the data is consistent. `good_offset`
+    is an offset before that command. Times are Unix milliseconds.
+    """
 
     def __init__(self) -> None:
         self.error = ""
@@ -27,7 +30,7 @@ class Divergence:
         self._delay_ms = FIRST_DELAY_MS
         self._began_ms = 0
 
-    def note(self, error: str, good_offset: int, now_ms: int, *, is_unknown_command: bool) -> None:
+    def record_error(self, error: str, good_offset: int, now_ms: int, *, is_unknown_command: bool) -> None:
         self.count += 1
         if self.error:
             return
@@ -49,7 +52,9 @@ class Divergence:
         self.error = ""
 
     def info_fields(self) -> dict[str, str | int]:
-        """For INFO replication. Absent until the first error, so that the section is otherwise Redis's."""
+        """Returns extra fields for INFO replication. There are none until the first error, so the section
+        normally matches Redis.
+        """
         if not self.count:
             return {}
         fields: dict[str, str | int] = {

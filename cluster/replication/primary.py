@@ -1,4 +1,6 @@
-"""The primary's side: who is attached, how far each one is, and who waits for that."""
+"""The primary's view of replication: its connected replicas, their offsets, and clients waiting for
+acknowledgements.
+"""
 
 from __future__ import annotations
 
@@ -13,20 +15,22 @@ ONLINE = "online"
 
 DATA, FUNCTIONS = "data", "functions"
 RDB_PARTS = frozenset((DATA, FUNCTIONS))
-"""What a copy consists of, beside its auxiliary fields."""
+"""The parts of an RDB snapshot that a replica can request. Auxiliary fields are always included."""
 
 
 @dataclass(eq=False, slots=True)
 class Replica:
-    """A replica on one connection. Times are unix milliseconds.
+    """The primary's record of one connected replica. Times are Unix milliseconds.
 
-    `announced_host` and `port` are what it said with REPLCONF; `host` is where the connection comes from.
-    `ack_offset` is what it has applied, `synced_offset` what it has on disk (in its append only file, -1
-    where it keeps none), as far as it has told us. `rdb_parts` are those that it wants of a copy. `node_id`
-    is its name in the cluster; `diverged_at` is where its history and ours part, as FullResync has it.
-    `next_offset` is the place in the stream from which on it has still to be sent all, None before the moment
-    of its copy is known. `unsent_bytes` tells how much of what was sent its connection has not taken yet.
-    `primary_id` is the node that it expects us to be, and `data` what it says it holds.
+    - `host` is the connection's source address. `announced_host` and `port` come from REPLCONF.
+    - `ack_offset` is the offset that the replica has reported as applied. `synced_offset` is the offset that
+      it has reported as fsynced to its AOF, or -1 if it has no AOF.
+    - `rdb_parts` are the parts of the snapshot that it requested.
+    - `node_id` is its cluster node ID, `primary_id` the node ID that it expects us to have, and `data` its
+      report of the data that it holds.
+    - `diverged_at` is the offset at which its history diverges from ours, as in FullResync.
+    - `next_offset` is the next stream offset to send to it, or None until its snapshot has started.
+    - `unsent_bytes` returns the size of its connection's output buffer.
     """
 
     session_id: int
@@ -52,28 +56,30 @@ class Replica:
 
     @property
     def name(self) -> tuple[str, int]:
-        """The host and port by which it is to be reached."""
+        """The host and port at which the replica accepts connections."""
         return self.announced_host or self.host, self.port
 
     @property
     def is_online(self) -> bool:
-        """Whether it has its copy, and gets the stream."""
+        """Whether the replica has finished its full sync and receives the stream."""
         return self.state == ONLINE
 
     @property
     def address(self) -> str:
-        """Its name in log lines."""
+        """The replica's address as it appears in log lines."""
         return f"{self.announced_host or self.host}:{self.port or '<unknown-replica-port>'}"
 
     def lag_s(self, now_ms: int) -> int:
-        """Whole seconds since it last told its offset."""
+        """Returns the whole seconds since the replica's last acknowledgement."""
         return max(0, now_ms - self.ack_ms) // 1000
 
 
 @dataclass(eq=False, slots=True)
 class AckWaiter:
-    """Somebody who waits for what replicas, or our own disk, acknowledge: `done()` is called once, when it
-    `is_met()`. One who is no longer `alive` is dropped."""
+    """A client that waits for replica acknowledgements or for a local fsync (WAIT, WAITAOF).
+
+    `done()` is called once, when `is_met()` becomes true. The waiter is dropped if `alive()` becomes false.
+    """
 
     is_met: Callable[[], bool]
     done: Callable[[], None]
@@ -82,29 +88,31 @@ class AckWaiter:
 
 @dataclass(eq=False, slots=True)
 class Replicas:
-    """The attached replicas in order of arrival, and the waits for their acknowledgements."""
+    """The connected replicas in connection order, and the clients that wait for their acknowledgements."""
 
     attached: list[Replica] = field(default_factory=list)
     waiters: list[AckWaiter] = field(default_factory=list)
 
     def needed_offset(self, end: int) -> int:
-        """From where on the stream has still to be sent to someone; its `end` where to nobody."""
+        """Returns the lowest offset that some replica has yet to be sent, or `end` if there is none."""
         return min((each.next_offset for each in self.attached if each.next_offset is not None), default=end)
 
     def acknowledged_by(self, offset: int) -> int:
-        """How many online replicas have acknowledged so much."""
+        """Returns the number of online replicas that have acknowledged `offset`."""
         return sum(each.state == ONLINE and each.ack_offset >= offset for each in self.attached)
 
     def synced_by(self, offset: int) -> int:
-        """How many online replicas have so much on disk."""
+        """Returns the number of online replicas that have fsynced the stream up to `offset`."""
         return sum(each.state == ONLINE and each.synced_offset >= offset for each in self.attached)
 
     def good(self, now_ms: int, lag_s_max: int) -> int:
-        """How many are online and have been heard of lately, as min-replicas-max-lag has it."""
+        """Returns the number of online replicas whose lag is at most `lag_s_max`, for
+        `min-replicas-max-lag`.
+        """
         return sum(each.state == ONLINE and each.lag_s(now_ms) <= lag_s_max for each in self.attached)
 
     def acknowledge(self, replica: Replica, offset: int, now_ms: int, *, synced_offset: int = -1) -> None:
-        """Notes an ACK; an offset never goes back. Waits that this satisfies end."""
+        """Records a REPLCONF ACK and wakes the waiters that it satisfies. Offsets never decrease."""
         replica.ack_ms = now_ms
         if offset > replica.ack_offset or synced_offset > replica.synced_offset:
             replica.ack_offset = max(replica.ack_offset, offset)
@@ -112,7 +120,7 @@ class Replicas:
             self.wake_waiters()
 
     def wake_waiters(self) -> None:
-        """Ends the waits that are satisfied, and drops those whose client has gone."""
+        """Completes the waiters whose condition is met, and drops those whose client has disconnected."""
         if self.waiters:
             self.waiters = [each for each in self.waiters if each.alive()]
             self._end([each for each in self.waiters if each.is_met()])

@@ -12,6 +12,6 @@ cdef class PrimaryLink:
     cdef tuple _transaction
     cdef dict __dict__
 
-    @cython.locals(word=bytes)
+    @cython.locals(name=bytes)
     cdef _on_command(self, list argv, bytes raw)
-    cdef _in_transaction(self, bytes word, list argv, bytes raw)
+    cdef _in_transaction(self, bytes name, list argv, bytes raw)

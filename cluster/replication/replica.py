@@ -1,15 +1,17 @@
-"""The replica's side of the link to its primary, as a machine: bytes go in with the time, effects come out.
+"""The replica's side of the replication link, as a state machine without I/O: it takes bytes and the time,
+and returns effects for the caller to perform.
 
-The offset counts whole commands that have been applied. A command cut off by the end of the link, or a
-transaction without its EXEC, is forgotten and not counted, so that the primary sends it again after
-+CONTINUE."""
+The replication offset counts only complete commands. If the link drops in the middle of a command or before a
+transaction's EXEC, the partial data is discarded and not counted, so the primary sends it again after
++CONTINUE.
+"""
 
 from __future__ import annotations
 
 from dataclasses import field
 from typing import TypeAlias
 
-from starling.cluster.replication import replication as words
+from starling.cluster.replication import replication as states
 from starling.cluster.replication.replication import Replication
 from starling.cluster.spec.options import Options
 from starling.protocol import slot_records
@@ -30,21 +32,23 @@ from starling.protocol.values import value
 
 ACK_PERIOD_MS = 1000
 STALL_MS = 1000
-"""A gap this long between two inputs means that this process was stalled: ticks come ten times a second."""
+"""Ticks come ten times a second, so a gap this long between two inputs means that this process was
+stalled.
+"""
 DRAIN_MS = 1000
 """For this long after a stall, the bytes that we read may have waited in a socket buffer."""
 
 
 @value
 class Write:
-    """Send this to the primary."""
+    """Effect: send these bytes to the primary."""
 
     data: bytes
 
 
 @value
 class Log:
-    """A log line."""
+    """Effect: write a log line."""
 
     level: str
     text: str
@@ -52,8 +56,11 @@ class Log:
 
 @value
 class SnapshotBegins:
-    """A snapshot arrives: its parts follow. `length` in bytes is None where only its end will tell;
-    `is_our_history`: what we have is an older state of the same."""
+    """Effect: the primary has started to send an RDB snapshot, whose chunks follow.
+
+    `length` is in bytes, or None if the snapshot ends with an EOF marker. `is_our_history` is true if our
+    current data is an older state under the same replication ID.
+    """
 
     length: int | None
     is_our_history: bool
@@ -61,32 +68,35 @@ class SnapshotBegins:
 
 @value
 class SnapshotChunk:
-    """The next bytes of the snapshot."""
+    """Effect: store the next bytes of the snapshot."""
 
     data: bytes
 
 
 @value
 class SnapshotEnds:
-    """The snapshot is whole. Load it, then call loaded() or full_sync_failed(); until then nothing is asked
-    for."""
+    """Effect: the snapshot is complete. Load it, then call loaded() or full_sync_failed(). No further effects
+    are produced until then.
+    """
 
 
 @value
 class FailoverAnswered:
-    """Whether the other side has taken the primary's role, as our PSYNC asked it to."""
+    """Effect: reports whether the other node accepted our PSYNC FAILOVER and became the primary."""
 
     accepted: bool
 
 
 @value
 class AckDue:
-    """The primary asks how far we are: bring to disk what has been applied, then call acknowledge()."""
+    """Effect: the primary sent REPLCONF GETACK. Flush the applied writes to disk, then call acknowledge()."""
 
 
 @value
 class Apply:
-    """Carry out these commands of the primary's, in order. `offset` is the one behind the last of them."""
+    """Effect: execute these commands from the primary, in order. `offset` is the replication offset after the
+    last one.
+    """
 
     commands: list[list[bytes]]
     offset: int = field(default=0, compare=False)
@@ -94,12 +104,12 @@ class Apply:
 
 @value
 class DropReplicas:
-    """Our own replicas have to connect again: the history has another name."""
+    """Effect: disconnect our own replicas, because the replication ID has changed."""
 
 
 @value
 class Hangup:
-    """Close the link; a new one is due after a second."""
+    """Effect: close the link, and reconnect after a second."""
 
 
 Effect: TypeAlias = (
@@ -116,15 +126,16 @@ Effect: TypeAlias = (
 )
 
 _PING, _REPLIES, _ANSWER, _HEADER = "ping", "replies", "answer", "header"
-_PAYLOAD, _LOADING, _STREAM, _OVER = "payload", "loading", "stream", "over"
-_NAME_PRIMARY, _MYID, _MYID_VALUE = "REPLCONF cluster-primary-id", "CLUSTER MYID", "its value"
+_PAYLOAD, _LOADING, _STREAM, _CLOSED = "payload", "loading", "stream", "closed"
+_SEND_PRIMARY_ID, _MYID, _MYID_VALUE = "REPLCONF cluster-primary-id", "CLUSTER MYID", "its value"
 _LINES = (_PING, _REPLIES, _ANSWER, _HEADER)
 
 
 class PrimaryLink:
-    """One connection to the primary, from the moment that it is asked for. Times are unix milliseconds.
+    """The state of one connection to the primary, starting at the connection attempt. Times are Unix
+    milliseconds.
 
-    After Hangup or closed() it is over, and the next connection gets a new one.
+    An instance is finished after Hangup or closed(). Each new connection uses a new instance.
     """
 
     def __init__(self, replication: Replication, options: Options, now_ms: int) -> None:
@@ -133,8 +144,8 @@ class PrimaryLink:
         self._effects: list[Effect] = []
         self._phase = ""
         self._lines = bytearray()
-        self._questions: list[str] = []
-        self._copy: FullResync | None = None
+        self._pending_requests: list[str] = []
+        self._full_resync: FullResync | None = None
         self._payload: Payload | None = None
         self._stream = CommandStream()
         self._batch: list[list[bytes]] = []
@@ -143,54 +154,60 @@ class PrimaryLink:
         self._transaction: tuple[list[list[bytes]], bytearray] | None = None
         self._acked_ms = 0
         self._awake_ms = self._stalled_at_ms = self._drained_ms = now_ms
-        self._is_asked = False
+        self._ack_requested = False
         self._knows_node_ids = True
         self._link = replication.link
-        self._link.state = words.CONNECTING
+        self._link.state = states.CONNECTING
         self._link.last_io_ms = now_ms
 
     def take_effects(self) -> list[Effect]:
-        """What is to be done now, in order, before the next input."""
+        """Removes and returns the pending effects. The caller must perform them in order before the next
+        input.
+        """
         effects, self._effects = self._effects, []
         return effects
 
-    # inputs
+    # Inputs
 
     def connected(self, now_ms: int) -> None:
-        """The connection stands."""
+        """Starts the handshake once the connection is established."""
         self._link.last_io_ms = now_ms
-        self._link.state = words.HANDSHAKE
+        self._link.state = states.HANDSHAKE
         self._phase = _PING
-        self._say("notice", "Non blocking connect for SYNC fired the event.")
+        self._log("notice", "Non blocking connect for SYNC fired the event.")
         self._write(b"PING")
 
     def received(self, now_ms: int, data: bytes) -> None:
-        """Bytes from the primary."""
+        """Processes bytes received from the primary."""
         self._link.last_io_ms = now_ms
         try:
-            self._take(data)
+            self._consume(data)
         except PsyncError as error:
             self._fail(str(error))
-        self._note_fresh(now_ms)
+        self._update_data_age(now_ms)
 
-    def _note_fresh(self, now_ms: int) -> None:
-        """Data age counts from the last byte of the stream. Bytes read right after a stall may be as old as
-        the stall, so they count from its beginning."""
-        self._note_awake(now_ms)
+    def _update_data_age(self, now_ms: int) -> None:
+        """Updates the time from which the data's age is measured: that of the last stream byte received.
+
+        Bytes read right after a stall may be as old as the stall, so they are dated to its start.
+        """
+        self._detect_stall(now_ms)
         if self._phase == _STREAM:
             self._link.fresh_ms = now_ms if now_ms >= self._drained_ms else self._stalled_at_ms
 
-    def _note_awake(self, now_ms: int) -> None:
+    def _detect_stall(self, now_ms: int) -> None:
         if now_ms - self._awake_ms > STALL_MS:
             self._stalled_at_ms, self._drained_ms = self._awake_ms, now_ms + DRAIN_MS
         self._awake_ms = now_ms
 
     def loaded(self, now_ms: int) -> None:
-        """The snapshot of SnapshotEnds is our data now."""
-        assert self._copy is not None
-        self._replication.adopt(self._copy.id, self._copy.offset)
+        """Adopts the primary's replication ID and offset after the snapshot has been loaded, and starts
+        streaming.
+        """
+        assert self._full_resync is not None
+        self._replication.adopt(self._full_resync.id, self._full_resync.offset)
         self._effects.append(DropReplicas())
-        self._say("notice", "MASTER <-> REPLICA sync: Finished with success")
+        self._log("notice", "MASTER <-> REPLICA sync: Finished with success")
         self._go_online()
         self._acknowledge(now_ms)
         rest = bytes(self._lines)
@@ -198,26 +215,28 @@ class PrimaryLink:
         self.received(now_ms, rest)
 
     def full_sync_failed(self, text: str) -> None:
-        """The snapshot could not be kept or loaded."""
-        if self._phase != _OVER:
+        """Ends the link because the snapshot could not be stored or loaded."""
+        if self._phase != _CLOSED:
             self._fail(text)
 
     def closed(self, now_ms: int, reason: str) -> None:
-        """The connection is gone, or was never made."""
+        """Records that the connection was lost or could not be established."""
         if self._phase == _STREAM:
-            self._say("warning", "Connection with master lost.")
-            self._say("notice", "Caching the disconnected master state.")
-        elif self._phase != _OVER:
-            self._say("warning", f"Error condition on socket for SYNC: {reason or 'connection closed'}")
-        if self._link.state == words.CONNECTED or not self._link.down_since_ms:
+            self._log("warning", "Connection with master lost.")
+            self._log("notice", "Caching the disconnected master state.")
+        elif self._phase != _CLOSED:
+            self._log("warning", f"Error condition on socket for SYNC: {reason or 'connection closed'}")
+        if self._link.state == states.CONNECTED or not self._link.down_since_ms:
             self._link.down_since_ms = now_ms
-        self._link.state = words.CONNECT
-        self._phase = _OVER
+        self._link.state = states.CONNECT
+        self._phase = _CLOSED
 
     def tick(self, now_ms: int) -> None:
-        """Acknowledges once a second, and gives up a silent primary after repl-timeout."""
-        self._note_awake(now_ms)
-        if self._phase in (_LOADING, _OVER):
+        """Sends an acknowledgement once a second, and disconnects from a primary that is silent for
+        `repl-timeout`.
+        """
+        self._detect_stall(now_ms)
+        if self._phase in (_LOADING, _CLOSED):
             return
         if now_ms - self._link.last_io_ms > self._options.repl_timeout * 1000:
             self._fail(_TIMEOUTS.get(self._phase, "Timeout connecting to the MASTER..."))
@@ -227,13 +246,13 @@ class PrimaryLink:
             self._acknowledge(now_ms)
 
     def acknowledge(self, now_ms: int) -> None:
-        """Tells our offset, when there is a stream."""
+        """Sends REPLCONF ACK with our offset, if the link is streaming."""
         if self._phase == _STREAM:
             self._acknowledge(now_ms)
 
-    # the handshake
+    # The handshake
 
-    def _take(self, data: bytes) -> None:
+    def _consume(self, data: bytes) -> None:
         if self._phase in _LINES:
             self._lines += data
             while self._phase in _LINES and (line := self._next_line()) is not None:
@@ -265,7 +284,7 @@ class PrimaryLink:
         elif self._phase == _REPLIES:
             self._on_reply(line)
         elif not line:
-            return  # the primary is still busy, and says that it is alive
+            return  # an empty line is a keepalive while the primary prepares the snapshot
         elif self._phase == _ANSWER:
             self._on_answer(line)
         else:
@@ -275,18 +294,20 @@ class PrimaryLink:
         tolerated = (b"+", b"-NOAUTH", b"-NOPERM", b"-ERR operation not permitted")
         if not line.startswith(tolerated):
             raise PsyncError(f"Error reply to PING from master: '{line.decode('latin-1')}'")
-        self._say("notice", "Master replied to PING, replication can continue...")
+        self._log("notice", "Master replied to PING, replication can continue...")
         self._phase = _REPLIES
         options = self._options
         if options.masterauth:
             user = [options.masteruser.encode()] if options.masteruser else []
-            self._ask("AUTH", b"AUTH", *user, options.masterauth.encode())
+            self._request("AUTH", b"AUTH", *user, options.masterauth.encode())
         port = options.replica_announce_port or options.client_port(by_tls=options.tls_replication)
-        self._ask("REPLCONF listening-port", b"REPLCONF", b"listening-port", b"%d" % port)
+        self._request("REPLCONF listening-port", b"REPLCONF", b"listening-port", b"%d" % port)
         if options.replica_announce_ip:
-            self._ask("REPLCONF ip-address", b"REPLCONF", b"ip-address", options.replica_announce_ip.encode())
+            self._request(
+                "REPLCONF ip-address", b"REPLCONF", b"ip-address", options.replica_announce_ip.encode()
+            )
         if self._replication.node_id:
-            self._ask(
+            self._request(
                 "REPLCONF cluster-node-id",
                 b"REPLCONF",
                 b"cluster-node-id",
@@ -294,51 +315,57 @@ class PrimaryLink:
             )
         if self._replication.primary_id:
             primary_id, data = self._replication.primary_id.encode(), self._replication.describe_data()
-            self._ask(_NAME_PRIMARY, b"REPLCONF", b"cluster-primary-id", primary_id, b"cluster-data", data)
+            self._request(
+                _SEND_PRIMARY_ID, b"REPLCONF", b"cluster-primary-id", primary_id, b"cluster-data", data
+            )
         capabilities = (b"eof", b"psync2", FIELD_EXPIRY_CAPABILITY)
-        words = (word for each in capabilities for word in (b"capa", each))
-        self._ask("REPLCONF capa", b"REPLCONF", *words)
+        args = (arg for each in capabilities for arg in (b"capa", each))
+        self._request("REPLCONF capa", b"REPLCONF", *args)
 
-    def _ask(self, question: str, *argv: bytes) -> None:
-        self._questions.append(question)
+    def _request(self, request: str, *argv: bytes) -> None:
+        self._pending_requests.append(request)
         self._write(*argv)
 
     def _on_reply(self, line: bytes) -> None:
-        question = self._questions.pop(0)
-        if question in (_MYID, _MYID_VALUE):
-            self._on_node_id(question, line)
-        elif question == _NAME_PRIMARY and line.startswith(b"-"):
-            # It cannot check the id for us: an older release, or no Starling node at all.
-            self._ask(_MYID, b"CLUSTER", b"MYID")
+        request = self._pending_requests.pop(0)
+        if request in (_MYID, _MYID_VALUE):
+            self._on_node_id(request, line)
+        elif request == _SEND_PRIMARY_ID and line.startswith(b"-"):
+            # The server cannot check its ID for us (an older release, or not Starling), so check it here.
+            self._request(_MYID, b"CLUSTER", b"MYID")
         elif line.startswith(b"-"):
-            self._knows_node_ids &= question != "REPLCONF cluster-node-id"
+            self._knows_node_ids &= request != "REPLCONF cluster-node-id"
             text = line.decode("latin-1")
-            if question == "AUTH":
+            if request == "AUTH":
                 raise PsyncError(f"Unable to AUTH to MASTER: {text}")
-            self._say("notice", f"(Non critical) Master does not understand {question}: {text}")
-        if not self._questions:
+            self._log("notice", f"(Non critical) Master does not understand {request}: {text}")
+        if not self._pending_requests:
             self._phase = _ANSWER
-            known, offset = self._replication.id, self._replication.offset + 1
+            replication_id, offset = self._replication.id, self._replication.offset + 1
             if self._replication.divergence.wants_full_sync(self._link.last_io_ms):
-                known, offset = "?", -1
+                replication_id, offset = "?", -1
             else:
-                self._say("notice", f"Trying a partial resynchronization (request {known}:{offset}).")
-            asks = (b"FAILOVER",) if self._replication.failover_state == words.FAILING_OVER else ()
-            self._write(b"PSYNC", known.encode(), b"%d" % offset, *asks)
+                self._log(
+                    "notice", f"Trying a partial resynchronization (request {replication_id}:{offset})."
+                )
+            failover = (b"FAILOVER",) if self._replication.failover_state == states.FAILING_OVER else ()
+            self._write(b"PSYNC", replication_id.encode(), b"%d" % offset, *failover)
 
-    def _on_node_id(self, question: str, line: bytes) -> None:
-        """A line of the reply to CLUSTER MYID. A sync from another node would replace the shard's data."""
+    def _on_node_id(self, request: str, line: bytes) -> None:
+        """Checks one line of the reply to CLUSTER MYID. Syncing from the wrong node would replace the shard's
+        data.
+        """
         expected, text = self._replication.primary_id, line.decode("latin-1")
-        if question == _MYID and text.startswith("$"):
-            self._questions.append(_MYID_VALUE)
+        if request == _MYID and text.startswith("$"):
+            self._pending_requests.append(_MYID_VALUE)
         elif text.startswith("-NOPERM") and self._knows_node_ids:
-            self._say("warning", "Can't verify the node id of MASTER: masteruser may not run CLUSTER MYID.")
+            self._log("warning", "Can't verify the node id of MASTER: masteruser may not run CLUSTER MYID.")
         elif text != expected:
             raise PsyncError(f"The server at the address of MASTER is not node {expected}: {text}")
 
     def _on_answer(self, line: bytes) -> None:
         self._link.is_comparing = line[1:] == COMPARING_DATA
-        is_failover = self._replication.failover_state == words.FAILING_OVER
+        is_failover = self._replication.failover_state == states.FAILING_OVER
         if is_failover:
             self._effects.append(FailoverAnswered(line.startswith((b"+CONTINUE", b"+FULLRESYNC"))))
         answer = parse_psync_reply(line)
@@ -347,33 +374,33 @@ class PrimaryLink:
                 f"Master is currently unable to PSYNC but should be in the future: {answer.text}"
             )
         if isinstance(answer, Continue):
-            self._say("notice", "Successful partial resynchronization with master.")
+            self._log("notice", "Successful partial resynchronization with master.")
             self._replication.partial_sync_accepted(answer.primary_offset)
             if self._replication.rename(answer.id):
-                self._say("warning", f"Master replication ID changed to {answer.id}")
+                self._log("warning", f"Master replication ID changed to {answer.id}")
                 self._effects.append(DropReplicas())
-            self._say("notice", "MASTER <-> REPLICA sync: Master accepted a Partial Resynchronization.")
+            self._log("notice", "MASTER <-> REPLICA sync: Master accepted a Partial Resynchronization.")
             self._go_online()
             return
-        self._say("notice", f"Full resync from master: {answer.id}:{answer.offset}")
+        self._log("notice", f"Full resync from master: {answer.id}:{answer.offset}")
         if 0 <= answer.diverged_at < self._replication.offset:
             tail = self._replication.discarded(answer.diverged_at)
-            self._say("warning", f"Discarding what I wrote and my new master never had: {tail}.")
-        self._copy = answer
+            self._log("warning", f"Discarding what I wrote and my new master never had: {tail}.")
+        self._full_resync = answer
         self._phase = _HEADER
-        self._link.state = words.SYNC
+        self._link.state = states.SYNC
         self._link.sync_total_bytes, self._link.sync_read_bytes = -1, 0
 
-    # the full copy
+    # Full sync
 
     def _on_header(self, line: bytes) -> None:
         if line.startswith(b"-"):
             raise PsyncError(f"MASTER aborted replication with an error: {line[1:].decode('latin-1')}")
         self._payload = payload = Payload(line)
-        assert self._copy is not None
+        assert self._full_resync is not None
         self._link.sync_total_bytes = payload.length or 0
         self._phase = _PAYLOAD
-        self._effects.append(SnapshotBegins(payload.length, self._copy.id == self._replication.id))
+        self._effects.append(SnapshotBegins(payload.length, self._full_resync.id == self._replication.id))
 
     def _on_payload(self, data: bytes) -> bytes:
         assert self._payload is not None
@@ -388,11 +415,11 @@ class PrimaryLink:
 
     def _go_online(self) -> None:
         self._phase = _STREAM
-        self._link.state = words.CONNECTED
+        self._link.state = states.CONNECTED
         self._link.was_up = True
         self._link.down_since_ms = 0
 
-    # the stream
+    # The command stream
 
     def _on_stream(self, data: bytes) -> None:
         self._stream.feed(data)
@@ -401,39 +428,40 @@ class PrimaryLink:
                 self._on_command(found[0], found[1])
         finally:
             self._flush()
-            if self._is_asked:
-                # Behind all that this read has brought: the offset counts that already.
-                self._is_asked = False
+            if self._ack_requested:
+                # Acknowledge after everything in this read is applied, since the offset already includes it.
+                self._ack_requested = False
                 self._effects.append(AckDue())
 
     def _on_command(self, argv: list[bytes], raw: bytes) -> None:
-        word = argv[0].lower() if argv else b""
+        name = argv[0].lower() if argv else b""
         if self._transaction is not None:
-            self._in_transaction(word, argv, raw)
-        elif word == b"multi":
+            self._in_transaction(name, argv, raw)
+        elif name == b"multi":
             self._transaction = ([], bytearray(raw))
         else:
-            if word == b"replconf":
+            if name == b"replconf":
                 if [each.lower() for each in argv[1:2]] == [b"getack"]:
-                    self._is_asked = True
+                    self._ack_requested = True
                 elif slot_records.is_record(argv):
                     self._batch.append(argv)
                     self._batch_bytes = len(self._raw) + len(raw)
-            elif word not in (b"ping", b""):
+            elif name not in (b"ping", b""):
                 self._batch.append(argv)
                 self._batch_bytes = len(self._raw) + len(raw)
             self._raw += raw
 
-    def _in_transaction(self, word: bytes, argv: list[bytes], raw: bytes) -> None:
-        # All of it is applied at once, at its EXEC, so that no client sees half and no offset points into it.
+    def _in_transaction(self, name: bytes, argv: list[bytes], raw: bytes) -> None:
+        # Apply the whole transaction at its EXEC, so that no client sees part of it and no offset points
+        # inside it.
         assert self._transaction is not None
         commands, held = self._transaction
         held += raw
-        if word not in (b"exec", b"discard"):
+        if name not in (b"exec", b"discard"):
             commands.append(argv)
             return
-        if word == b"exec":
-            # It stays a transaction, for the append only file: a crash must not leave half of it there.
+        if name == b"exec":
+            # Keep MULTI and EXEC for the AOF, so that a crash cannot leave half of the transaction there.
             self._batch += [[b"MULTI"], *commands, [b"EXEC"]]
             self._batch_bytes = len(self._raw) + len(held)
         self._raw += held
@@ -455,19 +483,19 @@ class PrimaryLink:
         fack = (b"FACK", b"%d" % synced) if synced >= 0 else ()
         self._write(b"REPLCONF", b"ACK", b"%d" % self._replication.offset, *fack)
 
-    # small
+    # Helpers
 
     def _write(self, *argv: bytes) -> None:
         self._effects.append(Write(encode_command(list(argv))))
 
-    def _say(self, level: str, text: str) -> None:
+    def _log(self, level: str, text: str) -> None:
         self._effects.append(Log(level, text))
 
     def _fail(self, text: str) -> None:
-        self._say("warning", text)
+        self._log("warning", text)
         if self._phase == _STREAM:
-            self._say("notice", "Caching the disconnected master state.")
-        self._phase = _OVER
+            self._log("notice", "Caching the disconnected master state.")
+        self._phase = _CLOSED
         self._effects.append(Hangup())
 
 

@@ -1,14 +1,15 @@
-"""Replication's state and decisions: ids, offsets, the backlog, who follows whom. No sockets.
+"""A node's replication state: replication IDs, offsets, the backlog, and its primary and replicas. Does no
+I/O.
 
-A history is named by an id of 40 hex characters, and a place in it by an offset: the number of bytes of the
-stream until then. Two nodes with the same id and offset hold the same data. A promoted replica starts a
-history with a new id but remembers the old one as `id2`, valid up to `offset2`, so that its siblings can go
-on without a full copy.
+A replication ID of 40 hex characters identifies a history of writes, and an offset is a byte position in that
+history's stream. Two nodes with the same ID and offset hold the same data. A promoted replica takes a new ID
+but keeps the old one as `id2`, valid up to `offset2`, so that the other replicas can continue without a full
+sync.
 
-What can go wrong: a primary that was cut off may hold writes that its successor never saw. Its offset is then
-beyond `offset2`, the successor refuses to continue, and the full copy throws those writes away. A write that
-no offset counts must never be possible within one id: that is why a stream begins, and ends with its backlog,
-under a new id.
+A primary that was partitioned away may hold writes that its successor never saw. Its offset is then beyond
+`offset2`, so the successor refuses a partial resync, and the full sync discards those writes. This is safe
+only if every write under an ID advances the offset. Writes made without a backlog do not, so the ID changes
+whenever the backlog is created or freed.
 
 Source: https://redis.io/docs/latest/operate/oss_and_stack/management/replication/
 """
@@ -30,9 +31,9 @@ from starling.protocol.resp.primitives import encode_command
 NO_ID = "0" * 40
 NO_DATABASE = -1
 UNKNOWN_OFFSET = 1 << 63
-"""Beyond all that a stream can have."""
+"""A placeholder that is larger than any real replication offset."""
 NOT_WRITES = frozenset((b"ping", b"replconf", b"select", b"multi", b"exec"))
-"""What the stream has besides the commands that clients sent."""
+"""Commands in the replication stream that are not client writes."""
 
 NONE = "none"
 CONNECT = "connect"
@@ -48,11 +49,13 @@ FAILING_OVER = "failover-in-progress"
 
 @dataclass(slots=True)
 class LinkStatus:
-    """The link to our primary, as ROLE and INFO tell of it. Times are unix milliseconds, 0 for never.
+    """The state of the link to our primary, as reported by ROLE and INFO. Times are Unix milliseconds, 0 for
+    never.
 
-    `sync_total_bytes` is -1 before the snapshot begins, and 0 where its length is not told beforehand.
-    `fresh_ms` is when our data was last known to be current: see PrimaryLink._note_fresh().
-    `was_up`: since we are a replica. `is_comparing`: the primary last answered with COMPARING_DATA.
+    - `sync_total_bytes` is -1 before the snapshot begins, and 0 if its length is not known in advance.
+    - `fresh_ms` is when our data was last known to be current: see PrimaryLink._update_data_age().
+    - `was_up` is true if the link has been up at any time since this node became a replica.
+    - `is_comparing` is true if the primary's last reply to PSYNC was COMPARING_DATA.
     """
 
     state: str = NONE
@@ -66,23 +69,23 @@ class LinkStatus:
 
 
 class Replication:
-    """Both sides: what we feed to replicas, and what we are of a primary. All times are unix milliseconds.
+    """A node's replication state, both as a primary and as a replica. Times are Unix milliseconds.
 
-    id                  replication id, 40 hex characters
-    id2, offset2        the id before the last promotion, and the first offset beyond what it is valid for; -1
-    offset              bytes of the stream so far (master_repl_offset)
-    primary             (host, port) that we follow, or None
-    link                the link to it
-    node_id             our name in the cluster, which our primary is told; "" outside of one
-    primary_id          the node id that our primary must have; "" outside of a cluster
-    ancestors           the ids that this history had before, for position()
-    written_offset      on a replica, the offset behind the last applied write; PINGs do not move it
-    pinned              what a restarted primary loaded, while it must not claim any later position
-    data_generation     counts how often all data was replaced by a full sync
-    failover_state      of a FAILOVER: none, we wait for a replica, or we ask it to be the primary
-    synced_offset       how much of that our append only file has on disk for certain; -1 where there is none
-    data_discarded             our data has been thrown away, and no whole copy has taken its place
-    is_behind           our data is a file's, and may lack what we have acknowledged since it was written
+    id                  the replication ID, 40 hex characters
+    id2, offset2        the previous ID, and the first offset for which it is not valid (-1 if there is none)
+    offset              the number of stream bytes so far (master_repl_offset)
+    primary             the (host, port) that this node replicates from, or None
+    link                the state of the link to that primary
+    node_id             our cluster node ID, sent to the primary; "" outside cluster mode
+    primary_id          the node ID that our primary must have; "" outside cluster mode
+    ancestors           the earlier IDs of this history, for position()
+    written_offset      on a replica, the offset after the last applied write; PINGs do not advance it
+    pinned              the position that a restarted primary loaded, while it must not claim a later one
+    data_generation     the number of times that a full sync has replaced all data
+    failover_state      the progress of a FAILOVER command (master_failover_state)
+    synced_offset       the offset up to which our AOF is fsynced; -1 without an AOF
+    data_discarded      our data was flushed for a full sync that has not completed
+    is_behind           our data was loaded from a file, and may lack writes that we acknowledged later
     """
 
     def __init__(self, options: Options, rng: random.Random) -> None:
@@ -98,7 +101,7 @@ class Replication:
         self._catches_up_at = 0
         self.node_id = self.primary_id = ""
         self.describe_data: Callable[[], bytes] = lambda: b""
-        """The encoded DataReport that a cluster replica sends in its handshake."""
+        """Returns the encoded DataReport that a cluster replica sends in its handshake."""
         self.ancestors: Ancestors = ()
         self.written_offset = 0
         self.pinned: Position | None = None
@@ -109,34 +112,39 @@ class Replication:
         self.backlog: Backlog | None = None
         self.attachments = Replicas()
         self.full_syncs = self.partial_syncs = self.partial_refusals = 0
-        """How many requests of replicas have led to each, since the start or CONFIG RESETSTAT."""
+        """Counts of PSYNC outcomes since startup or CONFIG RESETSTAT."""
         self.on_outgoing: Callable[[], None] = lambda: None
-        """Called when something waits for the replicas and nothing did before: take_outgoing() is due
-        soon."""
+        """Called when the outgoing buffer becomes non-empty. The callee should schedule take_outgoing()."""
         self.on_synced: Callable[[], None] = lambda: None
-        """Called when more of the stream is on disk than a moment ago, for a replica to tell its primary."""
+        """Called when an AOF fsync advances `synced_offset`, so that a replica can report it to its
+        primary.
+        """
         self._outgoing = bytearray()
         self._database = NO_DATABASE
-        self._alone_since_ms = 0
+        self._no_replicas_since_ms = 0
         self._pinged_ms = 0
         self.offset_frozen = False
-        """Whether a replica waits to reach our offset in a manual failover: a PING would move it away."""
+        """True while a replica is catching up for a manual failover or shutdown. PINGs would advance the
+        offset, so they are suspended.
+        """
 
-    # what the rest of the node asks
+    # Queries
 
     @property
     def replicas(self) -> list[Replica]:
-        """The attached replicas, in order of arrival."""
+        """The connected replicas, in connection order."""
         return self.attachments.attached
 
     @property
     def link_state(self) -> str:
-        """ "none", "connect", "connecting", "handshake", "sync" or "connected", as ROLE words them."""
+        """The link state as ROLE reports it: "none", "connect", "connecting", "handshake", "sync" or
+        "connected".
+        """
         return self.link.state
 
     @property
     def link_up(self) -> bool:
-        """Whether what our primary writes arrives here."""
+        """Whether this node is receiving its primary's command stream."""
         return self.link.state == CONNECTED
 
     @property
@@ -145,44 +153,46 @@ class Replication:
 
     @property
     def syncing(self) -> bool:
-        """Whether a full copy is being received."""
+        """Whether this node is receiving a full sync."""
         return self.link.state == SYNC
 
     def position(self) -> Position:
-        """Which writes our data includes."""
+        """Returns the position in the write history that our data corresponds to."""
         if self.pinned is not None:
             return self.pinned
         if self.divergence.error:
             return Position(self.id, self.divergence.good_offset, self.ancestors)
         return Position(self.id, self.offset if self.primary is None else self.written_offset, self.ancestors)
 
-    def _leave_id(self) -> None:
-        """To be called before the id changes while the data stays."""
+    def _record_ancestor(self) -> None:
+        """Records the current ID as an ancestor. Call this before changing the ID while keeping the data."""
         position = self.position()
         if self.backlog is None and self.pinned is None:
             position = Position(self.id, UNCOUNTED, self.ancestors)
         self.ancestors = position.lineage[:ANCESTORS_MAX]
 
     def acknowledged_by(self, offset: int) -> int:
-        """How many replicas have acknowledged so much: for WAIT."""
+        """Returns the number of replicas that have acknowledged `offset`, for WAIT."""
         return self.attachments.acknowledged_by(offset)
 
     def synced_by(self, offset: int) -> int:
-        """How many replicas have so much on disk: for WAITAOF."""
+        """Returns the number of replicas that have fsynced up to `offset`, for WAITAOF."""
         return self.attachments.synced_by(offset)
 
     def good_replicas(self, now_ms: int) -> int:
-        """How many replicas lag no more than min-replicas-max-lag."""
+        """Returns the number of replicas whose lag is within `min-replicas-max-lag`."""
         return self.attachments.good(now_ms, self._options.min_replicas_max_lag)
 
-    # the stream
+    # The outgoing stream
 
     def feeds_anyone(self) -> bool:
-        """Whether feed() has anywhere to put data; when not, the engine need not even encode it."""
+        """Returns whether this is a primary with a backlog. If not, the engine need not encode writes for
+        replication.
+        """
         return self.backlog is not None and self.primary is None
 
     def feed(self, data: bytes | bytearray, database: int = 0) -> None:
-        """Appends a propagated write (RESP) to the stream: backlog and every attached replica."""
+        """Appends a RESP-encoded write to the stream, preceded by SELECT if the database has changed."""
         if not self.feeds_anyone():
             return
         if database != self._database:
@@ -191,7 +201,9 @@ class Replication:
         self._append(data)
 
     def feed_verbatim(self, data: bytes) -> None:
-        """Our primary's own bytes, applied here: our replicas get them unchanged, under the same offsets."""
+        """Appends bytes received from our primary unchanged, so that our own replicas see the same
+        offsets.
+        """
         if self.backlog is None:
             self.offset += len(data)
         else:
@@ -205,7 +217,9 @@ class Replication:
             self.on_outgoing()
 
     def take_outgoing(self) -> bytes:
-        """What has been fed since the last call, now in the backlog, from where every replica is sent it."""
+        """Moves the bytes fed since the last call into the backlog, from which replicas are served, and
+        returns them.
+        """
         data = bytes(self._outgoing)
         self._outgoing.clear()
         if self.backlog is not None and data:
@@ -214,54 +228,64 @@ class Replication:
         return data
 
     def trim_backlog(self) -> None:
-        """Lets go of what is beyond the backlog's size and has been sent to all."""
+        """Drops backlog data that exceeds `repl-backlog-size` and has been sent to every replica."""
         if self.backlog is not None:
             self.backlog.trim(self.attachments.needed_offset(self.backlog.next_offset))
 
     def surplus_bytes(self) -> int:
-        """What is in memory only because replicas have not taken it yet: of the stream what is beyond the
-        backlog's size, and what their connections still hold, which is the same for all."""
+        """Returns the memory that is held only because replicas lag.
+
+        This is the stream data beyond `repl-backlog-size`, plus the largest replica output buffer. The
+        buffers share their data, so they are not summed.
+        """
         surplus = self.stream_bytes() - self._options.repl_backlog_size
         return max(0, surplus) + max((each.unsent_bytes() for each in self.replicas), default=0)
 
     def stream_bytes(self) -> int:
-        """How much of the stream is in memory."""
+        """Returns the number of stream bytes held in memory."""
         return len(self._outgoing) + (len(self.backlog) if self.backlog is not None else 0)
 
     def ask_for_acks(self) -> None:
-        """Has the replicas tell their offsets now, not within a second."""
+        """Sends REPLCONF GETACK, so that replicas report their offsets now instead of within a second."""
         self.feed(encode_command([b"REPLCONF", b"GETACK", b"*"]), self.database)
 
     def reset_statistics(self) -> None:
-        """CONFIG RESETSTAT."""
+        """Resets the sync counters, for CONFIG RESETSTAT."""
         self.full_syncs = self.partial_syncs = self.partial_refusals = 0
 
-    # replicas
+    # Acting as a primary
 
     def answer_psync(
-        self, replica: Replica, asked_id: str, asked_offset: int
+        self, replica: Replica, requested_id: str, requested_offset: int
     ) -> tuple[Continue | FullResync, str]:
-        """Decides on a PSYNC, and says it in a log line. What take_outgoing() gives has been sent before."""
-        refusal = self._refusal(replica, asked_id, asked_offset)
-        if refusal:
+        """Chooses a partial or full resync for a PSYNC request. Returns the reply and a log line.
+
+        The caller must first have flushed the outgoing buffer with take_outgoing().
+        """
+        reason = self._full_sync_reason(replica, requested_id, requested_offset)
+        if reason:
             self.full_syncs += 1
-            self.partial_refusals += not asked_id.startswith("?")
-            return FullResync(self.id, self.offset, self._parted_at(replica, asked_id, asked_offset)), refusal
+            self.partial_refusals += not requested_id.startswith("?")
+            return FullResync(
+                self.id, self.offset, self._parted_at(replica, requested_id, requested_offset)
+            ), reason
         assert self.backlog is not None
         self.partial_syncs += 1
-        length = self.backlog.next_offset - asked_offset
+        length = self.backlog.next_offset - requested_offset
         return Continue(self.id if replica.supports_psync2 else "", self.offset if replica.node_id else -1), (
             f"Partial resynchronization request from {replica.address} accepted. "
-            f"Sending {length} bytes of backlog starting from offset {asked_offset}."
+            f"Sending {length} bytes of backlog starting from offset {requested_offset}."
         )
 
-    def _parted_at(self, replica: Replica, asked_id: str, asked_offset: int) -> int:
-        """Where a former primary's history and ours part, if it went on alone."""
-        has_tail = asked_id.lower() == self.id2 and asked_offset > self.offset2
+    def _parted_at(self, replica: Replica, requested_id: str, requested_offset: int) -> int:
+        """Returns the offset at which a former primary's history diverged from ours, or -1 if it did not or
+        the peer is not a cluster node.
+        """
+        has_tail = requested_id.lower() == self.id2 and requested_offset > self.offset2
         return self.offset2 - 1 if has_tail and replica.node_id else -1
 
     def discarded(self, diverged_at: int) -> str:
-        """What of our history no other has, for the log: a full copy is about to take its place."""
+        """Describes, for the log, our writes after `diverged_at`, which the coming full sync will discard."""
         size, count = self.offset - diverged_at, 0
         if self.backlog is None or not self.backlog.covers(diverged_at + 1):
             return f"{size} bytes, of commands that are not in the backlog any more"
@@ -272,36 +296,38 @@ class Replication:
             count += bool(argv) and argv[0].lower() not in NOT_WRITES
         return f"{size} bytes, {count} commands"
 
-    def _refusal(self, replica: Replica, asked_id: str, asked_offset: int) -> str:
-        if asked_id == "?":
+    def _full_sync_reason(self, replica: Replica, requested_id: str, requested_offset: int) -> str:
+        if requested_id == "?":
             return f"Full resync requested by replica {replica.address}"
-        asked_id = asked_id.lower()
-        if asked_id != self.id and asked_id != self.id2:
+        requested_id = requested_id.lower()
+        if requested_id != self.id and requested_id != self.id2:
             return (
                 "Partial resynchronization not accepted: Replication ID mismatch "
-                f"(Replica asked for '{asked_id}', my replication IDs are '{self.id}' and '{self.id2}')"
+                f"(Replica asked for '{requested_id}', my replication IDs are '{self.id}' and '{self.id2}')"
             )
-        if asked_id != self.id and asked_offset > self.offset2:
+        if requested_id != self.id and requested_offset > self.offset2:
             return (
                 "Partial resynchronization not accepted: Requested offset for second ID was "
-                f"{asked_offset}, but I can reply up to {self.offset2}"
+                f"{requested_offset}, but I can reply up to {self.offset2}"
             )
-        if self.backlog is None or not self.backlog.covers(asked_offset):
+        if self.backlog is None or not self.backlog.covers(requested_offset):
             return (
                 f"Unable to partial resync with replica {replica.address} for lack of backlog "
-                f"(Replica request was: {asked_offset})."
+                f"(Replica request was: {requested_offset})."
             )
         return ""
 
     def attach(self, replica: Replica, now_ms: int) -> None:
-        """Counts a replica in; the first one starts a stream."""
+        """Registers a replica. The first replica creates the backlog."""
         self._begin_history()
         replica.ack_ms = now_ms
         self.replicas.append(replica)
 
     def _begin_history(self) -> None:
-        """Makes the backlog where there is none. Writes made without one have no offset, so the history that
-        our id names is not what we hold: a new id keeps anyone from continuing it."""
+        """Creates the backlog if there is none, and changes the replication ID.
+
+        Writes made without a backlog did not advance the offset, so no replica may resume under the old ID.
+        """
         if self.backlog is not None:
             return
         self.change_replication_id()
@@ -310,23 +336,27 @@ class Replication:
 
     @property
     def database(self) -> int:
-        """The database that the stream we feed has selected; 0 where it names one before it writes again."""
+        """The database that the outgoing stream has selected, or 0 if a SELECT will precede the next
+        write.
+        """
         return max(self._database, 0)
 
     def full_sync_started(self) -> None:
-        """A snapshot is being taken at this offset: the stream behind it must name its database anew."""
+        """Forces a SELECT before the next write, because a replica will start reading the stream at this
+        offset.
+        """
         self._database = NO_DATABASE
 
     def detach(self, replica: Replica, now_ms: int) -> None:
-        """Its connection is gone."""
+        """Unregisters a replica whose connection has closed."""
         if replica in self.replicas:
             self.replicas.remove(replica)
-            self._alone_since_ms = now_ms
+            self._no_replicas_since_ms = now_ms
 
-    # what we are of a primary
+    # Acting as a replica
 
     def replicate_from(self, host: str, port: int, now_ms: int) -> None:
-        """Be a replica of that one. Our id and offset stay: they are what we ask it to continue from."""
+        """Makes this node a replica of host:port. The ID and offset are kept, to request a partial resync."""
         if self.primary is None:
             self.written_offset, self.link.fresh_ms = self.offset, now_ms
         self.primary = (host, port)
@@ -335,15 +365,15 @@ class Replication:
             CONNECT, down_since_ms=now_ms, fresh_ms=self.link.fresh_ms, was_up=self.link.was_up
         )
         if self.backlog is None:
-            # What was written without one has no offset, so that our id does not name what we hold.
+            # Writes made without a backlog did not advance the offset, so our ID does not describe our data.
             self.change_replication_id()
 
     def promote(self, now_ms: int) -> None:
-        """Be a primary: a new history begins where the one that we followed ends."""
+        """Makes this node a primary, under a new replication ID that continues the old primary's history."""
         if self.primary is None:
             return
         self.written_offset = self.offset
-        self._leave_id()
+        self._record_ancestor()
         self.primary = self.pinned = None
         self.data_discarded = False
         self._catches_up_at = 0
@@ -351,14 +381,16 @@ class Replication:
         self.id2, self.offset2 = self.id, self.offset + 1
         self.id = new_id(self._rng)
         if self.divergence.error:
-            # Our former siblings have other data at the same offset, so they must not continue from it.
+            # The other replicas have different data at the same offset, so they must not resume from it.
             self.id2, self.offset2 = NO_ID, -1
             self.divergence.clear()
         self._database = NO_DATABASE
-        self._alone_since_ms = now_ms
+        self._no_replicas_since_ms = now_ms
 
     def adopt(self, history_id: str, offset: int) -> None:
-        """A full copy has been loaded: its history is ours. Replicas of ours have to be disconnected."""
+        """Adopts the primary's ID and offset after a full sync. The caller must disconnect our own
+        replicas.
+        """
         self.id, self.id2 = history_id, NO_ID
         self.offset, self.offset2 = offset, -1
         self._data_replaced()
@@ -373,31 +405,36 @@ class Replication:
         self.divergence.clear()
 
     def apply_failed(self, error: str, now_ms: int, *, is_unknown_command: bool = False) -> None:
-        """A command from our primary could not be applied."""
-        self.divergence.note(error, self.written_offset, now_ms, is_unknown_command=is_unknown_command)
+        """Records that a command from our primary could not be applied."""
+        self.divergence.record_error(
+            error, self.written_offset, now_ms, is_unknown_command=is_unknown_command
+        )
 
     def inherit(self, position: Position, now_ms: int) -> None:
-        """Our data was just loaded from a snapshot or an AOF that recorded this position."""
+        """Restores the position recorded in the RDB file or AOF that was just loaded."""
         if not position.id:
             return
         self.written_offset = position.offset
         self.ancestors = position.ancestors if position.id == self.id else position.lineage[:ANCESTORS_MAX]
         if self.backlog is None:
-            # An AOF may hold more than its last annotation says, so our id stays new: no partial resync.
-            self.offset, self._alone_since_ms = position.offset, now_ms
+            # An AOF may hold writes after its last recorded position, so keep the new ID and allow no partial
+            # resync.
+            self.offset, self._no_replicas_since_ms = position.offset, now_ms
             self.backlog = Backlog(self._options.repl_backlog_size, self.offset + 1)
 
     def resume_as_replica(self, history_id: str, offset: int) -> None:
-        """A replica's data has been read from a file: it holds this history up to there, and is behind until
-        its primary's stream has brought all that there was when their link stood again.
+        """Restores the replication ID and offset on a replica that has loaded its data from a file.
+
+        The replica counts as behind until it reaches the offset that its primary has when the link is
+        re-established.
         """
         self.id, self.offset = history_id, offset
         self._catches_up_at = UNKNOWN_OFFSET
         self.backlog = Backlog(self._options.repl_backlog_size, offset + 1)
 
     def partial_sync_accepted(self, reaches: int) -> None:
-        """Our primary goes on with the stream from where we are; it `reaches` that far by now, -1 where we
-        are not told.
+        """Records that the primary accepted a partial resync. `reaches` is the primary's current offset, or
+        -1 if it did not report one.
         """
         self.pinned = None
         if self.is_behind and reaches >= 0:
@@ -406,14 +443,18 @@ class Replication:
             self.backlog = Backlog(self._options.repl_backlog_size, self.offset + 1)
 
     def resume_as_primary(self, history_id: str, offset: int, now_ms: int) -> None:
-        """A primary's data has been read from a file: ours is a new history that begins where the file's
-        ends, so that replicas that are just as far go on without a full copy."""
+        """Restores the replication state on a primary that has loaded its data from a file.
+
+        The file's ID becomes `id2`, so that replicas at the same offset can continue without a full sync.
+        """
         self.id2, self.offset, self.offset2 = history_id, offset, offset + 1
         self.backlog = Backlog(self._options.repl_backlog_size, offset + 1)
-        self._alone_since_ms = now_ms
+        self._no_replicas_since_ms = now_ms
 
     def discard_data(self) -> None:
-        """Our data is being thrown away for a copy: what we hold is no place in any history."""
+        """Records that our data is being flushed for a full sync, so it no longer matches any ID and
+        offset.
+        """
         self.change_replication_id()
         self.data_discarded = True
         self.offset = 0
@@ -422,32 +463,39 @@ class Replication:
         self.backlog = Backlog(self._options.repl_backlog_size, 1)
 
     def change_replication_id(self) -> None:
-        """Take a new id and forget the one before: whoever asks to continue gets a full copy."""
-        self._leave_id()
+        """Takes a new replication ID and clears `id2`, so that every PSYNC leads to a full sync."""
+        self._record_ancestor()
         self.id, self.id2, self.offset2 = new_id(self._rng), NO_ID, -1
 
     def forget_history(self) -> None:
-        """The data was discarded outside the stream. Our position must not pass for a later one of the old
-        history, or a restarted primary would hand over to an empty replica."""
+        """Starts a new history without ancestors, because the data was discarded outside the replication
+        stream.
+
+        Our position must not look like a later point in the old history, or a restarted primary would hand
+        over to an empty replica.
+        """
         self.change_replication_id()
         self.ancestors = ()
 
     def rename(self, history_id: str) -> bool:
-        """Our primary continues our history under this id. Whether it is a new one: then replicas of ours
-        have to be disconnected, so that they hear of it."""
+        """Switches to the replication ID that our primary sent with +CONTINUE.
+
+        Returns whether the ID changed. If so, the caller must disconnect our own replicas so that they learn
+        it.
+        """
         if history_id in ("", self.id):
             return False
-        self._leave_id()
+        self._record_ancestor()
         self.id2, self.offset2 = self.id, self.offset + 1
         self.id = history_id
         return True
 
-    # time
+    # Periodic work
 
     def tick(self, now_ms: int) -> None:
-        """Once or more a second: PINGs to replicas, the backlog's size and life, the ends of WAITs."""
+        """Pings replicas, trims or frees the backlog, and completes WAITs. Called at least once a second."""
         self.attachments.wake_waiters()
-        # As in Redis the periods follow each other from the start on, whether or not there is a replica.
+        # As in Redis, the ping period runs from startup, whether or not a replica is connected.
         is_due = now_ms - self._pinged_ms >= self._options.repl_ping_replica_period * 1000
         if is_due and not self.offset_frozen:
             self._pinged_ms = now_ms
@@ -455,14 +503,14 @@ class Replication:
             if is_due and not self.offset_frozen:
                 self.feed(encode_command([b"PING"]), self.database)
         elif self.backlog is not None and self.primary is None:
-            self._forget_backlog(now_ms)
+            self._free_idle_backlog(now_ms)
         if self.backlog is not None:
             self.backlog.size_bytes = self._options.repl_backlog_size
             self.trim_backlog()
 
-    def _forget_backlog(self, now_ms: int) -> None:
+    def _free_idle_backlog(self, now_ms: int) -> None:
         ttl_ms = self._options.repl_backlog_ttl * 1000
-        if ttl_ms and now_ms - self._alone_since_ms > ttl_ms:
+        if ttl_ms and now_ms - self._no_replicas_since_ms > ttl_ms:
             self.change_replication_id()
             self.backlog = None
             self._outgoing.clear()
@@ -470,7 +518,7 @@ class Replication:
     # INFO replication
 
     def info_fields(self, now_ms: int) -> dict[str, str | int]:
-        """INFO's replication section, in its order."""
+        """Returns the fields of INFO replication, in Redis's order."""
         fields: dict[str, str | int] = {"role": "master"}
         if self.primary is not None:
             fields = self._link_fields(self.primary, now_ms)
@@ -530,5 +578,5 @@ class Replication:
 
 
 def new_id(rng: random.Random) -> str:
-    """A replication id."""
+    """Returns a random replication ID of 40 hex characters."""
     return f"{rng.getrandbits(160):040x}"

@@ -1,4 +1,4 @@
-"""The backlog keeps the end of the stream under its offsets."""
+"""The backlog stores the tail of the replication stream, addressed by offset."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from starling.cluster.replication.backlog import BLOCK_BYTES, Backlog
 
 
 @given(st.integers(16, 64), st.lists(st.binary(max_size=40), max_size=20), st.integers(0, 200))
-def test_it_holds_the_end_of_all_that_was_appended(size: int, parts: list[bytes], needed: int) -> None:
+def test_the_backlog_holds_the_tail_of_the_appended_data(size: int, parts: list[bytes], needed: int) -> None:
     with patch.object(module, "BLOCK_BYTES", 8):
         backlog, whole = Backlog(size, 101), b""
         for part in parts:
@@ -28,7 +28,7 @@ def test_it_holds_the_end_of_all_that_was_appended(size: int, parts: list[bytes]
     assert not backlog.covers(backlog.next_offset + 1)
 
 
-def test_what_is_whole_is_handed_out_as_it_is() -> None:
+def test_a_full_block_is_returned_without_copying() -> None:
     backlog = Backlog(10 * BLOCK_BYTES, 1)
     backlog.append(b"x" * (BLOCK_BYTES + 5))
     assert backlog.piece(1) is backlog.piece(1)

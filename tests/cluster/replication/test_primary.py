@@ -1,4 +1,4 @@
-"""Attached replicas, and the waits for what they acknowledge."""
+"""A primary's tracking of replica acknowledgements, and of the clients that wait for them."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ def waiting(group: Replicas, offset: int, count: int, *, alive: bool = True) -> 
     return replies
 
 
-def test_only_replicas_that_are_online_and_so_far_count() -> None:
+def test_only_online_replicas_that_reached_the_offset_count() -> None:
     group = replicas(3)
     group.attached[2].state = "send_bulk"
     for replica in group.attached:
@@ -30,14 +30,14 @@ def test_only_replicas_that_are_online_and_so_far_count() -> None:
     assert [group.acknowledged_by(offset) for offset in (100, 101, 201)] == [2, 1, 0]
 
 
-def test_an_acknowledged_offset_never_goes_back() -> None:
+def test_an_acknowledged_offset_never_decreases() -> None:
     group = replicas(1)
     group.acknowledge(group.attached[0], 100, 5000)
     group.acknowledge(group.attached[0], 90, 6000)
     assert (group.attached[0].ack_offset, group.attached[0].ack_ms) == (100, 6000)
 
 
-def test_good_replicas_have_been_heard_of_lately() -> None:
+def test_good_replicas_have_acknowledged_recently() -> None:
     group = replicas(2)
     group.acknowledge(group.attached[0], 1, 10_000)
     group.acknowledge(group.attached[1], 1, 1_000)
@@ -55,7 +55,7 @@ def test_a_wait_ends_when_enough_have_acknowledged() -> None:
     assert group.waiters == []
 
 
-def test_what_is_on_disk_is_told_beside_what_has_been_applied() -> None:
+def test_the_fsynced_offset_is_tracked_separately() -> None:
     group = replicas(3)
     group.acknowledge(group.attached[0], 100, 1, synced_offset=60)
     group.acknowledge(group.attached[1], 100, 1)
@@ -65,7 +65,7 @@ def test_what_is_on_disk_is_told_beside_what_has_been_applied() -> None:
     assert group.synced_by(0) == 0
 
 
-def test_a_wait_whose_client_has_gone_is_dropped_unanswered() -> None:
+def test_the_wait_of_a_disconnected_client_is_dropped() -> None:
     group = replicas(1)
     replies = waiting(group, 50, 1, alive=False)
     group.wake_waiters()

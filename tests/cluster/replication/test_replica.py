@@ -1,4 +1,4 @@
-"""The replica's machine against what primaries send."""
+"""The replica's link state machine, fed with the bytes that a primary would send."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ _E = TypeVar("_E", bound=Effect)
 
 
 class Link:
-    """A machine that has been connected at 1000, with all its effects so far."""
+    """A PrimaryLink that connected at time 1000 ms, and a record of all its effects."""
 
     def __init__(self, **options: object) -> None:
         self.options = Options()
@@ -56,11 +56,11 @@ class Link:
     def written(self) -> list[bytes]:
         return [each.data for each in self.effects if isinstance(each, Write)]
 
-    def said(self) -> list[str]:
+    def logged(self) -> list[str]:
         return [each.text for each in self.effects if isinstance(each, Log)]
 
     def online(self, offset: int = 100) -> Link:
-        """Past a full copy, at this offset."""
+        """Completes the handshake and a full sync that ends at `offset`."""
         self.receive(b"+PONG\r\n+OK\r\n+OK\r\n")
         self.receive(b"+FULLRESYNC %b %d\r\n$3\r\nRDB" % (HISTORY.encode(), offset))
         self.machine.loaded(1000)
@@ -72,7 +72,7 @@ def only(effects: list[Effect], kind: type[_E]) -> list[_E]:
     return [each for each in effects if isinstance(each, kind)]
 
 
-def test_the_handshake_is_spoken_line_by_line() -> None:
+def test_the_handshake_advances_one_reply_line_at_a_time() -> None:
     link = Link(port=7001)
     assert link.written() == [encode_command([b"PING"])]
     link.receive(b"+PO")
@@ -88,7 +88,7 @@ def test_the_handshake_is_spoken_line_by_line() -> None:
     assert link.replication.link_state == "handshake"
 
 
-def test_it_says_who_it_is_when_told_to() -> None:
+def test_the_handshake_sends_the_configured_credentials_and_address() -> None:
     link = Link(
         masterauth="secret", masteruser="repl", replica_announce_ip="1.2.3.4", replica_announce_port=99
     )
@@ -101,17 +101,17 @@ def test_it_says_who_it_is_when_told_to() -> None:
     ]
 
 
-def test_a_refused_password_ends_the_link_and_other_refusals_do_not() -> None:
+def test_an_auth_error_closes_the_link_but_replconf_errors_do_not() -> None:
     link = Link(masterauth="secret")
     link.receive(b"+PONG\r\n-WRONGPASS no\r\n")
     assert link.effects[-1] == Hangup()
-    assert "Unable to AUTH to MASTER: -WRONGPASS no" in link.said()
+    assert "Unable to AUTH to MASTER: -WRONGPASS no" in link.logged()
     other = Link()
     other.receive(b"+PONG\r\n-ERR what\r\n+OK\r\n")
     assert other.written()[-1].startswith(b"*3\r\n$5\r\nPSYNC")
 
 
-def test_a_full_copy_of_known_length() -> None:
+def test_a_full_sync_of_known_length() -> None:
     link = Link()
     link.receive(b"+PONG\r\n+OK\r\n+OK\r\n")
     effects = link.receive(b"+FULLRESYNC %b 100\r\n" % HISTORY.encode())
@@ -134,7 +134,7 @@ def test_a_full_copy_of_known_length() -> None:
     assert link.replication.link_up
 
 
-def test_a_full_copy_that_ends_with_a_marker() -> None:
+def test_a_full_sync_that_ends_with_an_eof_marker() -> None:
     link, marker = Link(), b"x" * 40
     link.receive(b"+PONG\r\n+OK\r\n+OK\r\n+FULLRESYNC %b 0\r\n$EOF:%b\r\n" % (HISTORY.encode(), marker))
     link.receive(b"abc" + marker[:20])
@@ -143,7 +143,7 @@ def test_a_full_copy_that_ends_with_a_marker() -> None:
     assert link.effects[-1] == SnapshotEnds()
 
 
-def test_a_short_break_is_continued() -> None:
+def test_a_reconnect_uses_a_partial_resync() -> None:
     link = Link().online()
     link.receive(SET)
     link.machine.closed(3000, "reset")
@@ -152,16 +152,16 @@ def test_a_short_break_is_continued() -> None:
     link.machine = PrimaryLink(link.replication, link.options, 4000)
     link.machine.connected(4000)
     link.receive(b"+PONG\r\n+OK\r\n+OK\r\n", 4000)
-    asked = encode_command([b"PSYNC", HISTORY.encode(), b"%d" % (101 + len(SET))])
-    assert link.written()[-1] == asked
+    psync = encode_command([b"PSYNC", HISTORY.encode(), b"%d" % (101 + len(SET))])
+    assert link.written()[-1] == psync
     effects = link.receive(b"+CONTINUE\r\n" + SET, 4000)
     assert only(effects, Apply) == [Apply([[b"SET", b"k", b"v"]])]
     assert only(effects, DropReplicas) == []
-    assert "Successful partial resynchronization with master." in link.said()
+    assert "Successful partial resynchronization with master." in link.logged()
     assert link.replication.offset == 100 + 2 * len(SET)
 
 
-def test_a_new_name_for_the_history_is_told_to_our_own_replicas() -> None:
+def test_a_new_replication_id_disconnects_our_own_replicas() -> None:
     link = Link().online()
     link.machine = PrimaryLink(link.replication, link.options, 4000)
     link.machine.connected(4000)
@@ -170,7 +170,7 @@ def test_a_new_name_for_the_history_is_told_to_our_own_replicas() -> None:
     assert (link.replication.id, link.replication.id2) == (OTHER, HISTORY)
 
 
-def test_every_byte_of_the_stream_counts_and_goes_on_to_our_replicas() -> None:
+def test_every_stream_byte_advances_the_offset_and_is_forwarded() -> None:
     link = Link().online()
     stream = encode_command([b"PING"]) + SET + encode_command([b"SELECT", b"0"]) + SET
     effects = link.receive(stream)
@@ -179,7 +179,7 @@ def test_every_byte_of_the_stream_counts_and_goes_on_to_our_replicas() -> None:
     assert link.replication.take_outgoing() == stream
 
 
-def test_half_a_command_does_not_count() -> None:
+def test_a_partial_command_does_not_advance_the_offset() -> None:
     link = Link().online()
     link.receive(SET + SET[:-3])
     assert link.replication.offset == 100 + len(SET)
@@ -199,7 +199,7 @@ def test_a_transaction_is_applied_and_counted_at_its_exec() -> None:
     )
 
 
-def test_getack_is_answered_with_what_has_been_applied_before_it() -> None:
+def test_getack_is_answered_after_the_whole_read_is_applied() -> None:
     link = Link().online()
     set_again = [[b"SET", b"k", b"v"], [b"SET", b"k", b"v"]]
     assert link.receive(SET + GETACK + SET) == [Apply(set_again), AckDue()]
@@ -208,14 +208,14 @@ def test_getack_is_answered_with_what_has_been_applied_before_it() -> None:
     assert link.take() == [Write(encode_command([b"REPLCONF", b"ACK", b"%d" % offset]))]
 
 
-def test_it_tells_what_it_has_on_disk_where_it_keeps_a_file() -> None:
+def test_a_replica_with_an_aof_reports_its_fsynced_offset() -> None:
     link = Link().online()
     link.replication.synced_offset = 90
     link.machine.acknowledge(2000)
     assert link.take() == [Write(encode_command([b"REPLCONF", b"ACK", b"100", b"FACK", b"90"]))]
 
 
-def test_it_acknowledges_once_a_second() -> None:
+def test_the_replica_acknowledges_once_a_second() -> None:
     link = Link().online()
     link.machine.tick(1900)
     assert link.take() == []
@@ -223,8 +223,8 @@ def test_it_acknowledges_once_a_second() -> None:
     assert link.take() == [Write(encode_command([b"REPLCONF", b"ACK", b"100"]))]
 
 
-def test_a_silent_primary_is_given_up() -> None:
-    for link, words in (
+def test_a_silent_primary_times_out() -> None:
+    for link, message in (
         (Link(), "Timeout connecting to the MASTER..."),
         (Link().online(), "MASTER timeout: no data nor PING received..."),
     ):
@@ -232,7 +232,7 @@ def test_a_silent_primary_is_given_up() -> None:
         assert Hangup() not in link.take()
         link.machine.tick(1001 + link.options.repl_timeout * 1000)
         assert link.take()[-1] == Hangup()
-        assert words in link.said()
+        assert message in link.logged()
 
 
 def test_garbage_ends_the_link_at_every_stage() -> None:
@@ -250,7 +250,7 @@ def test_garbage_ends_the_link_at_every_stage() -> None:
         assert link.receive(b"more") == []
 
 
-def test_garbage_in_the_stream_keeps_what_came_before_it() -> None:
+def test_commands_before_garbage_in_the_stream_are_applied() -> None:
     link = Link().online()
     effects = link.receive(SET + b"*1\r\n?bad\r\n")
     assert only(effects, Apply) == [Apply([[b"SET", b"k", b"v"]])]
@@ -258,7 +258,7 @@ def test_garbage_in_the_stream_keeps_what_came_before_it() -> None:
     assert link.replication.offset == 100 + len(SET)
 
 
-def test_a_copy_that_does_not_load_changes_no_history() -> None:
+def test_a_failed_full_sync_keeps_the_id_and_offset() -> None:
     link = Link()
     own = link.replication.id
     link.receive(b"+PONG\r\n+OK\r\n+OK\r\n+FULLRESYNC %b 9\r\n$1\r\nx" % HISTORY.encode())

@@ -1,4 +1,4 @@
-"""Histories, offsets and who may continue what."""
+"""Replication IDs, offsets, and the choice between a partial and a full resync."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def attached(replication: Replication, *, state: str = ONLINE, now_ms: int = 100
     return replica
 
 
-def test_nothing_is_kept_until_a_replica_comes() -> None:
+def test_there_is_no_stream_until_a_replica_connects() -> None:
     replication = primary()
     replication.feed(SET)
     assert not replication.feeds_anyone()
@@ -41,7 +41,7 @@ def test_the_first_replica_starts_a_history_with_a_new_id() -> None:
     assert replication.feeds_anyone()
 
 
-def test_the_stream_names_its_database_before_the_first_write_and_when_it_changes() -> None:
+def test_select_precedes_the_first_write_and_each_database_change() -> None:
     replication = primary()
     attached(replication)
     replication.feed(SET)
@@ -55,7 +55,7 @@ def test_the_stream_names_its_database_before_the_first_write_and_when_it_change
     assert replication.take_outgoing() == encode_command([b"SELECT", b"3"]) + SET
 
 
-def test_it_tells_the_database_of_its_stream() -> None:
+def test_database_is_the_one_that_the_stream_selected() -> None:
     replication = primary()
     attached(replication)
     assert replication.database == 0
@@ -65,7 +65,7 @@ def test_it_tells_the_database_of_its_stream() -> None:
     assert replication.database == 0
 
 
-def test_it_says_once_that_something_is_to_be_sent() -> None:
+def test_on_outgoing_is_called_once_per_batch() -> None:
     replication, calls = primary(), []
     replication.on_outgoing = lambda: calls.append(replication.offset)
     attached(replication)
@@ -77,7 +77,7 @@ def test_it_says_once_that_something_is_to_be_sent() -> None:
     assert len(calls) == 2
 
 
-def test_a_replica_within_the_backlog_continues() -> None:
+def test_an_offset_within_the_backlog_gets_a_partial_resync() -> None:
     replication = primary()
     replica = attached(replication)
     replication.feed(SET)
@@ -93,24 +93,24 @@ def test_a_replica_within_the_backlog_continues() -> None:
     assert replication.partial_syncs == 3
 
 
-def test_others_get_a_full_copy() -> None:
+def test_an_unknown_id_or_offset_gets_a_full_sync() -> None:
     replication = primary()
     replica = attached(replication)
     replication.feed(SET)
     replication.take_outgoing()
     full = FullResync(replication.id, replication.offset)
-    for asked_id, offset in (
+    for requested_id, offset in (
         ("?", -1),
         ("f" * 40, 1),
         (replication.id, 0),
         (replication.id, 1000),
         (NO_ID, 1),
     ):
-        assert replication.answer_psync(replica, asked_id, offset)[0] == full
+        assert replication.answer_psync(replica, requested_id, offset)[0] == full
     assert replication.partial_refusals == 4
 
 
-def test_siblings_of_a_promoted_replica_continue_up_to_where_it_was() -> None:
+def test_other_replicas_can_resume_from_a_promoted_one_up_to_its_offset() -> None:
     replication = primary()
     replication.replicate_from("10.0.0.9", 6379, 1000)
     replication.adopt("a" * 40, 500)
@@ -123,11 +123,11 @@ def test_siblings_of_a_promoted_replica_continue_up_to_where_it_was() -> None:
     sibling = attached(replication)
     assert replication.answer_psync(sibling, "a" * 40, 501)[0] == Continue(replication.id)
     assert replication.answer_psync(sibling, "a" * 40, end + 1)[0] == Continue(replication.id)
-    # One that has more of the old history than the promoted one ever saw holds writes that are lost.
+    # A replica that is ahead of the promoted one holds writes that must be discarded.
     assert isinstance(replication.answer_psync(sibling, "a" * 40, end + 2)[0], FullResync)
 
 
-def test_a_demoted_primary_asks_for_its_own_history() -> None:
+def test_a_demoted_primary_keeps_its_id_and_offset() -> None:
     replication = primary()
     attached(replication)
     replication.feed(SET)
@@ -139,14 +139,14 @@ def test_a_demoted_primary_asks_for_its_own_history() -> None:
     assert replication.offset == own[1]
 
 
-def test_writes_without_an_offset_are_in_no_history_that_can_be_continued() -> None:
+def test_a_primary_without_a_backlog_changes_its_id_when_demoted() -> None:
     replication = primary()
     before = replication.id
     replication.replicate_from("10.0.0.9", 6379, 5000)
     assert replication.id != before
 
 
-def test_a_replica_hands_on_what_it_gets_under_the_same_offsets() -> None:
+def test_a_replica_forwards_the_stream_with_the_same_offsets() -> None:
     replication = primary()
     replication.replicate_from("10.0.0.9", 6379, 1000)
     replication.adopt("a" * 40, 500)
@@ -157,7 +157,7 @@ def test_a_replica_hands_on_what_it_gets_under_the_same_offsets() -> None:
     assert replication.answer_psync(below, "a" * 40, 501)[0] == Continue("a" * 40)
 
 
-def test_a_history_that_gets_another_name_keeps_the_old_one_as_second() -> None:
+def test_a_changed_replication_id_keeps_the_old_one_as_id2() -> None:
     replication = primary()
     replication.replicate_from("10.0.0.9", 6379, 1000)
     replication.adopt("a" * 40, 500)
@@ -167,18 +167,18 @@ def test_a_history_that_gets_another_name_keeps_the_old_one_as_second() -> None:
     assert (replication.id, replication.id2, replication.offset2) == ("b" * 40, "a" * 40, 501)
 
 
-def test_pings_go_to_replicas_in_their_period() -> None:
+def test_replicas_are_pinged_periodically() -> None:
     replication = primary()
     replication.tick(10_000)
     attached(replication)
     replication.tick(19_900)
-    assert replication.take_outgoing() == b""  # the period is that of the node, and not the replica's
+    assert replication.take_outgoing() == b""  # the period does not restart when a replica connects
     replication.tick(20_000)
     replication.tick(20_100)
     assert replication.take_outgoing() == SELECT_0 + encode_command([b"PING"])
     replication.tick(30_000)
     assert replication.take_outgoing() == encode_command([b"PING"])
-    # A replica that is to take over waits to be where we are.
+    # During a manual failover, a PING would move the offset that the replica must reach.
     replication.offset_frozen = True
     replication.tick(40_000)
     assert replication.take_outgoing() == b""
@@ -187,18 +187,18 @@ def test_pings_go_to_replicas_in_their_period() -> None:
     assert replication.take_outgoing() == encode_command([b"PING"])
 
 
-def test_the_backlog_is_given_up_when_nobody_has_wanted_it_for_long() -> None:
+def test_the_backlog_is_freed_after_repl_backlog_ttl() -> None:
     replication = primary()
     replica = attached(replication)
     replication.feed(SET)
     replication.detach(replica, 10_000)
-    named = replication.id
+    old_id = replication.id
     ttl_ms = replication._options.repl_backlog_ttl * 1000
     replication.tick(10_000 + ttl_ms)
     assert replication.info_fields(0)["repl_backlog_active"] == 1
     replication.tick(10_001 + ttl_ms)
     assert replication.info_fields(0)["repl_backlog_active"] == 0
-    assert replication.id != named
+    assert replication.id != old_id
 
 
 def test_info_of_a_primary() -> None:
@@ -227,7 +227,7 @@ def test_info_of_a_replica_whose_link_is_down() -> None:
     assert replication.info_fields(4500)["master_link_down_since_seconds"] == 3
 
 
-def test_a_former_primary_is_told_where_the_histories_part_and_what_it_discards() -> None:
+def test_a_former_primary_learns_where_it_diverged_and_what_it_discards() -> None:
     old, new = Replication(Options(), random.Random(1)), Replication(Options(), random.Random(2))
     old.attach(Replica(1, "h"), 0)
     old.feed(encode_command([b"SET", b"k", b"1"]))
@@ -238,15 +238,15 @@ def test_a_former_primary_is_told_where_the_histories_part_and_what_it_discards(
     old.take_outgoing()
     new.replicate_from("h", 1, 0)
     new.promote(0)
-    for node_id, told in (("", -1), ("a" * 40, diverged_at)):
+    for node_id, expected in (("", -1), ("a" * 40, diverged_at)):
         answer, _ = new.answer_psync(Replica(2, "h", node_id=node_id), old.id, old.offset + 1)
         assert isinstance(answer, FullResync)
-        assert answer.diverged_at == told
+        assert answer.diverged_at == expected
     assert old.discarded(diverged_at) == f"{old.offset - diverged_at} bytes, 1 commands"
     assert "not in the backlog" in old.discarded(-1)
 
 
-def test_data_from_a_file_are_behind_until_the_stream_has_brought_the_rest() -> None:
+def test_a_replica_loaded_from_a_file_is_behind_until_it_catches_up() -> None:
     replication, found = primary(), []
     replication.resume_as_replica("a" * 40, 500)
     replication.replicate_from("10.0.0.1", 7000, 0)
@@ -254,11 +254,11 @@ def test_data_from_a_file_are_behind_until_the_stream_has_brought_the_rest() -> 
         replication.partial_sync_accepted(reaches)
         replication.feed_verbatim(data)
         found.append(replication.is_behind)
-    # It has all then: a break of the link later on is none of that kind.
+    # Once it has caught up, a later reconnect does not make it count as behind again.
     assert found == [True, True, False, False]
 
 
-def test_a_node_of_our_kind_is_told_how_far_the_stream_goes() -> None:
+def test_continue_includes_the_primarys_offset_for_a_cluster_replica() -> None:
     replication = primary()
     attached(replication)
     replication.feed(SET)
