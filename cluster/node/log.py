@@ -27,10 +27,10 @@ class Log:
         if LEVELS.index(level) < LEVELS.index(self.level):
             return
         now_ms = self._unix_ms()
-        moment = datetime.fromtimestamp(now_ms // 1000).strftime("%d %b %Y %H:%M:%S")
+        timestamp = datetime.fromtimestamp(now_ms // 1000).strftime("%d %b %Y %H:%M:%S")
         # Escape line breaks, so that client-supplied text cannot forge log lines.
         shown = text.replace("\r", "\\r").replace("\n", "\\n")[:_LINE_CHARACTERS_MAX]
-        self._write(f"{self.pid}:{self.role} {moment}.{now_ms % 1000:03d} {_MARKS[level]} {shown}")
+        self._write(f"{self.pid}:{self.role} {timestamp}.{now_ms % 1000:03d} {_MARKS[level]} {shown}")
 
 
 class Throttle:

@@ -319,11 +319,11 @@ class World(Protocol):
         produce: Callable[[], Iterable[bytes]],
         chunk: Callable[[bytes], None],
         done: Callable[[str], None],
-        account: ProgressCounter | None = None,
+        progress: ProgressCounter | None = None,
     ) -> Child:
         """Runs `produce` in a forked child and passes its output to `chunk` in the parent.
 
-        `done` receives "" on success or an error message. `account` is updated about once a second and at
+        `done` receives "" on success or an error message. `progress` is updated about once a second and at
         the end. Raises OSError if the fork fails.
         """
 
@@ -332,7 +332,7 @@ class World(Protocol):
         name: str,
         produce: Callable[[], Iterable[bytes]],
         done: Callable[[str], None],
-        account: ProgressCounter | None = None,
+        progress: ProgressCounter | None = None,
     ) -> Child:
         """Like fork_stream(), but the child writes its output to a file with Files.write_atomically()."""
 

@@ -57,8 +57,8 @@ class BusStats:
     def info_fields(self) -> dict[str, str | int]:
         """Returns the counters as CLUSTER INFO fields."""
         by_kind: dict[str, str | int] = {}
-        for way, counts in (("sent", self.kind_bytes_sent), ("received", self.kind_bytes_received)):
-            by_kind |= {f"cluster_stats_bytes_{kind}_{way}": size for kind, size in counts.items()}
+        for direction, counts in (("sent", self.kind_bytes_sent), ("received", self.kind_bytes_received)):
+            by_kind |= {f"cluster_stats_bytes_{kind}_{direction}": size for kind, size in counts.items()}
         return by_kind | {
             "cluster_stats_bytes_sent": self.bytes_sent,
             "cluster_stats_bytes_received": self.bytes_received,

@@ -54,7 +54,7 @@ class ForkedChild:
         write: Write,
         chunk: Callable[[bytes], None],
         done: Callable[[str], None],
-        account: ProgressCounter | None,
+        progress: ProgressCounter | None,
         clean: Callable[[int], None] = lambda _: None,
     ) -> None:
         """Forks and runs `write(produce(), descriptor)` in the child. `clean(pid)` removes the child's
@@ -63,7 +63,7 @@ class ForkedChild:
         self._loop = loop
         self._chunk = chunk
         self._done = done
-        self._account = account
+        self._progress = progress
         self._clean = clean
         self._status: int | None = None
         self._lost_chunk = ""
@@ -83,7 +83,7 @@ class ForkedChild:
                 os.close(descriptor)
             raise
         if self.pid == 0:
-            _run_child(parent, produce, write, account, data_end, failure_end, reports_end)
+            _run_child(parent, produce, write, progress, data_end, failure_end, reports_end)
         self.fork_us = (time.perf_counter_ns() - begin_ns) // 1000
         for descriptor in (data_end, failure_end, reports_end):
             os.close(descriptor)
@@ -147,8 +147,8 @@ class ForkedChild:
             return
         if not data:
             self._loop.remove_reader(self._reports)
-        elif self._account is not None:
-            self._account.record_report(*_REPORT.unpack(data[-_REPORT.size :]))
+        elif self._progress is not None:
+            self._progress.record_report(*_REPORT.unpack(data[-_REPORT.size :]))
 
     def _ended(self) -> None:
         """Collects the child's result. The data pipe closes only when the child exits, so this blocks only
@@ -173,7 +173,7 @@ def _run_child(
     parent: int,
     produce: Callable[[], Iterable[bytes]],
     write: Write,
-    account: ProgressCounter | None,
+    progress: ProgressCounter | None,
     data_end: int,
     failure_end: int,
     reports_end: int,
@@ -188,7 +188,7 @@ def _run_child(
         gc.disable()  # A collection would write to every object's header, and so copy every page.
         RESERVE.forget()
         _close_all_but(data_end, failure_end, reports_end)
-        write(produce() if account is None else _reported(produce(), account, reports_end), data_end)
+        write(produce() if progress is None else _reported(produce(), progress, reports_end), data_end)
         code = 0
     except BaseException as error:
         with contextlib.suppress(OSError):
@@ -230,21 +230,21 @@ def _exit_with_parent(parent: int) -> None:
         raise _ParentGone
 
 
-def _reported(chunks: Iterable[bytes], account: ProgressCounter, descriptor: int) -> Iterator[bytes]:
+def _reported(chunks: Iterable[bytes], progress: ProgressCounter, descriptor: int) -> Iterator[bytes]:
     """Yields the chunks, and reports progress to the parent periodically and after the last chunk."""
     due_s = time.monotonic() + _REPORT_EVERY_S
     for chunk in chunks:
         yield chunk
         if time.monotonic() >= due_s:
-            _report(account, descriptor)
+            _report(progress, descriptor)
             due_s = time.monotonic() + _REPORT_EVERY_S
-    _report(account, descriptor)
+    _report(progress, descriptor)
 
 
-def _report(account: ProgressCounter, descriptor: int) -> None:
+def _report(progress: ProgressCounter, descriptor: int) -> None:
     # Ignore a closed pipe here; the write to the data pipe will detect it.
     with contextlib.suppress(OSError):
-        os.write(descriptor, _REPORT.pack(account.keys_done, _unshared_bytes()))
+        os.write(descriptor, _REPORT.pack(progress.keys_done, _unshared_bytes()))
 
 
 def _unshared_bytes() -> int:

@@ -353,21 +353,21 @@ class OsWorld:
         produce: Callable[[], Iterable[bytes]],
         chunk: Callable[[bytes], None],
         done: Callable[[str], None],
-        account: ProgressCounter | None = None,
+        progress: ProgressCounter | None = None,
     ) -> ForkedChild:
         produce = self._as_child(produce)
-        return self._counted(ForkedChild(self.loop, produce, into_pipe, chunk, done, account))
+        return self._counted(ForkedChild(self.loop, produce, into_pipe, chunk, done, progress))
 
     def fork_save(
         self,
         name: str,
         produce: Callable[[], Iterable[bytes]],
         done: Callable[[str], None],
-        account: ProgressCounter | None = None,
+        progress: ProgressCounter | None = None,
     ) -> ForkedChild:
         produce, write = self._as_child(produce), into_file(self.files, name)
         return self._counted(
-            ForkedChild(self.loop, produce, write, _ignore, done, account, without_file(name))
+            ForkedChild(self.loop, produce, write, _ignore, done, progress, without_file(name))
         )
 
     def _as_child(self, produce: Callable[[], Iterable[bytes]]) -> Callable[[], Iterable[bytes]]:

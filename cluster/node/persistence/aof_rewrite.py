@@ -152,10 +152,10 @@ class AofRewriter:
         self.is_scheduled = False
         manifest = self._folder.manifest.copy()
         base = manifest.set_base(self._folder.prefix, is_rdb=self._options.aof_use_rdb_preamble)
-        account = self._rdb.account()
+        progress = self._rdb.track_child()
 
         def ended(failure: str) -> None:
-            self._rdb.accounts.close(account, AOF)
+            self._rdb.children.close(progress, AOF)
             self._ended(child, failure)
 
         try:
@@ -164,10 +164,10 @@ class AofRewriter:
                 self._aof.begin_increment()
             self.count += 1
             child = self._world.fork_save(
-                self._folder.path(base.name), lambda: self._base(account.count), ended, account
+                self._folder.path(base.name), lambda: self._base(progress.count), ended, progress
             )
         except RESOURCE_ERRORS as error:
-            self._rdb.accounts.close(account, AOF)
+            self._rdb.children.close(progress, AOF)
             self._aof.resume_old_file()
             self._log("warning", f"Can't rewrite append only file in background: {error_text(error)}")
             self._failed()

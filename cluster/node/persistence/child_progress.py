@@ -58,15 +58,15 @@ class ChildTracker:
 
     def open(self, keys_total: int, delay_us: int = 0) -> ChildProgress:
         """Starts tracking a child that is about to be forked. `delay_us` is its delay per key."""
-        account = ChildProgress(self._world, keys_total, delay_us)
-        self._open.append(account)
-        return account
+        progress = ChildProgress(self._world, keys_total, delay_us)
+        self._open.append(progress)
+        return progress
 
-    def close(self, account: ChildProgress, kind: str) -> None:
+    def close(self, progress: ChildProgress, kind: str) -> None:
         """Stops tracking a child that has exited or could not be forked."""
-        if account in self._open:
-            self._open.remove(account)
-            self._last_bytes[kind] = account.cow_bytes
+        if progress in self._open:
+            self._open.remove(progress)
+            self._last_bytes[kind] = progress.cow_bytes
 
     def info_fields(self) -> dict[str, str | int]:
         """Returns the INFO persistence fields about children. If several are running, the newest is shown."""

@@ -49,7 +49,7 @@ class RdbPersistence:
         self._server = server
         self._options = server.options
         self._own_aux = aux
-        self.accounts = ChildTracker(world)
+        self.children = ChildTracker(world)
         self._child: Child | None = None
         self.is_rewriting: Callable[[], bool] = lambda: False
         """Whether a child is rewriting the append only file."""
@@ -160,9 +160,9 @@ class RdbPersistence:
 
     # Saving
 
-    def account(self) -> ChildProgress:
+    def track_child(self) -> ChildProgress:
         """Starts progress tracking for a child that will write the whole dataset."""
-        return self.accounts.open(sum(map(len, self._server.databases)), self._options.rdb_key_save_delay)
+        return self.children.open(sum(map(len, self._server.databases)), self._options.rdb_key_save_delay)
 
     def snapshot(
         self,
@@ -249,18 +249,18 @@ class RdbPersistence:
         """
         self.is_scheduled = False
         self.saves += 1
-        account = self.account()
+        progress = self.track_child()
 
         def ended(failure: str) -> None:
-            self.accounts.close(account, RDB)
+            self.children.close(progress, RDB)
             self._ended(failure, done)
 
         try:
             child = self._world.fork_save(
-                self._options.dbfilename, lambda: self.snapshot(count=account.count), ended, account
+                self._options.dbfilename, lambda: self.snapshot(count=progress.count), ended, progress
             )
         except RESOURCE_ERRORS as error:
-            self.accounts.close(account, RDB)
+            self.children.close(progress, RDB)
             self._record_status(ok=False)
             self._failed_ms = self._world.now_ms()
             self._log("warning", f"Can't save in background: fork: {error_text(error)}")
@@ -336,7 +336,7 @@ class RdbPersistence:
             "rdb_last_bgsave_time_sec": self.last_duration_s,
             "rdb_current_bgsave_time_sec": current_s,
             "rdb_saves": self.saves,
-            **self.accounts.info_fields(),
+            **self.children.info_fields(),
             "rdb_last_load_keys_expired": len(self.expired_keys),
             "rdb_last_load_keys_loaded": self.keys_loaded,
         }

@@ -3,7 +3,7 @@ effects.
 
 The link may break at any byte, and the peer may send anything. A snapshot and its replication id take effect
 only once it is complete and valid (see sync_receiver.py). If the old data was discarded for a snapshot that
-then failed to load, the node has no replication position (`Replication.is_void`), and the next connection
+then failed to load, the node has no replication position (`Replication.data_discarded`), and the next connection
 does a full sync. Otherwise the next connection resumes after the last applied command.
 
 If the primary or CLIENT KILL closes a link that was in sync, the replica reconnects at once, before the

@@ -287,7 +287,7 @@ class ReplicaLinks:
             return
         self._replication.detach(channel.replica, self._host.world.unix_ms())
         self._host.log("warning", f"Connection with replica {channel.replica.address} lost.")
-        self._sync_sender.gone(channel)
+        self._sync_sender.remove(channel)
 
     def _drop(self, channel: ReplicaChannel, why: str) -> None:
         self._host.log("warning", why)

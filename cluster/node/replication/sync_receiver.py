@@ -50,7 +50,7 @@ class ReceiverHost(Protocol):
     loading: Loading
 
 
-Done = Callable[[dict[bytes, bytes], str], None]
+SyncCallback = Callable[[dict[bytes, bytes], str], None]
 """The completion callback. It receives the snapshot's auxiliary fields, and "" or an error message."""
 
 
@@ -72,7 +72,7 @@ class SyncReceiver(Protocol):
 
 
 def begin(
-    host: ReceiverHost, link: Link, done: Done, *, length: int | None, is_our_history: bool
+    host: ReceiverHost, link: Link, done: SyncCallback, *, length: int | None, is_our_history: bool
 ) -> SyncReceiver:
     """Creates the receiver that repl-diskless-load selects. Raises OSError."""
     mode = host.options.repl_diskless_load
@@ -87,7 +87,7 @@ def begin(
 class FileReceiver:
     """Writes the snapshot to a temporary file and loads it afterwards."""
 
-    def __init__(self, host: ReceiverHost, done: Done) -> None:
+    def __init__(self, host: ReceiverHost, done: SyncCallback) -> None:
         """Creates the temporary file. Raises OSError."""
         self._host = host
         self._done = done
@@ -95,21 +95,21 @@ class FileReceiver:
         # A file left by a failed attempt would be appended to, and its older snapshot would be loaded.
         host.world.files.remove(self._name)
         self._file: AppendFile | None = host.world.open_append(self._name)
-        self._seal = FooterCheck(checksum=host.server.verifies_checksums)
+        self._footer = FooterCheck(checksum=host.server.verifies_checksums)
         self._is_abandoned = False
         self.is_loading = False
 
     def take(self, data: bytes) -> None:
         assert self._file is not None
         self._file.write(data)
-        self._seal.feed(data)
+        self._footer.feed(data)
 
     def end(self) -> None:
         assert self._file is not None
-        fault = self._seal.error()
-        if fault:
+        problem = self._footer.error()
+        if problem:
             self._remove()
-            self._done({}, fault)
+            self._done({}, problem)
             return
         self._file.sync_soon(self._synced)
 
@@ -176,7 +176,7 @@ class SocketReceiver:
     """Loads the snapshot directly from the socket into separate databases."""
 
     def __init__(
-        self, host: ReceiverHost, link: Link, done: Done, length: int, *, serves_meanwhile: bool
+        self, host: ReceiverHost, link: Link, done: SyncCallback, length: int, *, serves_meanwhile: bool
     ) -> None:
         self._host = host
         self._link = link

@@ -128,7 +128,7 @@ class SyncSender:
         """Whether no snapshot is being sent to this replica."""
         return not channel.is_being_sent and (self._job is None or channel not in self._job.channels)
 
-    def gone(self, channel: ReplicaChannel) -> None:
+    def remove(self, channel: ReplicaChannel) -> None:
         """Removes a disconnected replica, and kills the child if it was the last recipient."""
         channel.is_being_sent = False
         job = self._job
@@ -178,11 +178,11 @@ class SyncSender:
         """
         if not any(each.has_expiring_fields() for each in self._host.server.databases):
             return waiting
-        able = []
+        compatible = []
         for each in waiting:
             replica = each.replica
             if replica.supports_field_expiry or replica.rdb_only or DATA not in replica.rdb_parts:
-                able.append(each)
+                compatible.append(each)
                 continue
             self._host.log(
                 "warning",
@@ -191,7 +191,7 @@ class SyncSender:
             )
             each.connection.write(b"-NOMASTERLINK Can't SYNC: there are hashes whose fields expire\r\n")
             each.connection.close()
-        return able
+        return compatible
 
     def _send_fullresync(self, job: SyncJob) -> None:
         """Sends +FULLRESYNC with the snapshot's replication id and offset to each replica."""
@@ -217,21 +217,21 @@ class SyncSender:
         host, self._job = self._host, job
         host.replication.full_sync_started()
         host.log("notice", "Starting BGSAVE for SYNC with target: replicas sockets")
-        account = host.rdb.account()
+        progress = host.rdb.track_child()
 
         def streamed(failure: str) -> None:
-            host.rdb.accounts.close(account, RDB)
+            host.rdb.children.close(progress, RDB)
             self._streamed(failure)
 
         try:
             job.child = host.world.fork_stream(
-                lambda: host.rdb.snapshot(count=account.count, parts=job.parts),
+                lambda: host.rdb.snapshot(count=progress.count, parts=job.parts),
                 self._chunk,
                 streamed,
-                account,
+                progress,
             )
         except RESOURCE_ERRORS as error:
-            host.rdb.accounts.close(account, RDB)
+            host.rdb.children.close(progress, RDB)
             self._failed(job, f"Can't fork: {error_text(error)}")
             return
         host.log("notice", f"Background RDB transfer started by pid {job.child.pid}")

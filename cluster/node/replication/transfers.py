@@ -346,12 +346,12 @@ class Transfer:
         # Resolve before the DEL: a replica that received only the DEL would treat the moved key as a stale
         # copy.
         server.slot_state.resolve(self._slot, self._moved)
-        gone = [key for key in self._moved if database.delete(key)]
-        if gone:
-            server.dirty += len(gone)
-            for key in gone:
+        deleted = [key for key in self._moved if database.delete(key)]
+        if deleted:
+            server.dirty += len(deleted)
+            for key in deleted:
                 server.key_changed(database.index, key, b"del")
-            self._host.engine.propagate(database.index, [b"DEL", *gone])
+            self._host.engine.propagate(database.index, [b"DEL", *deleted])
         if self._moved:
             self._session.write_offset = replication.offset
             server.slot_state.written()

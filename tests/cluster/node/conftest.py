@@ -1,4 +1,4 @@
-"""What the tests of the real World share."""
+"""Fixtures for tests that use the real event loop and operating system."""
 
 from __future__ import annotations
 
@@ -11,8 +11,9 @@ from starling.cluster.node.os.world import OsWorld
 
 @pytest.fixture
 def world() -> Iterator[OsWorld]:
-    """A real World; what is open in it at the end is closed. A test that expects a callback to raise sets
-    `on_error`."""
+    """An OsWorld that is closed after the test. An exception in a callback fails the test, unless the test
+    sets its own `on_error`.
+    """
     made = OsWorld()
     errors = []
     made.on_error = lambda _where, error: errors.append(error)

@@ -1,4 +1,4 @@
-"""The real World under test: a fixture, and a loop that runs until something is so."""
+"""Helpers for tests that run the real event loop."""
 
 from __future__ import annotations
 
@@ -9,22 +9,22 @@ from starling.cluster.node.world import Link
 
 
 def run_until(world: OsWorld, condition: Callable[[], bool], timeout_ms: int = 5000) -> None:
-    """Runs the loop until the condition holds; fails when it does not in time."""
+    """Runs the event loop until the condition is true, and fails the test on timeout."""
     deadline_ms = world.now_ms() + timeout_ms
 
-    def look() -> None:
+    def check() -> None:
         if condition() or world.now_ms() > deadline_ms:
             world.loop.stop()
         else:
-            world.loop.call_later(0.002, look)
+            world.loop.call_later(0.002, check)
 
-    world.loop.call_soon(look)
+    world.loop.call_soon(check)
     world.loop.run_forever()
     assert condition()
 
 
 class Recorder:
-    """An endpoint that keeps what it is told."""
+    """An endpoint that records the data it receives and its close reasons, and optionally echoes the data."""
 
     def __init__(self, echo: bool = False) -> None:
         self.link: Link | None = None

@@ -6,7 +6,7 @@ from starling.protocol.resp.types import ErrorReply
 from starling.tools.sim.nodes.cluster import PORT, NoReplyError, SimCluster
 
 KEY, OTHER, THIRD = "{06S}k", "{06S}other", "{06S}third"
-"""All in slot 0, which the first primary owns."""
+"""These keys hash to slot 0, which the first primary owns."""
 
 
 def node_id(host):
@@ -18,7 +18,9 @@ def is_primary(host):
 
 
 class Migrating:
-    """Three shards. With `new_shard`, the target is a fourth one that has no slots yet."""
+    """A three-shard cluster that is ready to migrate slot 0. With `new_shard`, the target is a fourth shard
+    that has no slots yet.
+    """
 
     def __init__(self, acks, *, replicas=1, new_shard=False, seed=7, **settings):
         count = 3 + 3 * replicas
@@ -100,14 +102,16 @@ class Migrating:
         rest = [host.host for host in self.cluster.hosts if host not in hosts]
         self.cluster.network.cut([host.host for host in hosts], rest)
 
-    def call(self, *words):
-        """Follows MOVED and ASK as a cluster client does. Raises NoReplyError on a circle of redirects."""
+    def call(self, *args):
+        """Sends a command and follows MOVED and ASK like a cluster client. Raises NoReplyError on a redirect
+        loop.
+        """
         address, asking = self.third.host, False
         for _ in range(5):
             client = self.cluster.client(address)
             if asking:
                 client.call("ASKING")
-            reply = client.call(*words)
+            reply = client.call(*args)
             client.close()
             if not isinstance(reply, ErrorReply) or not reply.startswith((b"MOVED", b"ASK")):
                 return reply

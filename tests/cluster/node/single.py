@@ -1,4 +1,4 @@
-"""One node in the simulated World, and bytes sent to it as they are."""
+"""A test fixture: one simulated node, and clients that exchange raw bytes with it."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ PORT = 7000
 
 
 class RawClient:
-    """A connection that keeps what arrives."""
+    """A client connection that sends raw bytes and records the bytes it receives."""
 
     def __init__(self, single: SingleNode) -> None:
         self.link: Link | None = None
@@ -36,23 +36,23 @@ class RawClient:
         self.is_closed = True
 
     def send(self, data: bytes, wait_ms: int = 50) -> bytes:
-        """Sends, lets some time pass, and gives what has come back since the last call."""
+        """Sends data, advances simulated time, and returns the bytes received since the last call."""
         assert self.link is not None
         self.link.write(data)
         return self.take(wait_ms)
 
     def take(self, wait_ms: int = 50) -> bytes:
-        """What has arrived since the last call, after some time."""
+        """Advances simulated time and returns the bytes received since the last call."""
         self._single.simulation.run_for(wait_ms)
         data, self.data = self.data, b""
         return data
 
 
 class SingleNode:
-    """A node on 10.0.0.1:7000; clients come from 10.9.9.9."""
+    """A simulated node at 10.0.0.1:7000. Its clients connect from 10.9.9.9."""
 
     def __init__(self, **settings: str) -> None:
-        """`settings` are directives, with underscores."""
+        """Starts the node. `settings` are directives, written with underscores instead of dashes."""
         self.simulation = Simulation(1)
         self.network = Network(self.simulation)
         self.disk = SimDisk()
@@ -60,16 +60,16 @@ class SingleNode:
         self._client_world = SimWorld(self.simulation, self.network, "10.9.9.9", SimDisk(), 0)
         self._runs = 0
         self.stopwatch_ns: Callable[[], int] | None = None
-        """From the next start on, in place of virtual time, which stands still while code runs."""
+        """A stopwatch to use from the next start on. The default one does not advance while code runs."""
         self.start()
 
     def start(self, **settings: str) -> None:
-        """Starts it on what its disk holds, with some settings changed. Raises StartError."""
+        """Starts the node from the files on its disk, with `settings` as overrides. Raises StartError."""
         self._settings |= settings
         options = Options()
-        given = {"port": str(PORT), "protected-mode": "no", "save": ""}
+        defaults = {"port": str(PORT), "protected-mode": "no", "save": ""}
         for name, value in (
-            given | {key.replace("_", "-"): word for key, word in self._settings.items()}
+            defaults | {key.replace("_", "-"): setting for key, setting in self._settings.items()}
         ).items():
             options.set(name, value.split(" ") if value else [""])
         self._runs += 1
@@ -79,39 +79,39 @@ class SingleNode:
         self.node = Node(self.world, options)
         self.node.start()
 
-    def restart_slow(self, look_ns: int) -> None:
-        """Starts it anew, with a stopwatch on which so much passes between two looks."""
-        looks = count()
-        self.stopwatch_ns = lambda: next(looks) * look_ns
+    def restart_slow(self, step_ns: int) -> None:
+        """Restarts the node with a stopwatch that advances by `step_ns` each time it is read."""
+        readings = count()
+        self.stopwatch_ns = lambda: next(readings) * step_ns
         self.world.kill()
         self.start()
 
     def connect(self, port: int = PORT) -> RawClient:
-        """A new connection."""
+        """Opens a client connection and waits until it is established."""
         raw = self.connect_soon(port)
         self.simulation.run_for(20)
         return raw
 
     def connect_soon(self, port: int = PORT) -> RawClient:
-        """A new connection, which stands when some time has passed."""
+        """Starts opening a client connection, without advancing simulated time."""
         raw = RawClient(self)
         self._client_world.connect(HOST, port, raw)
         return raw
 
     def logged(self, text: str) -> bool:
-        """Whether a log line has this."""
+        """Whether any log line contains `text`."""
         return any(text in line for line in self.world.lines)
 
 
 def slow(**settings: str) -> tuple[SingleNode, RawClient]:
-    """A node whose work takes time, and a client."""
+    """Returns a node whose stopwatch advances 1 ms per reading, and a client connected to it."""
     single = SingleNode(**settings)
     single.restart_slow(1_000_000)
     return single, single.connect()
 
 
 def fill(raw: RawClient, count: int, *more: bytes) -> None:
-    """So many keys; `more` are options of SET."""
+    """Writes `count` keys. `more` holds extra SET options."""
     for number in range(count):
         raw.send(encode_command([b"SET", b"%d" % number, b"v", *more]), wait_ms=0)
     raw.take(100)

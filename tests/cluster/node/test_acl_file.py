@@ -22,13 +22,13 @@ def loaded(text: str | None, **settings: object) -> list[str]:
     return [line.split(" ")[0] for line in users.lines()]
 
 
-def test_from_a_file_or_from_lines() -> None:
+def test_users_are_loaded_from_the_acl_file_or_from_directives() -> None:
     assert loaded("user ann on\n", aclfile="users.acl") == ["ann", "default"]
     assert loaded(None, user=(("bob", "on"),)) == ["bob", "default"]
     assert loaded(None) == ["default"]
 
 
-def test_a_node_does_not_start_with_users_other_than_those_that_were_meant() -> None:
+def test_an_invalid_acl_configuration_aborts_startup() -> None:
     with pytest.raises(StartError, match="define either an ACL file or declare users directly"):
         loaded("", aclfile="users.acl", user=(("bob", "on"),))
     with pytest.raises(StartError, match=r"opening file 'users\.acl': No such file or directory"):

@@ -8,7 +8,7 @@ from starling.cluster.store.lazy_free import STEP_ELEMENTS
 from tests.cluster.node.single import fill, slow
 
 
-def test_flushall_async_lets_go_later_and_flushall_at_once() -> None:
+def test_flushall_frees_lazily_only_if_async() -> None:
     single, raw = slow()
     fill(raw, 2 * STEP_ELEMENTS)
     assert raw.send(b"FLUSHALL ASYNC\r\nDBSIZE\r\n", wait_ms=3) == b"+OK\r\n:0\r\n"
@@ -24,7 +24,7 @@ def test_flushall_async_lets_go_later_and_flushall_at_once() -> None:
     assert single.node.server.lazy_free
 
 
-def test_a_job_that_fails_is_not_tried_again_and_the_others_go_on() -> None:
+def test_a_failed_job_is_not_retried_and_other_jobs_continue() -> None:
     single, _ = slow()
     steps = []
 

@@ -3,8 +3,8 @@ from __future__ import annotations
 from tests.cluster.node.single import HOST, SingleNode
 
 
-def test_what_one_refusal_undoes_is_undone_in_the_process_too() -> None:
-    """CONFIG SET takes all or nothing: not only in what CONFIG GET tells."""
+def test_a_failed_config_set_rolls_back_its_side_effects() -> None:
+    """CONFIG SET is atomic for the listening sockets too, not only for the values that CONFIG GET shows."""
     single = SingleNode()
     raw = single.connect()
     single.network.bind_stream(single.world, HOST, 7200, lambda: raw)
@@ -14,7 +14,7 @@ def test_what_one_refusal_undoes_is_undone_in_the_process_too() -> None:
     assert single.logged("Possibly related to new port setting. Restoring previous settings.")
 
 
-def test_a_port_for_tls_comes_and_goes() -> None:
+def test_the_tls_port_can_be_opened_and_closed_at_runtime() -> None:
     single = SingleNode()
     raw = single.connect()
     assert raw.send(b"CONFIG SET tls-port 7200\r\n") == b"+OK\r\n"

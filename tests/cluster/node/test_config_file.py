@@ -38,19 +38,19 @@ def test_the_last_line_wins_and_save_points_add_up() -> None:
     assert options.save == ((900, 1), (300, 10))
 
 
-def test_a_list_in_one_word_is_a_list() -> None:
+def test_a_quoted_list_is_split_into_values() -> None:
     assert load('save "900 1 300 10"').save == ((900, 1), (300, 10))
     assert load('bind "127.0.0.1 ::1"').bind == ("127.0.0.1", "::1")
     assert load('save ""').save == ()
     assert load('save " "\nbind " 127.0.0.1  ::1"').bind == ("127.0.0.1", "::1")
 
 
-def test_a_bare_save_takes_the_place_of_the_default_only() -> None:
+def test_save_without_a_value_clears_only_the_default() -> None:
     assert load("save").save == ()
     assert load("save 60 1\nsave\nsave 10 1").save == ((60, 1), (10, 1))
 
 
-def test_includes_are_read_in_their_place() -> None:
+def test_includes_are_applied_where_they_appear() -> None:
     options = load("port 1\ninclude more.conf\ntimeout 3", {"more.conf": "port 2\ntimeout 2"})
     assert (options.port, options.timeout) == (2, 3)
 
@@ -60,7 +60,7 @@ def test_a_file_that_includes_itself_is_refused() -> None:
         load("include me", {"me": "include me"})
 
 
-def test_a_missing_include_says_which() -> None:
+def test_a_missing_include_is_named_in_the_error() -> None:
     with pytest.raises(UnreadableConfigError, match=r"gone\.conf"):
         load("include gone.conf")
 
@@ -78,7 +78,9 @@ def test_a_missing_include_says_which() -> None:
         (["--requirepass", "--secret"], "", False, 'requirepass "--secret" '),
     ],
 )
-def test_the_command_line(arguments: list[str], path: str, stdin: bool, lines: str) -> None:
+def test_the_command_line_is_split_into_a_path_and_directives(
+    arguments: list[str], path: str, stdin: bool, lines: str
+) -> None:
     line = config_file.read_command_line(arguments)
     assert (line.path, line.reads_stdin) == (path, stdin)
     assert [part.strip() for part in line.lines.split("\n")] == [part.strip() for part in lines.split("\n")]
@@ -110,7 +112,7 @@ def test_rewriting_keeps_comments_and_order() -> None:
     assert load(again).requirepass == 'a "b'
 
 
-def test_what_is_not_here_is_refused() -> None:
+def test_loadmodule_is_refused() -> None:
     with pytest.raises(ConfigError, match="Modules are not supported"):
         load("include more.conf", {"more.conf": "loadmodule search.so"})
 
@@ -119,7 +121,7 @@ def test_what_is_not_here_is_refused() -> None:
 @pytest.mark.usefixtures("oracle")
 @pytest.mark.parametrize("password", ["", "a secret"])
 def test_a_file_that_redis_has_rewritten_is_read(tmp_path: Path, password: str) -> None:
-    """It has a line for the default user; one that a changed password outdates does not stay."""
+    """Redis writes a `user default` line, which must be dropped once a changed password makes it stale."""
     server = ServerProcess("redis-server", tmp_path / "node", "--requirepass", password, config="")
     if password:
         server.ok("AUTH", password)
@@ -164,7 +166,7 @@ WRONG = [
 
 @pytest.mark.parity
 @pytest.mark.parametrize("arguments", WRONG, ids=" ".join)
-def test_a_wrong_configuration_is_refused_in_the_words_of_redis(
+def test_invalid_configurations_give_the_same_errors_as_redis(
     arguments: list[str],
     tmp_path: Path,
     monkeypatch: pytest.MonkeyPatch,

@@ -1,4 +1,4 @@
-"""Real processes that have run out of file descriptors."""
+"""Tests real node processes that have run out of file descriptors."""
 
 from __future__ import annotations
 
@@ -59,7 +59,7 @@ def until(condition):
 
 
 class Starved:
-    """A node with `ulimit -n 128`, and a client that connected while there was room."""
+    """A node process with `ulimit -n 128`, and a client that connected before the descriptors ran out."""
 
     def __init__(self, stack, folder, *arguments):
         folder.mkdir()
@@ -129,7 +129,7 @@ def pairs(flat):
 
 
 def sample_arguments(arguments):
-    """The shortest argument list that COMMAND DOCS allows."""
+    """Yields the shortest argument list that COMMAND DOCS allows."""
     for argument in map(pairs, arguments):
         if b"optional" in argument.get(b"flags", ()):
             continue
@@ -152,7 +152,7 @@ def sample_commands(docs):
 
 @pytest.mark.parametrize("how", ["connections", "lowered limit"])
 @pytest.mark.parametrize("cluster", ["no", "yes"])
-def test_every_command_is_answered_and_periodic_work_goes_on(stack, tmp_path, cluster, how):
+def test_all_commands_and_the_cron_work_without_free_descriptors(stack, tmp_path, cluster, how):
     node = Starved(stack, tmp_path / "node", "--cluster-enabled", cluster)
     if cluster == "yes":
         node.call("CLUSTER ADDSLOTSRANGE 0 16383")
@@ -186,7 +186,7 @@ def test_every_command_is_answered_and_periodic_work_goes_on(stack, tmp_path, cl
     assert node.process.wait(30) == 0
 
 
-def test_maxclients_can_be_reached_and_the_next_client_is_told_why_not(stack, tmp_path):
+def test_maxclients_can_be_reached_and_the_next_client_gets_an_error(stack, tmp_path):
     node = Starved(stack, tmp_path / "node")
     node.flood(node.port)
     assert node.info()["connected_clients"] == node.info()["maxclients"] == str(LIMIT - 32)

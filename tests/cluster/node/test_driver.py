@@ -31,7 +31,9 @@ MESSAGE = PauseRequest("a" * 40, 1)
 
 
 class Script:
-    """Stands in for core, bus and node; keeps what happens, in order. Each tick gives the next effects."""
+    """A fake core, bus and node for the driver. It records all calls in `events`, and each tick emits the
+    next list of effects.
+    """
 
     def __init__(self, *ticks: list[Effect]) -> None:
         self.simulation = Simulation(1)
@@ -45,7 +47,7 @@ class Script:
         self._effects: list[Effect] = []
         self.driver = CoreDriver(self.world, cast(Core, self), cast(Bus, self), self, "nodes.conf")
 
-    # the core
+    # Fake core
     def receive(self, now_ms: int, source: Address, message: Message) -> None:
         self.events.append(("receive", source, message))
 
@@ -65,11 +67,11 @@ class Script:
         effects, self._effects = self._effects, []
         return effects
 
-    # the bus
+    # Fake bus
     def send(self, to: Address, message: Message, *, reliable: bool) -> None:
         self.events.append(("send", self.disk.contents.get("nodes.conf")))
 
-    # the node
+    # Fake node
     def replication_status(self) -> ReplicationStatus:
         return ReplicationStatus(1, True, 0)
 
@@ -102,7 +104,7 @@ class Script:
         self.events.append((epoch, event))
 
 
-def test_a_tick_tells_replication_first_and_effects_happen_in_order() -> None:
+def test_a_tick_reports_replication_status_first_and_runs_effects_in_order() -> None:
     script = Script(
         [
             Trace("notice", "hello"),
@@ -153,7 +155,7 @@ class FullDisk(dict[str, bytes]):
         raise OSError(28, "No space left on device")
 
 
-def test_a_vote_that_cannot_be_kept_is_not_sent() -> None:
+def test_a_vote_that_cannot_be_saved_is_not_sent() -> None:
     script = Script([Persist(lambda: "epoch 5", True), Send(TO, MESSAGE)])
     script.disk.contents = FullDisk()
     script.driver.tick()
@@ -178,7 +180,7 @@ def test_one_timer_follows_the_deadline() -> None:
     assert script.events == [ReplicationStatus(1, True, 0), "tick"]
 
 
-def test_where_a_name_leads_is_told_to_the_core() -> None:
+def test_resolved_addresses_are_passed_to_the_core() -> None:
     script = Script([Resolve("a" * 40, "one.example"), Resolve("b" * 40, "nobody.example")])
     script.world.network.names["one.example"] = "10.0.0.7"
     script.driver.tick()
@@ -187,7 +189,7 @@ def test_where_a_name_leads_is_told_to_the_core() -> None:
     assert HostnameResolved("b" * 40, ()) in script.events
 
 
-def test_what_may_wait_is_fsynced_before_long_and_once() -> None:
+def test_non_durable_writes_are_fsynced_after_a_delay() -> None:
     script = Script([Persist(lambda: "epoch 5", False)], [Persist(lambda: "epoch 6", False)])
     script.driver.tick()
     script.driver.tick()
@@ -196,7 +198,7 @@ def test_what_may_wait_is_fsynced_before_long_and_once() -> None:
     assert script.disk.unsynced == {}
 
 
-def test_a_core_without_news_is_left_alone() -> None:
+def test_a_settled_core_is_not_polled_for_effects() -> None:
     script = Script([Trace("notice", "hello")])
     script.tick(0)
     script.is_settled = True

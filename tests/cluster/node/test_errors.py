@@ -1,4 +1,4 @@
-"""An exception in one timer, step or job is reported, and stops nothing else."""
+"""Tests that an exception in a timer, cron step or job is reported and stops nothing else."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ def broken(*_):
 
 
 class Broken:
-    """Stands in for an object, one of whose methods raises. Compiled classes cannot be patched in place."""
+    """A proxy for an object that makes one method raise. Compiled classes cannot be patched in place."""
 
     def __init__(self, real, method):
         self._real = real
@@ -94,7 +94,7 @@ def test_a_client_whose_queued_request_fails_is_disconnected_not_left_hanging():
     assert raw.is_closed
 
 
-def test_a_shutdown_that_fails_is_called_off():
+def test_a_shutdown_that_raises_is_aborted():
     single = SingleNode()
     raw = single.connect()
     single.node.rdb.stop = broken
@@ -143,7 +143,7 @@ def test_a_failed_role_change_is_retried():
 
 
 @pytest.mark.parametrize("error", ["EMFILE", "ENOMEM", "MemoryError"])
-def test_no_vote_leaves_until_it_is_saved_and_the_voter_stays_alive(error):
+def test_no_vote_is_sent_until_it_is_saved_and_the_voter_stays_alive(error):
     cluster = SimCluster(1, 2)
     cluster.form(1)
     voter, replica = cluster.hosts
@@ -181,7 +181,7 @@ def test_a_vote_is_saved_before_it_is_sent_even_if_the_core_fails_right_after_ca
     assert b"lastVoteEpoch %d " % voter.node.core.last_vote_epoch in saved[0]
 
 
-def test_a_manifest_that_was_rejected_but_reached_the_disk_is_taken_back():
+def test_a_rejected_manifest_that_reached_the_disk_is_rolled_back():
     single = SingleNode(appendonly="yes")
     raw = single.connect()
     errors = single.disk.errors

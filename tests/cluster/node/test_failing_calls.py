@@ -1,4 +1,6 @@
-"""Fails each World call of a workload in turn. Afterwards the node must work, and have lost no write."""
+"""Injects a failure into each World call of a workload, one at a time. Afterwards the node must work and must
+have lost no acknowledged write.
+"""
 
 from __future__ import annotations
 
@@ -14,10 +16,10 @@ from starling.tools.sim.nodes.cluster import PORT, NoReplyError, SimCluster
 from starling.tools.sim.nodes.injection import ALL_CALLS, CALLS_BY_ERROR, ERRORS
 
 REPEATS_MAX = 4
-"""A call that happens more often, such as a socket read, is failed at this many evenly spread places."""
+"""A frequent call, such as a socket read, is failed at only this many evenly spaced occurrences."""
 FREQUENT = {"link.read", "datagram.send", "accept", "file.write", "allocated"}
 NEVER_RAISE = {"link.read", "datagram.send", "accept", "connect", "child", "file.sync_soon"}
-"""These report a failure as text, so the type of the error makes no difference."""
+"""These calls report a failure as text, so the type of the error makes no difference."""
 IDLE = {
     "loading": 0,
     "rdb_bgsave_in_progress": 0,
@@ -59,7 +61,9 @@ class Workload:
         self.write(writer)
 
     def check(self, primary, replica):
-        """With the faults gone: nothing is stuck, periodic work goes on, and the data is on both disks."""
+        """Asserts that, after the faults end, nothing is stuck, the cron runs and both disks have the
+        data.
+        """
         for host in self.hosts:
             self.cluster.until(lambda host=host: is_idle(host), 130_000)
         self.cluster.until(lambda: is_in_sync(primary, replica), 10_000)
@@ -96,7 +100,7 @@ def is_in_sync(primary, replica):
 
 
 class Standalone(Workload):
-    """AOF, rewrite, BGSAVE, both kinds of full sync, and MIGRATE."""
+    """A workload that covers the AOF and its rewrite, BGSAVE, both kinds of full sync, and MIGRATE."""
 
     def __init__(self, **settings):
         super().__init__(3, cluster_enabled="no", databases="1", **settings)
@@ -119,14 +123,14 @@ class Standalone(Workload):
         primary, replica, target = self.hosts
         assert all(host.world.alive for host in self.hosts)
         assert b"value" in (primary.call("GET", "moved"), target.call("GET", "moved"))
-        # These may have been refused. If they were not, they change nothing.
+        # These commands may have failed during the run. If they did not, repeating them changes nothing.
         assert primary.call("CONFIG", "SET", "appendonly", "yes") == b"OK"
         assert replica.call("REPLICAOF", primary.host, str(PORT)).startswith(b"OK")
         self.check(primary, replica)
 
 
 class Clustered(Workload):
-    """A node joins, and a manual failover needs a vote and a new epoch."""
+    """A cluster workload with slot changes and a manual failover, which needs a vote and a new epoch."""
 
     def __init__(self):
         super().__init__(2, cluster_write_acks="1", cluster_node_timeout="2000")
@@ -149,14 +153,14 @@ class Clustered(Workload):
                 host.start()
         self.wait(6000)
         primary, replica = sorted(self.hosts, key=lambda host: host.node.core.me.is_replica)
-        primary.call("CLUSTER", "ADDSLOTS", "0")  # the first attempt may have been refused
+        primary.call("CLUSTER", "ADDSLOTS", "0")  # The first attempt may have failed.
         self.cluster.until(lambda: self.cluster.agree() and all(map(self.cluster.is_ok, self.hosts)), 30_000)
         self.cluster.until(lambda: primary.call("DEL", "nothing") == 0, 30_000)
         self.check(primary, replica)
 
 
-def places(make, victim):
-    """Each call that the victim makes in a run without errors, and which repetition of it."""
+def injection_points(make, victim):
+    """Yields (call name, occurrence) for each World call that the victim makes in a run without errors."""
     workload = make()
     workload.hosts[victim].disk.errors.trace = trace = []
     workload.run()
@@ -183,8 +187,8 @@ def survive(workload, victim, error, calls=None, **when):
 @pytest.mark.parametrize("victim", [0, 1], ids=["primary", "replica"])
 @pytest.mark.parametrize("make", [Standalone, Clustered])
 def test_one_call_fails(make, victim):
-    for number, (call, skip) in enumerate(places(make, victim)):
-        # Callers tell an OSError from a MemoryError far more often than one errno from another.
+    for number, (call, skip) in enumerate(injection_points(make, victim)):
+        # One errno per call is enough: callers distinguish OSError from MemoryError, but rarely errnos.
         errnos = [error for error in ERRORS[:-1] if call in CALLS_BY_ERROR[error]]
         if errnos:
             survive(make(), victim, errnos[number % len(errnos)], [call], skip=skip, times=1)
@@ -197,7 +201,7 @@ def test_one_call_fails(make, victim):
 @pytest.mark.parametrize("victim", [0, 1], ids=["primary", "replica"])
 @pytest.mark.parametrize("make", [Standalone, Clustered])
 def test_calls_keep_failing(make, victim, error, probability):
-    # Commands have to get through, or there is no workload.
+    # Accepts and reads must succeed, or no command would reach the node.
     survive(make(), victim, error, ALL_CALLS - {"accept", "link.read"}, probability=probability)
 
 

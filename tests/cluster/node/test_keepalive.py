@@ -12,7 +12,7 @@ CONNECTIONS = "starling.cluster.node.clients.connections"
 
 
 def stack(*modules):
-    """The innermost frame of calls through these modules, outermost first."""
+    """Builds a fake call stack through these modules, outermost first, and returns its innermost frame."""
     frame = None
     for name in modules:
         frame = SimpleNamespace(f_globals={"__name__": name}, f_back=frame)

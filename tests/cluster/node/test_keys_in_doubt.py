@@ -1,4 +1,6 @@
-"""A MIGRATE with an unclear outcome leaves a copy at the target, which must never be served."""
+"""Tests keys that are in doubt: a MIGRATE with an unknown outcome may leave a copy on the target, which must
+never be served.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +11,7 @@ from starling.tools.sim.nodes.cluster import PORT
 from tests.cluster.node.migrating import KEY, OTHER, Migrating, is_primary, node_id
 
 
-def copies(host):
+def stored_keys(host):
     return host.node.server.databases[0].slot_count(0)
 
 
@@ -21,21 +23,21 @@ def opened(acks, **options):
 
 
 def timed_out(acks, **options):
-    """The target stores the key only after the source has given up."""
+    """Sets up a MIGRATE that times out at the source, after which the target still stores the key."""
     run = opened(acks, **options)
     run.target.world.pause()
     assert run.migrate(KEY, timeout_ms=50).startswith(b"IOERR")
     run.target.world.resume()
-    run.until(lambda: copies(run.target) == 1)
+    run.until(lambda: stored_keys(run.target) == 1)
     return run
 
 
 def refused(acks=1):
-    """The target stores the key, but its replica does not acknowledge it."""
+    """Sets up a MIGRATE that fails because the target's replica does not acknowledge the stored key."""
     run = opened(acks)
     run.target_replica.world.pause()
     assert b"NOREPLICAS" in run.migrate(KEY)
-    assert copies(run.target) == 1
+    assert stored_keys(run.target) == 1
     run.target_replica.world.resume()
     run.settle()
     return run
@@ -60,7 +62,7 @@ def test_the_next_migrate_replaces_the_stale_copy():
     assert run.call("SET", KEY, "new") == b"OK"
     assert run.migrate(KEY) == b"OK"
     assert run.call("GET", KEY) == b"new"
-    assert copies(run.source) == 0
+    assert stored_keys(run.source) == 0
 
 
 def test_a_copy_that_is_not_in_doubt_is_not_replaced():
@@ -106,7 +108,7 @@ def test_a_source_that_dies_during_migrate_leaves_no_copy_that_is_served(acks):
     run = opened(acks)
     run.run(20)
     run.cluster.send(run.source.host, "MIGRATE", run.target.host, str(PORT), KEY, "0", "1000")
-    run.until(lambda: copies(run.target) == 1)
+    run.until(lambda: stored_keys(run.target) == 1)
     run.fail_over(run.source, run.source_replica)
     run.source.start()
     run.settle()
@@ -154,7 +156,7 @@ def test_a_malformed_token_is_a_syntax_error(token):
 
 
 def test_a_migrate_that_ends_during_a_manual_failover_loses_nothing():
-    """The replica takes over at a fixed offset, so it would never see the DEL."""
+    """The replica takes over at a fixed offset, so it would never receive the DEL of the migrated key."""
     run = opened(0)
     run.target.world.pause()
     run.cluster.send(run.source.host, "MIGRATE", run.target.host, str(PORT), KEY, "0", "5000")
@@ -188,19 +190,19 @@ def test_doubt_ends_when_another_shard_has_served_the_slot():
     run.until(lambda: run.owners() == {node_id(run.target)})
     assert run.call("SET", KEY, "new") == b"OK"
     run.until(lambda: not run.source.node.server.slot_state.in_doubt)
-    assert copies(run.source) == 1, "with write acks, the keys of a slot that was taken away are kept"
+    assert stored_keys(run.source) == 1, "with write acks, the keys of a slot that was taken away are kept"
     assert b"BUSYKEY" in run.migrate(KEY)
 
 
 def test_a_stale_copy_that_is_moved_back_is_discarded():
-    """`redis-cli --cluster fix` does that if the source has more keys than the target."""
+    """`redis-cli --cluster fix` moves keys back if the source has more keys than the target."""
     run = timed_out(0)
     assert run.call("SET", OTHER, "only at the target") == b"OK"
     assert run.call("DEL", KEY) == 1
     assert run.source.call("CLUSTER", "SETSLOT", "0", "STABLE") == b"OK"
     assert run.migrate(KEY, OTHER, source=run.target, target=run.source) == b"OK"
     assert (run.call("GET", KEY), run.call("GET", OTHER)) == (None, b"only at the target")
-    assert copies(run.target) == 0
+    assert stored_keys(run.target) == 0
 
 
 def test_without_write_acks_a_successor_that_missed_the_move_keeps_the_targets_copy():

@@ -15,7 +15,7 @@ def log() -> Log:
     return Log(lambda _: None, lambda: 0, 1)
 
 
-def test_a_file_may_have_the_name_of_a_module(tmp_path: Path, log: Log) -> None:
+def test_a_library_may_have_the_name_of_a_standard_module(tmp_path: Path, log: Log) -> None:
     path = tmp_path / "queue.py"
     path.write_text(
         "from starling.extending import function\n@function()\ndef fresh(redis, keys, args): return 1\n"

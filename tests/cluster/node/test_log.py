@@ -5,7 +5,7 @@ import re
 from starling.cluster.node.log import Log, Throttle
 
 
-def test_a_line_looks_like_redis() -> None:
+def test_a_line_has_the_redis_format() -> None:
     lines: list[str] = []
     log = Log(lines.append, lambda: 1_795_227_016_058, 77)
     log.role = "M"
@@ -15,7 +15,7 @@ def test_a_line_looks_like_redis() -> None:
     )
 
 
-def test_levels_have_marks_and_hide_what_is_below() -> None:
+def test_levels_have_marks_and_lower_levels_are_suppressed() -> None:
     lines: list[str] = []
     log = Log(lines.append, lambda: 0, 1)
     for level in ("debug", "verbose", "notice", "warning"):
@@ -28,14 +28,14 @@ def test_levels_have_marks_and_hide_what_is_below() -> None:
     assert [line.split()[-2] for line in lines] == [".", "-", "*", "#"]
 
 
-def test_an_event_is_one_line_whatever_is_in_it() -> None:
+def test_line_breaks_are_escaped_and_long_lines_truncated() -> None:
     lines: list[str] = []
     Log(lines.append, lambda: 0, 1)("warning", "a\r\nb" + "x" * 5000)
     assert "\n" not in lines[0]
     assert len(lines[0]) < 1200
 
 
-def test_a_throttle_says_once_a_second_how_much_it_held_back() -> None:
+def test_a_throttle_reports_how_many_lines_it_suppressed() -> None:
     lines: list[str] = []
     now_ms = [0]
     throttle = Throttle(Log(lines.append, lambda: 0, 1), lambda: now_ms[0])

@@ -12,7 +12,7 @@ def test_two_nodes_cannot_share_a_configuration() -> None:
         single.start()
 
 
-def test_a_node_keeps_its_id_and_refuses_a_cut_configuration() -> None:
+def test_a_node_keeps_its_id_and_refuses_a_truncated_nodes_conf() -> None:
     single = SingleNode(cluster_enabled="yes")
     assert single.node.core is not None
     node_id = single.node.core.me.node_id
@@ -34,8 +34,8 @@ def test_a_node_keeps_its_id_and_refuses_a_cut_configuration() -> None:
     assert single.logged("copy nodes.conf.synced (the last fsynced version)")
 
 
-def test_an_empty_configuration_is_none() -> None:
-    """As redis-server leaves it that has ended before it had a view."""
+def test_an_empty_nodes_conf_is_treated_as_missing() -> None:
+    """redis-server leaves an empty file if it exits before it has saved any cluster state."""
     single = SingleNode(cluster_enabled="yes")
     single.world.kill()
     single.disk.contents["nodes.conf"] = b""

@@ -1,4 +1,4 @@
-"""Open slots follow failovers and restarts: whole nodes in the simulated World."""
+"""Tests, on simulated nodes, that MIGRATING and IMPORTING slots survive failovers and restarts."""
 
 from __future__ import annotations
 
@@ -15,7 +15,9 @@ with_and_without_acks = pytest.mark.parametrize("acks", [0, 1])
 
 
 def half_moved(acks, **options):
-    """KEY has moved and was changed at the target; OTHER is still at the source."""
+    """Sets up a half-migrated slot: KEY has moved and was modified on the target, and OTHER is still on the
+    source.
+    """
     run = Migrating(acks, **options)
     assert run.call("RPUSH", KEY, "one", "two") == 2
     assert run.call("SET", OTHER, "stays") == b"OK"
@@ -26,7 +28,7 @@ def half_moved(acks, **options):
     return run
 
 
-def assert_whole(run):
+def assert_no_data_lost(run):
     assert run.call("LRANGE", KEY, "0", "-1") == ITEMS
     assert run.call("GET", OTHER) == b"stays"
 
@@ -39,7 +41,7 @@ def test_moved_keys_are_served_after_a_failover(acks, how, sides):
     for side in sides.split():
         primary, replica = getattr(run, side), getattr(run, f"{side}_replica")
         run.fail_over(primary, replica, how)
-        assert_whole(run)
+        assert_no_data_lost(run)
         setattr(run, side, replica)
         if how == "crash":
             primary.start()
@@ -48,7 +50,7 @@ def test_moved_keys_are_served_after_a_failover(acks, how, sides):
     assert f"[0-<-{node_id(run.source)}]".encode() in run.target.call("CLUSTER", "NODES")
     assert sorted(run.open_slots()) == sorted([run.source.host, run.target.host])
     run.finish()
-    assert_whole(run)
+    assert_no_data_lost(run)
     assert not run.open_slots()
 
 
@@ -58,7 +60,7 @@ def test_a_slot_stays_open_when_the_old_primary_takes_over_again(acks):
     run.fail_over(run.source, run.source_replica, "manual")
     run.run(2500)
     run.fail_over(run.source_replica, run.source, "manual")
-    assert_whole(run)
+    assert_no_data_lost(run)
 
 
 @pytest.mark.parametrize("diskless", ["disabled", "swapdb"])
@@ -70,7 +72,7 @@ def test_a_full_sync_carries_the_open_slots(diskless):
     run.settle()
     assert run.source.node.replication.full_syncs == 2
     run.fail_over(run.source, run.source_replica)
-    assert_whole(run)
+    assert_no_data_lost(run)
 
 
 @with_and_without_acks
@@ -81,7 +83,7 @@ def test_a_closed_slot_is_not_opened_again_by_a_failover(acks):
     run.fail_over(run.target, run.target_replica)
     assert run.owners() == {node_id(run.target_replica)}
     assert not run.open_slots()
-    assert_whole(run)
+    assert_no_data_lost(run)
 
 
 @with_and_without_acks
@@ -89,13 +91,13 @@ def test_a_closed_slot_is_not_opened_again_by_a_failover(acks):
 def test_a_primary_that_imports_its_first_slot_is_failed_over(acks, how):
     run = half_moved(acks, new_shard=True)
     run.fail_over(run.target, run.target_replica, how)
-    assert_whole(run)
+    assert_no_data_lost(run)
     if how == "crash":
         run.target.start()
     run.until(lambda: run.target.node.core.me.primary_id == node_id(run.target_replica))
     run.settle()
     run.finish(target=run.target_replica)
-    assert_whole(run)
+    assert_no_data_lost(run)
 
 
 @with_and_without_acks
@@ -117,7 +119,7 @@ def test_a_primary_that_imports_its_first_slot_does_not_empty_its_replica_by_a_q
     run.target.start()
     run.until(lambda: is_primary(run.target_replica))
     run.settle()
-    assert_whole(run)
+    assert_no_data_lost(run)
 
 
 def test_a_replaced_primary_without_slots_serves_no_stale_read():
@@ -132,8 +134,8 @@ def test_a_replaced_primary_without_slots_serves_no_stale_read():
     assert isinstance(client.call("LLEN", KEY), ErrorReply)
 
 
-def test_a_target_that_missed_the_mark_is_told_by_the_source():
-    """Asynchronous replication may lose the mark. Clients must not be redirected in a circle then."""
+def test_a_target_that_missed_the_importing_state_learns_it_from_the_source():
+    """Asynchronous replication may lose the IMPORTING state. Clients must not end up in a redirect loop."""
     run = Migrating(0)
     run.cluster.network.cut([run.target.host], [run.target_replica.host])
     run.open()
@@ -182,7 +184,9 @@ def test_a_replica_redirects_a_read_of_a_moved_key():
 
 
 def test_no_ask_until_the_replica_knows_that_the_key_is_gone():
-    """Otherwise the client would write at the target, and the replica would bring the old key back."""
+    """Otherwise the client would write to the target, and a failover to the replica would restore the old
+    key.
+    """
     run = half_moved(1)
     run.cluster.network.cut([run.source.host], [run.source_replica.host])
     assert run.migrate(OTHER).startswith(b"NOREPLICAS")
@@ -197,7 +201,7 @@ def test_a_replaced_target_does_not_win_its_old_slots_back():
     run.settle()
     old = run.target
     epoch = old.node.core.me.config_epoch
-    # Its replicas get the mark, but no voter hears the request for an epoch.
+    # The target's replicas receive the new slot state, but no voter receives its request for an epoch.
     replicas = [run.cluster.hosts[4], run.cluster.hosts[7]]
     run.isolate(old, *replicas)
     assert old.call("CLUSTER", "SETSLOT", "0", "NODE", node_id(old)).startswith(b"NOREPLICAS")
@@ -208,10 +212,10 @@ def test_a_replaced_target_does_not_win_its_old_slots_back():
     run.cluster.network.heal()
     run.until(lambda: not is_primary(old))
     run.settle()
-    # The successor completes what its predecessor had accepted.
+    # The new primary completes the slot assignment that the old one had accepted.
     winner = next(filter(is_primary, replicas))
     run.until(lambda: run.owners() == {node_id(winner)})
-    assert_whole(run)
+    assert_no_data_lost(run)
 
 
 @with_and_without_acks
@@ -225,10 +229,10 @@ def test_a_crash_while_the_slot_changes_hands_loses_nothing(acks, new_shard, sid
     run.run(delay_ms)
     run.fail_over(getattr(run, side), getattr(run, f"{side}_replica"))
     run.run(2000)
-    assert_whole(run)
+    assert_no_data_lost(run)
     getattr(run, side).start()
     run.settle()
-    assert_whole(run)
+    assert_no_data_lost(run)
     assert len(run.owners()) == 1
 
 
@@ -244,7 +248,7 @@ def test_a_primary_that_loses_its_last_slot_keeps_the_keys_that_it_imports(acks)
         run.settle()
     assert is_primary(run.target)
     assert run.target_replica.node.core.me.primary_id == node_id(run.target)
-    assert_whole(run)
+    assert_no_data_lost(run)
 
 
 def test_the_aof_reopens_a_slot_that_is_missing_in_nodes_conf():
@@ -257,11 +261,11 @@ def test_the_aof_reopens_a_slot_that_is_missing_in_nodes_conf():
     files["nodes.conf"] = files["nodes.conf"].replace(mark, b"")
     run.source.start()
     run.settle()
-    assert_whole(run)
+    assert_no_data_lost(run)
 
 
 def pipeline(run, host, *commands):
-    """Sends the commands at once; their replies, and how long they took."""
+    """Sends the commands as one pipeline, and returns their replies and the elapsed milliseconds."""
     client, began_ms = run.cluster.client(host.host), run.cluster.simulation.now_ms
     run.until(lambda: client._link is not None)
     client._link.write(b"".join(encode_command(each.encode().split()) for each in commands))
@@ -297,7 +301,7 @@ def test_shutdown_failover_hands_over_a_first_slot_that_is_being_imported(acks):
     run.target.node.shutdown(save=None, now=False, force=False, failover=True)
     run.until(lambda: not run.target.world.alive)
     assert is_primary(run.target_replica)
-    assert_whole(run)
+    assert_no_data_lost(run)
 
 
 @with_and_without_acks
@@ -309,7 +313,7 @@ def test_a_slot_stays_open_when_the_other_sides_new_primary_is_forgotten_and_met
     assert forgetful.call("CLUSTER", "FORGET", node_id(promoted)) == b"OK"
     assert forgetful.call("CLUSTER", "MEET", promoted.host, str(PORT)) == b"OK"
     run.settle()
-    assert_whole(run)
+    assert_no_data_lost(run)
 
 
 def test_votes_about_slots_that_have_left_a_shard_do_not_block_their_new_owner():
@@ -335,4 +339,4 @@ def test_a_target_that_is_refused_an_epoch_has_itself_elected():
     run.settle()
     run.target.call("CLUSTER", "SETSLOT", "0", "NODE", node_id(run.target))
     run.until(lambda: run.owners() == {node_id(run.target)})
-    assert_whole(run)
+    assert_no_data_lost(run)

@@ -11,7 +11,7 @@ ID = "a" * 40
 PROBE = Probe(ID, 1, 1, 0, 0, 0)
 
 
-def test_messages_of_the_kind_are_dropped_and_no_others(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_only_messages_of_the_filtered_type_are_dropped(monkeypatch: pytest.MonkeyPatch) -> None:
     single = SingleNode(cluster_enabled="yes", enable_debug_command="yes")
     got: list[Message] = []
     assert single.node.driver is not None
@@ -23,7 +23,7 @@ def test_messages_of_the_kind_are_dropped_and_no_others(monkeypatch: pytest.Monk
         assert len(got) == arrived
 
 
-def test_the_news_that_a_node_has_failed_is_a_rumor_among_others() -> None:
+def test_the_fail_type_matches_only_rumors_that_report_a_failure() -> None:
     failed, doubted = (
         Rumors(ID, 1, 1, (Rumor(fact),)) for fact in (FailFact(ID, 1, 1, 1, 1), SuspectFact(ID, 1))
     )

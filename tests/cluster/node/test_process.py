@@ -1,4 +1,4 @@
-"""Real processes: what whoever drives redis-server by its command line, signals and files would notice."""
+"""Tests that a real node process handles its command line, signals and files like redis-server."""
 
 from __future__ import annotations
 
@@ -31,10 +31,10 @@ def test_log_lines_banner_and_sigterm(start: Start, tmp_path: Path) -> None:
     with redis.Redis(unix_socket_path=str(tmp_path / "node.sock")) as local:
         local.set("key", "value")
     process.process.send_signal(signal.SIGTERM)
-    code, said = process.end()
+    code, output = process.end()
     assert code == 0
     pid = process.process.pid
-    assert re.match(rf"{pid}:C \d\d [A-Z][a-z]{{2}} \d{{4}} \d\d:\d\d:\d\d\.\d{{3}} # ", said)
+    assert re.match(rf"{pid}:C \d\d [A-Z][a-z]{{2}} \d{{4}} \d\d:\d\d:\d\d\.\d{{3}} # ", output)
     for line in (
         "Running in standalone mode",
         f" PID: {pid}\n",
@@ -47,7 +47,7 @@ def test_log_lines_banner_and_sigterm(start: Start, tmp_path: Path) -> None:
         "* Removing the unix socket file.",
         "bye bye...",
     ):
-        assert line in said
+        assert line in output
     assert [path.name for path in tmp_path.iterdir()] == ["dump.rdb"]
     client.close()
 
@@ -102,35 +102,36 @@ def answers(client: redis.Redis) -> bool:
 
 
 def wait_until(condition: Callable[[], bool]) -> None:
-    """Fails when the condition does not come true."""
+    """Polls until the condition is true, and fails the test after 20 seconds."""
     deadline = time.monotonic() + 20
     while not condition():
         assert time.monotonic() < deadline
         time.sleep(0.01)
 
 
-def test_a_port_in_use(start: Start, tmp_path: Path) -> None:
+def test_a_port_in_use_aborts_startup(start: Start, tmp_path: Path) -> None:
     with socket.socket() as taken:
         taken.bind(("127.0.0.1", 0))
         taken.listen()
         port = taken.getsockname()[1]
         more = ("--pidfile", "node.pid", "--always-show-logo", "yes")
-        code, said = start("--port", str(port), "--bind", "127.0.0.1", *more).end()
+        code, output = start("--port", str(port), "--bind", "127.0.0.1", *more).end()
     assert code == 1
-    # Who waits for either takes it that clients can connect.
-    assert " PID: " not in said
+    # Scripts that wait for the banner or the pid file assume that clients can connect.
+    assert " PID: " not in output
     assert not (tmp_path / "node.pid").exists()
     assert (
-        f"Could not create server TCP listening socket 127.0.0.1:{port}: bind: Address already in use" in said
+        f"Could not create server TCP listening socket 127.0.0.1:{port}: bind: Address already in use"
+        in output
     )
-    assert said.endswith(f"# Failed listening on port {port} (TCP), aborting.")
+    assert output.endswith(f"# Failed listening on port {port} (TCP), aborting.")
 
 
-def test_a_data_folder_in_use_by_another_node(start: Start) -> None:
+def test_a_data_directory_in_use_aborts_startup(start: Start) -> None:
     process, client = ready(start, "--cluster-enabled", "yes")
-    code, said = start("--port", str(free_port()), "--cluster-enabled", "yes").end()
+    code, output = start("--port", str(free_port()), "--cluster-enabled", "yes").end()
     assert code == 1
-    assert said.endswith(
+    assert output.endswith(
         "# Sorry, the cluster configuration file nodes.conf is already used by a different Redis Cluster "
         "node. Please make sure that different nodes use different cluster configuration files."
     )
@@ -138,11 +139,11 @@ def test_a_data_folder_in_use_by_another_node(start: Start) -> None:
     client.close()
     process.process.kill()
     process.end()
-    # The lock goes with its process, however that ended.
+    # The lock is released when its process dies, even by SIGKILL.
     ready(start, "--cluster-enabled", "yes")[1].close()
 
 
-def test_a_nodes_conf_cut_in_two(start: Start, tmp_path: Path) -> None:
+def test_a_truncated_nodes_conf_aborts_startup(start: Start, tmp_path: Path) -> None:
     process, client = ready(start, "--cluster-enabled", "yes")
     client.shutdown(nosave=True)
     assert process.end()[0] == 0
@@ -151,13 +152,13 @@ def test_a_nodes_conf_cut_in_two(start: Start, tmp_path: Path) -> None:
     whole = saved.read_bytes()
     for cut in (1, len(whole) // 2, len(whole) - 1):
         saved.write_bytes(whole[:cut])
-        code, said = start("--port", str(free_port()), "--cluster-enabled", "yes").end()
+        code, output = start("--port", str(free_port()), "--cluster-enabled", "yes").end()
         assert code == 1
-        assert said.endswith("# Unrecoverable error: corrupted cluster config file.")
+        assert output.endswith("# Unrecoverable error: corrupted cluster config file.")
         assert saved.read_bytes() == whole[:cut]
 
 
-def test_a_dump_cut_in_two(start: Start, tmp_path: Path) -> None:
+def test_a_truncated_rdb_file_aborts_startup(start: Start, tmp_path: Path) -> None:
     process, client = ready(start)
     client.set("key", "value" * 50)
     client.shutdown(save=True)
@@ -166,13 +167,13 @@ def test_a_dump_cut_in_two(start: Start, tmp_path: Path) -> None:
     dump = tmp_path / "dump.rdb"
     dump.write_bytes(dump.read_bytes()[:-20])
     left = dump.read_bytes()
-    code, said = start("--port", str(free_port())).end()
+    code, output = start("--port", str(free_port())).end()
     assert code == 1
-    assert "Fatal error loading the DB: dump.rdb: " in said
+    assert "Fatal error loading the DB: dump.rdb: " in output
     assert dump.read_bytes() == left
 
 
-def test_the_node_comes_back_with_its_id(start: Start) -> None:
+def test_the_node_keeps_its_id_across_a_restart(start: Start) -> None:
     process, client = ready(start, "--cluster-enabled", "yes")
     node_id = my_id(client)
     process.process.kill()
@@ -229,11 +230,11 @@ def test_bgsave_and_save_points(start: Start, tmp_path: Path) -> None:
     client.close()
 
 
-def test_a_second_sigint_ends_at_once(start: Start) -> None:
+def test_a_second_sigint_exits_at_once(start: Start) -> None:
     process, client = ready(start)
     address = ("127.0.0.1", client.connection_pool.connection_kwargs["port"])
     with socket.create_connection(address) as replica, socket.create_connection(address) as other:
-        # A replica that never acknowledges: the first signal waits for it.
+        # This replica never acknowledges, so the shutdown after the first signal waits for it.
         replica.sendall(b"PSYNC ? -1\r\n")
         process.wait_for("Background saving terminated with success")
         client.set("key", "value")
@@ -241,13 +242,13 @@ def test_a_second_sigint_ends_at_once(start: Start) -> None:
         process.wait_for("Waiting for replicas before shutting down.")
         other.sendall(b"SHUTDOWN ABORT\r\n")
         assert other.recv(100) == b"+OK\r\n"
-        # One that was called off does not count.
+        # A SIGINT whose shutdown was aborted does not count as the first of two.
         process.process.send_signal(signal.SIGINT)
         wait_until(lambda: "shutdown_in_milliseconds" in client.info("server"))
         process.process.send_signal(signal.SIGINT)
-        code, said = process.end()
+        code, output = process.end()
     assert code == 1
-    assert "You insist... exiting now." in said
+    assert "You insist... exiting now." in output
     client.close()
 
 
@@ -259,7 +260,7 @@ def test_debug_ends_the_process_and_starts_it_again(start: Start) -> None:
     process, client = ready(start, "--enable-debug-command", "yes", "--save", "900 1")
 
     def debug(subcommand: str) -> str:
-        """The id of the run that this ends."""
+        """Runs a DEBUG subcommand that ends the process, and returns the run id from before it."""
         run_id = str(client.info("server")["run_id"])
         with contextlib.suppress(redis.exceptions.ConnectionError):
             client.execute_command("DEBUG", subcommand)  # type: ignore[no-untyped-call]
@@ -276,7 +277,7 @@ def test_debug_ends_the_process_and_starts_it_again(start: Start) -> None:
     client.close()
 
 
-def test_a_collection_looks_at_few_objects() -> None:
+def test_garbage_collections_scan_few_objects() -> None:
     before = gc.get_threshold()
     try:
         _limit_gc()

@@ -1,4 +1,4 @@
-"""CLUSTER RESET holds across a power cut."""
+"""Tests that CLUSTER RESET is durable, and that a reset replica does not confuse a restarted primary."""
 
 from __future__ import annotations
 

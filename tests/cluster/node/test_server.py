@@ -10,7 +10,7 @@ from starling.tools.sim.nodes.cluster import SimCluster, SimHost
 from tests.cluster.node.single import SingleNode
 
 
-def test_the_log_tells_the_start_and_the_role() -> None:
+def test_the_log_shows_startup_and_the_role() -> None:
     single = SingleNode(cluster_enabled="yes")
     texts = [line.partition(" * ")[2] or line.partition(" # ")[2] for line in single.world.lines]
     assert single.node.core is not None
@@ -27,7 +27,7 @@ def test_a_bus_port_too_high_is_refused() -> None:
         SingleNode(cluster_enabled="yes", port="60000")
 
 
-def test_keys_of_a_slot_that_nobody_owns_are_dropped_at_once() -> None:
+def test_keys_of_an_unassigned_slot_are_dropped_at_once() -> None:
     single = SingleNode(cluster_enabled="yes")
     raw = single.connect()
     raw.send(b"CLUSTER ADDSLOTSRANGE 0 16383\r\n", wait_ms=3000)
@@ -38,7 +38,7 @@ def test_keys_of_a_slot_that_nobody_owns_are_dropped_at_once() -> None:
     assert raw.send(b"DBSIZE\r\n") == b":1\r\n"
 
 
-def test_the_loops_lag_is_measured() -> None:
+def test_event_loop_lag_is_measured() -> None:
     single = SingleNode()
     single.world.pause()
     single.simulation.run_for(3000)
@@ -51,7 +51,7 @@ def test_the_loops_lag_is_measured() -> None:
     assert 2000 < int(fields["cluster_loop_lag_max_ms"]) <= 3000
 
 
-def test_a_replica_says_so_in_its_log() -> None:
+def test_the_log_prefix_shows_the_replica_role() -> None:
     single = SingleNode()
     single.node.replicate_from(("10.0.0.9", 7000))
     single.node.log("notice", "something")
@@ -61,7 +61,7 @@ def test_a_replica_says_so_in_its_log() -> None:
     assert ":M " in single.world.lines[-1]
 
 
-def test_the_core_counts_no_link_while_a_files_data_are_behind() -> None:
+def test_the_link_counts_as_down_while_data_loaded_from_disk_is_behind() -> None:
     node = SingleNode().node
     node.replication.replicate_from("10.0.0.2", 7000, 0)
     node.replication.resume_as_replica("a" * 40, 500)
@@ -72,7 +72,7 @@ def test_the_core_counts_no_link_while_a_files_data_are_behind() -> None:
     assert found == [False, True]
 
 
-def test_a_start_that_fails_leaves_no_port_open() -> None:
+def test_a_failed_startup_leaves_no_port_open() -> None:
     single = SingleNode(cluster_enabled="yes")
     single.node.engine_host.save()
     single.world.kill()
@@ -83,7 +83,7 @@ def test_a_start_that_fails_leaves_no_port_open() -> None:
     assert not single.network.datagrams
 
 
-def test_the_cluster_is_told_at_once_where_a_node_is() -> None:
+def test_a_changed_address_is_announced_at_once() -> None:
     cluster = SimCluster(5, 4)
     cluster.form(primaries=3)
     first, other, third, replica = cluster.hosts
@@ -91,7 +91,7 @@ def test_the_cluster_is_told_at_once_where_a_node_is() -> None:
     cluster.until(lambda: b" 10.0.0.1:7100@17000 " in nodes(third), 500)
     cluster.until(lambda: replica.node.replication.primary == ("10.0.0.1", 7100), 500)
     cluster.until(lambda: replica.node.replication.link_up, 5000)
-    words = (
+    args = (
         "cluster-announce-ip",
         "10.1.1.1",
         "cluster-announce-port",
@@ -99,10 +99,10 @@ def test_the_cluster_is_told_at_once_where_a_node_is() -> None:
         "cluster-announce-bus-port",
         "2",
     )
-    assert other.call("CONFIG", "SET", *words) == b"OK"
+    assert other.call("CONFIG", "SET", *args) == b"OK"
     assert b" 10.1.1.1:1@2 myself,master" in nodes(other)
     cluster.until(lambda: b" 10.1.1.1:1@2 master" in nodes(third), 500)
-    words = (
+    args = (
         "cluster-announce-ip",
         "10.0.0.2",
         "cluster-announce-port",
@@ -110,23 +110,23 @@ def test_the_cluster_is_told_at_once_where_a_node_is() -> None:
         "cluster-announce-bus-port",
         "0",
     )
-    assert other.call("CONFIG", "SET", *words) == b"OK"
+    assert other.call("CONFIG", "SET", *args) == b"OK"
     cluster.until(lambda: b" 10.0.0.2:7000@17000 master" in nodes(third), 5000)
 
 
 def nodes(host: SimHost) -> bytes:
-    told = host.call("CLUSTER", "NODES")
-    assert isinstance(told, bytes)
-    return told
+    reply = host.call("CLUSTER", "NODES")
+    assert isinstance(reply, bytes)
+    return reply
 
 
-def test_new_connections_are_kept_alive_as_config_set_says() -> None:
+def test_config_set_tcp_keepalive_is_applied() -> None:
     single = SingleNode()
     assert single.connect().send(b"CONFIG SET tcp-keepalive 7\r\n") == b"+OK\r\n"
     assert single.world.keepalive_s == 7
 
 
-def test_write_acks_hold_from_the_first_moment() -> None:
+def test_write_acks_are_enforced_from_startup() -> None:
     raw = SingleNode(cluster_enabled="yes", cluster_write_acks="1").connect()
     replies = raw.send(b"CLUSTER ADDSLOTS 0\r\nFLUSHALL\r\n", wait_ms=3000)
     assert replies.startswith(b"+OK\r\n-NOREPLICAS")

@@ -6,7 +6,7 @@ from tests.cluster.node.single import RawClient, SingleNode
 
 
 def with_silent_replica() -> tuple[SingleNode, RawClient]:
-    """A node with a replica that never acknowledges what is written after its copy."""
+    """Returns a node and a replica connection that never acknowledges the write made after its full sync."""
     single = SingleNode(shutdown_timeout="5")
     replica = single.connect()
     replica.send(b"REPLCONF listening-port 7777\r\nPSYNC ? -1\r\n", wait_ms=200)
@@ -14,7 +14,7 @@ def with_silent_replica() -> tuple[SingleNode, RawClient]:
     return single, replica
 
 
-def test_nobody_to_wait_for() -> None:
+def test_a_node_without_replicas_exits_at_once() -> None:
     single = SingleNode()
     raw = single.connect()
     assert raw.send(b"SHUTDOWN NOSAVE\r\n") == b""
@@ -23,7 +23,7 @@ def test_nobody_to_wait_for() -> None:
     assert single.logged("bye bye...")
 
 
-def test_replicas_get_time_and_writes_wait() -> None:
+def test_shutdown_waits_for_replicas_and_pauses_writes() -> None:
     single, _replica = with_silent_replica()
     assert single.node.shutdown(save=None, now=False, force=False) is None
     assert single.node.engine_host.is_shutting_down
@@ -38,7 +38,7 @@ def test_replicas_get_time_and_writes_wait() -> None:
     assert single.logged("0 of 1 replicas are in sync when shutting down.")
 
 
-def test_it_ends_as_soon_as_replicas_have_caught_up() -> None:
+def test_the_node_exits_as_soon_as_replicas_have_caught_up() -> None:
     single, replica = with_silent_replica()
     single.node.shutdown(save=None, now=False, force=False)
     replica.send(b"REPLCONF ACK %d\r\n" % single.node.replication.offset, wait_ms=100)
@@ -54,7 +54,7 @@ def test_now_does_not_wait() -> None:
     assert single.logged("0 of 1 replicas are in sync when shutting down.")
 
 
-def test_it_can_be_called_off() -> None:
+def test_shutdown_can_be_aborted() -> None:
     single, _replica = with_silent_replica()
     assert not single.node.engine_host.abort_shutdown()
     single.node.shutdown(save=None, now=False, force=False)
@@ -66,7 +66,7 @@ def test_it_can_be_called_off() -> None:
     assert single.world.alive
 
 
-def test_whoever_asked_hears_that_it_was_called_off() -> None:
+def test_clients_that_sent_shutdown_get_an_error_when_it_is_aborted() -> None:
     single, _replica = with_silent_replica()
     one, other, third = single.connect(), single.connect(), single.connect()
     assert one.send(b"SHUTDOWN\r\nPING\r\n") == b""
@@ -78,7 +78,9 @@ def test_whoever_asked_hears_that_it_was_called_off() -> None:
     assert b"shutdown_in" not in third.send(b"INFO server\r\n")
 
 
-def test_whoever_asked_hears_that_it_failed_in_the_end(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_client_that_sent_shutdown_gets_an_error_when_the_save_fails(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     single, _replica = with_silent_replica()
     raw = single.connect()
     assert raw.send(b"SHUTDOWN SAVE\r\n") == b""
@@ -88,7 +90,7 @@ def test_whoever_asked_hears_that_it_failed_in_the_end(monkeypatch: pytest.Monke
     assert single.logged("Errors trying to shut down the server. Check the logs for more information.")
 
 
-def test_one_that_has_gone_meanwhile_is_no_trouble() -> None:
+def test_abort_works_after_the_requesting_client_has_disconnected() -> None:
     single, _replica = with_silent_replica()
     raw = single.connect()
     raw.send(b"SHUTDOWN\r\n")
@@ -97,7 +99,7 @@ def test_one_that_has_gone_meanwhile_is_no_trouble() -> None:
     assert single.connect().send(b"SHUTDOWN ABORT\r\n") == b"+OK\r\n"
 
 
-def test_the_end_comes_once() -> None:
+def test_a_repeated_shutdown_runs_once() -> None:
     single = SingleNode()
     single.connect().send(b"SHUTDOWN NOSAVE\r\nSHUTDOWN NOSAVE\r\n")
     assert sum("bye bye" in line for line in single.world.lines) == 1

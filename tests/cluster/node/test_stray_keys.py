@@ -19,9 +19,9 @@ KEYS = [f"{{t2}}{number}" for number in range(10)]
 
 @pytest.fixture
 def cluster(tmp_path: Path) -> Iterator[RunningCluster]:
-    """The second primary has imported seven of the first one's ten keys."""
+    """A real cluster in which the second primary has imported seven of the first primary's ten keys."""
     running = RunningCluster(tmp_path, 3, 1)
-    source, target = ends(running)
+    source, target = source_and_target(running)
     source.call_all([("SET", key, "v") for key in KEYS])
     target.call("CLUSTER", "SETSLOT", SLOT, "IMPORTING", view(source)[0].id)
     source.call("MIGRATE", HOST, running.port + 1, "", 0, 5000, "KEYS", *KEYS[:7])
@@ -29,11 +29,11 @@ def cluster(tmp_path: Path) -> Iterator[RunningCluster]:
     running.stop()
 
 
-def ends(cluster: RunningCluster) -> tuple[Client, Client]:
+def source_and_target(cluster: RunningCluster) -> tuple[Client, Client]:
     return cluster.client(cluster.port), cluster.client(cluster.port + 1)
 
 
-def test_what_a_primary_was_importing_is_found_at_its_successor(cluster: RunningCluster) -> None:
+def test_an_import_in_progress_can_be_fixed_after_the_target_fails_over(cluster: RunningCluster) -> None:
     cluster.terminate(cluster.port + 1)
     cluster.restart(cluster.port + 1)
     wait_until("the nodes to agree", lambda: "" if cluster.health().agreed else "not yet", 30)
@@ -43,13 +43,21 @@ def test_what_a_primary_was_importing_is_found_at_its_successor(cluster: Running
     assert cluster.client(owner.address[1]).call("EXISTS", *KEYS) == len(KEYS)
 
 
-@pytest.mark.parametrize("word", ["IMPORTING", "NODE"])
-def test_keys_of_a_lost_slot_go_unless_a_tool_comes_for_them(cluster: RunningCluster, word: str) -> None:
-    source, target = ends(cluster)
+@pytest.mark.parametrize("action", ["IMPORTING", "NODE"])
+def test_keys_of_a_lost_slot_are_deleted_unless_setslot_reopens_it(
+    cluster: RunningCluster, action: str
+) -> None:
+    source, target = source_and_target(cluster)
     source.call("SET", "b", "of the other slot")
     target_id = view(target)[0].id
     target.call_all([("CLUSTER", "SETSLOT", slot, "NODE", target_id) for slot in (SLOT, OTHER_SLOT)])
-    wait_until("the news", lambda: "not yet" if SLOT in view(source)[0].slots else "", 30)
-    source.call("CLUSTER", "SETSLOT", SLOT, word, target_id)
-    wait_until("keys to go", lambda: "not yet" * source.call("CLUSTER", "COUNTKEYSINSLOT", OTHER_SLOT), 30)
+    wait_until(
+        "the source to learn the new owner", lambda: "not yet" if SLOT in view(source)[0].slots else "", 30
+    )
+    source.call("CLUSTER", "SETSLOT", SLOT, action, target_id)
+    wait_until(
+        "the keys to be deleted",
+        lambda: "not yet" * source.call("CLUSTER", "COUNTKEYSINSLOT", OTHER_SLOT),
+        30,
+    )
     assert source.call("CLUSTER", "COUNTKEYSINSLOT", SLOT) == 3

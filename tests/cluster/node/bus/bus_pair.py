@@ -1,4 +1,4 @@
-"""Two buses without nodes, on a simulated network."""
+"""A test fixture: two cluster buses on a simulated network, without nodes."""
 
 from __future__ import annotations
 
@@ -19,34 +19,34 @@ FIRST, SECOND = Address("10.0.0.1", BUS_PORT), Address("10.0.0.2", BUS_PORT)
 IDS = ["a" * 40, "b" * 40]
 
 
-class Stranger:
-    """A connection from elsewhere that says what it is told to, and keeps what it hears."""
+class OutsidePeer:
+    """A connection from a host outside the cluster. It sends fixed bytes and records the response."""
 
-    def __init__(self, words: bytes) -> None:
-        self.heard = b""
+    def __init__(self, data: bytes) -> None:
+        self.response = b""
         self.is_open = False
-        self._words = words
+        self._data = data
 
     def connected(self, link: Link) -> None:
         self.is_open = True
-        link.write(self._words)
+        link.write(self._data)
 
     def received(self, data: bytes) -> None:
-        self.heard += data
+        self.response += data
 
     def closed(self, _reason: str) -> None:
         self.is_open = False
 
 
-class Two:
-    """Two buses on one network, and what each has received."""
+class BusPair:
+    """Two buses on one simulated network. `got` lists the messages that each has received."""
 
     def __init__(self, *secrets: tuple[str, ...]) -> None:
-        """`secrets` are each one's, if any."""
+        """`secrets`, if given, holds one tuple of cluster secrets per bus."""
         self.simulation = Simulation(5)
         self.network = Network(self.simulation)
         self.datagrams: list[bytes] = []
-        """What has come to the second one."""
+        """The raw datagrams that the second bus has received."""
         self.got: list[list[tuple[Address, Message]]] = [[], []]
         self.buses: list[Bus] = []
         self.worlds: list[SimWorld] = []
@@ -54,9 +54,9 @@ class Two:
             world, bus = self._start(index, 0, secrets[index] if secrets else ())
             self.worlds.append(world)
             self.buses.append(bus)
-        self._elsewhere = SimWorld(self.simulation, self.network, "10.9.9.9", SimDisk(), 0)
-        place, receive = self.network.datagrams[SECOND[:2]]
-        self.network.datagrams[SECOND[:2]] = (place, partial(self._tap, receive))
+        self._outside_world = SimWorld(self.simulation, self.network, "10.9.9.9", SimDisk(), 0)
+        owner, receive = self.network.datagrams[SECOND[:2]]
+        self.network.datagrams[SECOND[:2]] = (owner, partial(self._tap, receive))
 
     def _start(self, index: int, run: int, secrets: tuple[str, ...]) -> tuple[SimWorld, Bus]:
         world = SimWorld(self.simulation, self.network, f"10.0.0.{index + 1}", SimDisk(), run)
@@ -66,7 +66,7 @@ class Two:
         return world, bus
 
     def restart(self, index: int, *secrets: str) -> None:
-        """A new process in the place of one of them."""
+        """Replaces one bus with a new one, as a process restart would."""
         self.worlds[index].kill()
         self.worlds[index], self.buses[index] = self._start(index, 1, secrets)
 
@@ -75,37 +75,39 @@ class Two:
         receive(data, host, port)
 
     def inject(self, data: bytes, source: tuple[str, int] = ("10.9.9.9", 5)) -> None:
-        """A datagram from elsewhere, or so it seems, to the second one."""
+        """Sends a raw datagram with the given source address to the second bus."""
         self.network.send_datagram(data, source, SECOND[:2])
         self.simulation.run_for(5)
 
-    def stranger(self, words: bytes = b"", wait_ms: int = 20) -> Stranger:
-        """Opens a link to the second one."""
-        stranger = Stranger(words)
-        self._elsewhere.connect(*SECOND[:2], stranger)
+    def connect_outsider(self, data: bytes = b"", wait_ms: int = 20) -> OutsidePeer:
+        """Connects to the second bus from outside the cluster and sends `data`."""
+        outsider = OutsidePeer(data)
+        self._outside_world.connect(*SECOND[:2], outsider)
         self.simulation.run_for(wait_ms)
-        return stranger
+        return outsider
 
     def _note(self, index: int, source: Address, message: Message) -> None:
         self.got[index].append((source, message))
 
     def send(self, message: Message, *, reliable: bool = False) -> list[tuple[Address, Message]]:
-        """From the first to the second; what the second has then."""
+        """Sends a message from the first bus to the second, and returns all messages that the second has
+        received.
+        """
         self.buses[0].send(Address("10.0.0.2", BUS_PORT), message, reliable=reliable)
         self.simulation.run_for(50)
         return self.got[1]
 
     def logged(self, index: int) -> list[str]:
-        """What one of them has written into its log."""
+        """Returns the warnings that one bus has logged."""
         return [line.split(" # ")[-1] for line in self.worlds[index].lines]
 
 
 def large_view() -> View:
-    """A message that no datagram holds."""
+    """Returns a message that is too large for a datagram."""
     facts = tuple(MemberFact(f"{number:040x}", 1, "10.0.0.9", 7000, 17000) for number in range(100))
     return View(IDS[0], 1, facts, 0, (), False, False)
 
 
 def probe(number: int = 7) -> Probe:
-    """A small message."""
+    """Returns a message that fits in a datagram."""
     return Probe(IDS[0], 1, number, 0, 0, 0)

@@ -15,65 +15,65 @@ from starling.cluster.node.os.world import OsWorld
 from starling.protocol.gossip.codec import encode
 from starling.protocol.gossip.messages import Message, PauseRequest, Probe
 from starling.tools.sim.nodes.world import SimDisk, SimWorld
-from tests.cluster.node.bus.bus_pair import BUS_PORT, IDS, Two, large_view, probe
+from tests.cluster.node.bus.bus_pair import BUS_PORT, IDS, BusPair, large_view, probe
 from tests.cluster.node.loops import run_until
 from tests.cluster.node.os.test_tls import options
 from tests.cluster.node.single import HOST, SingleNode
 from tests.support.certificates import Certificates
 
 
-def test_links_to_a_node_and_from_it_can_be_ended() -> None:
-    two = Two()
-    one, other = two.buses
+def test_close_links_closes_only_the_given_direction() -> None:
+    pair = BusPair()
+    one, other = pair.buses
     first, second = ("10.0.0.1", BUS_PORT), ("10.0.0.2", BUS_PORT)
-    two.send(large_view())
+    pair.send(large_view())
     one.close_links(*second, to=False, from_=True)
     other.close_links(*first, to=True, from_=False)
-    two.simulation.run_for(50)
+    pair.simulation.run_for(50)
     assert (one.links, other.links) == (1, 1)
     other.close_links(*first, to=False, from_=True)
-    two.simulation.run_for(50)
+    pair.simulation.run_for(50)
     assert (one.links, other.links) == (0, 0)
-    two.send(large_view())
+    pair.send(large_view())
     one.close_links(*second, to=True, from_=False)
-    two.simulation.run_for(50)
+    pair.simulation.run_for(50)
     assert (one.links, other.links) == (0, 0)
 
 
-def test_a_small_message_is_a_datagram_a_large_or_reliable_one_takes_a_link() -> None:
-    two = Two()
+def test_small_messages_use_udp_and_large_or_reliable_ones_use_tcp() -> None:
+    pair = BusPair()
     probe = Probe(IDS[0], 1, 7, 0, 0, 0)
-    assert two.send(probe) == [(Address("10.0.0.1", BUS_PORT), probe)]
-    assert two.buses[0].links == 0
-    assert two.send(large_view())[-1] == (Address("10.0.0.1", BUS_PORT, by_link=True), large_view())
-    assert two.buses[0].links == 1
+    assert pair.send(probe) == [(Address("10.0.0.1", BUS_PORT), probe)]
+    assert pair.buses[0].links == 0
+    assert pair.send(large_view())[-1] == (Address("10.0.0.1", BUS_PORT, by_link=True), large_view())
+    assert pair.buses[0].links == 1
     pause = PauseRequest(IDS[0], 1)
-    assert two.send(pause, reliable=True)[-1] == (Address("10.0.0.1", BUS_PORT, by_link=True), pause)
-    assert two.buses[0].stats.link_frames_sent == 2
-    assert two.buses[1].stats.link_frames_received == 2
+    assert pair.send(pause, reliable=True)[-1] == (Address("10.0.0.1", BUS_PORT, by_link=True), pause)
+    assert pair.buses[0].stats.link_frames_sent == 2
+    assert pair.buses[1].stats.link_frames_received == 2
 
 
 def test_both_ends_count_the_same_bytes() -> None:
-    two = Two()
+    pair = BusPair()
     probe = Probe(IDS[0], 1, 7, 0, 0, 0)
-    two.send(probe)
-    two.send(large_view())
-    two.send(probe, reliable=True)
-    first_words = len(b"STARLNG1") + 2
-    expected = 2 * len(encode(probe)) + len(encode(large_view())) + first_words
-    assert two.buses[0].stats.bytes_sent == two.buses[1].stats.bytes_received == expected
-    fields = two.buses[1].stats.info_fields()
+    pair.send(probe)
+    pair.send(large_view())
+    pair.send(probe, reliable=True)
+    hello_bytes = len(b"STARLNG1") + 2
+    expected = 2 * len(encode(probe)) + len(encode(large_view())) + hello_bytes
+    assert pair.buses[0].stats.bytes_sent == pair.buses[1].stats.bytes_received == expected
+    fields = pair.buses[1].stats.info_fields()
     assert fields["cluster_stats_bytes_received"] == expected
     assert fields["cluster_stats_datagrams_received"] == 1
     assert fields["cluster_stats_link_frames_received"] == 2
-    sent = two.buses[0].stats.info_fields()
+    sent = pair.buses[0].stats.info_fields()
     assert sent["cluster_stats_bytes_ping_sent"] == 2 * len(encode(probe))
     assert fields["cluster_stats_bytes_ping_received"] == 2 * len(encode(probe))
     assert fields["cluster_stats_bytes_view_received"] == len(encode(large_view()))
 
 
 class ManyAddresses(SimWorld):
-    """A host with several addresses, each of which leads to one other host."""
+    """A host with several addresses, each of which routes to one other host."""
 
     def _own(self, host: str) -> str:
         return host
@@ -82,56 +82,56 @@ class ManyAddresses(SimWorld):
         return host.replace("10.0.", "10.1.")
 
 
-def test_each_address_of_bind_takes_datagrams_and_each_leaves_from_the_one_that_leads_there() -> None:
-    two = Two()
-    world = ManyAddresses(two.simulation, two.network, "10.1.0.1", SimDisk(), 0)
+def test_every_bind_address_receives_datagrams_and_sending_follows_the_route() -> None:
+    pair = BusPair()
+    world = ManyAddresses(pair.simulation, pair.network, "10.1.0.1", SimDisk(), 0)
     got: list[Message] = []
     bus = Bus(world, Log(world.log, world.unix_ms, 1), lambda _, message: got.append(message))
     bus.open(("127.0.0.1", "10.1.0.1", "10.1.0.2"), BUS_PORT)
     probe = Probe(IDS[0], 1, 7, 0, 0, 0)
     for host in ("127.0.0.1", "10.1.0.1", "10.1.0.2"):
-        two.buses[0].send(Address(host, BUS_PORT), probe)
-    two.simulation.run_for(50)
+        pair.buses[0].send(Address(host, BUS_PORT), probe)
+    pair.simulation.run_for(50)
     assert got == [probe] * 3
     bus.send(Address("10.0.0.2", BUS_PORT), probe)
-    two.simulation.run_for(50)
-    assert two.got[1] == [(Address("10.1.0.2", BUS_PORT), probe)]
+    pair.simulation.run_for(50)
+    assert pair.got[1] == [(Address("10.1.0.2", BUS_PORT), probe)]
 
 
 def test_an_idle_link_is_closed_and_opened_again_when_needed() -> None:
-    two = Two()
-    two.send(large_view())
-    two.simulation.run_for(LINK_IDLE_MS + 1000)
-    for bus in two.buses:
+    pair = BusPair()
+    pair.send(large_view())
+    pair.simulation.run_for(LINK_IDLE_MS + 1000)
+    for bus in pair.buses:
         bus.tick()
-    two.simulation.run_for(50)
-    assert [bus.links for bus in two.buses] == [0, 0]
-    assert len(two.send(large_view())) == 2
+    pair.simulation.run_for(50)
+    assert [bus.links for bus in pair.buses] == [0, 0]
+    assert len(pair.send(large_view())) == 2
 
 
-def test_a_link_to_nobody_ends_and_what_waited_is_lost() -> None:
-    two = Two()
-    two.buses[0].send(Address("10.0.0.3", BUS_PORT), large_view())
-    two.simulation.run_for(100)
-    assert two.buses[0].links == 0
+def test_a_link_to_an_unreachable_address_is_closed() -> None:
+    pair = BusPair()
+    pair.buses[0].send(Address("10.0.0.3", BUS_PORT), large_view())
+    pair.simulation.run_for(100)
+    assert pair.buses[0].links == 0
 
 
-def test_frames_behind_a_cut_arrive_in_order_when_it_heals() -> None:
-    two = Two()
-    two.send(large_view())
-    two.network.cut(["10.0.0.1"], ["10.0.0.2"])
+def test_frames_sent_during_a_partition_arrive_in_order_after_it_heals() -> None:
+    pair = BusPair()
+    pair.send(large_view())
+    pair.network.cut(["10.0.0.1"], ["10.0.0.2"])
     for number in range(5):
-        two.send(Probe(IDS[0], 1, number, 0, 0, 0), reliable=True)
-    assert len(two.got[1]) == 1
-    two.network.heal()
-    two.simulation.run_for(1000)
-    numbers = [message.number for _, message in two.got[1] if isinstance(message, Probe)]
+        pair.send(Probe(IDS[0], 1, number, 0, 0, 0), reliable=True)
+    assert len(pair.got[1]) == 1
+    pair.network.heal()
+    pair.simulation.run_for(1000)
+    numbers = [message.number for _, message in pair.got[1] if isinstance(message, Probe)]
     assert numbers == [0, 1, 2, 3, 4]
 
 
 @settings(max_examples=60, deadline=None)
 @given(chunks=st.lists(st.binary(min_size=1, max_size=200), min_size=1, max_size=5), magic=st.booleans())
-def test_random_bytes_on_the_bus_port_harm_nobody(chunks: list[bytes], magic: bool) -> None:
+def test_random_bytes_on_the_bus_port_do_not_affect_the_node(chunks: list[bytes], magic: bool) -> None:
     single = SingleNode(cluster_enabled="yes")
     raw = single.connect(BUS_PORT)
     start = b"STARLNG1\x42\x68" if magic else b""
@@ -145,7 +145,7 @@ def test_random_bytes_on_the_bus_port_harm_nobody(chunks: list[bytes], magic: bo
     assert single.connect().send(b"PING\r\n") == b"+PONG\r\n"
 
 
-def test_a_flood_of_rubbish_is_logged_once_a_second() -> None:
+def test_a_flood_of_malformed_datagrams_is_logged_once_a_second() -> None:
     single = SingleNode(cluster_enabled="yes")
     chooser = random.Random(1)
     for _ in range(3000):
@@ -157,7 +157,7 @@ def test_a_flood_of_rubbish_is_logged_once_a_second() -> None:
     assert single.node.bus.stats.corrupt == 3000
 
 
-def test_a_frame_cut_at_any_byte_is_dropped() -> None:
+def test_a_truncated_or_corrupted_frame_is_dropped() -> None:
     single = SingleNode(cluster_enabled="yes")
     frame = encode(Probe(IDS[0], 1, 7, 0, 0, 0))
     for end in range(len(frame)):
@@ -170,17 +170,20 @@ def test_a_frame_cut_at_any_byte_is_dropped() -> None:
     assert single.node.bus.stats.corrupt == 2 * len(frame)
 
 
-def test_a_node_without_a_secret_starts_without_cryptography() -> None:
+def test_cryptography_is_not_imported_at_startup() -> None:
     code = "import sys, starling.cluster.node.process; sys.exit('cryptography' in sys.modules)"
     assert subprocess.run([sys.executable, "-c", code], check=False).returncode == 0
 
 
-def test_both_ends_name_the_other_when_a_certificate_is_no_good(
+def test_both_ends_log_the_peer_address_when_a_certificate_is_rejected(
     world: OsWorld, certificates: Certificates
 ) -> None:
-    strange = certificates.tls_failed
-    shown = {"tls_client_cert_file": str(strange.certificate), "tls_client_key_file": str(strange.key)}
-    world.use_tls(options(certificates, **shown))
+    untrusted = certificates.tls_failed
+    presented = {
+        "tls_client_cert_file": str(untrusted.certificate),
+        "tls_client_key_file": str(untrusted.key),
+    }
+    world.use_tls(options(certificates, **presented))
     logs: list[list[str]] = [[], []]
     buses = [Bus(world, Log(lines.append, world.unix_ms, 1), lambda *_: None) for lines in logs]
     with socket.create_server(("127.0.0.1", 0)) as free:

@@ -17,17 +17,17 @@ SECRET = b"nobody else's"
 KEY, OTHER_KEY = b"k" * 32, b"o" * 32
 
 
-def test_a_greeting_shows_who_knows_the_secret() -> None:
+def test_a_hello_proves_knowledge_of_the_secret() -> None:
     hello = make_hello(SECRET, 17000, bytes(NONCE_BYTES))
     assert len(hello) == HELLO_BYTES
     assert hello.startswith(b"STARLNG2\x42\x68")
     assert verify_hello(SECRET, hello)
     assert not verify_hello(SECRET + b"s", hello)
-    for place in range(HELLO_BYTES):
-        assert not verify_hello(SECRET, hello[:place] + bytes([hello[place] ^ 1]) + hello[place + 1 :])
+    for index in range(HELLO_BYTES):
+        assert not verify_hello(SECRET, hello[:index] + bytes([hello[index] ^ 1]) + hello[index + 1 :])
 
 
-def test_each_link_has_keys_of_its_own() -> None:
+def test_each_link_has_its_own_keys() -> None:
     hello = make_hello(SECRET, 17000, bytes(NONCE_BYTES))
     agreed = derive_keys(SECRET, hello, bytes(NONCE_BYTES))
     assert derive_keys(SECRET, hello, bytes(NONCE_BYTES)) == agreed
@@ -41,20 +41,22 @@ def test_each_link_has_keys_of_its_own() -> None:
     assert len({part for each in (agreed, *others) for part in each}) == 25
 
 
-def test_records_are_opened_in_their_order_however_they_are_cut() -> None:
-    sealer = RecordEncryptor(KEY)
-    stream = sealer.encrypt(0, b"one") + sealer.encrypt(1, b"") + sealer.encrypt(0, b"x" * 70_000)
+def test_records_are_decrypted_in_order_however_the_stream_is_split() -> None:
+    encryptor = RecordEncryptor(KEY)
+    stream = encryptor.encrypt(0, b"one") + encryptor.encrypt(1, b"") + encryptor.encrypt(0, b"x" * 70_000)
     for size in (997, len(stream)):
-        opener = RecordDecryptor(KEY)
-        found = [each for at in range(0, len(stream), size) for each in opener.feed(stream[at : at + size])]
+        decryptor = RecordDecryptor(KEY)
+        found = [
+            each for at in range(0, len(stream), size) for each in decryptor.feed(stream[at : at + size])
+        ]
         assert found == [(0, b"one"), (1, b""), (0, b"x" * 70_000)]
 
 
-def test_records_that_are_altered_doubled_left_out_or_by_another_key_are_refused() -> None:
-    sealer = RecordEncryptor(KEY)
-    first, second = sealer.encrypt(0, b"one"), sealer.encrypt(0, b"two")
+def test_altered_repeated_missing_or_foreign_records_are_rejected() -> None:
+    encryptor = RecordEncryptor(KEY)
+    first, second = encryptor.encrypt(0, b"one"), encryptor.encrypt(0, b"two")
     altered = [
-        first[:place] + bytes([first[place] ^ 1]) + first[place + 1 :] for place in range(4, len(first))
+        first[:index] + bytes([first[index] ^ 1]) + first[index + 1 :] for index in range(4, len(first))
     ]
     lengths = [bytes(4) + first, b"\xff" + first, b"\0\0\0\x10" + first[4:]]
     for stream in [*altered, *lengths, first + first, second, RecordEncryptor(OTHER_KEY).encrypt(0, b"one")]:
@@ -66,7 +68,7 @@ def pair() -> tuple[DatagramKeys, DatagramKeys]:
     return DatagramKeys(SECRET, b"i" * 8, KEY, OTHER_KEY), DatagramKeys(SECRET, b"i" * 8, OTHER_KEY, KEY)
 
 
-def test_datagrams_may_overtake_each_other_but_come_once() -> None:
+def test_reordered_datagrams_are_accepted_once_within_the_replay_window() -> None:
     one, other = pair()
     sent = [one.encrypt(b"%d" % number) for number in range(2 * REPLAY_WINDOW)]
     assert other.decrypt(sent[1]) == b"1"
@@ -79,6 +81,6 @@ def test_datagrams_may_overtake_each_other_but_come_once() -> None:
     assert other.decrypt(sent[REPLAY_WINDOW + 1]) is not None
 
 
-def test_what_a_peer_has_sealed_does_not_come_from_it_when_sent_back() -> None:
+def test_a_datagram_reflected_to_its_sender_is_rejected() -> None:
     one, _ = pair()
     assert one.decrypt(one.encrypt(b"x")) is None

@@ -19,8 +19,8 @@ def ring(seed: int, *secrets: bytes) -> KeyRing:
     return made
 
 
-def meet(one: KeyRing, other: KeyRing) -> DatagramKeys:
-    """A link from A to B, up to its first record; B's keys."""
+def handshake(one: KeyRing, other: KeyRing) -> DatagramKeys:
+    """Performs a link handshake from A to B, including the first record, and returns B's datagram keys."""
     call = one.start_handshake(A[1])
     accepted = other.accept(call.hello)
     assert accepted is not None
@@ -32,57 +32,57 @@ def meet(one: KeyRing, other: KeyRing) -> DatagramKeys:
     return accepted.keys
 
 
-def heard(by: KeyRing, datagram: bytes | None) -> bytes | None:
+def decrypted(by: KeyRing, datagram: bytes | None) -> bytes | None:
     assert datagram is not None
     keys = by.find(datagram)
     return keys.decrypt(datagram) if keys is not None else None
 
 
-def test_a_link_brings_keys_for_both_directions() -> None:
+def test_a_handshake_yields_keys_for_both_directions() -> None:
     one, other = ring(1, OLD), ring(2, OLD)
     assert one.encrypt(B, b"x") is None
-    meet(one, other)
-    assert heard(other, one.encrypt(B, b"to b")) == b"to b"
-    assert heard(one, other.encrypt(A, b"to a")) == b"to a"
+    handshake(one, other)
+    assert decrypted(other, one.encrypt(B, b"to b")) == b"to b"
+    assert decrypted(one, other.encrypt(A, b"to a")) == b"to a"
 
 
-def test_the_first_secret_is_used_and_each_is_believed() -> None:
+def test_the_first_secret_is_used_for_sending_and_all_are_accepted() -> None:
     assert ring(1, NEW).accept(ring(2, OLD, NEW).start_handshake(1).hello) is None
     assert ring(1, NEW, OLD).accept(ring(2, OLD).start_handshake(1).hello) is not None
 
 
-@pytest.mark.parametrize("place", [0, 31, 32, 47])
-def test_an_answer_must_show_the_secret_as_well(place: int) -> None:
+@pytest.mark.parametrize("index", [0, 31, 32, 47])
+def test_the_handshake_response_must_prove_the_secret(index: int) -> None:
     call = ring(1, OLD).start_handshake(1)
     accepted = ring(2, OLD).accept(call.hello)
     assert accepted is not None
     answer = accepted.answer
     assert call.finish(answer) is not None
-    assert call.finish(answer[:place] + bytes([answer[place] ^ 1]) + answer[place + 1 :]) is None
+    assert call.finish(answer[:index] + bytes([answer[index] ^ 1]) + answer[index + 1 :]) is None
     assert call.finish(answer + b"x") is None
 
 
-def test_the_last_two_keys_of_a_peer_are_known() -> None:
+def test_the_last_two_keys_of_a_peer_are_kept() -> None:
     one, other = ring(1, OLD), ring(2, OLD)
     datagrams = []
     for _ in range(3):
-        meet(one, other)
+        handshake(one, other)
         datagrams.append(one.encrypt(B, b"x"))
-    assert [heard(other, datagram) for datagram in datagrams] == [None, b"x", b"x"]
+    assert [decrypted(other, datagram) for datagram in datagrams] == [None, b"x", b"x"]
 
 
-def test_keys_by_a_secret_that_is_believed_no_more_are_gone() -> None:
+def test_removing_a_secret_discards_its_keys() -> None:
     one, other = ring(1, OLD), ring(2, NEW, OLD)
-    meet(one, other)
+    handshake(one, other)
     other.set_secrets((NEW,))
     assert other.encrypt(A, b"x") is None
-    assert heard(other, one.encrypt(B, b"x")) is None
+    assert decrypted(other, one.encrypt(B, b"x")) is None
 
 
-def test_a_peer_may_say_that_it_has_forgotten_the_key_in_use() -> None:
+def test_an_unknown_key_notice_discards_only_the_current_key() -> None:
     one, other = ring(1, OLD), ring(2, OLD)
-    unused = meet(one, other)
-    keys = meet(one, other)
+    unused = handshake(one, other)
+    keys = handshake(one, other)
     one.encrypt(B, b"last")
     assert one.handle_unknown_key(UNKNOWN_KEY + unused.key_id) is None
     assert one.handle_unknown_key(UNKNOWN_KEY + keys.key_id) == (B, b"last")
@@ -90,11 +90,11 @@ def test_a_peer_may_say_that_it_has_forgotten_the_key_in_use() -> None:
     assert one.handle_unknown_key(UNKNOWN_KEY + keys.key_id) is None
 
 
-def test_so_many_peers_are_remembered(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_number_of_peers_with_keys_is_limited(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(keyring, "PEERS_MAX", 3)
     one = ring(1, OLD)
     for port in range(5):
         one.install(("10.0.0.3", port), DatagramKeys(OLD, b"%08d" % port, bytes(32), bytes(32)))
-    sealed = [one.encrypt(("10.0.0.3", port), b"x") is not None for port in range(5)]
-    assert sealed == [False, False, True, True, True]
+    has_key = [one.encrypt(("10.0.0.3", port), b"x") is not None for port in range(5)]
+    assert has_key == [False, False, True, True, True]
     assert one.find(b"SE%08d" % 1) is None

@@ -15,5 +15,7 @@ from starling.cluster.node.clients.addresses import format_address, is_local
         (("fe80::1", 5), "[fe80::1]:5", False),
     ],
 )
-def test_addresses(address: tuple[str, int], shown: str, local: bool) -> None:
+def test_addresses_are_formatted_and_classified_as_local_or_remote(
+    address: tuple[str, int], shown: str, local: bool
+) -> None:
     assert (format_address(address), is_local(address)) == (shown, local)

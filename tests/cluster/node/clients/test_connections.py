@@ -49,7 +49,7 @@ def test_replies_do_not_depend_on_how_the_bytes_arrive(cuts: list[int]) -> None:
         (b"x" * 70_000, b"-ERR Protocol error: too big inline request\r\n"),
     ],
 )
-def test_a_protocol_error_is_answered_behind_what_came_before_and_closes(data: bytes, error: bytes) -> None:
+def test_a_protocol_error_is_sent_after_earlier_replies_and_closes(data: bytes, error: bytes) -> None:
     single = SingleNode()
     raw = single.connect()
     assert raw.send(b"PING\r\n" + data) == b"+PONG\r\n" + error
@@ -58,18 +58,18 @@ def test_a_protocol_error_is_answered_behind_what_came_before_and_closes(data: b
     assert len(single.node.server.sessions) == 1
 
 
-def test_a_stranger_may_not_make_us_hold_much() -> None:
+def test_an_unauthenticated_client_cannot_send_large_requests() -> None:
     single = SingleNode(requirepass="secret")
     raw = single.connect()
     assert raw.send(b"PING\r\n") == b"-NOAUTH Authentication required.\r\n"
     assert raw.send(b"*11\r\n") == b"-ERR Protocol error: unauthenticated multibulk length\r\n"
     assert raw.is_closed
-    friend = single.connect()
+    authenticated = single.connect()
     many = encode_command([b"MSET", *[b"x"] * 40])
-    assert friend.send(encode_command([b"AUTH", b"secret"]) + many) == b"+OK\r\n+OK\r\n"
+    assert authenticated.send(encode_command([b"AUTH", b"secret"]) + many) == b"+OK\r\n+OK\r\n"
 
 
-def test_protected_mode_refuses_strangers_from_elsewhere() -> None:
+def test_protected_mode_refuses_remote_clients() -> None:
     single = SingleNode(protected_mode="yes")
     raw = single.connect()
     reply = raw.take()
@@ -90,7 +90,7 @@ def test_a_password_ends_protected_mode() -> None:
         ("yes", b"-ERR max number of clients + cluster connections reached\r\n"),
     ],
 )
-def test_maxclients(cluster: str, error: bytes) -> None:
+def test_clients_beyond_maxclients_are_rejected(cluster: str, error: bytes) -> None:
     single = SingleNode(maxclients="2", cluster_enabled=cluster)
     first, _second = single.connect(), single.connect()
     third = single.connect()
@@ -122,7 +122,7 @@ def test_a_client_that_does_not_read_is_closed_at_the_hard_limit() -> None:
     assert single.node.clients.closed_for_output == 1
 
 
-def test_the_soft_limit_gives_time() -> None:
+def test_the_soft_limit_closes_a_client_only_after_its_time_has_passed() -> None:
     single = SingleNode(client_output_buffer_limit="normal 0 100kb 2")
     raw = single.connect()
     raw.send(encode_command([b"SET", b"big", b"x" * 300_000]))
@@ -135,7 +135,7 @@ def test_the_soft_limit_gives_time() -> None:
     assert not single.node.server.sessions
 
 
-def test_a_query_that_never_ends_is_cut_off() -> None:
+def test_a_client_that_exceeds_the_query_buffer_limit_is_closed() -> None:
     single = SingleNode(client_query_buffer_limit="1mb")
     raw = single.connect()
     raw.send(b"*2\r\n$3\r\nGET\r\n$9000000\r\n" + b"x" * 500_000)
@@ -145,7 +145,7 @@ def test_a_query_that_never_ends_is_cut_off() -> None:
     assert single.logged("Closing client that reached max query buffer length")
 
 
-def test_a_later_reply_holds_up_its_own_connection_only() -> None:
+def test_a_blocked_request_delays_only_its_own_connection() -> None:
     single = SingleNode()
     waiting, other = single.connect(), single.connect()
     single.node.pause_writes(single.world.unix_ms() + 1000)
@@ -155,7 +155,7 @@ def test_a_later_reply_holds_up_its_own_connection_only() -> None:
     assert waiting.take() == b"+OK\r\n$1\r\n1\r\n+PONG\r\n"
 
 
-def test_requests_behind_a_later_reply_are_bounded() -> None:
+def test_requests_sent_while_blocked_are_answered_after_unblocking() -> None:
     single = SingleNode()
     raw = single.connect()
     single.node.pause_writes(single.world.unix_ms() + 1000)
@@ -167,7 +167,7 @@ def test_requests_behind_a_later_reply_are_bounded() -> None:
     assert len(raw.take(500)) > 4_000_000
 
 
-def test_quit_closes_behind_its_reply() -> None:
+def test_quit_closes_after_its_reply() -> None:
     raw = SingleNode().connect()
     assert raw.send(b"PING\r\nQUIT\r\nPING\r\n") == b"+PONG\r\n+OK\r\n"
     assert raw.is_closed
@@ -185,7 +185,7 @@ def test_a_closed_client_leaves_nothing_behind() -> None:
     assert not single.node.clients.connections
 
 
-def test_a_client_that_pipelines_without_end_gives_way_to_the_others() -> None:
+def test_a_client_with_a_long_pipeline_yields_to_other_clients() -> None:
     single = SingleNode()
     single.restart_slow(100_000)
     greedy, other = single.connect(), single.connect()
@@ -197,7 +197,7 @@ def test_a_client_that_pipelines_without_end_gives_way_to_the_others() -> None:
     assert greedy.take(5000) == b"".join(b":%d\r\n" % number for number in range(1, 1001))
 
 
-def test_a_client_that_has_given_way_may_go_meanwhile() -> None:
+def test_a_client_may_disconnect_while_it_has_yielded() -> None:
     single = SingleNode()
     single.restart_slow(100_000)
     greedy = single.connect()
@@ -208,17 +208,17 @@ def test_a_client_that_has_given_way_may_go_meanwhile() -> None:
     assert not single.node.clients.connections
 
 
-def test_info_tells_of_a_large_buffer_for_some_seconds() -> None:
+def test_info_reports_a_large_input_buffer_for_a_few_seconds() -> None:
     single = SingleNode()
-    slow, asker = single.connect(), single.connect()
+    slow, observer = single.connect(), single.connect()
     slow.send(b"*2\r\n$6\r\nEXISTS\r\n$50000\r\n" + b"x" * 40_000, wait_ms=1500)
     slow.send(b"x" * 10_000 + b"\r\n", wait_ms=2000)
-    assert b"client_recent_max_input_buffer:400" in asker.send(b"INFO clients\r\n", wait_ms=8000)
-    assert b"client_recent_max_input_buffer:0" in asker.send(b"INFO clients\r\n")
+    assert b"client_recent_max_input_buffer:400" in observer.send(b"INFO clients\r\n", wait_ms=8000)
+    assert b"client_recent_max_input_buffer:0" in observer.send(b"INFO clients\r\n")
 
 
-def test_the_reader_shows_pipelines_to_the_store() -> None:
-    """No reply tells whether keys are fetched ahead."""
+def test_the_reader_passes_pipelines_to_the_store_for_prefetching() -> None:
+    """Prefetching is invisible in replies, so this test checks the callback directly."""
     single = SingleNode()
     single.connect().send(b"PING\r\n")
     (connection,) = single.node.clients

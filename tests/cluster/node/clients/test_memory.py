@@ -10,12 +10,12 @@ HALF_A_REQUEST = b"*2\r\n$4\r\nECHO\r\n$400000\r\n" + b"x" * 200_000
 
 
 def info(raw: RawClient, field: str) -> str:
-    """A field of INFO."""
+    """Returns the value of an INFO field."""
     reply = raw.send(b"INFO EVERYTHING\r\n").decode()
     return next(line for line in reply.split("\r\n") if line.startswith(field + ":")).partition(":")[2]
 
 
-def test_without_a_limit_nobody_goes() -> None:
+def test_no_client_is_evicted_without_a_limit() -> None:
     single = SingleNode()
     large = single.connect()
     large.send(HALF_A_REQUEST)
@@ -25,7 +25,7 @@ def test_without_a_limit_nobody_goes() -> None:
     assert info(other, "evicted_clients") == "0"
 
 
-def test_the_largest_goes_and_the_rest_stay() -> None:
+def test_only_the_largest_client_is_evicted() -> None:
     single = SingleNode(maxmemory_clients="250000")
     others = [single.connect() for _ in range(5)]
     large, smaller = single.connect(), single.connect()
@@ -42,19 +42,19 @@ def test_the_largest_goes_and_the_rest_stay() -> None:
     assert info(others[0], "evicted_clients") == "0"
 
 
-def test_whoever_asked_stays() -> None:
+def test_a_no_evict_client_is_not_evicted() -> None:
     single = SingleNode(maxmemory_clients="250000")
-    asked, other = single.connect(), single.connect()
-    assert asked.send(b"CLIENT NO-EVICT ON\r\n") == b"+OK\r\n"
-    asked.send(HALF_A_REQUEST + b"x" * 100_000)
-    assert not asked.is_closed
-    assert other.is_closed  # it was all that could go
-    assert asked.send(b"x" * 100_000 + b"\r\nCLIENT NO-EVICT OFF\r\n", 100).endswith(b"+OK\r\n")
-    asked.send(HALF_A_REQUEST + b"x" * 100_000)
-    assert asked.is_closed
+    exempt, other = single.connect(), single.connect()
+    assert exempt.send(b"CLIENT NO-EVICT ON\r\n") == b"+OK\r\n"
+    exempt.send(HALF_A_REQUEST + b"x" * 100_000)
+    assert not exempt.is_closed
+    assert other.is_closed  # It was the only evictable client.
+    assert exempt.send(b"x" * 100_000 + b"\r\nCLIENT NO-EVICT OFF\r\n", 100).endswith(b"+OK\r\n")
+    exempt.send(HALF_A_REQUEST + b"x" * 100_000)
+    assert exempt.is_closed
 
 
-def test_a_queue_counts() -> None:
+def test_queued_multi_commands_count_as_client_memory() -> None:
     single = SingleNode(maxmemory_clients="250000")
     raw = single.connect()
     raw.send(b"MULTI\r\n")
@@ -63,7 +63,7 @@ def test_a_queue_counts() -> None:
     assert raw.is_closed
 
 
-def test_a_queue_that_was_run_or_dropped_does_not_count() -> None:
+def test_an_executed_or_discarded_transaction_no_longer_counts() -> None:
     single = SingleNode(maxmemory_clients="250000")
     raw = single.connect()
     for end in (b"EXEC\r\n", b"DISCARD\r\n", b"RESET\r\n"):
@@ -75,15 +75,15 @@ def test_a_queue_that_was_run_or_dropped_does_not_count() -> None:
     assert not raw.is_closed
 
 
-def test_what_waits_counts_and_what_was_served_does_not() -> None:
+def test_blocked_requests_count_and_completed_ones_do_not() -> None:
     single = SingleNode(maxmemory_clients="250000")
-    waits, served = single.connect(), single.connect()
+    blocked, served = single.connect(), single.connect()
     for _ in range(3):
         served.send(encode_command([b"SET", b"k", b"x" * 100_000]))
-    waits.send(encode_command([b"BLPOP", *(b"%d" % number + b"x" * 60_000 for number in range(3)), b"0"]))
+    blocked.send(encode_command([b"BLPOP", *(b"%d" % number + b"x" * 60_000 for number in range(3)), b"0"]))
     assert int(info(served, "mem_clients_normal")) > 180_000
-    waits.send(encode_command([b"SET", b"k", b"x" * 100_000]))
-    assert waits.is_closed
+    blocked.send(encode_command([b"SET", b"k", b"x" * 100_000]))
+    assert blocked.is_closed
     assert not served.is_closed
 
 
@@ -96,22 +96,22 @@ def test_prefixes_that_a_client_tracks_count() -> None:
     assert raw.is_closed
 
 
-def test_the_limit_may_come_later_and_be_a_share_of_maxmemory() -> None:
+def test_the_limit_can_be_set_at_runtime_as_a_percentage_of_maxmemory() -> None:
     single = SingleNode(maxmemory="1000000", maxmemory_policy="noeviction")
     large, other = single.connect(), single.connect()
     large.send(HALF_A_REQUEST)
-    for share, goes in (("50%", False), ("20%", True)):
+    for share, is_evicted in (("50%", False), ("20%", True)):
         assert other.send(f"CONFIG SET maxmemory-clients {share}\r\n".encode()) == b"+OK\r\n"
-        assert large.is_closed is goes
+        assert large.is_closed is is_evicted
     again = single.connect()
     again.send(HALF_A_REQUEST[:150_000])
-    for maxmemory, goes in ((1_000_000, False), (500_000, True)):
+    for maxmemory, is_evicted in ((1_000_000, False), (500_000, True)):
         assert other.send(f"CONFIG SET maxmemory {maxmemory}\r\n".encode()) == b"+OK\r\n"
-        assert again.is_closed is goes
+        assert again.is_closed is is_evicted
     assert not other.is_closed
 
 
-def test_one_that_does_not_read_goes() -> None:
+def test_a_client_that_does_not_read_is_evicted() -> None:
     single = SingleNode(maxmemory_clients="1mb")
     raw, other = single.connect(), single.connect()
     other.send(encode_command([b"SET", b"big", b"x" * 300_000]))
@@ -123,7 +123,7 @@ def test_one_that_does_not_read_goes() -> None:
 
 
 @pytest.mark.parametrize("kind", ["unsent", "unserved"])
-def test_client_list_shows_it(kind: str) -> None:
+def test_client_list_shows_buffer_memory(kind: str) -> None:
     single = SingleNode()
     raw, other = single.connect(), single.connect()
     if kind == "unserved":

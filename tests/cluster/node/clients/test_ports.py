@@ -30,7 +30,7 @@ def test_moving_a_port_keeps_connections_and_the_old_port_when_it_fails() -> Non
     assert single.connect(7100).send(b"PING\r\n") == b"+PONG\r\n"
 
 
-def test_the_port_for_metrics_moves_and_is_told_of_like_the_others() -> None:
+def test_the_metrics_port_can_be_moved_and_reports_errors_like_other_ports() -> None:
     single = SingleNode()
     raw = single.connect()
     live = b"GET /live HTTP/1.1\r\n\r\n"
@@ -52,6 +52,6 @@ def test_the_port_for_metrics_moves_and_is_told_of_like_the_others() -> None:
         SingleNode(metrics_port="7000")
 
 
-def test_a_unix_socket_that_cannot_be_had_stops_the_start() -> None:
+def test_a_unix_socket_that_cannot_be_opened_aborts_startup() -> None:
     with pytest.raises(StartError, match="Failed opening Unix socket: bind: Operation not supported"):
         SingleNode(unixsocket="node.sock")

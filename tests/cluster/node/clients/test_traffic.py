@@ -3,7 +3,7 @@ from __future__ import annotations
 from starling.cluster.node.clients.traffic import Traffic
 
 
-def test_what_the_primary_sends_is_part_of_all_and_rates_are_those_of_two_seconds() -> None:
+def test_totals_include_replication_traffic_and_rates_cover_two_seconds() -> None:
     traffic = Traffic()
     traffic.sample(0)
     assert traffic.info_fields()["instantaneous_input_kbps"] == "0.00"

@@ -1,4 +1,4 @@
-"""HTTP requests to a simulated node, and metrics as Prometheus reads them."""
+"""Helpers that send HTTP requests to a simulated node and parse its Prometheus metrics."""
 
 from __future__ import annotations
 
@@ -12,26 +12,26 @@ Key = tuple[str, frozenset[tuple[str, str]]]
 
 
 def request(path: str, method: str = "GET") -> bytes:
-    """As a client sends it."""
+    """Encodes an HTTP request."""
     return f"{method} {path} HTTP/1.1\r\nHost: node\r\n\r\n".encode()
 
 
-def ask(single: SingleNode, path: str, method: str = "GET") -> tuple[int, bytes]:
-    """Status and body of the answer."""
+def fetch(single: SingleNode, path: str, method: str = "GET") -> tuple[int, bytes]:
+    """Sends a request to the metrics port and returns the response's status and body."""
     raw = single.connect(METRICS_PORT)
-    answer = answered(raw.send(request(path, method)))
+    answer = parse_response(raw.send(request(path, method)))
     assert raw.is_closed
     return answer
 
 
-def answered(data: bytes) -> tuple[int, bytes]:
-    """Status and body."""
+def parse_response(data: bytes) -> tuple[int, bytes]:
+    """Splits an HTTP response into its status and body."""
     head, _, body = data.partition(b"\r\n\r\n")
     return int(head.split()[1]), body
 
 
 def values(text: str) -> dict[Key, float]:
-    """By name and labels. Neither a name nor a sample may come twice."""
+    """Parses metrics into a dict keyed by name and labels, and asserts that there are no duplicates."""
     families = list(text_string_to_metric_families(text))
     assert len({each.name for each in families}) == len(families)
     samples = [sample for family in families for sample in family.samples]
@@ -41,5 +41,5 @@ def values(text: str) -> dict[Key, float]:
 
 
 def key(name: str, **labels: str) -> Key:
-    """Where `values` has a sample."""
+    """Returns the key of a sample in the result of values()."""
     return name, frozenset(labels.items())

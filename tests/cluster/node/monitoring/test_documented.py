@@ -1,4 +1,4 @@
-"""What docs/ says of the metrics is true of the metrics."""
+"""Checks that docs/monitoring.md and the Grafana dashboard match the metrics that nodes export."""
 
 from __future__ import annotations
 
@@ -23,10 +23,10 @@ NAME = re.compile(r"\b(?:redis|starling)_[a-z_]+")
 
 @cache
 def texts() -> list[str]:
-    """What a primary and its replica tell, once all has happened that there is something to tell of."""
+    """Returns the metrics of a primary and its replica, after enough activity for every metric to appear."""
     cluster = SimCluster(1, 2, appendonly="yes")
     cluster.form(1)
-    cluster.ask("SET", "key", "value")
+    cluster.fetch("SET", "key", "value")
     cluster.hosts[0].call("LPUSH", "key", "value")
     servers = [host.node.server for host in cluster.hosts]
     cluster.until(lambda: any(each.is_online for each in servers[0].replication.replicas), 10_000)
@@ -34,18 +34,20 @@ def texts() -> list[str]:
 
 
 def rows() -> set[str]:
-    """The table as it has to be."""
+    """Returns the expected rows of the metrics table in docs/monitoring.md."""
     found = set()
     for family in (family for text in texts() for family in text_string_to_metric_families(text)):
         name = family.name + ("_total" if family.type == "counter" else "")
-        words = sorted({label for sample in family.samples for label in sample.labels} - {"le"})
-        labels = "" if name == "redis_instance_info" else " ".join(f"`{word}`" for word in words)
+        label_names = sorted({label for sample in family.samples for label in sample.labels} - {"le"})
+        labels = (
+            "" if name == "redis_instance_info" else " ".join(f"`{label_name}`" for label_name in label_names)
+        )
         found.add(f"| `{name}` | {family.type} | {labels} | {family.documentation} |")
     return found
 
 
 def queries(value: Any) -> Iterator[str]:
-    """All expressions in a dashboard, or in a file of rules."""
+    """Yields every PromQL expression in a dashboard or an alert rules file."""
     if isinstance(value, dict):
         yield from (
             value[name] for name in ("expr", "query", "definition") if isinstance(value.get(name), str)
@@ -57,7 +59,7 @@ def queries(value: Any) -> Iterator[str]:
 
 
 def unknown(found: list[str]) -> set[str]:
-    """Names in queries that no node has."""
+    """Returns the metric names that the queries use but no node exports."""
     samples = {
         sample.name
         for text in texts()
@@ -71,13 +73,13 @@ def test_the_table_has_all_metrics_and_no_others() -> None:
     assert set(re.findall(r"^\| `(?:redis|starling)_.*$", GUIDE, re.MULTILINE)) == rows()
 
 
-def test_the_dashboard_asks_for_nothing_else() -> None:
+def test_the_dashboard_uses_only_exported_metrics() -> None:
     found = list(queries(DASHBOARD))
     assert len(found) > 30
     assert unknown(found) == set()
 
 
-def test_the_dashboard_can_be_imported_with_any_source_of_data() -> None:
+def test_the_dashboard_works_with_any_data_source() -> None:
     names = [variable["name"] for variable in DASHBOARD["templating"]["list"]]
     assert names == ["datasource", "instance"]
     sources = {panel["datasource"]["uid"] for panel in DASHBOARD["panels"] if panel["type"] != "row"}
@@ -86,7 +88,7 @@ def test_the_dashboard_can_be_imported_with_any_source_of_data() -> None:
     assert len(set(ids)) == len(ids)
 
 
-def test_the_alerts_ask_for_nothing_else() -> None:
+def test_the_alerts_use_only_exported_metrics() -> None:
     blocks = [yaml.safe_load(block) for block in re.findall(r"```yaml\n(.*?)```", GUIDE, re.DOTALL)]
     found = [query for block in blocks for query in queries(block)]
     assert len(found) > 8

@@ -6,7 +6,7 @@ import sys
 import pytest
 
 from starling.cluster.node.monitoring.http import CONNECTION_MS, CONNECTIONS_MAX, REQUEST_BYTES_MAX
-from tests.cluster.node.monitoring.http_client import METRICS_PORT, answered, ask, request
+from tests.cluster.node.monitoring.http_client import METRICS_PORT, fetch, parse_response, request
 from tests.cluster.node.single import SingleNode
 
 
@@ -15,19 +15,19 @@ def single() -> SingleNode:
     return SingleNode(metrics_port=str(METRICS_PORT))
 
 
-def test_each_path_has_its_answer(single: SingleNode) -> None:
-    status, body = ask(single, "/metrics")
+def test_each_path_returns_its_status_and_body(single: SingleNode) -> None:
+    status, body = fetch(single, "/metrics")
     assert (status, body[:6], body[-1:]) == (200, b"# HELP", b"\n")
-    assert ask(single, "/live") == (200, b"This node is alive\n")
-    assert ask(single, "/ready?verbose") == (200, b"This node is ready\n")
-    assert ask(single, "/") == (404, b"Available paths: /metrics, /live, /ready\n")
-    assert ask(single, "/metrics", "POST") == (405, b"Method Not Allowed\n")
+    assert fetch(single, "/live") == (200, b"This node is alive\n")
+    assert fetch(single, "/ready?verbose") == (200, b"This node is ready\n")
+    assert fetch(single, "/") == (404, b"Available paths: /metrics, /live, /ready\n")
+    assert fetch(single, "/metrics", "POST") == (405, b"Method Not Allowed\n")
 
 
-def test_a_node_that_is_not_ready_lives_and_says_why(single: SingleNode) -> None:
+def test_an_unready_node_is_live_and_reports_the_reason(single: SingleNode) -> None:
     single = SingleNode(metrics_port=str(METRICS_PORT), cluster_enabled="yes")
-    assert ask(single, "/live")[0] == 200
-    assert ask(single, "/ready") == (503, b"This node is not ready: it has not joined a cluster\n")
+    assert fetch(single, "/live")[0] == 200
+    assert fetch(single, "/ready") == (503, b"This node is not ready: it has not joined a cluster\n")
 
 
 def test_head_is_answered_without_the_body(single: SingleNode) -> None:
@@ -51,40 +51,40 @@ def test_head_is_answered_without_the_body(single: SingleNode) -> None:
         (b"GET /live HTTP/1.1\r\n" + b"A: b\r\n" * REQUEST_BYTES_MAX, 431),
     ],
 )
-def test_what_is_no_request_is_refused(single: SingleNode, sent: bytes, status: int) -> None:
+def test_malformed_and_oversized_requests_are_rejected(single: SingleNode, sent: bytes, status: int) -> None:
     raw = single.connect(METRICS_PORT)
-    assert answered(raw.send(sent))[0] == status
+    assert parse_response(raw.send(sent))[0] == status
     assert raw.is_closed
 
 
-def test_a_request_may_come_byte_by_byte_but_not_for_ever(single: SingleNode) -> None:
+def test_a_request_may_arrive_slowly_until_the_timeout(single: SingleNode) -> None:
     raw, endless = single.connect(METRICS_PORT), single.connect(METRICS_PORT)
     answer = b"".join(raw.send(bytes((each,)), wait_ms=1) for each in request("/live"))
-    assert answered(answer + raw.take())[0] == 200
+    assert parse_response(answer + raw.take())[0] == 200
     assert endless.send(b"GET ", wait_ms=CONNECTION_MS - 1000) == b""
     assert not endless.is_closed
     assert endless.send(b"/li", wait_ms=1000) == b""
     assert endless.is_closed
 
 
-def test_those_that_stall_give_way_to_new_ones(single: SingleNode) -> None:
+def test_the_oldest_stalled_connection_is_closed_at_the_limit(single: SingleNode) -> None:
     stalled = [single.connect(METRICS_PORT) for _ in range(CONNECTIONS_MAX)]
     assert not any(each.is_closed for each in stalled)
-    assert ask(single, "/live")[0] == 200
+    assert fetch(single, "/live")[0] == 200
     assert [each.is_closed for each in stalled] == [True] + [False] * (CONNECTIONS_MAX - 1)
     assert single.connect().send(b"PING\r\n") == b"+PONG\r\n"
 
 
-def test_a_protected_node_tells_strangers_no_more_than_how_it_is() -> None:
+def test_protected_mode_hides_metrics_but_not_probes_from_remote_clients() -> None:
     single = SingleNode(metrics_port=str(METRICS_PORT), protected_mode="yes")
-    assert ask(single, "/metrics") == (403, b"protected-mode is on, and there is no password\n")
-    assert [ask(single, path)[0] for path in ("/live", "/ready")] == [200, 200]
+    assert fetch(single, "/metrics") == (403, b"protected-mode is on, and there is no password\n")
+    assert [fetch(single, path)[0] for path in ("/live", "/ready")] == [200, 200]
     single.world.kill()
     single.start(requirepass="secret")
-    assert ask(single, "/metrics")[0] == 200
+    assert fetch(single, "/metrics")[0] == 200
 
 
-def test_only_a_node_with_the_port_loads_the_library() -> None:
+def test_prometheus_client_is_imported_only_with_a_metrics_port() -> None:
     program = (
         "import sys\n"
         "from tests.cluster.node.single import Single\n"

@@ -8,16 +8,16 @@ from tests.cluster.node.monitoring.http_client import Key, key, values
 from tests.cluster.node.single import SingleNode
 
 
-def told(server: Server) -> dict[Key, float]:
+def scrape(server: Server) -> dict[Key, float]:
     return values(b"".join(exposition(server)).decode())
 
 
-def test_commands_keys_and_errors_are_told_as_info_has_them() -> None:
+def test_command_key_and_error_counters_are_exported() -> None:
     single = SingleNode()
     raw = single.connect()
     raw.send(b"SET a 1 EX 100\r\nSET b 1\r\nGET a\r\nGET c\r\nLPUSH a 1\r\nGET\r\nCONFIG GET port\r\n")
     raw.send(b"SELECT 3\r\nSET a 1\r\n")
-    found = told(single.node.server)
+    found = scrape(single.node.server)
     assert found[key("redis_up")] == 1
     assert found[key("redis_connected_clients")] == 1
     assert found[key("redis_db_keys", db="db0")] == 2
@@ -32,12 +32,12 @@ def test_commands_keys_and_errors_are_told_as_info_has_them() -> None:
     assert found[key("redis_errors_total", err="WRONGTYPE")] == 1
 
 
-def test_durations_are_a_histogram_and_in_seconds() -> None:
+def test_command_durations_are_exported_as_a_histogram_and_in_seconds() -> None:
     single = SingleNode()
     stats = single.node.server.statistics.of("get")
     stats.calls, stats.spent_ns = 6, 2_000_312_000
     stats.durations.update({1: 2, 5: 1, 6: 1, 300: 1, 2_000_000: 1})
-    found = told(single.node.server)
+    found = scrape(single.node.server)
     name = "redis_commands_latencies_usec"
     buckets = {
         dict(labels)["le"]: value for (each, labels), value in found.items() if each == f"{name}_bucket"
@@ -49,7 +49,7 @@ def test_durations_are_a_histogram_and_in_seconds() -> None:
     assert found[key("redis_commands_duration_seconds_total", cmd="get")] == 2.000312
 
 
-def test_a_metric_with_many_samples_is_introduced_once() -> None:
+def test_a_metric_with_many_samples_has_one_type_line() -> None:
     single = SingleNode()
     for number in range(2 * SAMPLES_PER_CHUNK + 1):
         single.node.server.statistics.of(f"command{number}").calls = number + 1
@@ -58,32 +58,32 @@ def test_a_metric_with_many_samples_is_introduced_once() -> None:
     assert text.count(b"\nredis_commands_total{") == 2 * SAMPLES_PER_CHUNK + 1
 
 
-def test_words_of_clients_can_not_spoil_the_text() -> None:
+def test_client_controlled_label_values_are_escaped() -> None:
     single = SingleNode()
     raw = single.connect()
-    for word in (rb"\xff\xfe", rb"a\"b", rb"a\\"):
-        raw.send(b'EVAL "return {err=ARGV[1]}" 0 "' + word + b' text"\r\n')
-    found = told(single.node.server)
-    for shown in ("\\xff\\xfe", 'a"b', "a\\"):
-        assert found[key("redis_errors_total", err=shown)] == 1
+    for code in (rb"\xff\xfe", rb"a\"b", rb"a\\"):
+        raw.send(b'EVAL "return {err=ARGV[1]}" 0 "' + code + b' text"\r\n')
+    found = scrape(single.node.server)
+    for label in ("\\xff\\xfe", 'a"b', "a\\"):
+        assert found[key("redis_errors_total", err=label)] == 1
 
 
-def test_a_replica_tells_of_its_primary_and_a_primary_of_its_replicas() -> None:
+def test_primary_and_replica_export_their_replication_state() -> None:
     cluster = SimCluster(1, 2)
     cluster.form(1)
     primary, replica = (host.node.server for host in cluster.hosts)
     cluster.until(lambda: primary.replication.replicas != [] and replica.replication.link_up, 10_000)
     cluster.simulation.run_for(2000)
     labels = {"master_host": "10.0.0.1", "master_port": "7000"}
-    assert told(replica)[key("redis_master_link_up", **labels)] == 1
-    found = told(primary)
+    assert scrape(replica)[key("redis_master_link_up", **labels)] == 1
+    found = scrape(primary)
     assert found[key("redis_connected_slaves")] == 1
     names = {"slave_ip": "10.0.0.2", "slave_port": "7000", "slave_state": "online"}
     offset = found[key("redis_connected_slave_offset_bytes", **names)]
     assert 0 < offset <= found[key("redis_master_repl_offset")]
 
 
-def test_the_gossip_is_told_as_cluster_info_has_it() -> None:
+def test_gossip_metrics_match_cluster_info() -> None:
     cluster = SimCluster(1, 3, cluster_node_timeout="1000")
     cluster.form(3)
     cluster.hosts[2].crash()
@@ -91,7 +91,7 @@ def test_the_gossip_is_told_as_cluster_info_has_it() -> None:
     core = host.node.core
     assert core is not None
     cluster.until(lambda: core.members_fail() == 1, 10_000)
-    found = told(host.node.server)
+    found = scrape(host.node.server)
     text = host.call("CLUSTER", "INFO")
     assert isinstance(text, Verbatim | bytes)
     lines = (text.text if isinstance(text, Verbatim) else text).decode().split("\r\n")[:-1]
@@ -101,9 +101,9 @@ def test_the_gossip_is_told_as_cluster_info_has_it() -> None:
     assert found[key("redis_cluster_slots_fail")] == float(fields["cluster_slots_fail"]) > 0
     assert found[key("redis_cluster_state")] == 0
     for kind in ("ping", "rumor"):
-        for way in ("sent", "received"):
-            for what in ("messages", "bytes"):
-                value = found[key(f"starling_gossip_{way}_{what}_total", type=kind)]
-                assert 0 < value <= float(fields[f"cluster_stats_{what}_{kind}_{way}"])
+        for direction in ("sent", "received"):
+            for unit in ("messages", "bytes"):
+                value = found[key(f"starling_gossip_{direction}_{unit}_total", type=kind)]
+                assert 0 < value <= float(fields[f"cluster_stats_{unit}_{kind}_{direction}"])
     assert 0 < found[key("starling_gossip_round_trip_seconds")] < 0.1
     assert found[key("starling_gossip_rumors_total")] == float(fields["cluster_stats_rumors_spread"]) > 0

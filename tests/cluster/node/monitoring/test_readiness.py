@@ -5,18 +5,18 @@ from starling.tools.sim.nodes.cluster import SimCluster
 from tests.cluster.node.single import HOST, SingleNode
 
 NOT_JOINED = "it has not joined a cluster"
-NOT_IN_STEP = "it is not in sync with its primary"
-COPYING = "it is receiving a full sync from its primary"
+NOT_IN_SYNC = "it is not in sync with its primary"
+IN_FULL_SYNC = "it is receiving a full sync from its primary"
 
 
-def test_a_single_node_is_ready_once_its_data_are_loaded() -> None:
+def test_a_standalone_node_is_ready_once_its_data_is_loaded() -> None:
     single = SingleNode()
     assert why_not_ready(single.node.server) == ""
     single.node.server.loading = True
     assert why_not_ready(single.node.server) == "it is loading its data"
 
 
-def test_a_member_is_ready_when_it_has_joined_whatever_the_cluster_is_like() -> None:
+def test_a_member_is_ready_after_joining_even_if_the_cluster_is_down() -> None:
     cluster = SimCluster(1, 2)
     nodes = [host.node for host in cluster.hosts]
     assert [why_not_ready(node.server) for node in nodes] == [NOT_JOINED] * 2
@@ -25,7 +25,7 @@ def test_a_member_is_ready_when_it_has_joined_whatever_the_cluster_is_like() -> 
     assert not any(map(cluster.is_ok, cluster.hosts))
 
 
-def test_a_replica_is_ready_when_it_is_in_step_and_stays_so_when_its_primary_dies() -> None:
+def test_a_synced_replica_stays_ready_when_its_primary_dies() -> None:
     cluster = SimCluster(1, 2, cluster_node_timeout="1000")
     cluster.form(1)
     primary, replica = cluster.hosts
@@ -38,11 +38,11 @@ def test_a_replica_is_ready_when_it_is_in_step_and_stays_so_when_its_primary_die
     replica.crash()
     replica.start()
     server = replica.node.server
-    assert why_not_ready(server) == NOT_IN_STEP
+    assert why_not_ready(server) == NOT_IN_SYNC
     cluster.until(lambda: not why_not_ready(server), 10_000)
 
 
-def test_a_replica_that_is_cut_off_from_a_living_primary_is_not_ready() -> None:
+def test_a_replica_that_cannot_sync_with_a_live_primary_is_not_ready() -> None:
     cluster = SimCluster(1, 2, cluster_node_timeout="1000")
     cluster.form(1)
     primary, replica = cluster.hosts
@@ -52,18 +52,18 @@ def test_a_replica_that_is_cut_off_from_a_living_primary_is_not_ready() -> None:
     replica.node.replicas.stop()
     server.replication.replicate_from("10.0.0.1", 7000, server.clock.now_ms)
     cluster.until(lambda: bool(why_not_ready(server)), 10_000)
-    assert why_not_ready(server) == NOT_IN_STEP
+    assert why_not_ready(server) == NOT_IN_SYNC
 
 
-def test_a_single_replica_is_ready_once_it_has_what_its_primary_has() -> None:
+def test_a_standalone_replica_is_ready_once_it_has_caught_up() -> None:
     single = SingleNode()
     replication = single.node.server.replication
     single.node.replicate_from((HOST, 7001))
-    assert why_not_ready(single.node.server) == NOT_IN_STEP
+    assert why_not_ready(single.node.server) == NOT_IN_SYNC
     replication.link.state = "sync"
-    assert why_not_ready(single.node.server) == COPYING
+    assert why_not_ready(single.node.server) == IN_FULL_SYNC
     replication.link.state = "connected"
     replication.resume_as_replica("a" * 40, 5)
-    assert why_not_ready(single.node.server) == NOT_IN_STEP
+    assert why_not_ready(single.node.server) == NOT_IN_SYNC
     replication.partial_sync_accepted(5)
     assert why_not_ready(single.node.server) == ""

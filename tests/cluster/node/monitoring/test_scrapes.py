@@ -10,8 +10,10 @@ from tests.cluster.node.single import SingleNode
 
 
 @pytest.fixture
-def made(monkeypatch: pytest.MonkeyPatch) -> list[int]:
-    """The numbers of the texts that were begun, each of three pieces."""
+def renderings(monkeypatch: pytest.MonkeyPatch) -> list[int]:
+    """Replaces the metrics with three numbered chunks, and returns the list of renderings that were
+    started.
+    """
     begun: list[int] = []
 
     def pieces(_server: object) -> list[bytes]:
@@ -22,42 +24,42 @@ def made(monkeypatch: pytest.MonkeyPatch) -> list[int]:
     return begun
 
 
-def test_who_asks_within_a_second_gets_the_same_text(made: list[int]) -> None:
+def test_scrapes_within_a_second_share_one_rendering(renderings: list[int]) -> None:
     single = SingleNode()
     texts: list[bytes] = []
-    asked = Scrapes(single.world, single.node.server)
-    asked.request(texts.append)
+    cache = Scrapes(single.world, single.node.server)
+    cache.request(texts.append)
     single.simulation.run_for(CACHE_MS - 1)
-    asked.request(texts.append)
+    cache.request(texts.append)
     assert texts == [b"0 0 0 "] * 2
     single.simulation.run_for(1)
-    asked.request(texts.append)
+    cache.request(texts.append)
     assert texts[2] == b"1 1 1 "
-    assert made == [0, 1]
+    assert renderings == [0, 1]
 
 
-def test_a_long_text_is_made_in_slices(made: list[int], monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_slow_rendering_runs_in_time_slices(renderings: list[int], monkeypatch: pytest.MonkeyPatch) -> None:
     single = SingleNode()
     clock = count(0, SLICE_NS + 1)
     monkeypatch.setattr(single.world, "stopwatch_ns", lambda: next(clock))
     texts: list[bytes] = []
-    asked = Scrapes(single.world, single.node.server)
-    asked.request(texts.append)
-    asked.request(texts.append)
+    cache = Scrapes(single.world, single.node.server)
+    cache.request(texts.append)
+    cache.request(texts.append)
     assert not texts
     single.simulation.run_for(10)
     assert texts == [b"0 0 0 "] * 2
 
 
-def test_after_an_error_the_next_to_ask_has_a_new_text(
-    made: list[int], monkeypatch: pytest.MonkeyPatch
+def test_the_scrape_after_an_error_starts_a_new_rendering(
+    renderings: list[int], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     single = SingleNode()
     texts: list[bytes] = []
-    asked = Scrapes(single.world, single.node.server)
+    cache = Scrapes(single.world, single.node.server)
     with monkeypatch.context() as patched:
         patched.setattr(scrapes, "exposition", lambda _: (1 // 0 for _ in "x"))
         with pytest.raises(ZeroDivisionError):
-            asked.request(texts.append)
-    asked.request(texts.append)
+            cache.request(texts.append)
+    cache.request(texts.append)
     assert texts == [b"0 0 0 "]

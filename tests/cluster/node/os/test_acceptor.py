@@ -1,4 +1,4 @@
-"""The twin of cluster/node/os/acceptor.py."""
+"""Tests accepting connections when the process runs out of descriptors."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from tests.cluster.node.loops import run_until
 
 
 class Full(socket.socket):
-    """Has no descriptor left for the first who comes."""
+    """A listening socket whose first accept() fails with EMFILE."""
 
     refusals = 1
 
@@ -23,17 +23,17 @@ class Full(socket.socket):
         return super().accept()
 
 
-def test_who_comes_is_handed_over_and_a_full_process_tries_again(world: OsWorld) -> None:
+def test_connections_are_accepted_after_a_descriptor_shortage(world: OsWorld) -> None:
     listening = stream_socket("127.0.0.1", 0, 10)
     full = Full(listening.family, listening.type, 0, listening.detach())
     full.setblocking(False)
-    came: list[tuple[socket.socket, object]] = []
-    acceptor = Acceptor(world.loop, full, lambda *who: came.append(who), at_once=10)
+    connections: list[tuple[socket.socket, object]] = []
+    acceptor = Acceptor(world.loop, full, lambda *connection: connections.append(connection), at_once=10)
     clients = [socket.create_connection(("127.0.0.1", acceptor.port)) for _ in range(3)]
-    run_until(world, lambda: len(came) == 3)
-    assert [address for _, address in came] == [client.getsockname() for client in clients]
-    assert not any(accepted.getblocking() for accepted, _ in came)
+    run_until(world, lambda: len(connections) == 3)
+    assert [address for _, address in connections] == [client.getsockname() for client in clients]
+    assert not any(accepted.getblocking() for accepted, _ in connections)
     acceptor.close()
     acceptor.close()
-    for each in (*clients, *(accepted for accepted, _ in came)):
+    for each in (*clients, *(accepted for accepted, _ in connections)):
         each.close()

@@ -1,4 +1,4 @@
-"""The twin of cluster/node/os/allocation_counter.py, in the form that runs."""
+"""Tests the allocation counter, which works only in the compiled build with the default allocator."""
 
 from __future__ import annotations
 
@@ -23,8 +23,8 @@ if start_counting() and start_counting():
 
 
 @pytest.mark.parametrize("allocator", ["default", "debug", "malloc"])
-def test_it_follows_what_is_allocated_or_says_that_it_cannot(allocator: str) -> None:
-    told = subprocess.check_output(
+def test_allocations_are_counted_or_counting_is_reported_as_unavailable(allocator: str) -> None:
+    output = subprocess.check_output(
         [sys.executable, "-c", PROGRAM], env=os.environ | {"PYTHONMALLOC": allocator}
     )
-    assert told == (b"3 5 0\n" if IS_COMPILED and allocator == "default" else b"")
+    assert output == (b"3 5 0\n" if IS_COMPILED and allocator == "default" else b"")

@@ -19,7 +19,7 @@ def loop() -> Iterator[asyncio.AbstractEventLoop]:
     made.close()
 
 
-def test_it_grows_and_goes_on_where_it_was(tmp_path: Path, loop: asyncio.AbstractEventLoop) -> None:
+def test_a_reopened_file_is_appended_to(tmp_path: Path, loop: asyncio.AbstractEventLoop) -> None:
     name = str(tmp_path / "file")
     for number in range(3):
         file = OsAppendFile(loop, name)
@@ -30,7 +30,7 @@ def test_it_grows_and_goes_on_where_it_was(tmp_path: Path, loop: asyncio.Abstrac
     assert (tmp_path / "file").read_bytes() == b"xxx"
 
 
-def test_an_fsync_is_told_in_the_loop_also_when_the_file_is_closed(
+def test_a_background_fsync_completes_even_if_the_file_is_closed(
     tmp_path: Path, loop: asyncio.AbstractEventLoop
 ) -> None:
     file = OsAppendFile(loop, str(tmp_path / "file"))
@@ -41,7 +41,7 @@ def test_an_fsync_is_told_in_the_loop_also_when_the_file_is_closed(
     assert loop.run_until_complete(done) == ""
 
 
-def test_an_fsync_that_fails_is_told(
+def test_a_failed_background_fsync_is_reported(
     tmp_path: Path, loop: asyncio.AbstractEventLoop, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def fail(_: int) -> None:
@@ -55,18 +55,18 @@ def test_an_fsync_that_fails_is_told(
     file.close()
 
 
-def test_half_a_write_is_cut_away(
+def test_a_partial_write_is_truncated(
     tmp_path: Path, loop: asyncio.AbstractEventLoop, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     file = OsAppendFile(loop, str(tmp_path / "file"))
     file.write(b"first")
     write = os.write
-    room = [3]
+    free_bytes = [3]
 
     def full(descriptor: int, data: memoryview) -> int:
-        if not room:
+        if not free_bytes:
             raise OSError(errno.ENOSPC, "No space left on device")
-        return write(descriptor, data[: room.pop()])
+        return write(descriptor, data[: free_bytes.pop()])
 
     with monkeypatch.context() as patch:
         patch.setattr(os, "write", full)

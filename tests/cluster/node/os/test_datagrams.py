@@ -1,4 +1,4 @@
-"""The twin of cluster/node/os/datagrams.py, in the form that runs."""
+"""Tests datagrams.py, or its Cython version in the compiled build."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from starling.cluster.node.os.sockets import datagram_socket
 
 
 @pytest.mark.parametrize("host", ["127.0.0.1", "::1"])
-def test_what_is_there_comes_with_its_sender_and_no_more_than_asked_for(host: str) -> None:
+def test_waiting_datagrams_are_returned_in_batches_with_their_sender(host: str) -> None:
     with datagram_socket(host, 0) as one, datagram_socket(host, 0) as two:
         assert receive(one, 10) == []
         sent = [b"", b"x", b"y" * 1442, *(b"%d" % at for at in range(150))]
@@ -25,7 +25,7 @@ def test_what_is_there_comes_with_its_sender_and_no_more_than_asked_for(host: st
         assert found == [(data, host, port) for data in sent]
 
 
-def test_senders_that_take_turns_are_told_apart() -> None:
+def test_interleaved_senders_are_distinguished() -> None:
     with (
         datagram_socket("127.0.0.1", 0) as one,
         datagram_socket("127.0.0.2", 0) as two,
@@ -37,16 +37,16 @@ def test_senders_that_take_turns_are_told_apart() -> None:
         assert receive(one, 10) == [(b"x", *sender.getsockname()) for sender in senders]
 
 
-def test_the_word_that_one_of_ours_has_not_arrived_stops_nothing() -> None:
+def test_an_icmp_error_does_not_stop_receiving() -> None:
     with datagram_socket("127.0.0.1", 0) as one, datagram_socket("127.0.0.1", 0) as two:
         with datagram_socket("127.0.0.1", 0) as gone:
-            nobody = gone.getsockname()
-        one.sendto(b"lost", nobody)
+            closed_address = gone.getsockname()
+        one.sendto(b"lost", closed_address)
         two.sendto(b"here", one.getsockname())
         assert [data for data, _, _ in receive(one, 10)] == [b"here"]
 
 
-def test_an_error_that_lasts_holds_nobody_up() -> None:
+def test_a_persistent_error_does_not_loop_forever() -> None:
     one = Mock(family=socket.AF_INET6)
     one.recvfrom.side_effect = [OSError()] * 10
     assert receive(one, 10) == []

@@ -10,7 +10,7 @@ import pytest
 from starling.cluster.node.os.files import OsFiles
 
 
-def test_files(tmp_path: Path) -> None:
+def test_write_append_read_and_remove(tmp_path: Path) -> None:
     files = OsFiles()
     name = str(tmp_path / "file")
     assert files.read(name) is None
@@ -25,7 +25,7 @@ def test_files(tmp_path: Path) -> None:
         files.write_atomically(str(tmp_path / "none" / "file"), b"")
 
 
-def test_a_file_is_replaced_in_turns(tmp_path: Path) -> None:
+def test_non_durable_replacement_alternates_between_two_inodes(tmp_path: Path) -> None:
     files, path = OsFiles(), tmp_path / "nodes.conf"
     inodes = set()
     for text in (b"one", b"the second", b"3", b"fourth", b""):
@@ -35,7 +35,7 @@ def test_a_file_is_replaced_in_turns(tmp_path: Path) -> None:
     assert len(inodes) == 2
 
 
-def test_a_file_that_someone_has_linked_stays_what_it_is(tmp_path: Path) -> None:
+def test_a_hard_linked_backup_is_not_overwritten(tmp_path: Path) -> None:
     files, path, backup = OsFiles(), tmp_path / "nodes.conf", tmp_path / "backup"
     files.replace(str(path), b"one", durable=False)
     backup.hardlink_to(path)
@@ -46,12 +46,12 @@ def test_a_file_that_someone_has_linked_stays_what_it_is(tmp_path: Path) -> None
     assert backup.read_bytes() == b"one"
 
 
-def test_what_the_disk_had_last_is_never_written_into(tmp_path: Path) -> None:
+def test_the_last_fsynced_version_is_never_overwritten(tmp_path: Path) -> None:
     files, path, synced = OsFiles(), tmp_path / "nodes.conf", tmp_path / "nodes.conf.synced"
     files.replace(str(path), b"before", durable=False)
     files.replace(str(path), b"later", durable=False)
     files.replace(str(path), b"a vote", durable=True)
-    assert not (tmp_path / "nodes.conf.spare").exists()  # a power cut could bring it back
+    assert not (tmp_path / "nodes.conf.spare").exists()  # A power cut could bring it back.
     for text in (b"two", b"three", b"four"):
         files.replace(str(path), text, durable=False)
         assert synced.read_bytes() == b"a vote"
@@ -62,12 +62,12 @@ def test_what_the_disk_had_last_is_never_written_into(tmp_path: Path) -> None:
     assert synced.read_bytes() == b"four"
 
 
-def test_a_file_that_cannot_be_replaced_stays(tmp_path: Path) -> None:
+def test_replacing_a_file_in_a_missing_directory_raises(tmp_path: Path) -> None:
     with pytest.raises(OSError, match="No such file"):
         OsFiles().replace(str(tmp_path / "none" / "file"), b"", durable=False)
 
 
-def test_a_file_is_synced_while_the_node_goes_on(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_sync_soon_fsyncs_the_file_and_its_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     synced, done = [], threading.Event()
 
     def fsync(descriptor: int) -> None:
@@ -83,14 +83,14 @@ def test_a_file_is_synced_while_the_node_goes_on(tmp_path: Path, monkeypatch: py
     assert synced == [tmp_path / "file.syncing", tmp_path]
 
 
-def test_a_lock_is_held_once(tmp_path: Path) -> None:
+def test_a_lock_is_exclusive(tmp_path: Path) -> None:
     name = str(tmp_path / "lock")
     first = OsFiles()
     assert first.lock(name)
     assert not OsFiles().lock(name)
 
 
-def test_files_in_folders(tmp_path: Path) -> None:
+def test_file_operations_in_a_subdirectory(tmp_path: Path) -> None:
     files = OsFiles()
     folder = str(tmp_path / "folder")
     files.make_folder(folder)
@@ -109,7 +109,7 @@ def test_files_in_folders(tmp_path: Path) -> None:
         next(files.read_parts(one, 2))
 
 
-def test_who_may_read_a_file_stays_the_same(tmp_path: Path) -> None:
+def test_an_atomic_write_keeps_the_permissions(tmp_path: Path) -> None:
     path = tmp_path / "redis.conf"
     path.touch(mode=0o600)
     OsFiles().write_atomically(str(path), b"requirepass secret\n")

@@ -12,7 +12,7 @@ from starling.cluster.node.os.world import OsWorld
 from tests.cluster.node.loops import run_until
 
 
-def test_a_child_streams_the_memory_of_its_moment(world: OsWorld) -> None:
+def test_a_child_streams_memory_as_it_was_at_the_fork(world: OsWorld) -> None:
     state = {"value": b"before"}
     chunks: list[bytes] = []
     done: list[str] = []
@@ -33,7 +33,7 @@ def test_a_child_streams_the_memory_of_its_moment(world: OsWorld) -> None:
     child.kill()
 
 
-def test_a_child_that_fails_or_is_killed_says_so(world: OsWorld) -> None:
+def test_a_failed_or_killed_child_reports_the_reason(world: OsWorld) -> None:
     done: list[str] = []
 
     def fail() -> Iterable[bytes]:
@@ -71,7 +71,7 @@ def test_a_child_saves_a_file_or_leaves_the_old_one(world: OsWorld, tmp_path: Pa
     assert target.read_bytes() == b"onetwo"
 
 
-def test_nothing_is_left_of_a_child_that_a_signal_has_ended(world: OsWorld, tmp_path: Path) -> None:
+def test_a_killed_child_leaves_no_temporary_file(world: OsWorld, tmp_path: Path) -> None:
     done: list[str] = []
     target = tmp_path / "dump.rdb"
 
@@ -95,17 +95,17 @@ def test_nothing_is_left_of_a_child_that_a_signal_has_ended(world: OsWorld, tmp_
     assert list(tmp_path.iterdir()) == []
 
 
-def test_a_child_tells_how_far_it_came_before_it_is_done(world: OsWorld, tmp_path: Path) -> None:
-    account = Told()
+def test_a_child_reports_its_progress_before_it_finishes(world: OsWorld, tmp_path: Path) -> None:
+    progress = Progress()
     done: list[str] = []
-    world.fork_save(str(tmp_path / "file"), lambda: account.counted(b"a", b"b"), done.append, account)
+    world.fork_save(str(tmp_path / "file"), lambda: progress.counted(b"a", b"b"), done.append, progress)
     run_until(world, lambda: bool(done))
-    assert (done, account.keys_done, len(account.cow_bytes)) == ([""], 2, 1)
-    assert account.cow_bytes[0] > 0
+    assert (done, progress.keys_done, len(progress.cow_bytes)) == ([""], 2, 1)
+    assert progress.cow_bytes[0] > 0
 
 
-class Told:
-    """Counts each chunk as a key."""
+class Progress:
+    """A progress counter that counts each chunk as one key."""
 
     def __init__(self) -> None:
         self.keys_done = 0
@@ -121,7 +121,7 @@ class Told:
         self.cow_bytes.append(cow_bytes)
 
 
-def test_a_child_closes_what_is_open_and_tries_no_further(
+def test_a_child_closes_descriptors_only_up_to_the_highest_open_one(
     world: OsWorld, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     close_range, ends = os.closerange, []
@@ -140,4 +140,5 @@ def test_a_child_closes_what_is_open_and_tries_no_further(
     world.fork_stream(produce, chunks.append, done.append)
     os.close(highest)
     run_until(world, lambda: bool(done))
-    assert chunks == [b"%d 7" % (highest + 1)]  # three standard streams, three pipes, and the listing
+    # Three standard streams, three pipes, and the directory listing.
+    assert chunks == [b"%d 7" % (highest + 1)]

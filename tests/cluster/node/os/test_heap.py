@@ -1,4 +1,4 @@
-"""The twin of cluster/node/os/heap.py, on a node: a heap belongs to a whole process."""
+"""Tests heap.py in a separate node process, because its settings affect the whole process."""
 
 from __future__ import annotations
 
@@ -11,12 +11,12 @@ from starling.cluster.node.os.heap import STEP_BYTES
 from starling.tools.admin.waiting import wait_until
 from tests.support.process import Start, ready
 
-pytestmark = pytest.mark.skipif(platform.libc_ver()[0] != "glibc", reason="it is glibc's heap")
+pytestmark = pytest.mark.skipif(platform.libc_ver()[0] != "glibc", reason="needs glibc")
 VALUE_BYTES = 1 << 16
 
 
 @pytest.mark.parametrize("kept_keys", [0, 5], ids=["at the end", "between other keys"])
-def test_free_memory_goes_back_bit_by_bit(start: Start, kept_keys: int) -> None:
+def test_free_memory_is_released_gradually(start: Start, kept_keys: int) -> None:
     _, client = ready(start, "--save", "", "--enable-debug-command", "yes")
     with client, client.pipeline() as requests:
         debug = partial(requests.execute_command, "DEBUG")
@@ -38,6 +38,6 @@ def test_free_memory_goes_back_bit_by_bit(start: Start, kept_keys: int) -> None:
             steps = (client.info()["used_memory_rss"] - before_bytes) // STEP_BYTES
             return f"{steps} steps" if steps > 4 else ""
 
-        wait_until("the memory to go back", surplus, 30)
+        wait_until("the memory to be released", surplus, 30)
         debug("DIGEST")
         assert requests.execute() == [digest]

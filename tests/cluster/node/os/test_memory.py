@@ -1,4 +1,4 @@
-"""The twin of cluster/node/os_memory.py."""
+"""Tests the measurement of allocated memory."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ MEGABYTE = 1 << 20
 
 
 def counted(memory: OsMemory) -> tuple[int, int]:
-    gc.collect()  # what other tests have left may go in the middle of this one
-    memory.release()  # so that it counts anew
-    told = memory.allocated()
-    return told.small_blocks, told.large_bytes
+    gc.collect()  # Garbage from other tests must not be freed during this one.
+    memory.release()  # This clears the cached measurement.
+    usage = memory.allocated()
+    return usage.small_blocks, usage.large_bytes
 
 
-def test_large_objects_are_counted_by_their_bytes_and_given_back() -> None:
+def test_large_objects_are_counted_in_bytes_until_they_are_freed() -> None:
     memory = OsMemory()
     _, before = counted(memory)
     large = [bytes(MEGABYTE) for _ in range(20)]
@@ -32,25 +32,25 @@ def test_small_objects_are_counted() -> None:
     memory = OsMemory()
     before, _ = counted(memory)
     small = [b"%d" % number for number in range(10_000, 30_000)]
-    assert 19_000 < counted(memory)[0] - before < 21_000  # other threads of this process have objects, too
+    assert 19_000 < counted(memory)[0] - before < 21_000  # Other threads allocate objects too.
     small.clear()
     assert counted(memory)[0] - before < 1_000
 
 
-def test_what_one_turn_has_freed_serves_the_next() -> None:
+def test_freed_memory_is_reused_without_page_faults() -> None:
     OsMemory()
 
-    def faults_of_turns(count: int) -> int:
+    def page_faults(count: int) -> int:
         before = getrusage(RUSAGE_SELF).ru_minflt
         for _ in range(count):
             assert len([b"x" * 200_000 for _ in range(40)]) == 40
         return getrusage(RUSAGE_SELF).ru_minflt - before
 
-    faults_of_turns(1)
-    assert faults_of_turns(20) < 1000
+    page_faults(1)
+    assert page_faults(20) < 1000
 
 
-def test_a_count_is_kept_for_a_while(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_measurement_is_cached(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("starling.cluster.node.os.memory.CACHE_TIME_FACTOR", 10**9)
     memory = OsMemory()
     first = memory.allocated()
@@ -61,7 +61,7 @@ def test_a_count_is_kept_for_a_while(monkeypatch: pytest.MonkeyPatch) -> None:
     assert memory.allocated() is not first
 
 
-def test_resident_memory_is_what_there_is_without_the_library() -> None:
-    told = resident()
-    assert told.small_blocks == 0
-    assert told.large_bytes > MEGABYTE
+def test_the_fallback_reports_resident_memory() -> None:
+    usage = resident()
+    assert usage.small_blocks == 0
+    assert usage.large_bytes > MEGABYTE

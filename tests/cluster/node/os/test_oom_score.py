@@ -5,7 +5,7 @@ from pathlib import Path
 from starling.cluster.node.os.oom_score import OomScore
 
 
-def test_what_was_there_before_comes_back(tmp_path: Path) -> None:
+def test_the_score_is_set_clamped_and_restored(tmp_path: Path) -> None:
     path = tmp_path / "oom_score_adj"
     path.write_text("100\n")
     score = OomScore(path)

@@ -1,4 +1,4 @@
-"""The twin of cluster/node/os/poller.py."""
+"""Tests how the poller batches reads and isolates failing connections."""
 
 from __future__ import annotations
 
@@ -11,14 +11,14 @@ from tests.cluster.node.loops import Recorder, run_until
 
 
 def connected(world: OsWorld, stack: ExitStack, ends: list[Recorder]) -> list[socket.socket]:
-    """A client for each of these ends."""
+    """Connects one client socket to each endpoint, and returns the sockets."""
     port = world.listen("127.0.0.1", 0, iter(ends).__next__).port
     clients = [stack.enter_context(socket.create_connection(("127.0.0.1", port), 5)) for _ in ends]
     run_until(world, lambda: all(end.link for end in ends))
     return clients
 
 
-def test_nothing_leaves_before_the_turn_has_ended(world: OsWorld) -> None:
+def test_no_output_is_sent_before_the_batch_ends(world: OsWorld) -> None:
     class Talkative(Recorder):
         def received(self, data: bytes) -> None:
             super().received(data * 100_000)
@@ -33,7 +33,7 @@ def test_nothing_leaves_before_the_turn_has_ended(world: OsWorld) -> None:
         assert client.recv(1) == b"x"
 
 
-def test_an_end_that_fails_costs_its_own_connection_only(world: OsWorld) -> None:
+def test_a_failing_endpoint_closes_only_its_own_connection(world: OsWorld) -> None:
     class Failing(Recorder):
         def received(self, data: bytes) -> None:
             raise RuntimeError(data)
@@ -62,7 +62,7 @@ def test_a_paused_link_with_unsent_bytes_ends_with_its_peer(world: OsWorld) -> N
     assert end.link.unsent_bytes() == 0
 
 
-def test_a_connection_gets_the_keepalive_of_its_moment(world: OsWorld) -> None:
+def test_a_new_connection_uses_the_current_keepalive_setting(world: OsWorld) -> None:
     end = Recorder()
     port = world.listen("127.0.0.1", 0, lambda: end).port
     world.keepalive_s = 7
@@ -73,7 +73,7 @@ def test_a_connection_gets_the_keepalive_of_its_moment(world: OsWorld) -> None:
             assert accepted.getsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE) == 7
 
 
-def test_no_reply_leaves_if_the_work_after_the_reads_fails(world: OsWorld) -> None:
+def test_no_reply_is_sent_if_the_after_callback_fails(world: OsWorld) -> None:
     reported = []
     world.on_error = lambda _where, error: reported.append(type(error))
     with ExitStack() as stack:

@@ -29,7 +29,7 @@ def test_a_stream_carries_bytes_both_ways_and_ends_once(world: OsWorld) -> None:
     listener.close()
 
 
-def test_what_comes_at_once_can_be_waited_for(world: OsWorld) -> None:
+def test_read_soon_returns_data_without_the_event_loop(world: OsWorld) -> None:
     client = Recorder()
     with socket.create_server(("127.0.0.1", 0)) as server:
         world.connect("127.0.0.1", server.getsockname()[1], client)
@@ -46,7 +46,7 @@ def test_what_comes_at_once_can_be_waited_for(world: OsWorld) -> None:
     run_until(world, lambda: bool(client.ends))
 
 
-def test_close_sends_what_was_written_and_abort_does_not_wait(world: OsWorld) -> None:
+def test_close_sends_the_queued_data_first(world: OsWorld) -> None:
     server, client = Recorder(), Recorder()
     listener = world.listen("127.0.0.1", 0, lambda: server)
     world.connect("127.0.0.1", listener.port, client)
@@ -75,7 +75,7 @@ def test_paused_reading_holds_bytes_back(world: OsWorld) -> None:
     listener.close()
 
 
-def test_a_connection_that_fails_says_why(world: OsWorld) -> None:
+def test_a_failed_connect_reports_the_reason(world: OsWorld) -> None:
     with socket.socket() as free:
         free.bind(("127.0.0.1", 0))
         port = free.getsockname()[1]
@@ -89,7 +89,7 @@ def test_a_connection_that_fails_says_why(world: OsWorld) -> None:
     assert odd.link is None
 
 
-def test_a_connection_that_is_reset_says_so_in_the_system_s_words(world: OsWorld) -> None:
+def test_a_connection_reset_is_reported_with_the_system_message(world: OsWorld) -> None:
     with socket.create_server(("127.0.0.1", 0)) as server:
         client = Recorder()
         world.connect("127.0.0.1", server.getsockname()[1], client)
@@ -101,7 +101,7 @@ def test_a_connection_that_is_reset_says_so_in_the_system_s_words(world: OsWorld
     assert client.ends == ["Connection reset by peer"]
 
 
-def test_a_port_in_use_is_known_at_once(world: OsWorld) -> None:
+def test_binding_a_port_in_use_raises(world: OsWorld) -> None:
     listener = world.listen("127.0.0.1", 0, Recorder)
     with pytest.raises(OSError, match="in use"):
         world.listen("127.0.0.1", listener.port, Recorder)
@@ -111,7 +111,7 @@ def test_a_port_in_use_is_known_at_once(world: OsWorld) -> None:
     datagrams.close()
 
 
-def test_a_unix_socket_replaces_what_a_dead_process_left(world: OsWorld, tmp_path: Path) -> None:
+def test_a_unix_socket_replaces_a_stale_socket_file_but_no_other_file(world: OsWorld, tmp_path: Path) -> None:
     path = str(tmp_path / "socket")
     with socket.socket(socket.AF_UNIX) as left:
         left.bind(path)
@@ -131,8 +131,8 @@ def test_a_unix_socket_replaces_what_a_dead_process_left(world: OsWorld, tmp_pat
 
 def test_datagrams_arrive_with_their_sender(world: OsWorld) -> None:
     got: list[tuple[bytes, str, int]] = []
-    one = world.datagram("127.0.0.1", 0, lambda *what: got.append(what))
-    two = world.datagram("127.0.0.1", 0, lambda *what: got.append(what))
+    one = world.datagram("127.0.0.1", 0, lambda *datagram: got.append(datagram))
+    two = world.datagram("127.0.0.1", 0, lambda *datagram: got.append(datagram))
     two.send(b"hi", "127.0.0.1", one.port)
     run_until(world, lambda: bool(got))
     assert got == [(b"hi", "127.0.0.1", two.port)]
@@ -144,13 +144,13 @@ def test_datagrams_arrive_with_their_sender(world: OsWorld) -> None:
     two.close()
 
 
-def test_the_system_says_which_address_it_sends_from() -> None:
+def test_address_towards_returns_the_source_address() -> None:
     assert address_towards("127.0.0.9") == "127.0.0.1"
     assert address_towards("::1") == "::1"
     assert address_towards("not an address") == ""
 
 
-def test_a_name_leads_to_addresses_or_to_none(world: OsWorld) -> None:
+def test_resolve_returns_addresses_or_an_empty_tuple(world: OsWorld) -> None:
     found: list[tuple[str, ...]] = []
     world.resolve("localhost", found.append)
     run_until(world, lambda: len(found) == 1)
@@ -160,7 +160,7 @@ def test_a_name_leads_to_addresses_or_to_none(world: OsWorld) -> None:
     assert found[1] == ()
 
 
-def test_a_flood_of_datagrams_is_taken_together_and_whole(
+def test_a_flood_of_datagrams_is_read_in_batches_without_loss(
     world: OsWorld, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(sockets, "_BATCHING_RATE", 5)
@@ -169,21 +169,22 @@ def test_a_flood_of_datagrams_is_taken_together_and_whole(
     for number in range(6):
         port.send(b"%d" % number, "127.0.0.1", port.port)
         run_until(world, lambda number=number: len(found) > number)  # type: ignore[misc]
-    looks = 0
-    look = sockets.OsDatagramPort._choose_pace
+    wakeups = 0
+    choose_pace = sockets.OsDatagramPort._choose_pace
 
     def count(port: sockets.OsDatagramPort) -> None:
-        nonlocal looks
-        looks += 1
-        look(port)
+        nonlocal wakeups
+        wakeups += 1
+        choose_pace(port)
 
     monkeypatch.setattr(sockets.OsDatagramPort, "_choose_pace", count)
     for number in range(6, 206):
         port.send(b"%d" % number, "127.0.0.1", port.port)
     run_until(world, lambda: len(found) == 206)
     assert found == [b"%d" % number for number in range(206)]
-    assert looks <= 206 // 128 + 2
-    run_until(world, lambda: not port._is_batching)  # calm again: what comes is taken at once
+    assert wakeups <= 206 // 128 + 2
+    # The flood is over, so datagrams are read on arrival again.
+    run_until(world, lambda: not port._is_batching)
     port.send(b"last", "127.0.0.1", port.port)
     run_until(world, lambda: found[-1] == b"last")
     port.close()

@@ -14,7 +14,9 @@ from tests.support.oracle import SERVER
 
 
 def options(certificates: Certificates, **changes: str) -> Options:
-    """A node with certificates, and some directives that are otherwise; "" takes one away."""
+    """Returns options with the test certificates configured. `changes` overrides directives; "" clears
+    one.
+    """
     made = Options()
     settings = certificates.options() | {name.replace("_", "-"): value for name, value in changes.items()}
     for name, value in settings.items():
@@ -22,7 +24,7 @@ def options(certificates: Certificates, **changes: str) -> Options:
     return made
 
 
-def test_each_side_asks_whom_it_should(certificates: Certificates) -> None:
+def test_tls_auth_clients_affects_only_the_client_context(certificates: Certificates) -> None:
     for answer, mode in (("yes", "CERT_REQUIRED"), ("optional", "CERT_OPTIONAL"), ("no", "CERT_NONE")):
         contexts = load_contexts(options(certificates, tls_auth_clients=answer))
         assert contexts.of("clients").verify_mode.name == mode
@@ -30,7 +32,7 @@ def test_each_side_asks_whom_it_should(certificates: Certificates) -> None:
         assert contexts.outgoing.verify_mode.name == "CERT_REQUIRED"
 
 
-def test_a_key_is_opened_with_its_password(certificates: Certificates) -> None:
+def test_an_encrypted_key_needs_its_password(certificates: Certificates) -> None:
     locked = {
         "tls_cert_file": str(certificates.encrypted.certificate),
         "tls_key_file": str(certificates.encrypted.key),
@@ -41,13 +43,13 @@ def test_a_key_is_opened_with_its_password(certificates: Certificates) -> None:
             load_contexts(options(certificates, **locked, tls_key_file_pass=wrong))
 
 
-def test_what_a_node_shows_to_others_may_be_another_certificate(certificates: Certificates) -> None:
+def test_the_client_certificate_is_used_only_together_with_its_key(certificates: Certificates) -> None:
     load_contexts(options(certificates, tls_client_cert_file="not used without a key"))
     with pytest.raises(TlsError, match="Failed to load certificate: nowhere"):
         load_contexts(options(certificates, tls_client_cert_file="nowhere", tls_client_key_file="nowhere"))
 
 
-MISTAKES = [
+INVALID_SETTINGS = [
     {"tls-cert-file": ""},
     {"tls-key-file": ""},
     {"tls-ca-cert-file": ""},
@@ -66,26 +68,26 @@ MISTAKES = [
 
 @pytest.mark.parity
 @pytest.mark.usefixtures("oracle")
-@pytest.mark.parametrize("mistake", MISTAKES, ids=lambda mistake: " ".join(mistake))
-def test_a_mistake_is_called_what_redis_calls_it(
-    certificates: Certificates, tmp_path: Path, mistake: dict[str, str]
+@pytest.mark.parametrize("invalid", INVALID_SETTINGS, ids=lambda invalid: " ".join(invalid))
+def test_configuration_errors_match_redis(
+    certificates: Certificates, tmp_path: Path, invalid: dict[str, str]
 ) -> None:
-    """The words of the system's and OpenSSL's own differ."""
-    given = {
+    """Only the start of each message is compared, because the details from the system and OpenSSL differ."""
+    settings = {
         name: str(certificates.tls_failed.key) if value == "STRANGE" else value
-        for name, value in (certificates.options() | mistake).items()
+        for name, value in (certificates.options() | invalid).items()
     }
     assert SERVER is not None
-    words = [word for name, value in given.items() for word in (f"--{name}", value)]
+    args = [arg for name, value in settings.items() for arg in (f"--{name}", value)]
     theirs = subprocess.run(
-        [SERVER, "--port", "0", "--tls-port", "1", *words],
+        [SERVER, "--port", "0", "--tls-port", "1", *args],
         cwd=tmp_path,
         capture_output=True,
         text=True,
         timeout=20,
     ).stdout
     ours = Options()
-    for name, value in given.items():
+    for name, value in settings.items():
         ours.set(name, [value])
     with pytest.raises(TlsError) as error:
         load_contexts(ours)
@@ -97,7 +99,7 @@ def test_a_mistake_is_called_what_redis_calls_it(
     ("protocols", "versions"),
     [("", ("TLSv1_2", "TLSv1_3")), ("TLSv1.2", ("TLSv1_2", "TLSv1_2")), ("tlsv1.3", ("TLSv1_3", "TLSv1_3"))],
 )
-def test_only_these_versions_are_spoken(
+def test_tls_protocols_sets_the_version_range(
     certificates: Certificates, protocols: str, versions: tuple[str, str]
 ) -> None:
     context = load_contexts(options(certificates, tls_protocols=protocols)).outgoing

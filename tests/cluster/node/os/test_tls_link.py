@@ -20,7 +20,7 @@ LARGE = b"0123456789abcdef" * (1 << 20)
 
 @pytest.fixture
 def pair(world: OsWorld, certificates: Certificates) -> tuple[Recorder, Recorder]:
-    """Both ends of a connection."""
+    """Returns the server and client endpoints of an established TLS connection."""
     world.use_tls(options(certificates))
     server, client = Recorder(), Recorder()
     listener = world.listen("127.0.0.1", 0, lambda: server, tls="clients")
@@ -34,7 +34,9 @@ def link_of(end: Recorder) -> Link:
     return end.link
 
 
-def test_what_the_peer_does_not_take_is_unsent(world: OsWorld, pair: tuple[Recorder, Recorder]) -> None:
+def test_data_that_the_peer_does_not_read_counts_as_unsent(
+    world: OsWorld, pair: tuple[Recorder, Recorder]
+) -> None:
     server, client = pair
     link_of(client).pause_reading()
     link_of(server).write(LARGE)
@@ -46,7 +48,9 @@ def test_what_the_peer_does_not_take_is_unsent(world: OsWorld, pair: tuple[Recor
     assert link_of(server).unsent_bytes() == 0
 
 
-def test_a_close_waits_until_all_is_taken(world: OsWorld, pair: tuple[Recorder, Recorder]) -> None:
+def test_close_waits_until_the_peer_has_read_everything(
+    world: OsWorld, pair: tuple[Recorder, Recorder]
+) -> None:
     server, client = pair
     link_of(client).pause_reading()
     link_of(server).write(LARGE)
@@ -57,7 +61,7 @@ def test_a_close_waits_until_all_is_taken(world: OsWorld, pair: tuple[Recorder, 
     assert client.data == LARGE
 
 
-def test_what_was_held_back_goes_with_a_peer_that_is_gone(
+def test_unsent_data_is_discarded_when_the_peer_disconnects(
     world: OsWorld, pair: tuple[Recorder, Recorder]
 ) -> None:
     server, client = pair
@@ -73,17 +77,17 @@ def test_what_was_held_back_goes_with_a_peer_that_is_gone(
     ("name", "alert"),
     [("", "CERTIFICATE_REQUIRED"), ("expired", "CERTIFICATE_EXPIRED"), ("strange", "UNKNOWN_CA")],
 )
-def test_a_client_is_told_what_is_wrong_with_its_certificate(
+def test_a_client_with_a_bad_certificate_receives_the_tls_alert(
     world: OsWorld, certificates: Certificates, name: str, alert: str
 ) -> None:
     world.use_tls(options(certificates))
     listener = world.listen("127.0.0.1", 0, Recorder, tls="clients")
-    shown = getattr(certificates, name, None)
+    identity = getattr(certificates, name, None)
     context = tls_context(
-        certificates.authority, *((shown.certificate, shown.key) if shown else (None, None))
+        certificates.authority, *((identity.certificate, identity.key) if identity else (None, None))
     )
 
-    def ask() -> str:
+    def ping() -> str:
         with socket.create_connection(("127.0.0.1", listener.port), timeout=10) as plain:
             try:
                 with context.wrap_socket(plain, server_hostname="localhost") as encrypted:
@@ -94,7 +98,7 @@ def test_a_client_is_told_what_is_wrong_with_its_certificate(
                 return str(error.reason)
 
     with ThreadPoolExecutor(1) as threads:
-        answer = threads.submit(ask)
+        answer = threads.submit(ping)
         run_until(world, answer.done)
     assert answer.result().endswith(alert)
 
@@ -110,7 +114,7 @@ def test_small_and_large_writes_keep_their_order(world: OsWorld, pair: tuple[Rec
     assert client.data == b"".join(pieces)
 
 
-def test_an_end_that_came_with_data_waits_while_reading_is_paused(
+def test_a_close_that_follows_data_is_deferred_while_reading_is_paused(
     world: OsWorld, pair: tuple[Recorder, Recorder], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     server, client = pair

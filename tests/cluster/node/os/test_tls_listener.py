@@ -13,8 +13,8 @@ from tests.cluster.node.os.test_tls import options
 from tests.support.certificates import Certificates
 
 
-class Guests:
-    """What a listener has accepted."""
+class Accepted:
+    """Records the connections that a listener has accepted."""
 
     def __init__(self) -> None:
         self.all: list[Recorder] = []
@@ -23,7 +23,7 @@ class Guests:
         self.all.append(Recorder(echo=True))
         return self.all[-1]
 
-    def are_gone(self, count: int) -> bool:
+    def have_closed(self, count: int) -> bool:
         return sum(bool(each.ends) for each in self.all) == count
 
 
@@ -33,17 +33,17 @@ def secured(world: OsWorld, certificates: Certificates) -> OsWorld:
     return world
 
 
-def test_bytes_go_both_ways_and_the_end_comes_once(secured: OsWorld) -> None:
-    guests, client = Guests(), Recorder()
-    listener = secured.listen("127.0.0.1", 0, guests.accept, tls="members")
+def test_data_flows_both_ways_and_close_is_reported_once(secured: OsWorld) -> None:
+    accepted, client = Accepted(), Recorder()
+    listener = secured.listen("127.0.0.1", 0, accepted.accept, tls="members")
     secured.connect("127.0.0.1", listener.port, client, by_tls=True)
     run_until(secured, lambda: client.link is not None)
     assert client.link is not None
     client.link.write(b"x" * 300_000)
     run_until(secured, lambda: len(client.data) == 300_000)
     client.link.close()
-    run_until(secured, lambda: bool(client.ends) and guests.are_gone(1))
-    assert (client.ends, guests.all[0].ends) == ([""], [""])
+    run_until(secured, lambda: bool(client.ends) and accepted.have_closed(1))
+    assert (client.ends, accepted.all[0].ends) == ([""], [""])
 
 
 @pytest.mark.parametrize(
@@ -53,45 +53,47 @@ def test_bytes_go_both_ways_and_the_end_comes_once(secured: OsWorld) -> None:
         ("expired", "SSL: certificate verify failed: certificate has expired"),
     ],
 )
-def test_a_certificate_that_is_no_good_lets_nobody_in(
+def test_a_peer_with_a_bad_certificate_is_rejected(
     secured: OsWorld, certificates: Certificates, name: str, reason: str
 ) -> None:
-    guests, client = Guests(), Recorder()
-    listener = secured.listen("127.0.0.1", 0, guests.accept, tls="members")
+    accepted, client = Accepted(), Recorder()
+    listener = secured.listen("127.0.0.1", 0, accepted.accept, tls="members")
     identity: Identity = getattr(certificates, name)
-    shown = {"tls_client_cert_file": str(identity.certificate), "tls_client_key_file": str(identity.key)}
-    secured.use_tls(options(certificates, **shown))
+    presented = {"tls_client_cert_file": str(identity.certificate), "tls_client_key_file": str(identity.key)}
+    secured.use_tls(options(certificates, **presented))
     secured.connect("127.0.0.1", listener.port, client, by_tls=True)
-    run_until(secured, lambda: guests.are_gone(1) and bool(client.ends))
-    assert guests.all[0].link is None
-    assert guests.all[0].ends[0].startswith(reason)
+    run_until(secured, lambda: accepted.have_closed(1) and bool(client.ends))
+    assert accepted.all[0].link is None
+    assert accepted.all[0].ends[0].startswith(reason)
 
 
-def test_nor_does_one_let_us_go_on(secured: OsWorld, certificates: Certificates) -> None:
-    guests, client = Guests(), Recorder()
-    strange = certificates.tls_failed
+def test_a_server_with_an_untrusted_certificate_is_rejected(
+    secured: OsWorld, certificates: Certificates
+) -> None:
+    accepted, client = Accepted(), Recorder()
+    untrusted = certificates.tls_failed
     secured.use_tls(
-        options(certificates, tls_cert_file=str(strange.certificate), tls_key_file=str(strange.key))
+        options(certificates, tls_cert_file=str(untrusted.certificate), tls_key_file=str(untrusted.key))
     )
-    listener = secured.listen("127.0.0.1", 0, guests.accept, tls="clients")
+    listener = secured.listen("127.0.0.1", 0, accepted.accept, tls="clients")
     secured.connect("127.0.0.1", listener.port, client, by_tls=True)
     run_until(secured, lambda: bool(client.ends))
     assert client.link is None
     assert client.ends[0].startswith("SSL: certificate verify failed: ")
 
 
-def test_new_certificates_are_for_new_connections(secured: OsWorld, certificates: Certificates) -> None:
-    guests = Guests()
-    listener = secured.listen("127.0.0.1", 0, guests.accept, tls="clients")
+def test_new_certificates_apply_only_to_new_connections(secured: OsWorld, certificates: Certificates) -> None:
+    accepted = Accepted()
+    listener = secured.listen("127.0.0.1", 0, accepted.accept, tls="clients")
     first, second = Recorder(), Recorder()
     secured.connect("127.0.0.1", listener.port, first, by_tls=True)
     run_until(secured, lambda: first.link is not None)
-    strange = certificates.tls_failed
+    untrusted = certificates.tls_failed
     secured.use_tls(
         options(
             certificates,
-            tls_cert_file=str(strange.certificate),
-            tls_key_file=str(strange.key),
+            tls_cert_file=str(untrusted.certificate),
+            tls_key_file=str(untrusted.key),
             tls_ca_cert_file=str(certificates.untrusted_ca_file),
         )
     )
@@ -102,41 +104,43 @@ def test_new_certificates_are_for_new_connections(secured: OsWorld, certificates
     run_until(secured, lambda: first.data == b"still here")
 
 
-def test_who_does_not_speak_tls_is_told_apart(secured: OsWorld) -> None:
-    guests, client = Guests(), Recorder()
-    listener = secured.listen("127.0.0.1", 0, guests.accept, tls="clients")
+def test_a_plaintext_client_is_reported_with_its_address(secured: OsWorld) -> None:
+    accepted, client = Accepted(), Recorder()
+    listener = secured.listen("127.0.0.1", 0, accepted.accept, tls="clients")
     secured.connect("127.0.0.1", listener.port, client)
     run_until(secured, lambda: client.link is not None)
     assert client.link is not None
     client.link.write(b"PING\r\n")
-    run_until(secured, lambda: guests.are_gone(1))
+    run_until(secured, lambda: accepted.have_closed(1))
     host, port = client.link.local_address
-    assert guests.all[0].ends == [f"SSL: wrong version number (addr={host}:{port})"]
+    assert accepted.all[0].ends == [f"SSL: wrong version number (addr={host}:{port})"]
 
 
-def test_those_who_stall_give_way(secured: OsWorld, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_oldest_stalled_handshakes_are_aborted_at_the_limit(
+    secured: OsWorld, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(tls_listener, "HANDSHAKES_MAX", 20)
-    guests, client = Guests(), Recorder()
-    listener = secured.listen("127.0.0.1", 0, guests.accept, tls="clients")
+    accepted, client = Accepted(), Recorder()
+    listener = secured.listen("127.0.0.1", 0, accepted.accept, tls="clients")
     silent = [socket.create_connection(("127.0.0.1", listener.port)) for _ in range(100)]
-    run_until(secured, lambda: guests.are_gone(80))
+    run_until(secured, lambda: accepted.have_closed(80))
     secured.connect("127.0.0.1", listener.port, client, by_tls=True)
     run_until(secured, lambda: client.link is not None)
-    assert guests.are_gone(81)
+    assert accepted.have_closed(81)
     for each in silent:
         each.close()
 
 
-def test_a_handshake_ends_in_time(secured: OsWorld, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_stalled_handshake_times_out(secured: OsWorld, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(tls_listener, "HANDSHAKE_S", 0.05)
-    guests = Guests()
-    listener = secured.listen("127.0.0.1", 0, guests.accept, tls="clients")
+    accepted = Accepted()
+    listener = secured.listen("127.0.0.1", 0, accepted.accept, tls="clients")
     with socket.create_connection(("127.0.0.1", listener.port)):
-        run_until(secured, lambda: guests.are_gone(1))
-    assert "taking longer" in guests.all[0].ends[0]
+        run_until(secured, lambda: accepted.have_closed(1))
+    assert "taking longer" in accepted.all[0].ends[0]
 
 
-def test_what_handshakes_hold_is_told_apart_until_they_end(secured: OsWorld) -> None:
+def test_memory_of_pending_handshakes_is_reported_separately(secured: OsWorld) -> None:
     listener = secured.listen("127.0.0.1", 0, Recorder, tls="clients")
     before, client = secured.allocated(force=True), Recorder()
     silent = [socket.create_connection(("127.0.0.1", listener.port)) for _ in range(40)]

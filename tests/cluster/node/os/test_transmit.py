@@ -1,4 +1,4 @@
-"""The twin of cluster/node/os/transmit.py, in the form that runs."""
+"""Tests transmit.py, or its Cython version in the compiled build."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ def pair() -> Iterator[Pair]:
 
 
 @pytest.mark.parametrize("kind", [bytes, bytearray])
-def test_what_was_received_is_not_changed_by_later_reads(pair: Pair, kind: type[bytes]) -> None:
+def test_received_data_is_not_changed_by_later_reads(pair: Pair, kind: type[bytes]) -> None:
     data = kind(Random(1).randbytes(2 * READ_BYTES + 10))
     assert send(pair[0].fileno(), data, 3) == len(data) - 3
     pieces = [receive(pair[1].fileno()) for _ in range(3)]
@@ -29,7 +29,7 @@ def test_what_was_received_is_not_changed_by_later_reads(pair: Pair, kind: type[
     assert b"".join(pieces) == data[3:]
 
 
-def test_nothing_yet_is_told_from_the_end(pair: Pair) -> None:
+def test_no_data_is_distinguished_from_end_of_stream(pair: Pair) -> None:
     ours, peer = pair
     with pytest.raises(BlockingIOError):
         receive(ours.fileno())

@@ -20,12 +20,12 @@ def test_timers_never_fire_early_and_can_be_cancelled(world: OsWorld) -> None:
         world.call_at(start_ms + delay_ms, partial(note, start_ms + delay_ms))
     world.call_at(start_ms + 5, lambda: fired.append((0, 0))).cancel()
     run_until(world, lambda: len(fired) == 4)
-    # On a busy machine several are due when the loop turns, and come in any order.
+    # On a busy machine, several timers can be due in one loop iteration and fire in any order.
     assert {when for when, _ in fired} == {start_ms + delay_ms for delay_ms in delays_ms}
     assert all(at >= when > 0 for when, at in fired)
 
 
-def test_the_steady_clock_starts_at_unix_time(world: OsWorld) -> None:
+def test_the_monotonic_clock_starts_at_unix_time(world: OsWorld) -> None:
     assert abs(world.now_ms() - world.unix_ms()) < 1000
     assert abs(world.unix_us() // 1000 - world.unix_ms()) < 1000
 
@@ -43,13 +43,13 @@ def test_usage_is_plausible(world: OsWorld) -> None:
     assert usage.cpu_user_s > 0
 
 
-def test_a_stalled_process_stands_still(world: OsWorld) -> None:
+def test_stall_blocks_the_process(world: OsWorld) -> None:
     before_ms = world.now_ms()
     world.stall(20_000)
     assert world.now_ms() >= before_ms + 19
 
 
-def test_a_log_that_can_t_be_written_stops_nothing(world: OsWorld) -> None:
+def test_an_unwritable_log_does_not_raise(world: OsWorld) -> None:
     world.log_to("/dev/full")
     for _ in range(3):
         world.log("a line")
@@ -57,14 +57,14 @@ def test_a_log_that_can_t_be_written_stops_nothing(world: OsWorld) -> None:
         world._log.close()
 
 
-def test_signals_are_heard_whether_the_loop_runs_already_or_not(world: OsWorld) -> None:
-    before, heard = signal.getsignal(signal.SIGTERM), list[int]()
+def test_signals_are_handled_before_and_after_the_loop_starts(world: OsWorld) -> None:
+    before, handled = signal.getsignal(signal.SIGTERM), list[int]()
     try:
-        world.on_signal(signal.SIGTERM, lambda: heard.append(1))
+        world.on_signal(signal.SIGTERM, lambda: handled.append(1))
         signal.raise_signal(signal.SIGTERM)
-        run_until(world, lambda: len(heard) == 1)
+        run_until(world, lambda: len(handled) == 1)
         world.loop.call_soon(signal.raise_signal, signal.SIGTERM)
-        run_until(world, lambda: len(heard) == 2)
+        run_until(world, lambda: len(handled) == 2)
     finally:
         world.loop.remove_signal_handler(signal.SIGTERM)
         signal.signal(signal.SIGTERM, before)
@@ -81,7 +81,7 @@ def test_a_child_fails_if_one_of_its_chunks_is_not_delivered(world: OsWorld) -> 
     assert (ends, reported) == (["Cannot allocate memory"], [MemoryError])
 
 
-def test_a_failing_datagram_does_not_cost_those_behind_it(world: OsWorld) -> None:
+def test_a_failing_datagram_handler_does_not_drop_later_datagrams(world: OsWorld) -> None:
     reported, numbers = [], []
     world.on_error = lambda _where, error: reported.append(type(error))
     port = world.datagram("127.0.0.1", 0, lambda data, *_: numbers.append(int(data)))

@@ -18,7 +18,7 @@ def fields(single: SingleNode) -> dict[str, str | int]:
     return single.node.engine_host.info_fields("persistence")
 
 
-def test_a_write_is_in_the_file_before_its_reply_leaves() -> None:
+def test_a_write_is_in_the_file_before_its_reply_is_sent() -> None:
     single = appending()
     raw = single.connect()
     single.disk.contents[INCREMENT] = b""
@@ -29,7 +29,7 @@ def test_a_write_is_in_the_file_before_its_reply_leaves() -> None:
     assert single.connect().send(b"GET a\r\n") == b"$1\r\n1\r\n"
 
 
-def test_always_syncs_before_the_reply_once_for_all_of_one_read(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_always_fsyncs_once_per_batch_before_replying(monkeypatch: pytest.MonkeyPatch) -> None:
     single = appending(appendfsync="always")
     raw = single.connect()
     syncs: list[bytes] = []
@@ -78,7 +78,9 @@ def test_writes_are_refused_until_the_file_can_be_written_again(monkeypatch: pyt
 
 
 @pytest.mark.parametrize("operation", ["write", "sync"])
-def test_always_ends_the_process_rather_than_promise(operation: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_always_exits_instead_of_acknowledging_on_a_disk_error(
+    operation: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
     single = appending(appendfsync="always")
     raw = single.connect()
     broken(monkeypatch, operation)
@@ -87,7 +89,7 @@ def test_always_ends_the_process_rather_than_promise(operation: str, monkeypatch
     assert single.logged("Exiting...")
 
 
-def test_an_fsync_that_fails_in_the_background_is_told(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_failed_background_fsync_rejects_writes(monkeypatch: pytest.MonkeyPatch) -> None:
     single = appending()
     raw = single.connect()
     with monkeypatch.context() as patch:
@@ -99,7 +101,7 @@ def test_an_fsync_that_fails_in_the_background_is_told(monkeypatch: pytest.Monke
     assert raw.send(SET) == b"+OK\r\n"
 
 
-def test_a_busy_disk_is_waited_for_two_seconds_at_most(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_slow_fsync_postpones_writing_for_at_most_two_seconds(monkeypatch: pytest.MonkeyPatch) -> None:
     single = appending()
     raw = single.connect()
     monkeypatch.setattr(SimAppendFile, "sync_soon", lambda *_: None)
@@ -113,7 +115,7 @@ def test_a_busy_disk_is_waited_for_two_seconds_at_most(monkeypatch: pytest.Monke
     assert fields(single)["aof_delayed_fsync"] == 1
 
 
-def test_switched_on_and_off_while_running() -> None:
+def test_the_aof_can_be_enabled_and_disabled_at_runtime() -> None:
     single = SingleNode()
     raw = single.connect()
     raw.send(SET)
@@ -142,13 +144,13 @@ def test_waitaof_waits_for_the_disk() -> None:
     assert raw.send(b"WAITAOF 1 0 0\r\n", wait_ms=2500) == b"*2\r\n:1\r\n:0\r\n"
 
 
-def test_waitaof_has_nothing_to_wait_for_after_always_and_all_of_it_after_no() -> None:
+def test_waitaof_returns_at_once_with_always_and_times_out_with_no() -> None:
     always, no = appending(appendfsync="always"), appending(appendfsync="no")
     assert always.connect().send(b"SET a 1\r\nWAITAOF 1 0 0\r\n").endswith(b"*2\r\n:1\r\n:0\r\n")
     assert no.connect().send(b"SET a 1\r\nWAITAOF 1 0 3000\r\n", 4000).endswith(b"*2\r\n:0\r\n:0\r\n")
 
 
-def test_waitaof_counts_nothing_as_on_disk_before_the_first_base_is() -> None:
+def test_waitaof_waits_for_the_first_base_file() -> None:
     single = SingleNode()
     raw = single.connect()
     assert raw.send(b"SET a 1\r\nCONFIG SET appendonly yes\r\nWAITAOF 1 0 1\r\n", wait_ms=0) == b""
@@ -159,7 +161,7 @@ def test_waitaof_counts_nothing_as_on_disk_before_the_first_base_is() -> None:
     )
 
 
-def test_switched_on_when_it_is_on_changes_nothing() -> None:
+def test_enabling_an_enabled_aof_changes_nothing() -> None:
     single = appending()
     name = single.node.aof.folder.manifest.increments[-1].name
     assert single.connect().send(b"CONFIG SET appendonly yes\r\n", wait_ms=500) == b"+OK\r\n"

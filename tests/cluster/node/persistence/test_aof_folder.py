@@ -18,7 +18,7 @@ def started(contents: dict[str, bytes], **settings: str) -> SingleNode:
     return single
 
 
-def test_the_single_file_of_earlier_versions_is_adopted() -> None:
+def test_a_single_file_aof_is_migrated_into_the_directory() -> None:
     single = started({"appendonly.aof": OLD})
     assert "appendonly.aof" not in single.disk.contents
     assert single.disk.contents["appendonlydir/appendonly.aof"] == OLD
@@ -26,13 +26,13 @@ def test_the_single_file_of_earlier_versions_is_adopted() -> None:
     assert single.connect().send(b"GET a\r\n") == b"$1\r\n1\r\n"
 
 
-def test_adopting_it_goes_on_after_a_crash() -> None:
+def test_the_migration_resumes_after_a_crash() -> None:
     manifest = b"file appendonly.aof seq 1 type b\n"
     single = started({"appendonly.aof": OLD, MANIFEST: manifest})
     assert single.connect().send(b"GET a\r\n") == b"$1\r\n1\r\n"
 
 
-def test_a_single_file_beside_a_folder_in_use_is_left_alone() -> None:
+def test_a_single_file_aof_is_ignored_if_the_directory_is_in_use() -> None:
     single = started({})
     single.connect().send(b"SET b 2\r\n")
     single.world.kill()
@@ -42,7 +42,7 @@ def test_a_single_file_beside_a_folder_in_use_is_left_alone() -> None:
     assert single.connect().send(b"MGET a b\r\n") == b"*2\r\n$-1\r\n$1\r\n2\r\n"
 
 
-def test_an_rdb_file_with_commands_behind_it_is_adopted() -> None:
+def test_a_single_file_aof_with_an_rdb_preamble_is_migrated() -> None:
     before = SingleNode()
     before.connect().send(b"SET b 2\r\nSAVE\r\n")
     single = started({"appendonly.aof": before.disk.contents["dump.rdb"] + OLD})
@@ -50,7 +50,7 @@ def test_an_rdb_file_with_commands_behind_it_is_adopted() -> None:
     assert single.logged("Reading the remaining AOF tail...")
 
 
-def test_a_manifest_that_makes_no_sense_stops_the_start() -> None:
+def test_an_invalid_manifest_aborts_startup() -> None:
     with pytest.raises(StartError, match="Found an empty AOF manifest"):
         started({MANIFEST: b""})
     with pytest.raises(StartError, match="Found an empty AOF manifest"):
@@ -59,13 +59,13 @@ def test_a_manifest_that_makes_no_sense_stops_the_start() -> None:
         started({MANIFEST: b"file a seq 1 type z\n"})
 
 
-def test_a_manifest_that_names_missing_files_stops_the_start() -> None:
+def test_a_manifest_that_lists_missing_files_aborts_startup() -> None:
     text = b"file appendonly.aof.1.base.rdb seq 1 type b\nfile appendonly.aof.1.incr.aof seq 1 type i\n"
     with pytest.raises(StartError, match=r"appendonly\.aof\.1\.base\.rdb for reading: No such file"):
         started({MANIFEST: text})
 
 
-def test_what_lies_there_while_it_is_off_gives_way_to_new_files() -> None:
+def test_enabling_the_aof_replaces_stale_files() -> None:
     single = started({})
     single.connect().send(b"SET a old\r\n")
     single.world.kill()
@@ -81,7 +81,7 @@ def test_what_lies_there_while_it_is_off_gives_way_to_new_files() -> None:
 
 
 @pytest.mark.parametrize("appendonly", ["yes", "no"])
-def test_history_that_is_left_over_is_removed(appendonly: str) -> None:
+def test_stale_history_files_are_removed_at_startup(appendonly: str) -> None:
     single = started({})
     single.world.kill()
     single.disk.contents[MANIFEST] += b"file old.aof seq 1 type h\n"

@@ -12,7 +12,7 @@ BASE = "appendonlydir/appendonly.aof.1.base.rdb"
 
 @pytest.fixture(scope="module")
 def files() -> dict[str, bytes]:
-    """A small folder: strings, a transaction, a list."""
+    """Returns the files of a small AOF that contains strings, a transaction and a list."""
     single = SingleNode(appendonly="yes")
     raw = single.connect()
     raw.send(b"SET a 1\r\nMULTI\r\nSET b 2\r\nSET c 3\r\nEXEC\r\nRPUSH l 1 2 3\r\nSET d 4\r\n")
@@ -21,7 +21,7 @@ def files() -> dict[str, bytes]:
 
 @pytest.fixture(scope="module")
 def ends(files: dict[str, bytes]) -> list[int]:
-    """Where a command or a transaction ends."""
+    """Returns the offsets in the incremental file at which a command or a whole transaction ends."""
     reader = AofReader()
     reader.feed(files[INCREMENT])
     found, depth = [0], 0
@@ -34,7 +34,7 @@ def ends(files: dict[str, bytes]) -> list[int]:
 
 
 class Restarts:
-    """Starts one node again and again on other contents."""
+    """Restarts one node repeatedly, each time with different files on its disk."""
 
     def __init__(self) -> None:
         self.single = SingleNode(cluster_enabled="no", databases="1")
@@ -45,7 +45,7 @@ class Restarts:
         self.single.start(appendonly="yes", **settings)
         return self.single
 
-    def dropped(self) -> None:
+    def kill(self) -> None:
         self.single.world.kill()
 
 
@@ -61,17 +61,21 @@ def test_each_prefix_is_loaded_up_to_its_last_whole_command(files: dict[str, byt
         assert single.disk.contents[INCREMENT] == whole[:good], size
         assert single.logged("short read while loading the AOF file") is (good < size)
         assert keys(single) == {b"a", b"b", b"c", b"l", b"d"} & {
-            name for name, at in zip((b"a", b"b", b"c", b"l", b"d"), _until(ends), strict=True) if at <= size
+            name
+            for name, at in zip((b"a", b"b", b"c", b"l", b"d"), _key_offsets(ends), strict=True)
+            if at <= size
         }
 
 
-def _until(ends: list[int]) -> list[int]:
-    """Where the keys a, b, c, l and d are there: ends are those of SELECT, SET, the transaction, ..."""
+def _key_offsets(ends: list[int]) -> list[int]:
+    """Returns the offset from which each of the keys a, b, c, l and d exists. `ends` holds 0 and the end
+    offsets of SELECT, SET, the transaction, RPUSH and SET.
+    """
     _, _, first, both, pushed, last = ends
     return [first, both, both, pushed, last]
 
 
-def test_each_prefix_is_refused_with_its_offset_if_so_wanted(
+def test_a_truncated_file_is_refused_if_aof_load_truncated_is_off(
     files: dict[str, bytes], ends: list[int]
 ) -> None:
     restarts, whole = Restarts(), files[INCREMENT]
@@ -79,7 +83,7 @@ def test_each_prefix_is_refused_with_its_offset_if_so_wanted(
         good = max(end for end in ends if end <= size)
         with pytest.raises(StartError, match=f"Unexpected end of file .* at offset {good}. You can"):
             restarts.start(files | {INCREMENT: whole[:size]}, aof_load_truncated="no")
-        restarts.dropped()
+        restarts.kill()
         assert restarts.single.disk.contents[INCREMENT] == whole[:size]
 
 
@@ -95,11 +99,11 @@ def test_each_flipped_byte_is_loaded_or_refused_with_an_offset(files: dict[str, 
             assert " at offset " in str(error)
             assert restarts.single.disk.contents[INCREMENT] == flipped
             refused += 1
-        restarts.dropped()
+        restarts.kill()
     assert refused > len(whole) // 2
 
 
-def test_a_base_must_be_whole(files: dict[str, bytes]) -> None:
+def test_a_truncated_or_corrupted_base_is_refused(files: dict[str, bytes]) -> None:
     restarts = Restarts()
     single = restarts.start(files)
     single.connect().send(b"BGREWRITEAOF\r\n", wait_ms=200)
@@ -114,10 +118,10 @@ def test_a_base_must_be_whole(files: dict[str, bytes]) -> None:
                 continue
             with pytest.raises(StartError, match="at offset"):
                 restarts.start(contents | {name: bad})
-            restarts.dropped()
+            restarts.kill()
 
 
-def test_only_the_last_file_may_be_cut_short(files: dict[str, bytes]) -> None:
+def test_only_the_last_file_may_be_truncated(files: dict[str, bytes]) -> None:
     manifest = files["appendonlydir/appendonly.aof.manifest"]
     manifest += b"file appendonly.aof.2.incr.aof seq 2 type i\n"
     contents = files | {
@@ -128,16 +132,16 @@ def test_only_the_last_file_may_be_cut_short(files: dict[str, bytes]) -> None:
     restarts = Restarts()
     with pytest.raises(StartError, match=r"the truncated file is not the last file: .*1\.incr\.aof"):
         restarts.start(contents)
-    restarts.dropped()
+    restarts.kill()
     assert restarts.single.disk.contents == contents
 
 
-def test_commands_that_are_none_are_refused(files: dict[str, bytes]) -> None:
+def test_unknown_commands_and_wrong_arity_are_refused(files: dict[str, bytes]) -> None:
     restarts, size = Restarts(), len(files[INCREMENT])
-    for data, words in (
+    for data, message in (
         (b"*1\r\n$4\r\nNOPE\r\n", "Unknown command 'NOPE'"),
         (b"*1\r\n$3\r\nSET\r\n", "Wrong number"),
     ):
-        with pytest.raises(StartError, match=f"{words}.* at offset {size}"):
+        with pytest.raises(StartError, match=f"{message}.* at offset {size}"):
             restarts.start(files | {INCREMENT: files[INCREMENT] + data})
-        restarts.dropped()
+        restarts.kill()

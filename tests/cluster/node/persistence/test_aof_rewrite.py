@@ -75,7 +75,7 @@ def test_growth_starts_a_rewrite() -> None:
     assert single.node.aof.size_bytes < 2048
 
 
-def test_a_rewrite_that_fails_is_told_and_loses_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_failed_rewrite_is_reported_and_loses_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
     single = filled()
     raw = single.connect()
 
@@ -95,7 +95,7 @@ def test_a_rewrite_that_fails_is_told_and_loses_nothing(monkeypatch: pytest.Monk
     assert restarted(single) == b"*2\r\n$1\r\n1\r\n$1\r\n2\r\n:3\r\n"
 
 
-def test_a_base_can_be_written_with_the_file_switched_off() -> None:
+def test_bgrewriteaof_works_while_the_aof_is_disabled() -> None:
     single = filled(appendonly="no")
     single.connect().send(b"BGREWRITEAOF\r\n", wait_ms=200)
     assert parse_manifest(single.disk.contents[MANIFEST]).increments == []
@@ -104,7 +104,7 @@ def test_a_base_can_be_written_with_the_file_switched_off() -> None:
     assert single.connect().send(b"LLEN l\r\n") == b":3\r\n"
 
 
-def test_the_end_waits_for_the_first_base() -> None:
+def test_shutdown_is_refused_until_the_first_base_is_written() -> None:
     single = filled(appendonly="no")
     single.node.options.set("appendonly", ["yes"])
     single.node.engine_host.option_changed("appendonly")
@@ -112,7 +112,7 @@ def test_the_end_waits_for_the_first_base() -> None:
     assert single.node.shutdown(save=False, now=True, force=True) is None
 
 
-def test_other_data_makes_other_files() -> None:
+def test_replacing_the_dataset_rewrites_the_aof() -> None:
     single = filled()
     single.node.server.databases[0].clear()
     single.node.data_replaced()
@@ -121,7 +121,7 @@ def test_other_data_makes_other_files() -> None:
     assert restarted(single) == b"*2\r\n$-1\r\n$1\r\n2\r\n:0\r\n"
 
 
-def test_a_replicas_file_has_the_copy_and_the_stream() -> None:
+def test_a_replicas_aof_contains_the_full_sync_and_the_stream() -> None:
     cluster = SimCluster(3, 2, cluster_enabled="no", appendonly="yes")
     one, two = cluster.hosts
     two.call("SET", "own", "1")
@@ -129,8 +129,8 @@ def test_a_replicas_file_has_the_copy_and_the_stream() -> None:
     assert two.call("REPLICAOF", one.host, str(PORT)) == b"OK"
     cluster.until(lambda: two.node.replication.link_up and not two.node.aof_rewriter.is_running, 20_000)
     client = cluster.client(one.host)
-    for words in (("MULTI",), ("SET", "a", "1"), ("SET", "b", "2"), ("EXEC",)):
-        client.call(*words)
+    for args in (("MULTI",), ("SET", "a", "1"), ("SET", "b", "2"), ("EXEC",)):
+        client.call(*args)
     assert one.call("WAIT", "1", "5000") == 1
     cluster.simulation.run_for(500)
     two.crash()
@@ -142,12 +142,12 @@ def test_a_replicas_file_has_the_copy_and_the_stream() -> None:
     assert written.count(encode_command([b"MULTI"])) == written.count(encode_command([b"EXEC"])) == 1
 
 
-def no_room(*_: object, **__: object) -> None:
+def disk_full(*_: object, **__: object) -> None:
     raise OSError(28, "No space left on device")
 
 
 class Child:
-    """One at work until the test has it end."""
+    """A fake rewrite child that runs until the test calls end()."""
 
     pid = 2
 
@@ -163,14 +163,14 @@ class Child:
         self._done(failure)
 
     def kill(self) -> None:
-        """Whoever kills it does not wait for its end."""
+        """Does nothing, because the rewriter does not wait for a killed child."""
 
 
 Produce = Callable[[], Iterable[bytes]]
 
 
-def slow(monkeypatch: pytest.MonkeyPatch) -> list[Child]:
-    """The children, from now on."""
+def fake_children(monkeypatch: pytest.MonkeyPatch) -> list[Child]:
+    """Replaces fork_save() with fake children, and returns the list to which they are added."""
     children: list[Child] = []
 
     def fork_save(
@@ -188,18 +188,18 @@ def slow(monkeypatch: pytest.MonkeyPatch) -> list[Child]:
 
 
 @pytest.mark.parametrize("end", ["success", "failure", "switched off", "no manifest"])
-def test_what_found_no_room_is_in_the_new_base_or_written_after_all(
+def test_writes_buffered_on_a_full_disk_survive_any_rewrite_outcome(
     end: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     single = filled()
     raw = single.connect()
-    children = slow(monkeypatch)
+    children = fake_children(monkeypatch)
     old = single.node.aof.folder.manifest.increments[-1].name
     with monkeypatch.context() as full:
-        full.setattr(SimAppendFile, "write", no_room)
+        full.setattr(SimAppendFile, "write", disk_full)
         assert raw.send(b"RPUSH l 4\r\nSELECT 1\r\nSET c 1\r\nSELECT 0\r\n").startswith(b":4\r\n")
         assert raw.send(b"BGREWRITEAOF\r\n") == b"+Background append only file rewriting started\r\n"
-    single.simulation.run_for(3000)  # with room again, but not behind what is missing
+    single.simulation.run_for(3000)  # The disk has space again, but writing stays suspended to avoid a gap.
     single.node.engine.propagate(1, [b"SET", b"c", b"2"])
     assert raw.send(b"SET a refused\r\n").startswith(b"-MISCONF Errors writing to the AOF file")
     assert b"$1\r\n4\r\n" not in single.disk.contents[f"appendonlydir/{old}"]
@@ -208,7 +208,7 @@ def test_what_found_no_room_is_in_the_new_base_or_written_after_all(
     else:
         with monkeypatch.context() as full:
             if end == "no manifest":
-                full.setattr(single.node.aof.folder, "persist", no_room)
+                full.setattr(single.node.aof.folder, "persist", disk_full)
             children[0].end("failed" if end == "failure" else "")
         single.simulation.run_for(2000)
         assert single.logged("AOF write error looks solved")
@@ -218,13 +218,15 @@ def test_what_found_no_room_is_in_the_new_base_or_written_after_all(
     assert single.connect().send(b"SELECT 1\r\nGET c\r\n") == b"+OK\r\n$1\r\n2\r\n"
 
 
-def test_nothing_comes_twice_when_the_first_base_takes_two_tries(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_no_write_is_duplicated_when_the_first_base_needs_two_attempts(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     single = filled(appendonly="no")
     raw = single.connect()
-    children = slow(monkeypatch)
+    children = fake_children(monkeypatch)
     raw.send(b"CONFIG SET appendonly yes\r\n")
     with monkeypatch.context() as full:
-        full.setattr(SimAppendFile, "write", no_room)
+        full.setattr(SimAppendFile, "write", disk_full)
         assert raw.send(b"RPUSH l 4\r\n") == b":4\r\n"
         children[0].end("failed")
         single.simulation.run_for(200)

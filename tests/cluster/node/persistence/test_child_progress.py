@@ -4,16 +4,16 @@ from starling.cluster.node.persistence.child_progress import AOF, RDB, ChildTrac
 from tests.cluster.node.single import SingleNode
 
 
-def test_what_a_child_tells_is_shown_until_it_ends() -> None:
+def test_a_childs_progress_is_shown_until_it_ends() -> None:
     single = SingleNode()
-    accounts = ChildTracker(single.world)
-    account = accounts.open(keys_total=200)
-    assert accounts.info_fields()["current_save_keys_total"] == 200
-    assert accounts.info_fields()["current_cow_size_age"] == 0
-    account.record_report(50, 4096)
-    account.record_report(100, 1024)
+    tracker = ChildTracker(single.world)
+    progress = tracker.open(keys_total=200)
+    assert tracker.info_fields()["current_save_keys_total"] == 200
+    assert tracker.info_fields()["current_cow_size_age"] == 0
+    progress.record_report(50, 4096)
+    progress.record_report(100, 1024)
     single.simulation.run_for(2500)
-    assert accounts.info_fields() == {
+    assert tracker.info_fields() == {
         "current_cow_peak": 4096,
         "current_cow_size": 1024,
         "current_cow_size_age": 2,
@@ -23,16 +23,16 @@ def test_what_a_child_tells_is_shown_until_it_ends() -> None:
         "rdb_last_cow_size": 0,
         "aof_last_cow_size": 0,
     }
-    accounts.close(account, RDB)
-    accounts.close(account, AOF)
-    assert accounts.info_fields() == {"rdb_last_cow_size": 1024, "aof_last_cow_size": 0}
+    tracker.close(progress, RDB)
+    tracker.close(progress, AOF)
+    assert tracker.info_fields() == {"rdb_last_cow_size": 1024, "aof_last_cow_size": 0}
 
 
-def test_of_two_children_the_later_is_shown() -> None:
-    accounts = ChildTracker(SingleNode().world)
-    first, second = accounts.open(1), accounts.open(2)
+def test_the_newer_of_two_children_is_shown() -> None:
+    tracker = ChildTracker(SingleNode().world)
+    first, second = tracker.open(1), tracker.open(2)
     first.count(1)
     assert first.keys_done == 1
-    assert accounts.info_fields()["current_save_keys_total"] == 2
-    accounts.close(second, AOF)
-    assert accounts.info_fields()["current_save_keys_total"] == 1
+    assert tracker.info_fields()["current_save_keys_total"] == 2
+    tracker.close(second, AOF)
+    assert tracker.info_fields()["current_save_keys_total"] == 1

@@ -1,4 +1,6 @@
-"""Slices: the simulated World's stopwatch stands still while code runs, so here it is wound by hand."""
+"""Tests loading in time slices. The simulated stopwatch does not advance while code runs, so these tests
+advance it themselves.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +13,7 @@ LOADING = b"-LOADING Redis is loading the dataset in memory\r\n"
 
 
 class Slow:
-    """Work of so many steps, each of which takes a whole slice."""
+    """A loading job in which each step takes a whole time slice."""
 
     total_bytes = 200
 
@@ -35,7 +37,7 @@ class Slow:
             raise LoadError(self._failure)
 
 
-def test_the_loop_turns_between_slices() -> None:
+def test_the_event_loop_runs_between_slices() -> None:
     single = SingleNode()
     raw = single.connect()
     slow = Slow(single, 3)
@@ -49,7 +51,7 @@ def test_the_loop_turns_between_slices() -> None:
     assert raw.send(b"PING\r\n") == b"+PONG\r\n"
 
 
-def test_what_is_refused_depends_on_whether_the_old_data_are_still_good() -> None:
+def test_reads_are_served_during_async_loading_but_not_normal_loading() -> None:
     single = SingleNode()
     raw = single.connect()
     raw.send(b"SET a 1\r\n")
@@ -70,7 +72,7 @@ def test_what_is_refused_depends_on_whether_the_old_data_are_still_good() -> Non
     assert raw.send(b"BGSAVE\r\n") == b"+Background saving started\r\n"
 
 
-def test_a_shutdown_in_the_middle_saves_nothing() -> None:
+def test_a_shutdown_during_loading_saves_nothing() -> None:
     single = SingleNode(save="1 1")
     raw = single.connect()
     raw.send(b"SET a 1\r\nSAVE\r\nSET a 2\r\n")
@@ -82,7 +84,7 @@ def test_a_shutdown_in_the_middle_saves_nothing() -> None:
     assert single.disk.contents["dump.rdb"] == saved["dump.rdb"]
 
 
-def test_a_failure_is_handed_on() -> None:
+def test_a_load_error_is_passed_to_the_callback() -> None:
     single = SingleNode()
     slow = Slow(single, 2, "dump.rdb: bad at offset 9")
     single.node.loading.begin(slow.work(), slow, slow.ends.append)
@@ -93,8 +95,8 @@ def test_a_failure_is_handed_on() -> None:
 
 @pytest.mark.parametrize(("keys", "size"), [(200, 1), (9, 100_000)])
 @pytest.mark.parametrize("appendonly", ["no", "yes"])
-def test_a_start_that_takes_long_answers_before_it_is_over(appendonly: str, keys: int, size: int) -> None:
-    """Many keys, or a few large ones of which each piece of the file holds but some."""
+def test_a_slow_startup_accepts_connections_while_loading(appendonly: str, keys: int, size: int) -> None:
+    """Covers many small keys, and a few keys so large that each chunk of the file holds only two or three."""
     single = SingleNode(appendonly=appendonly, rdbcompression="no")
     raw = single.connect()
     for at in range(keys):
@@ -102,14 +104,14 @@ def test_a_start_that_takes_long_answers_before_it_is_over(appendonly: str, keys
     raw.send(b"SAVE\r\n")
     single.world.kill()
 
-    class Winding:
+    class FastStopwatch:
         passed_ns = 0
 
         def __call__(self) -> int:
             self.passed_ns += SLICE_NS
             return self.passed_ns
 
-    single.stopwatch_ns = Winding()
+    single.stopwatch_ns = FastStopwatch()
     single.start()
     assert not single.logged("Ready to accept connections")
     raw = single.connect_soon()
@@ -120,7 +122,7 @@ def test_a_start_that_takes_long_answers_before_it_is_over(appendonly: str, keys
     assert raw.send(b"DBSIZE\r\n") == b":%d\r\n" % keys
 
 
-def test_a_file_that_turns_out_bad_late_ends_the_process() -> None:
+def test_corruption_found_late_in_loading_stops_the_process() -> None:
     single = SingleNode()
     raw = single.connect()
     for at in range(200):

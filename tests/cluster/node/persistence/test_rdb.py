@@ -14,7 +14,7 @@ def filled(**settings: str) -> SingleNode:
     return single
 
 
-def test_what_is_saved_is_loaded() -> None:
+def test_saved_data_is_loaded_after_a_restart() -> None:
     single = filled()
     assert single.node.engine_host.save() is None
     assert single.node.server.dirty == 0
@@ -25,7 +25,7 @@ def test_what_is_saved_is_loaded() -> None:
     assert single.logged("Done loading RDB, keys loaded: 2")
 
 
-def test_a_background_save_has_the_data_of_its_moment() -> None:
+def test_bgsave_saves_the_data_as_of_the_fork() -> None:
     single = filled()
     raw = single.connect()
     assert raw.send(b"BGSAVE\r\nSET a later\r\n", wait_ms=1) == b""
@@ -42,7 +42,7 @@ def test_one_save_at_a_time() -> None:
     assert reply == b"+Background saving started\r\n" + b"-ERR Background save already in progress\r\n" * 2
 
 
-def test_save_points() -> None:
+def test_a_save_point_starts_a_background_save() -> None:
     single = filled(save="2 3")
     single.simulation.run_for(5000)
     assert not single.logged("Saving...")
@@ -58,7 +58,7 @@ class FullDisk(dict[str, bytes]):
         raise OSError(28, "No space left on device")
 
 
-def test_a_full_disk_is_told_and_nothing_is_lost() -> None:
+def test_a_full_disk_is_reported_and_nothing_is_lost() -> None:
     single = filled()
     single.disk.contents = FullDisk()
     assert single.connect().send(b"SAVE\r\n").startswith(b"-ERR")
@@ -69,7 +69,7 @@ def test_a_full_disk_is_told_and_nothing_is_lost() -> None:
     assert single.connect().send(b"GET a\r\n") == b"$1\r\n1\r\n"
 
 
-def test_a_corrupt_file_stops_the_start_and_stays_as_it_is() -> None:
+def test_a_corrupt_file_aborts_startup_and_is_not_modified() -> None:
     single = filled()
     single.node.engine_host.save()
     single.world.kill()
@@ -82,7 +82,7 @@ def test_a_corrupt_file_stops_the_start_and_stays_as_it_is() -> None:
         assert single.disk.contents["dump.rdb"] == whole[:at]
 
 
-def test_a_save_may_be_scheduled_behind_a_rewrite_and_a_rewrite_behind_a_save() -> None:
+def test_a_save_and_a_rewrite_can_be_scheduled_after_each_other() -> None:
     single = filled()
     raw = single.connect()
     reply = raw.send(b"BGREWRITEAOF\r\nBGSAVE\r\nBGSAVE SCHEDULE\r\nBGSAVE LATER\r\nBGREWRITEAOF\r\n")
@@ -105,7 +105,7 @@ def test_a_save_may_be_scheduled_behind_a_rewrite_and_a_rewrite_behind_a_save() 
     assert single.node.engine_host.info_fields("persistence")["aof_rewrites"] == 2
 
 
-def test_in_a_transaction_nothing_is_forked_before_its_end() -> None:
+def test_a_transaction_only_schedules_background_saves() -> None:
     single = filled()
     reply = single.connect().send(b"MULTI\r\nBGSAVE\r\nBGREWRITEAOF\r\nSET a 9\r\nEXEC\r\n")
     assert reply.endswith(
@@ -118,7 +118,7 @@ def test_in_a_transaction_nothing_is_forked_before_its_end() -> None:
 
 @pytest.mark.parametrize("command", [b"BGSAVE\r\n", b"BGREWRITEAOF\r\n"])
 @pytest.mark.parametrize("preamble", ["yes", "no"])
-def test_how_far_a_child_is_can_be_seen(command: bytes, preamble: str) -> None:
+def test_info_shows_a_childs_progress(command: bytes, preamble: str) -> None:
     single = filled(appendonly="yes", aof_use_rdb_preamble=preamble)
     raw = single.connect()
     raw.send(command, wait_ms=1)
@@ -130,16 +130,16 @@ def test_how_far_a_child_is_can_be_seen(command: bytes, preamble: str) -> None:
     assert b"\r\ncurrent_save_keys_total:0\r\n" in raw.send(b"INFO persistence\r\n")
 
 
-def test_a_replica_saves_behind_the_flush_what_came_with_it() -> None:
-    """The place in the stream that the file names is that behind all that one read has brought."""
+def test_a_replica_saves_after_the_whole_batch_that_contains_flushall() -> None:
+    """The RDB file records the offset at the end of the batch, so it must contain the whole batch."""
     cluster = SimCluster(3, 2, cluster_enabled="no")
     one, two = cluster.hosts
     assert two.call("CONFIG", "SET", "save", "3600 1000") == b"OK"
     assert two.call("REPLICAOF", one.host, str(PORT)) == b"OK"
     cluster.until(lambda: two.node.replication.link_up, 20_000)
     client = cluster.client(one.host)
-    for words in (("SET", "old", "1"), ("MULTI",), ("FLUSHALL",), ("SET", "new", "1"), ("EXEC",)):
-        client.call(*words)
+    for args in (("SET", "old", "1"), ("MULTI",), ("FLUSHALL",), ("SET", "new", "1"), ("EXEC",)):
+        client.call(*args)
     assert one.call("WAIT", "1", "5000") == 1
     offset = two.node.replication.offset
     two.crash()
@@ -148,7 +148,7 @@ def test_a_replica_saves_behind_the_flush_what_came_with_it() -> None:
     assert [two.call("GET", key) for key in ("old", "new")] == [None, b"1"]
 
 
-def test_a_flush_in_a_file_that_is_loaded_saves_nothing() -> None:
+def test_a_flushall_replayed_from_the_aof_does_not_save() -> None:
     single = filled(appendonly="yes", save="3600 1000", enable_debug_command="yes")
     raw = single.connect()
     raw.send(b"FLUSHALL\r\nSET a 1\r\nSAVE\r\n")

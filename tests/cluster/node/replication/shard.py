@@ -5,17 +5,19 @@ from __future__ import annotations
 from starling.protocol.resp.types import ErrorReply
 from starling.tools.sim.nodes.cluster import SimCluster
 
-KEY = "{06S}list"  # in slot 0
+KEY = "{06S}list"  # This key hashes to slot 0.
 TIMEOUT_MS = 3000
 AOF = {"appendonly": "yes", "appendfsync": "always"}
 
 
 class Shard(SimCluster):
-    """`primary` and `replicas` are the first shard's hosts, by the roles that they had at the start."""
+    """A simulated cluster. `primary` and `replicas` are the first shard's hosts, named by their initial
+    roles.
+    """
 
     def __init__(self, shards=3, replicas=1, seed=1, **settings):
         self.changed = {}
-        """Directives that differ for the nodes that are started from now on."""
+        """Directive overrides for the nodes that are started from now on."""
         settings = {"cluster_node_timeout": str(TIMEOUT_MS), "repl_diskless_sync_delay": "0"} | settings
         super().__init__(seed, shards * (1 + replicas), **settings)
         self.form(primaries=shards)
@@ -56,7 +58,7 @@ class Shard(SimCluster):
         return max(owners, key=lambda host: host.node.core.me.config_epoch)
 
     def restart(self, *hosts, files=None):
-        """kill -9 and start again. `files` replace the data files of the first host."""
+        """Kills the hosts (kill -9) and starts them again. `files` replaces the first host's data files."""
         for host in hosts:
             host.crash()
         if files is not None:

@@ -1,4 +1,4 @@
-"""Elections that follow each other quickly, or compete, all come to an end."""
+"""Tests that elections complete, even if they follow each other quickly or compete."""
 
 from __future__ import annotations
 
@@ -91,7 +91,7 @@ def test_a_replica_that_has_just_caught_up_is_elected():
     shard.until(lambda: shard.replica.node.core.me.owned != 0, 30_000)
 
 
-def test_a_new_replica_is_still_one_after_a_power_cut():
+def test_a_new_replica_is_still_a_replica_after_a_power_cut():
     shard = Shard(**AOF)
     shard.replica.crash()
     shard.replica.disk.cut_power(shard.simulation.random)
@@ -108,7 +108,7 @@ def test_data_age_counts_from_the_last_byte_before_a_stall(is_written_to, stall_
     shard.write()
     shard.replica.world.pause()
     if is_written_to:
-        shard.write()  # waits in the replica's socket buffer
+        shard.write()  # This write waits in the replica's socket buffer.
     shard.primary.crash()
     shard.run(stall_ms)
     shard.replica.world.resume()
@@ -121,7 +121,7 @@ def test_a_promoted_replica_reports_a_failure_that_it_noticed_before():
     dead, other, its_replica = shard.hosts[1], shard.hosts[2], shard.hosts[5]
     other.crash()
     dead.crash()
-    shard.run(3000)  # no majority is left to declare either of them failed
+    shard.run(3000)  # No majority is left to declare either of them failed.
     assert its_replica.call("CLUSTER", "FAILOVER", "TAKEOVER") == b"OK"
     shard.until(lambda: shard.hosts[4].node.core.me.owned, 10_000)
 

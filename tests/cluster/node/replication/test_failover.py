@@ -2,7 +2,7 @@ from __future__ import annotations
 
 from starling.protocol.resp.types import ErrorReply
 from starling.tools.sim.nodes.cluster import PORT, SimCluster, SimHost
-from tests.cluster.node.replication.test_replicas import caught_up, follow, keys, lines, standalone
+from tests.cluster.node.replication.test_replicas import caught_up, keys, lines, standalone, start_replica
 
 
 def state(host: SimHost) -> str:
@@ -12,12 +12,12 @@ def state(host: SimHost) -> str:
 def pair() -> tuple[SimCluster, SimHost, SimHost]:
     cluster, (one, two) = standalone(2)
     one.call("SET", "before", "1")
-    follow(cluster, two, one)
+    start_replica(cluster, two, one)
     cluster.until(lambda: one.call("WAIT", "1", "10") == 1, 10_000)
     return cluster, one, two
 
 
-def test_the_role_goes_over_and_the_stream_goes_on() -> None:
+def test_failover_swaps_roles_without_a_full_sync() -> None:
     cluster, one, two = pair()
     writer = cluster.client(one.host)
     writer.call("SET", "last", "1")
@@ -34,19 +34,19 @@ def test_the_role_goes_over_and_the_stream_goes_on() -> None:
     assert lines(two, "Failover request received for replid") == 1
 
 
-def test_any_replica_will_do_that_has_caught_up() -> None:
+def test_failover_without_a_target_picks_a_replica_that_has_caught_up() -> None:
     cluster, one, two = pair()
     assert one.call("FAILOVER") == b"OK"
     cluster.until(lambda: one.node.replication.link_up, 10_000)
     assert two.call("SET", "after", "1") == b"OK"
 
 
-def test_a_replica_that_never_catches_up_is_given_up_or_forced() -> None:
+def test_a_lagging_target_aborts_the_failover_unless_it_is_forced() -> None:
     cluster, one, two = pair()
-    for words, ends_as_replica in ((("TIMEOUT", "3000"), False), (("FORCE", "TIMEOUT", "3000"), True)):
+    for args, ends_as_replica in ((("TIMEOUT", "3000"), False), (("FORCE", "TIMEOUT", "3000"), True)):
         two.world.pause()
         one.call("SET", "unseen", "1")
-        assert one.call("FAILOVER", "TO", two.host, str(PORT), *words) == b"OK"
+        assert one.call("FAILOVER", "TO", two.host, str(PORT), *args) == b"OK"
         cluster.until(lambda: state(one) != "waiting-for-sync", 10_000)
         assert (one.node.replication.primary is not None) == ends_as_replica
         two.world.resume()
@@ -56,7 +56,7 @@ def test_a_replica_that_never_catches_up_is_given_up_or_forced() -> None:
     assert two.call("SET", "after", "1") == b"OK"
 
 
-def test_it_can_be_called_off() -> None:
+def test_failover_can_be_aborted() -> None:
     _, one, two = pair()
     two.world.pause()
     one.call("SET", "unseen", "1")
@@ -66,7 +66,7 @@ def test_it_can_be_called_off() -> None:
     assert one.call("SET", "after", "1") == b"OK"
 
 
-def test_who_is_asked_to_be_primary_must_be_our_replica() -> None:
+def test_psync_failover_needs_a_replica_with_the_same_replid() -> None:
     _, one, two = pair()
     history = one.node.replication.id
     assert one.call("PSYNC", history, "1", "FAILOVER") == ErrorReply(

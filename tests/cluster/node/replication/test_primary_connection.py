@@ -1,4 +1,4 @@
-"""The link to a primary, when the other side is none."""
+"""Tests a replica whose primary does not follow the replication protocol."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from tests.cluster.node.single import SingleNode
 
 
 class Impostor:
-    """Listens where a primary is expected, and answers whatever it is told to."""
+    """A fake primary that answers each request with the next scripted reply."""
 
     def __init__(self, single: SingleNode, host: str, port: int, answers: list[bytes]) -> None:
         self.connections = 0
@@ -30,7 +30,7 @@ class Impostor:
         pass
 
 
-def test_garbage_from_a_primary_changes_nothing_and_is_tried_again() -> None:
+def test_garbage_from_a_primary_keeps_the_data_and_causes_a_reconnect() -> None:
     single = SingleNode()
     single.connect().send(b"SET k v\r\n")
     history = b"a" * 40

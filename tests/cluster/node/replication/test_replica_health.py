@@ -1,4 +1,4 @@
-"""A replica without a usable copy of its primary's data says so, and is not relied on."""
+"""Tests that a replica without a usable copy of its primary's data reports that and is not relied on."""
 
 from __future__ import annotations
 
@@ -63,7 +63,7 @@ WRONG_TYPE = (b"INCR", KEY.encode())
 
 
 def replicate(shard, argv):
-    """Has the primary send a command that the replica cannot apply."""
+    """Makes the primary send a command that the replica cannot apply."""
     shard.primary.node.replication.feed(encode_command(list(argv)))
     shard.run(200)
 

@@ -1,4 +1,4 @@
-"""Replication over connections, between nodes of the simulated World."""
+"""Tests replication between simulated nodes."""
 
 from __future__ import annotations
 
@@ -17,12 +17,12 @@ MARK = b"$EOF:"
 
 
 def standalone(count: int, **settings: str) -> tuple[SimCluster, list[SimHost]]:
-    """Nodes that are in no cluster."""
+    """Starts simulated nodes with cluster mode disabled."""
     cluster = SimCluster(7, count, cluster_enabled="no", **settings)
     return cluster, cluster.hosts
 
 
-def follow(cluster: SimCluster, host: SimHost, primary: SimHost) -> None:
+def start_replica(cluster: SimCluster, host: SimHost, primary: SimHost) -> None:
     assert host.call("REPLICAOF", primary.host, str(PORT)) == b"OK"
     cluster.until(lambda: host.node.replication.link_up, 20_000)
 
@@ -40,11 +40,11 @@ def lines(host: SimHost, text: str) -> int:
     return sum(text in line for line in host.world.lines)
 
 
-def test_a_replica_gets_what_is_there_and_what_comes() -> None:
+def test_a_replica_receives_existing_data_and_later_writes() -> None:
     cluster, (one, two) = standalone(2)
     for number in range(20):
         one.call("RPUSH", f"list{number}", "a", "b")
-    follow(cluster, two, one)
+    start_replica(cluster, two, one)
     assert lines(two, "MASTER <-> REPLICA sync: Finished with success") == 1
     cluster.until(lambda: lines(one, "Synchronization with replica 10.0.0.2:") == 1, 5000)
     one.call("SET", "later", "1")
@@ -54,10 +54,10 @@ def test_a_replica_gets_what_is_there_and_what_comes() -> None:
     assert isinstance(two.call("SET", "k", "v"), ErrorReply)
 
 
-def test_replicas_are_sent_a_write_before_anyone_hears_of_it(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Or a kill would lose what a client counts on, and who asks a replica next would read what was."""
+def test_a_write_is_sent_to_replicas_before_any_reply(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Otherwise a crash could lose an acknowledged write, and a read from a replica could miss it."""
     cluster, (one, two) = standalone(2)
-    follow(cluster, two, one)
+    start_replica(cluster, two, one)
     sent: list[bytes] = []
     write = SimLink.write
 
@@ -71,23 +71,23 @@ def test_replicas_are_sent_a_write_before_anyone_hears_of_it(monkeypatch: pytest
         cluster.send(one.host, "SET", "key", value)
         cluster.send(one.host, "GET", "key")
         cluster.simulation.run_for(50)
-        stream = next(place for place, data in enumerate(sent) if b"SET" in data and value.encode() in data)
-        replies = [place for place, data in enumerate(sent) if data == b"+OK\r\n" or data.startswith(b"$")]
+        stream = next(index for index, data in enumerate(sent) if b"SET" in data and value.encode() in data)
+        replies = [index for index, data in enumerate(sent) if data == b"+OK\r\n" or data.startswith(b"$")]
         assert len(replies) == 2
         assert stream < min(replies)
         sent.clear()
 
 
-def test_a_connection_that_ends_has_its_answers_before() -> None:
-    """They wait until replicas have the write."""
+def test_replies_are_sent_before_quit_closes_the_connection() -> None:
+    """The replies are held back until the write has been sent to the replicas, and must not be dropped."""
     cluster, (one, two) = standalone(2)
-    follow(cluster, two, one)
+    start_replica(cluster, two, one)
     assert Raw(cluster, one).send("SET key 1", "QUIT") == b"+OK\r\n+OK\r\n"
 
 
 def test_databases_stay_apart() -> None:
     cluster, (one, two) = standalone(2)
-    follow(cluster, two, one)
+    start_replica(cluster, two, one)
     client = cluster.client(one.host)
     client.call("SET", "zero", "0")
     client.call("SELECT", "3")
@@ -96,14 +96,14 @@ def test_databases_stay_apart() -> None:
     assert set(two.node.server.databases[3].keys()) == {b"three"}
 
 
-def test_a_replica_of_a_replica_goes_on_in_the_database_that_the_stream_has_selected() -> None:
+def test_a_sub_replica_continues_in_the_database_selected_by_the_stream() -> None:
     cluster, (one, two, three) = standalone(3)
-    follow(cluster, two, one)
+    start_replica(cluster, two, one)
     client = cluster.client(one.host)
     client.call("SELECT", "3")
     client.call("SET", "before", "1")
     cluster.until(lambda: caught_up(one, two), 5000)
-    follow(cluster, three, two)
+    start_replica(cluster, three, two)
     client.call("SET", "after", "1")
     cluster.until(lambda: caught_up(one, three), 5000)
     assert set(three.node.server.databases[3].keys()) == {b"before", b"after"}
@@ -111,17 +111,17 @@ def test_a_replica_of_a_replica_goes_on_in_the_database_that_the_stream_has_sele
 
 def test_a_transaction_arrives_whole() -> None:
     cluster, (one, two) = standalone(2)
-    follow(cluster, two, one)
+    start_replica(cluster, two, one)
     client = cluster.client(one.host)
-    for words in (("MULTI",), ("SET", "a", "1"), ("INCR", "a"), ("EXEC",)):
-        client.call(*words)
+    for args in (("MULTI",), ("SET", "a", "1"), ("INCR", "a"), ("EXEC",)):
+        client.call(*args)
     cluster.until(lambda: caught_up(one, two), 5000)
     assert two.call("GET", "a") == b"2"
 
 
-def test_a_short_break_is_continued_without_a_copy() -> None:
+def test_a_short_disconnect_leads_to_a_partial_resync() -> None:
     cluster, (one, two) = standalone(2)
-    follow(cluster, two, one)
+    start_replica(cluster, two, one)
     cluster.network.cut([one.host], [two.host])
     one.call("CLIENT", "KILL", "TYPE", "replica")
     one.call("SET", "missed", "1")
@@ -141,7 +141,7 @@ def test_waiting_replicas_share_a_fork() -> None:
     assert lines(one, "Background RDB transfer started") <= 2
 
 
-def test_writes_during_the_copy_come_behind_it() -> None:
+def test_writes_during_a_full_sync_are_sent_after_the_snapshot() -> None:
     cluster, (one, two) = standalone(2)
     for number in range(300):
         one.call("SET", f"before{number}", "x" * 1000)
@@ -153,16 +153,16 @@ def test_writes_during_the_copy_come_behind_it() -> None:
     assert len(keys(two.node)) == 301
 
 
-def test_a_promoted_replica_is_continued_by_its_sibling_and_by_its_old_primary() -> None:
+def test_a_sibling_and_the_old_primary_resync_partially_after_a_promotion() -> None:
     cluster, (one, two, three) = standalone(3)
     one.call("SET", "k", "v")
-    follow(cluster, two, one)
-    follow(cluster, three, one)
+    start_replica(cluster, two, one)
+    start_replica(cluster, three, one)
     cluster.until(lambda: caught_up(one, two) and caught_up(one, three), 20_000)
     two.call("REPLICAOF", "NO", "ONE")
     two.call("SET", "new", "1")
-    follow(cluster, three, two)
-    follow(cluster, one, two)
+    start_replica(cluster, three, two)
+    start_replica(cluster, one, two)
     cluster.until(lambda: caught_up(two, one) and caught_up(two, three), 20_000)
     assert one.call("GET", "new") == three.call("GET", "new") == b"1"
     assert two.node.replication.full_syncs == 0
@@ -171,21 +171,21 @@ def test_a_promoted_replica_is_continued_by_its_sibling_and_by_its_old_primary()
 
 def test_writes_that_the_new_primary_never_saw_are_thrown_away() -> None:
     cluster, (one, two) = standalone(2)
-    follow(cluster, two, one)
+    start_replica(cluster, two, one)
     cluster.until(lambda: caught_up(one, two), 20_000)
     cluster.network.cut([one.host], [two.host])
     one.call("SET", "lost", "1")
     two.call("REPLICAOF", "NO", "ONE")
     cluster.network.heal()
-    follow(cluster, one, two)
+    start_replica(cluster, one, two)
     assert one.call("GET", "lost") is None
     assert two.node.replication.full_syncs == 1
 
 
 def test_a_chain_of_replicas_has_one_history() -> None:
     cluster, (one, two, three) = standalone(3)
-    follow(cluster, two, one)
-    follow(cluster, three, two)
+    start_replica(cluster, two, one)
+    start_replica(cluster, three, two)
     one.call("SET", "k", "v")
     cluster.until(lambda: caught_up(one, three), 20_000)
     assert three.call("GET", "k") == b"v"
@@ -197,7 +197,7 @@ def test_a_replica_without_a_link_serves_no_replicas() -> None:
     assert raw.send(b"PSYNC ? -1\r\n").startswith(b"-NOMASTERLINK Can't SYNC while not connected")
 
 
-def test_a_replica_that_does_not_know_the_marker_gets_the_length() -> None:
+def test_a_replica_without_eof_support_gets_the_snapshot_length() -> None:
     single = SingleNode()
     single.connect().send(b"SET k v\r\n")
     raw = single.connect()
@@ -213,7 +213,7 @@ def test_a_replica_that_does_not_know_the_marker_gets_the_length() -> None:
     assert encode_command([b"SET", b"k", b"w"]) in stream
 
 
-def test_the_old_sync_gets_a_copy_and_the_stream_without_a_line_before_it() -> None:
+def test_legacy_sync_gets_the_snapshot_without_a_fullresync_line() -> None:
     single = SingleNode()
     raw = single.connect()
     data = raw.send(b"SYNC\r\n", 500).lstrip(b"\n")
@@ -221,7 +221,7 @@ def test_the_old_sync_gets_a_copy_and_the_stream_without_a_line_before_it() -> N
     assert b"REDIS0010" in data
 
 
-def test_the_stream_waits_for_the_acknowledgement_behind_a_marker() -> None:
+def test_the_stream_waits_for_an_ack_after_a_diskless_sync() -> None:
     single = SingleNode()
     raw = single.connect()
     assert raw.send(b"REPLCONF capa eof capa psync2\r\n") == b"+OK\r\n"
@@ -234,9 +234,9 @@ def test_the_stream_waits_for_the_acknowledgement_behind_a_marker() -> None:
     assert raw.send(b"REPLCONF ACK 0\r\n").startswith(encode_command([b"SELECT", b"0"]))
 
 
-def test_replconf_says_what_it_does_not_take() -> None:
+def test_replconf_validates_its_options() -> None:
     raw = SingleNode().connect()
-    for words, reply in (
+    for args, reply in (
         (b"REPLCONF a", b"-ERR syntax error\r\n"),
         (b"REPLCONF a b", b"-ERR Unrecognized REPLCONF option: a\r\n"),
         (b"REPLCONF listening-port x", b"-ERR value is not an integer or out of range\r\n"),
@@ -247,14 +247,14 @@ def test_replconf_says_what_it_does_not_take() -> None:
         (b"REPLCONF ACK 12", b""),
         (b"REPLCONF GETACK x", b""),
     ):
-        assert raw.send(words + b"\r\n") == reply
+        assert raw.send(args + b"\r\n") == reply
 
 
-def test_waitaof_counts_the_replicas_that_have_it_on_disk() -> None:
+def test_waitaof_counts_the_replicas_that_have_fsynced() -> None:
     cluster, (one, two, three) = standalone(3, appendonly="yes")
     three.call("CONFIG", "SET", "appendonly", "no")
-    follow(cluster, two, one)
-    follow(cluster, three, one)
+    start_replica(cluster, two, one)
+    start_replica(cluster, three, one)
     cluster.until(lambda: one.call("WAIT", "2", "10") == 2, 10_000)
     client = cluster.client(one.host)
     client.call("SET", "k", "v")

@@ -1,4 +1,4 @@
-"""A node that returns with less data never overwrites a node that has more."""
+"""Tests that a node that restarts with less data never overwrites a node that has more."""
 
 from __future__ import annotations
 
@@ -9,8 +9,8 @@ from tests.cluster.node.replication.shard import AOF, KEY, TIMEOUT_MS, Shard, da
 with_and_without_acks = pytest.mark.parametrize("acks", ["0", "1"])
 
 
-def shut_down(shard, host, *words):
-    shard.send(host.host, "SHUTDOWN", *words)
+def shut_down(shard, host, *args):
+    shard.send(host.host, "SHUTDOWN", *args)
     shard.until(lambda: not host.world.alive, 15_000)
 
 
@@ -75,7 +75,7 @@ def test_primary_keeps_its_role_after_a_clean_shutdown(acks, settings, how):
     shard.write()
     shut_down(shard, shard.primary, how)
     shard.primary.start()
-    shard.until(lambda: shard.is_ok(shard.primary), 2100)  # the usual delay after a restart
+    shard.until(lambda: shard.is_ok(shard.primary), 2100)  # This is the usual delay after a restart.
     shard.assert_nothing_lost()
     assert shard.owner() is shard.primary
 
@@ -133,7 +133,7 @@ def test_an_emptied_replica_does_not_speak_for_the_others(acks):
 @pytest.mark.parametrize("shards", [1, 2, 3])
 def test_all_primaries_restart_at_once(acks, shards):
     shard = Shard(shards, cluster_write_acks=acks)
-    keys = ["a", "b", "c"]  # one in each third of the slots
+    keys = ["a", "b", "c"]  # These keys are in different thirds of the slot range.
     for key in keys:
         shard.set(key, key)
     shard.write()
@@ -166,7 +166,7 @@ def test_a_snapshot_taken_while_waiting_does_not_look_newer():
     shard.replica.crash()
     shard.primary.crash()
     shard.run(600)
-    shard.primary.start()  # deletes the expired key, which moves its offset
+    shard.primary.start()  # Loading deletes the expired key, which advances the offset.
     shut_down(shard, shard.primary, "SAVE")
     shard.primary.start()
     shard.replica.start()

@@ -30,10 +30,10 @@ NEW = rdb(new="copy")
 
 
 class Primary:
-    """Says by hand what a primary says, one connection after the other."""
+    """A scripted primary. It answers the handshake, and the test sends everything else with send()."""
 
     def __init__(self, single: SingleNode) -> None:
-        self.asked: list[bytes] = []
+        self.psync_ids: list[bytes] = []
         self._single = single
         world = SimWorld(single.simulation, single.network, "10.0.0.66", SimDisk(), 0)
         world.listen("*", 6379, lambda: self)
@@ -48,7 +48,7 @@ class Primary:
         elif b"listening-port" in data:
             self.send(b"+OK\r\n+OK\r\n", 0)
         elif b"PSYNC" in data:
-            self.asked.append(data.split(b"\r\n")[4])
+            self.psync_ids.append(data.split(b"\r\n")[4])
 
     def closed(self, reason: str) -> None:
         pass
@@ -63,8 +63,8 @@ class Primary:
         self._single.simulation.run_for(30)
 
 
-def following(load: str = "disabled", **settings: str) -> tuple[SingleNode, Primary]:
-    """A node with a key of its own, in the middle of its handshake."""
+def syncing(load: str = "disabled", **settings: str) -> tuple[SingleNode, Primary]:
+    """Returns a node that has one key and is waiting for the reply to its PSYNC, and its scripted primary."""
     single = SingleNode(repl_diskless_load=load, **settings)
     single.connect().send(b"SET old 1\r\n")
     return single, Primary(single)
@@ -76,8 +76,8 @@ def keys(single: SingleNode) -> set[bytes]:
 
 @pytest.mark.parametrize("load", ["disabled", "on-empty-db", "swapdb"])
 @pytest.mark.parametrize("by_length", [True, False])
-def test_a_whole_copy_takes_the_place_of_what_was_there(load: str, by_length: bool) -> None:
-    single, primary = following(load)
+def test_a_complete_snapshot_replaces_the_old_data(load: str, by_length: bool) -> None:
+    single, primary = syncing(load)
     primary.send(b"+FULLRESYNC %b 100\r\n" % HISTORY)
     primary.send(b"$%d\r\n" % len(NEW) if by_length else b"$EOF:%b\r\n" % OTHER)
     for start in range(0, len(NEW) - 1, 10):
@@ -93,8 +93,8 @@ def test_a_whole_copy_takes_the_place_of_what_was_there(load: str, by_length: bo
 
 
 @pytest.mark.parametrize("load", ["disabled", "on-empty-db", "swapdb"])
-def test_a_link_that_breaks_in_the_middle_leaves_all_as_it_was(load: str) -> None:
-    single, primary = following(load)
+def test_a_link_that_breaks_during_a_full_sync_keeps_the_old_data(load: str) -> None:
+    single, primary = syncing(load)
     own = single.node.replication.id
     primary.send(b"+FULLRESYNC %b 100\r\n$%d\r\n" % (HISTORY, len(NEW)) + NEW[:-5])
     primary.hang_up()
@@ -103,20 +103,20 @@ def test_a_link_that_breaks_in_the_middle_leaves_all_as_it_was(load: str) -> Non
     assert not single.node.server.loading
     assert not single.disk.contents
     single.simulation.run_for(1100)
-    assert len(primary.asked) == 2
+    assert len(primary.psync_ids) == 2
 
 
 @pytest.mark.parametrize("breaks", [True, False])
-def test_what_was_loaded_in_vain_is_let_go(breaks: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_partly_loaded_snapshot_is_freed(breaks: bool, monkeypatch: pytest.MonkeyPatch) -> None:
     made: list[Keyspace] = []
 
-    class Noted(Keyspace):
+    class Recorded(Keyspace):
         def __init__(self, clock: Clock, index: int) -> None:
             super().__init__(clock, index)
             made.append(self)
 
-    monkeypatch.setattr(sync_receiver, "Keyspace", Noted)
-    _, primary = following("swapdb")
+    monkeypatch.setattr(sync_receiver, "Keyspace", Recorded)
+    _, primary = syncing("swapdb")
     primary.send(b"+FULLRESYNC %b 100\r\n$%d\r\n" % (HISTORY, len(NEW)) + NEW[:-9])
     assert sum(map(len, made)) == 1
     if breaks:
@@ -126,15 +126,15 @@ def test_what_was_loaded_in_vain_is_let_go(breaks: bool, monkeypatch: pytest.Mon
     assert sum(map(len, made)) == 0
 
 
-def test_old_data_go_bit_by_bit_even_when_the_copy_is_given_up_meanwhile() -> None:
+def test_old_data_is_freed_lazily_even_if_the_sync_is_abandoned() -> None:
     single = SingleNode()
     single.restart_slow(1_000_000)
     database = single.node.server.databases[0]
     for number in range(20 * STEP_ELEMENTS):
         database.put(b"{tag}%d" % number, b"v")
     (slot,) = filter(None, database.slots)
-    copy = sync_receiver.FileReceiver(single.node, lambda _aux, _error: None)
-    work = copy._work([database.detach_all()])
+    snapshot = sync_receiver.FileReceiver(single.node, lambda _aux, _error: None)
+    work = snapshot._work([database.detach_all()])
     next(work)
     assert isinstance(work, Generator)
     work.close()
@@ -146,17 +146,17 @@ def test_old_data_go_bit_by_bit_even_when_the_copy_is_given_up_meanwhile() -> No
 
 
 @pytest.mark.parametrize("load", ["disabled", "on-empty-db", "swapdb"])
-def test_without_rdbchecksum_the_checksum_of_a_copy_may_be_wrong(load: str) -> None:
-    single, primary = following(load, rdbchecksum="no")
-    copy = NEW[:-1] + bytes([NEW[-1] ^ 1])
-    primary.send(b"+FULLRESYNC %b 100\r\n$%d\r\n" % (HISTORY, len(copy)) + copy)
+def test_a_wrong_checksum_is_accepted_without_rdbchecksum(load: str) -> None:
+    single, primary = syncing(load, rdbchecksum="no")
+    snapshot = NEW[:-1] + bytes([NEW[-1] ^ 1])
+    primary.send(b"+FULLRESYNC %b 100\r\n$%d\r\n" % (HISTORY, len(snapshot)) + snapshot)
     assert keys(single) == {b"new"}
 
 
 @pytest.mark.parametrize("load", ["disabled", "on-empty-db", "swapdb"])
 @pytest.mark.parametrize("bad", [NEW[:-1] + b"\0", b"garbage", NEW[:20] + b"\x00" + NEW[21:]])
-def test_a_copy_that_is_none_leaves_all_as_it_was(load: str, bad: bytes) -> None:
-    single, primary = following(load)
+def test_an_invalid_snapshot_keeps_the_old_data(load: str, bad: bytes) -> None:
+    single, primary = syncing(load)
     primary.send(b"+FULLRESYNC %b 100\r\n$%d\r\n" % (HISTORY, len(bad)) + bad)
     assert keys(single) == {b"old"}
     assert single.logged("Failed trying to load the MASTER synchronization DB")
@@ -164,8 +164,8 @@ def test_a_copy_that_is_none_leaves_all_as_it_was(load: str, bad: bytes) -> None
     assert not single.node.replication.data_discarded
 
 
-def test_a_copy_with_a_right_checksum_that_does_not_load_leaves_nothing_to_go_on_from() -> None:
-    single, primary = following()
+def test_a_snapshot_that_fails_to_load_forces_another_full_sync() -> None:
+    single, primary = syncing()
     bad = bytearray(rdb(key="value"))
     bad[9:9] = b"\xf7"
     bad[-8:] = bytes(8)
@@ -177,7 +177,7 @@ def test_a_copy_with_a_right_checksum_that_does_not_load_leaves_nothing_to_go_on
     assert single.node.core_host.replication_status().void
     voided = replication.id.encode()
     single.simulation.run_for(1100)
-    assert primary.asked[-1] == voided != HISTORY
+    assert primary.psync_ids[-1] == voided != HISTORY
     primary.send(b"+FULLRESYNC %b 100\r\n$%d\r\n" % (HISTORY, len(NEW)) + NEW)
     assert keys(single) == {b"new"}
     assert not replication.data_discarded
@@ -195,8 +195,8 @@ def test_an_empty_node_may_load_from_the_socket() -> None:
     assert not single.disk.contents
 
 
-def test_what_we_have_is_served_while_a_later_state_of_it_arrives_beside_it() -> None:
-    single, primary = following("swapdb")
+def test_swapdb_serves_old_data_while_loading_the_same_history() -> None:
+    single, primary = syncing("swapdb")
     primary.send(b"+FULLRESYNC %b 100\r\n$%d\r\n" % (HISTORY, len(NEW)) + NEW)
     primary.hang_up()
     single.simulation.run_for(1100)
@@ -211,37 +211,37 @@ def test_what_we_have_is_served_while_a_later_state_of_it_arrives_beside_it() ->
 
 
 @pytest.mark.parametrize("cut", [0.3, 0.9, -1])
-def test_the_end_may_come_between_two_slices_of_loading(cut: float) -> None:
+def test_the_last_bytes_may_arrive_between_two_loading_slices(cut: float) -> None:
     values = {f"key:{number}": "value" for number in range(500)}
-    copy = rdb(**values)
+    snapshot = rdb(**values)
     single = SingleNode(repl_diskless_load="swapdb")
     single.world.kill()
-    single.stopwatch_ns = count(step=SLICE_NS + 1).__next__  # each step takes a slice
+    single.stopwatch_ns = count(step=SLICE_NS + 1).__next__  # Each step takes a whole slice.
     single.start()
     primary = Primary(single)
-    primary.send(b"+FULLRESYNC %b 100\r\n$%d\r\n" % (HISTORY, len(copy)))
-    at = int(cut * len(copy)) if cut > 0 else len(copy) - 1
-    primary.send(copy[:at], 0)
-    primary.send(copy[at:])
+    primary.send(b"+FULLRESYNC %b 100\r\n$%d\r\n" % (HISTORY, len(snapshot)))
+    at = int(cut * len(snapshot)) if cut > 0 else len(snapshot) - 1
+    primary.send(snapshot[:at], 0)
+    primary.send(snapshot[at:])
     assert len(keys(single)) == len(values)
     assert single.node.replication.link_up
     assert not single.logged("Failed trying to load")
 
 
-def test_the_file_goes_where_nothing_is_to_be_kept() -> None:
-    single, primary = following(rdb_del_sync_files="yes")
+def test_rdb_del_sync_files_removes_the_received_file() -> None:
+    single, primary = syncing(rdb_del_sync_files="yes")
     primary.send(b"+FULLRESYNC %b 100\r\n$%d\r\n" % (HISTORY, len(NEW)) + NEW)
     assert keys(single) == {b"new"}
     assert not single.disk.contents
 
 
-def test_a_node_that_restarts_on_its_copy_asks_to_go_on() -> None:
-    single, primary = following(save="1000 1")
+def test_a_replica_restarted_from_its_rdb_file_resyncs_partially() -> None:
+    single, primary = syncing(save="1000 1")
     primary.send(b"+FULLRESYNC %b 100\r\n$%d\r\n" % (HISTORY, len(NEW)) + NEW)
     single.connect().send(b"SAVE\r\n")
     single.world.kill()
     single.start(replicaof="10.0.0.66 6379")
     single.simulation.run_for(50)
-    assert primary.asked[-1] == HISTORY
+    assert primary.psync_ids[-1] == HISTORY
     primary.send(b"+CONTINUE\r\n" + encode_command([b"SET", b"later", b"x"]))
     assert keys(single) == {b"new", b"later"}

@@ -1,4 +1,4 @@
-"""Copies for replicas: which way they go, and how much of them is in memory."""
+"""Tests diskless and disk-based full syncs on the primary, and how much of a snapshot is buffered."""
 
 from __future__ import annotations
 
@@ -8,19 +8,19 @@ from starling.cluster.node.replication.sync_sender import UNSENT_BYTES_PAUSE
 from starling.protocol.rdb.file_reader import decode_file
 from starling.protocol.rdb.file_records import KeyRecord
 from starling.protocol.resp.primitives import encode_command
-from tests.cluster.node.replication.test_replicas import caught_up, follow, keys, lines, standalone
+from tests.cluster.node.replication.test_replicas import caught_up, keys, lines, standalone, start_replica
 from tests.cluster.node.single import SingleNode
 
 BIG = 12 << 20
-MOMENT = b"+FULLRESYNC "
+FULLRESYNC = b"+FULLRESYNC "
 
 
 @pytest.mark.parametrize("diskless", ["yes", "no"])
-def test_either_way_a_replica_gets_all(diskless: str) -> None:
+def test_a_replica_receives_all_data_with_or_without_diskless_sync(diskless: str) -> None:
     cluster, (one, two) = standalone(2, repl_diskless_sync=diskless)
     for number in range(20):
         one.call("RPUSH", f"list{number}", "a", "b")
-    follow(cluster, two, one)
+    start_replica(cluster, two, one)
     one.call("SET", "later", "1")
     cluster.until(lambda: caught_up(one, two), 5000)
     assert keys(two.node) == keys(one.node)
@@ -30,7 +30,7 @@ def test_either_way_a_replica_gets_all(diskless: str) -> None:
     assert one.node.replication.full_syncs == 1
 
 
-def test_a_copy_waits_for_the_child_that_is_at_work_on_the_file() -> None:
+def test_a_disk_based_sync_waits_for_a_running_bgsave() -> None:
     cluster, (one, two) = standalone(2, repl_diskless_sync="no")
     one.call("SET", "k", "v")
     two.call("REPLICAOF", one.host, "7000")
@@ -40,8 +40,8 @@ def test_a_copy_waits_for_the_child_that_is_at_work_on_the_file() -> None:
     assert keys(two.node) == {b"k"}
 
 
-def following(single: SingleNode, *, eof: bool) -> bytes:
-    """What a replica by hand has got by now: all of it."""
+def full_sync_bytes(single: SingleNode, *, eof: bool) -> bytes:
+    """Sends PSYNC like a replica, and returns all bytes that the primary sends back."""
     raw = single.connect()
     single.connect().send(b"SET k v\r\n")
     capabilities = b"REPLCONF capa eof capa psync2\r\n" if eof else b"REPLCONF listening-port 1\r\n"
@@ -49,16 +49,16 @@ def following(single: SingleNode, *, eof: bool) -> bytes:
     return got + raw.take(200)
 
 
-def test_who_does_not_know_the_marker_gets_our_file_with_its_length() -> None:
+def test_a_replica_without_eof_support_gets_the_file_with_its_length() -> None:
     single = SingleNode()
-    got = following(single, eof=False)
+    got = full_sync_bytes(single, eof=False)
     saved = single.disk.contents["dump.rdb"]
-    behind_moment = got[got.index(MOMENT) :].partition(b"\r\n")[2]
-    assert behind_moment.startswith(b"$%d\r\n%b" % (len(saved), saved))
+    payload = got[got.index(FULLRESYNC) :].partition(b"\r\n")[2]
+    assert payload.startswith(b"$%d\r\n%b" % (len(saved), saved))
     assert [part.key for part in decode_file(saved) if isinstance(part, KeyRecord)] == [b"k"]
 
 
-def test_a_replica_that_takes_nothing_is_not_sent_the_whole_file(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_sending_the_file_pauses_while_the_replica_does_not_read(monkeypatch: pytest.MonkeyPatch) -> None:
     single = SingleNode(repl_diskless_sync="no", rdbcompression="no")
     single.connect().send(encode_command([b"SET", b"k", bytes(BIG)]), 5000)
     raw = single.connect()

@@ -1,4 +1,4 @@
-"""MIGRATE between nodes of the simulated World."""
+"""Tests MIGRATE between simulated nodes."""
 
 from __future__ import annotations
 
@@ -13,19 +13,19 @@ from tests.cluster.node.single import PORT as SINGLE_PORT
 from tests.cluster.node.single import SingleNode
 
 
-def two(**settings: str) -> tuple[SimCluster, SimHost, SimHost]:
-    """Two nodes that are in no cluster."""
+def two_nodes(**settings: str) -> tuple[SimCluster, SimHost, SimHost]:
+    """Starts two simulated nodes with cluster mode disabled."""
     cluster = SimCluster(11, 2, cluster_enabled="no", **settings)
     return cluster, cluster.hosts[0], cluster.hosts[1]
 
 
-def migrate(one: SimHost, other: SimHost, *words: str, timeout_ms: int = 1000, database: int = 0) -> Reply:
-    key, *options = words
+def migrate(one: SimHost, other: SimHost, *args: str, timeout_ms: int = 1000, database: int = 0) -> Reply:
+    key, *options = args
     return one.call("MIGRATE", other.host, str(PORT), key, str(database), str(timeout_ms), *options)
 
 
-def test_a_key_is_here_or_there() -> None:
-    _, one, other = two()
+def test_migrate_moves_a_key_with_its_ttl() -> None:
+    _, one, other = two_nodes()
     one.call("RPUSH", "k", "a", "b")
     one.call("PEXPIRE", "k", "100000")
     assert migrate(one, other, "k") == b"OK"
@@ -38,7 +38,7 @@ def test_a_key_is_here_or_there() -> None:
 
 
 def test_many_keys_at_once_into_another_database() -> None:
-    _, one, other = two()
+    _, one, other = two_nodes()
     one.call("MSET", "a", "1", "b", "2", "c", "3")
     assert migrate(one, other, "", "KEYS", "a", "b", "nothing", database=4) == b"OK"
     assert one.call("KEYS", "*") == [b"c"]
@@ -48,15 +48,15 @@ def test_many_keys_at_once_into_another_database() -> None:
     assert other.call("GET", "a") == b"4"
 
 
-def test_a_copy_stays_here_too() -> None:
-    _, one, other = two()
+def test_copy_keeps_the_local_key() -> None:
+    _, one, other = two_nodes()
     one.call("SET", "k", "v")
     assert migrate(one, other, "k", "COPY") == b"OK"
     assert (one.call("GET", "k"), other.call("GET", "k")) == (b"v", b"v")
 
 
-def test_what_the_target_refuses_stays_and_the_rest_goes() -> None:
-    _, one, other = two()
+def test_keys_that_the_target_rejects_stay_and_the_others_move() -> None:
+    _, one, other = two_nodes()
     one.call("MSET", "a", "1", "b", "2")
     other.call("SET", "a", "old")
     refusal = ErrorReply(b"ERR Target instance replied with error: BUSYKEY Target key name already exists.")
@@ -67,8 +67,8 @@ def test_what_the_target_refuses_stays_and_the_rest_goes() -> None:
     assert other.call("GET", "a") == b"1"
 
 
-def test_a_password_is_given_when_asked_for() -> None:
-    _, one, other = two()
+def test_auth_sends_the_password() -> None:
+    _, one, other = two_nodes()
     other.call("CONFIG", "SET", "requirepass", "secret")
     one.call("SET", "k", "v")
     refusal = ErrorReply(b"ERR Target instance replied with error: NOAUTH Authentication required.")
@@ -76,9 +76,9 @@ def test_a_password_is_given_when_asked_for() -> None:
     assert migrate(one, other, "k", "AUTH", "secret") == b"OK"
 
 
-def test_nothing_is_deleted_where_the_keys_have_gone_astray() -> None:
-    """The target has refused the password, or the database, and then taken the keys all the same."""
-    _, one, other = two()
+def test_nothing_is_deleted_after_a_failed_auth_or_select() -> None:
+    """The target rejects AUTH or SELECT, but still executes the pipelined RESTORE commands."""
+    _, one, other = two_nodes()
     one.call("SET", "k", "v")
     for refusal in (
         migrate(one, other, "k", "AUTH2", "nobody", "wrong"),
@@ -90,8 +90,8 @@ def test_nothing_is_deleted_where_the_keys_have_gone_astray() -> None:
     assert one.call("EXISTS", "k") == 0
 
 
-def test_a_target_that_is_not_there() -> None:
-    cluster, one, other = two()
+def test_an_unreachable_target_gives_an_ioerr_and_keeps_the_key() -> None:
+    cluster, one, other = two_nodes()
     one.call("SET", "k", "v")
     refused = ErrorReply(b"IOERR error or timeout writing to target instance")
     assert one.call("MIGRATE", other.host, "1", "k", "0", "500") == refused
@@ -102,8 +102,8 @@ def test_a_target_that_is_not_there() -> None:
     assert one.node.server.in_transfer == set()
 
 
-def test_a_link_is_kept_and_one_that_was_closed_is_opened_anew() -> None:
-    cluster, one, other = two()
+def test_the_connection_is_cached_reopened_and_closed_when_idle() -> None:
+    cluster, one, other = two_nodes()
     for number in range(3):
         one.call("SET", f"k{number}", "v")
     assert migrate(one, other, "k0") == b"OK"
@@ -122,7 +122,7 @@ def test_a_link_is_kept_and_one_that_was_closed_is_opened_anew() -> None:
 
 
 def test_all_transfers_share_a_timer() -> None:
-    _, one, other = two()
+    _, one, other = two_nodes()
     set_timers: list[int] = []
     call_at = one.world.call_at
 
@@ -139,7 +139,7 @@ def test_all_transfers_share_a_timer() -> None:
 
 
 class Sink:
-    """A target that takes connections and answers what it is told to."""
+    """A fake MIGRATE target that answers every read with fixed bytes, or not at all."""
 
     def __init__(self, single: SingleNode, host: str, answer: bytes) -> None:
         self.answer = answer
@@ -159,7 +159,7 @@ class Sink:
         pass
 
 
-def test_requests_for_a_key_that_moves_wait_for_its_end() -> None:
+def test_requests_for_a_migrating_key_wait_until_the_transfer_ends() -> None:
     single = SingleNode()
     sink = Sink(single, "10.0.0.66", b"")
     mover, reader, other = single.connect(), single.connect(), single.connect()
@@ -169,11 +169,11 @@ def test_requests_for_a_key_that_moves_wait_for_its_end() -> None:
     assert other.send(b"GET l\r\n") == b"$1\r\n2\r\n"
     sink.link.write(b"+OK\r\n")  # type: ignore[attr-defined]
     assert mover.take() == b"+OK\r\n"
-    # The increment was made on what was left of the key here: nothing. It did not get lost in the copy.
+    # The INCR ran after the transfer, on a key that no longer existed here, so it was not silently lost.
     assert reader.take() == b":1\r\n"
 
 
-def test_a_target_that_says_nothing_or_nonsense() -> None:
+def test_a_silent_or_garbled_target_gives_an_ioerr_and_keeps_the_key() -> None:
     single = SingleNode()
     Sink(single, "10.0.0.66", b"")
     Sink(single, "10.0.0.67", b"?what\r\n")
@@ -224,9 +224,9 @@ def test_a_slot_moves_while_its_keys_are_written() -> None:
     assert target.call("CLUSTER", "SETSLOT", str(slot), "IMPORTING", ours) == b"OK"
     assert source.call("CLUSTER", "SETSLOT", str(slot), "MIGRATING", theirs) == b"OK"
     assert migrate(source, target, "", "KEYS", *names[:5]) == b"OK"
-    asked = source.call("GET", names[0])
-    assert isinstance(asked, ErrorReply)
-    assert asked == f"ASK {slot} {target.host}:{PORT}".encode()
+    redirect = source.call("GET", names[0])
+    assert isinstance(redirect, ErrorReply)
+    assert redirect == f"ASK {slot} {target.host}:{PORT}".encode()
     assert source.call("GET", names[9]) == b"1"
     client = cluster.client(target.host)
     client.call("ASKING")
