@@ -70,7 +70,7 @@ def content(served):
 
 def elements(value):
     if isinstance(value, Stream):
-        return value.shown(0, 1 << 127), value.last_id
+        return value.range_reply(0, 1 << 127), value.last_id
     return sorted(value.items()) if isinstance(value, Hash) else list(value)
 
 
