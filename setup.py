@@ -72,7 +72,7 @@ PYTHON = [
     "starling.cluster.engine.propagate",
     "starling.cluster.engine.eviction",
     "starling.cluster.engine.scripts",
-    "starling.cluster.engine.touched",
+    "starling.cluster.engine.executor",
     "starling.cluster.engine.write_acks",
     "starling.cluster.commands.arguments",
     "starling.cluster.commands.collections",

@@ -167,7 +167,7 @@ class WriteAcks:
         if self.is_on and node_id and self._replication.primary is None:
             if offset > self._acked.get(node_id, -1):
                 self._acked[node_id] = offset
-            self.look(self._now_ms)
+            self.update(self._now_ms)
 
     # The in-sync set
 
@@ -187,7 +187,7 @@ class WriteAcks:
         if self.is_on:
             # Request acknowledgements again, in case one was lost.
             self._getack_offset = min(self._getack_offset, self.confirmed)
-            self.look(now_ms)
+            self.update(now_ms)
         elif core.has_in_sync_record:
             core.execute(now_ms, ProposeInSync(()))
         lacks = self.is_on and self._replication.primary is None and not self._enough()
@@ -219,7 +219,7 @@ class WriteAcks:
         self.acknowledged = self.confirmed = -1
         self._term_since_ms = now_ms
 
-    def look(self, now_ms: int) -> None:
+    def update(self, now_ms: int) -> None:
         """Recomputes the confirmed and acknowledged offsets, and proposes a new in-sync set if needed."""
         core = self._core
         if core is None or core.me.is_replica or self._replication.primary is not None:

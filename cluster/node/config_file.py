@@ -12,7 +12,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import PurePosixPath
 
-from starling.cluster.engine.command_table import named
+from starling.cluster.engine.command_table import apply_renames
 from starling.cluster.node.world import Files
 from starling.cluster.session.acl.users import check_line
 from starling.cluster.spec.option_kinds import OptionError
@@ -114,7 +114,7 @@ def _load(
 
 def _check_names(options: Options) -> None:
     try:
-        named(options.rename_command)
+        apply_renames(options.rename_command)
     except ValueError as error:
         raise OptionError(str(error)) from error
 

@@ -108,7 +108,7 @@ class OpenSlots:
         if self._write_acks.is_on and (self._offset != before or not self._is_replicated(self._offset)):
             # Treat it as a write: a replica that does not acknowledge it leaves the in-sync set.
             self._state.written()
-            self._write_acks.look(self._world.now_ms())
+            self._write_acks.update(self._world.now_ms())
         consent_ms = max(CONSENT_WAIT_MS, self._server.options.cluster_write_acks_timeout_ms)
         until_ms = self._world.now_ms() + (consent_ms if self._write_acks.is_on else REPLICA_WAIT_MS)
         request = Setslot(slot, self._offset, slotset.contains(core.accepted, slot), until_ms)

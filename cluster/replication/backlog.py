@@ -58,7 +58,7 @@ class Backlog:
         """
         return self.first_offset <= offset <= self.next_offset
 
-    def piece(self, offset: int) -> bytes:
+    def read_block(self, offset: int) -> bytes:
         """Returns the bytes from `offset` to the end of its block, or b"" at `next_offset`. The offset must
         be covered.
         """
@@ -71,7 +71,7 @@ class Backlog:
     def since(self, offset: int) -> bytes:
         """Returns all bytes from `offset` on. The offset must be covered."""
         pieces = []
-        while piece := self.piece(offset):
+        while piece := self.read_block(offset):
             pieces.append(piece)
             offset += len(piece)
         return b"".join(pieces)

@@ -376,7 +376,7 @@ class PrimaryLink:
         if isinstance(answer, Continue):
             self._log("notice", "Successful partial resynchronization with master.")
             self._replication.partial_sync_accepted(answer.primary_offset)
-            if self._replication.rename(answer.id):
+            if self._replication.switch_id(answer.id):
                 self._log("warning", f"Master replication ID changed to {answer.id}")
                 self._effects.append(DropReplicas())
             self._log("notice", "MASTER <-> REPLICA sync: Master accepted a Partial Resynchronization.")

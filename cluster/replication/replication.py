@@ -319,11 +319,11 @@ class Replication:
 
     def attach(self, replica: Replica, now_ms: int) -> None:
         """Registers a replica. The first replica creates the backlog."""
-        self._begin_history()
+        self._create_backlog()
         replica.ack_ms = now_ms
         self.replicas.append(replica)
 
-    def _begin_history(self) -> None:
+    def _create_backlog(self) -> None:
         """Creates the backlog if there is none, and changes the replication ID.
 
         Writes made without a backlog did not advance the offset, so no replica may resume under the old ID.
@@ -477,7 +477,7 @@ class Replication:
         self.change_replication_id()
         self.ancestors = ()
 
-    def rename(self, history_id: str) -> bool:
+    def switch_id(self, history_id: str) -> bool:
         """Switches to the replication ID that our primary sent with +CONTINUE.
 
         Returns whether the ID changed. If so, the caller must disconnect our own replicas so that they learn

@@ -88,7 +88,7 @@ class SlotState:
         """
         return key in self.failed_here or (self._core is not None and self._core.settings.write_acks > 0)
 
-    def doubted_keys(self, slot: int) -> Collection[bytes]:
+    def keys_in_doubt(self, slot: int) -> Collection[bytes]:
         """Returns the keys in doubt for a slot that this primary is migrating or importing."""
         core = self._core
         is_open = core is not None and (slot in core.migrating or slot in core.importing)

@@ -51,7 +51,7 @@ class RecordingHost:
     def reset_statistics(self) -> None:
         """Nothing is counted here."""
 
-    def allocated(self, *, anew: bool = False) -> Allocated:
+    def allocated(self, *, force: bool = False) -> Allocated:
         return Allocated(0, self.rss_bytes)
 
     def release_memory(self) -> None:
@@ -226,5 +226,5 @@ class EngineHarness:
 
     def feeds(self) -> bytes:
         """The stream for replicas since the last call; the first call makes it begin."""
-        self.replication._begin_history()
+        self.replication._create_backlog()
         return self.replication.take_outgoing()

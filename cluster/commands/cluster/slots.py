@@ -141,7 +141,7 @@ def _keys_left(ctx: Context, slot: int) -> int:
 def _deleted_in_doubt(ctx: Context, slot: int) -> Iterator[bytes]:
     """Keys that are gone here but still need a MIGRATE, which deletes their stale copy at the target."""
     stored = ctx.server.databases[0].stored
-    return (key for key in ctx.server.slot_state.doubted_keys(slot) if stored(key) is None)
+    return (key for key in ctx.server.slot_state.keys_in_doubt(slot) if stored(key) is None)
 
 
 @command(

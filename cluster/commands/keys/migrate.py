@@ -68,7 +68,7 @@ def migrate(
     target_database = integer(database)
     names = [key] if options.keys is None else options.keys
     # A deleted key that is in doubt is migrated too: the transfer deletes the target's stale copy.
-    in_doubt = ctx.server.slot_state.doubted_keys(key_slot(names[0])) if names and not options.copy else ()
+    in_doubt = ctx.server.slot_state.keys_in_doubt(key_slot(names[0])) if names and not options.copy else ()
     present = tuple(
         dict.fromkeys(name for name in names if ctx.db.peek(name) is not None or name in in_doubt)
     )

@@ -158,7 +158,7 @@ def acl_dryrun(ctx: Context, name: bytes, *argv: bytes) -> Reply:
     if denial.reason is Reason.COMMAND:
         return b"This user has no permissions to run the '%b' command" % spec.name.encode()
     kind = b"key" if denial.reason is Reason.KEY else b"channel"
-    return b"This user has no permissions to access the '%b' %b" % (argv[denial.place], kind)
+    return b"This user has no permissions to access the '%b' %b" % (argv[denial.position], kind)
 
 
 @command("ACL GENPASS", "[bits:integer]", group="server", since="6.0.0", flags=ANYONE)

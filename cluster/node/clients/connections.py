@@ -367,7 +367,7 @@ class ClientConnection:
                 reader.authenticated = session.authenticated
             if session.close_after_reply:
                 return
-            if engine.ended_ns > self._slice_ends_ns:
+            if engine.executor.ended_ns > self._slice_ends_ns:
                 self._yield()
                 return
 
@@ -389,7 +389,7 @@ class ClientConnection:
                 reader.authenticated = session.authenticated
             if session.close_after_reply:
                 return
-            if self._engine.ended_ns > self._slice_ends_ns:
+            if self._engine.executor.ended_ns > self._slice_ends_ns:
                 self._yield()
                 return
 

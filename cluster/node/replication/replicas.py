@@ -178,7 +178,7 @@ class ReplicaLinks:
             return False
         if replica.state == ONLINE:
             while connection.unsent_bytes() < UNSENT_BYTES_PAUSE:
-                piece = backlog.piece(replica.next_offset)
+                piece = backlog.read_block(replica.next_offset)
                 if not piece:
                     return False
                 replica.next_offset += len(piece)

@@ -184,7 +184,7 @@ class Transfer:
         request, out = self._request, bytearray()
         self._awaited = []
         self._fence = self._transfers.fence(self._slot, request)
-        in_doubt = () if request.copy else self._host.server.slot_state.doubted_keys(self._slot)
+        in_doubt = () if request.copy else self._host.server.slot_state.keys_in_doubt(self._slot)
         if request.password is not None:
             user = [] if request.user is None else [request.user]
             out += encode_command([b"AUTH", *user, request.password])

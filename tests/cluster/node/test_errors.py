@@ -47,7 +47,7 @@ def test_failing_expiry_does_not_stop_fsync_or_blocking_timeouts():
     single = SingleNode(appendonly="yes")
     raw = single.connect()
     raw.send(b"SET key value\r\n")
-    single.node.engine._cron.tick = broken
+    single.node.engine._cron._start_cycle = broken
     assert raw.send(b"BLPOP nothing 1.2\r\n", 2500) == b"*-1\r\n"
     assert not single.disk.unsynced
     assert count(single, "Unhandled error in cron (keyspace)") == 1

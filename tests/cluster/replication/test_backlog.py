@@ -31,5 +31,5 @@ def test_the_backlog_holds_the_tail_of_the_appended_data(size: int, parts: list[
 def test_a_full_block_is_returned_without_copying() -> None:
     backlog = Backlog(10 * BLOCK_BYTES, 1)
     backlog.append(b"x" * (BLOCK_BYTES + 5))
-    assert backlog.piece(1) is backlog.piece(1)
-    assert backlog.piece(1 + BLOCK_BYTES) == b"xxxxx"
+    assert backlog.read_block(1) is backlog.read_block(1)
+    assert backlog.read_block(1 + BLOCK_BYTES) == b"xxxxx"

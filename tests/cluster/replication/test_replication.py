@@ -161,9 +161,9 @@ def test_a_changed_replication_id_keeps_the_old_one_as_id2() -> None:
     replication = primary()
     replication.replicate_from("10.0.0.9", 6379, 1000)
     replication.adopt("a" * 40, 500)
-    assert not replication.rename("")
-    assert not replication.rename("a" * 40)
-    assert replication.rename("b" * 40)
+    assert not replication.switch_id("")
+    assert not replication.switch_id("a" * 40)
+    assert replication.switch_id("b" * 40)
     assert (replication.id, replication.id2, replication.offset2) == ("b" * 40, "a" * 40, 501)
 
 

@@ -397,7 +397,7 @@ class SimWorld:
     def reset_fork_stats(self) -> None:
         """usage() has none."""
 
-    def allocated(self, *, anew: bool = False) -> Allocated:
+    def allocated(self, *, force: bool = False) -> Allocated:
         del anew
         self.errors.check("allocated")
         return NOTHING
