@@ -1,1 +1,6 @@
-"""The simulated World."""
+"""Deterministic simulators behind `starling sim`. See docs/internals/simulator.md.
+
+- `cores` runs only the cluster state machine of each node, and scales to thousands of nodes.
+- `nodes` runs whole nodes on a simulated clock, network and disk.
+- `history` uses `nodes` to search for lost writes and linearizability violations.
+"""

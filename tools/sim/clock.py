@@ -1,6 +1,4 @@
-"""The simulation's heart: virtual time, one heap of events, one source of randomness, one hash of all that
-happened.
-"""
+"""A deterministic event loop with virtual time, a seeded random generator and a hash of the event trace."""
 
 from __future__ import annotations
 
@@ -11,17 +9,17 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 START_US = 1_700_000_000_000_000
-STANDSTILL_EVENTS = 100_000
-"""So many events of one moment, and time will never go on."""
+BUSY_LOOP_EVENTS = 100_000
+"""After this many events at the same instant, the simulation is considered to be in a busy loop."""
 
 
-class Standstill(Exception):
-    """Somebody wants to be called at once, again and again: a real process would keep its processor busy."""
+class BusyLoop(Exception):
+    """Events keep being scheduled with no delay, so time cannot advance. A real process would spin."""
 
 
 @dataclass(slots=True)
 class Event:
-    """Something that will happen."""
+    """A scheduled callback. `node` and `what` describe it in the trace."""
 
     node: str
     what: str
@@ -29,14 +27,13 @@ class Event:
     cancelled: bool = False
 
     def cancel(self) -> None:
-        """It will not happen."""
         self.cancelled = True
 
 
 class Simulation:
-    """Runs events in the order of their times. The same seed and the same calls give the same history.
+    """Runs events in time order. The same seed and the same calls always produce the same run.
 
-    `trace_hash()` covers every event: its time, its node and what it was.
+    `trace_hash()` covers the time, node and description of every event.
     """
 
     def __init__(self, seed: int) -> None:
@@ -46,42 +43,42 @@ class Simulation:
         self.events = 0
         self.trace: list[str] | None = None
         self._heap: list[tuple[int, int, Event]] = []
-        """By time, then by `_number`: events of one moment happen in the order of their planning."""
+        """Ordered by time, then by `_number`, so simultaneous events run in the order they were scheduled."""
         self._number = 0
         self._hash = hashlib.sha256()
-        self._at_once = 0
+        self._events_this_instant = 0
 
     @property
     def now_ms(self) -> int:
-        """Virtual unix time."""
+        """The virtual Unix time in milliseconds."""
         return self.now_us // 1000
 
     def at(self, when_us: int, node: str, what: str, action: Callable[[], None]) -> Event:
-        """Plans an event; one in the past happens now."""
+        """Schedules an event. A time in the past is treated as now."""
         self._number += 1
         event = Event(node, what, action)
         heapq.heappush(self._heap, (max(when_us, self.now_us), self._number, event))
         return event
 
     def note(self, node: str, what: str) -> None:
-        """Puts a line into the trace."""
+        """Adds a line to the trace and its hash."""
         line = f"{self.now_us} {node} {what}"
         self._hash.update(line.encode(errors="replace") + b"\n")
         if self.trace is not None:
             self.trace.append(line)
 
     def trace_hash(self) -> str:
-        """A hash of the history so far."""
+        """Returns a hash of the trace so far, for checking that two runs are identical."""
         return self._hash.hexdigest()
 
     def step(self) -> bool:
-        """Lets the next event happen; False when there is none. Raises Standstill."""
+        """Runs the next event, or returns False if there is none. Raises BusyLoop on a busy loop."""
         while self._heap:
             when_us, _, event = heapq.heappop(self._heap)
             if not event.cancelled:
-                self._at_once = self._at_once + 1 if when_us == self.now_us else 0
-                if self._at_once > STANDSTILL_EVENTS:
-                    raise Standstill(f"{event.node} at {self.now_us} us: {event.what}")
+                self._events_this_instant = self._events_this_instant + 1 if when_us == self.now_us else 0
+                if self._events_this_instant > BUSY_LOOP_EVENTS:
+                    raise BusyLoop(f"{event.node} at {self.now_us} us: {event.what}")
                 self.now_us = when_us
                 self.events += 1
                 self.note(event.node, event.what)
@@ -90,14 +87,14 @@ class Simulation:
         return False
 
     def run_for(self, duration_ms: int) -> None:
-        """Lets so much time pass."""
+        """Advances virtual time by `duration_ms` and runs the events that become due."""
         end_us = self.now_us + duration_ms * 1000
         while self._heap and self._heap[0][0] <= end_us:
             self.step()
         self.now_us = end_us
 
     def run_until(self, condition: Callable[[], bool], timeout_ms: int) -> bool:
-        """Runs until the condition holds; False when that takes longer than `timeout_ms`."""
+        """Runs until the condition holds. Returns False if that takes longer than `timeout_ms`."""
         end_us = self.now_us + timeout_ms * 1000
         while not condition():
             if not self._heap or self._heap[0][0] > end_us:

@@ -20,9 +20,9 @@ READ: Final = "read"
 DELETE: Final = "delete"
 INCREMENT: Final = "increment"
 ACQUIRE: Final = "acquire"
-"""SET NX."""
+"""Acquires a lock with SET NX."""
 RELEASE: Final = "release"
-"""Compare-and-delete."""
+"""Releases a lock with compare-and-delete."""
 APPEND: Final = "append"
 READ_LIST: Final = "read-list"
 READS: Final = (READ, READ_LIST)
@@ -52,7 +52,7 @@ class Operation:
 
     @property
     def summary(self) -> str:
-        """The operation without its times."""
+        """The operation formatted without its timestamps."""
         value = "" if self.value is None and self.kind not in READS else f" {self.value}"
         result = "" if self.result is None else f" -> {self.result}"
         return f"{self.kind} {self.key}{value}{result}" + (f" at {self.node}" if self.node else "")
@@ -63,7 +63,7 @@ class Operation:
 
 
 def by_key(operations: Iterable[Operation]) -> dict[str, list[Operation]]:
-    """The operations on each key, in the order of their calls."""
+    """Groups the operations by key, each group sorted by call time."""
     found: dict[str, list[Operation]] = {}
     for operation in sorted(operations, key=lambda each: each.called_us):
         found.setdefault(operation.key, []).append(operation)
@@ -71,17 +71,17 @@ def by_key(operations: Iterable[Operation]) -> dict[str, list[Operation]]:
 
 
 def is_linearizable(operations: Sequence[Operation]) -> bool:
-    """Whether some order explains these operations on one key, which does not exist at first."""
+    """Returns whether the operations on one key are linearizable. The key does not exist initially."""
     return first_violation(operations) is None
 
 
 def first_violation(operations: Sequence[Operation]) -> Operation | None:
-    """The operation that the longest valid order could not get past; None if the history is linearizable."""
+    """Returns the operation at which the longest valid order gets stuck, or None if there is no violation."""
     return _Search(operations).run()
 
 
 def wrong_keys(operations: Iterable[Operation]) -> dict[str, list[Operation]]:
-    """The keys whose histories are not linearizable."""
+    """Returns the history of each key that is not linearizable."""
     return {key: each for key, each in by_key(operations).items() if not is_linearizable(each)}
 
 
@@ -96,7 +96,7 @@ class _Search:
         reads = ((each.value or "").split() for each in self._known if each.kind == READ_LIST)
         self._longest: list[str] = max(reads, key=len, default=[])
         observed = {each.value for each in ordered if each.kind in (READ, RELEASE)} | {None, *self._longest}
-        # Values that nobody saw are interchangeable, which keeps the search small.
+        # Values that no client read are interchangeable. Merging them keeps the search small.
         self._unknown = [
             each if each.value in observed else replace(each, value=_UNOBSERVED)
             for each in ordered
@@ -106,7 +106,7 @@ class _Search:
     def run(self) -> Operation | None:
         everything = (1 << len(self._known)) - 1
         seen: dict[tuple[int, str | None], list[int]] = {}
-        # States that have used fewer unknown operations go first: they can do all that the others can.
+        # Explore states that used fewer unknown operations first: they can reach every state the others can.
         states: list[tuple[int, int, str | None]] = [(0, 0, None)]
         furthest = 0
         while states:
@@ -126,7 +126,7 @@ class _Search:
         return self._known[furthest]
 
     def _successors(self, done: int, used: int, value: str | None) -> Iterator[tuple[int, int, str | None]]:
-        # Whatever is called after the earliest outstanding return must take effect after it.
+        # An operation called after the earliest pending return must take effect after that operation.
         horizon_us = NEVER_US
         for index in range(_lowest_clear_bit(done), len(self._known)):
             each = self._known[index]
@@ -146,7 +146,7 @@ class _Search:
                     yield done, used | 1 << index, after
 
     def _apply(self, operation: Operation, value: str | None) -> str | None:
-        """The value after the operation; _IMPOSSIBLE if its reply does not fit the value before it."""
+        """Returns the key's value after the operation, or _IMPOSSIBLE if its reply contradicts `value`."""
         kind = operation.kind
         if kind == WRITE:
             return operation.value
@@ -177,7 +177,11 @@ def _lowest_clear_bit(bits: int) -> int:
 
 @dataclass(frozen=True, slots=True)
 class Appends:
-    """What came of unique appends: those acknowledged and gone, those there twice, those nobody made."""
+    """The result of checking appends of unique values.
+
+    `lost` values were acknowledged but are missing, `doubled` values appear more than once, and `invented`
+    values were never appended by any client.
+    """
 
     acknowledged: int
     lost: tuple[str, ...]
@@ -186,7 +190,7 @@ class Appends:
 
 
 def check_appends(operations: Iterable[Operation], final: dict[str, list[str]]) -> Appends:
-    """Compares what was appended with what the lists hold in the end."""
+    """Compares the append operations with the final contents of the lists."""
     appends = [each for each in operations if each.kind == APPEND]
     tried = {(each.key, each.value) for each in appends}
     acknowledged = [each for each in appends if each.returned_us != NEVER_US]

@@ -1,4 +1,4 @@
-"""`starling sim`: what a simulated cluster of production cores does."""
+"""The `starling sim` subcommands."""
 
 from __future__ import annotations
 
@@ -16,11 +16,11 @@ from rich.table import Table
 
 from starling.tools.drawing import require_matplotlib
 from starling.tools.output import out, print_error, say
-from starling.tools.sim.cores.fault_search import Broken, try_seed
-from starling.tools.sim.cores.goals import Answer, answers, rows_at, sizes
+from starling.tools.sim.cores.fault_search import SeedFailure, try_seed
+from starling.tools.sim.cores.goals import GoalResult, goals_at, measure_goals, sizes
 from starling.tools.sim.cores.measure import Case, Outcome, with_seed
 from starling.tools.sim.cores.plot import save as save_plot
-from starling.tools.sim.cores.runs import MEASURES, each, measured, together, why_not
+from starling.tools.sim.cores.runs import MEASURES, each, invalid_reason, measured, percentiles
 from starling.tools.sim.cores.scenario import play
 from starling.tools.sim.cores.script_args import (
     DELAY_MS_MAX,
@@ -45,40 +45,50 @@ _DURATION_MS_MAX = 86_400_000
 
 
 def _png(path: Path | None) -> Path | None:
-    """Refuses before a run what could not be written after it."""
+    """Validates the --plot path up front, so that a long run does not end in a failed write."""
     if path is not None and path.suffix.lower() != ".png":
-        raise typer.BadParameter(f"{path} is not named .png")
+        raise typer.BadParameter(f"{path} must end in .png")
     if path is not None and not path.parent.is_dir():
-        raise typer.BadParameter(f"there is no folder {path.parent}")
+        raise typer.BadParameter(f"directory {path.parent} does not exist")
     return path
 
 
-Nodes = Annotated[int, typer.Option(help="How many nodes.", min=2, max=NODES_MAX)]
+Nodes = Annotated[int, typer.Option(help="Number of nodes.", min=2, max=NODES_MAX)]
 Primaries = Annotated[
-    int, typer.Option(help="How many of them are primaries; 0: half of them.", min=0, max=PRIMARIES_MAX)
+    int, typer.Option(help="Number of primaries; 0 means half of the nodes.", min=0, max=PRIMARIES_MAX)
 ]
-Fanout = Annotated[int, typer.Option(help="cluster-gossip-fanout.", min=1, max=100)]
-Seed = Annotated[int, typer.Option(help="The first seed.", min=0, max=SEED_MAX)]
-Seeds = Annotated[int, typer.Option(help="How many seeds, one after the other.", min=1, max=_SEEDS_MAX)]
-Workers = Annotated[int, typer.Option(help="Processes; 0: one a processor.", min=0)]
-Loss = Annotated[float, typer.Option(help="The share of datagrams that is lost.", min=0, max=1)]
-Latency = Annotated[float, typer.Option(help="One way, in milliseconds.", min=0, max=DELAY_MS_MAX)]
-Jitter = Annotated[float, typer.Option(help="Up to so many milliseconds more.", min=0, max=DELAY_MS_MAX)]
+Fanout = Annotated[int, typer.Option(help="The nodes' cluster-gossip-fanout.", min=1, max=100)]
+Seed = Annotated[int, typer.Option(help="First random seed.", min=0, max=SEED_MAX)]
+Seeds = Annotated[int, typer.Option(help="Number of consecutive seeds to run.", min=1, max=_SEEDS_MAX)]
+Workers = Annotated[int, typer.Option(help="Number of worker processes; 0 means one per CPU.", min=0)]
+Loss = Annotated[float, typer.Option(help="Fraction of datagrams to drop.", min=0, max=1)]
+Latency = Annotated[
+    float, typer.Option(help="One-way network latency in milliseconds.", min=0, max=DELAY_MS_MAX)
+]
+Jitter = Annotated[
+    float, typer.Option(help="Maximum random extra latency in milliseconds.", min=0, max=DELAY_MS_MAX)
+]
 Timeout = Annotated[
     int,
     typer.Option(
-        help="cluster-node-timeout, in milliseconds.", min=NODE_TIMEOUT_MS_MIN, max=NODE_TIMEOUT_MS_MAX
+        help="The nodes' cluster-node-timeout in milliseconds.",
+        min=NODE_TIMEOUT_MS_MIN,
+        max=NODE_TIMEOUT_MS_MAX,
     ),
 ]
 Duration = Annotated[
     int,
-    typer.Option(help="How long to look, in milliseconds, where that is open.", min=0, max=_DURATION_MS_MAX),
+    typer.Option(
+        help="Simulated milliseconds for the idle, redis-idle and pauses scenarios; 0 uses their default.",
+        min=0,
+        max=_DURATION_MS_MAX,
+    ),
 ]
-Json = Annotated[bool, typer.Option("--json", help="JSON on stdout instead of tables.")]
+Json = Annotated[bool, typer.Option("--json", help="Print JSON instead of text.")]
 
 
 def progress(items: Iterable[_Item], total: int, what: str) -> Iterator[_Item]:
-    """Passes the items on, with a bar on stderr."""
+    """Yields the items while showing a progress bar on stderr."""
     columns = (TextColumn("{task.description}"), BarColumn(), MofNCompleteColumn(), TimeElapsedColumn())
     with Progress(*columns, console=Console(stderr=True), transient=True) as bar:
         task = bar.add_task(what, total=total)
@@ -100,26 +110,32 @@ def sim(
     jitter_ms: Jitter = 0.0,
     node_timeout: Timeout = 1000,
     duration_ms: Duration = 0,
-    scenario: Annotated[str, typer.Option(help=f"{', '.join(MEASURES)}, or a script's file.")] = "crash",
+    scenario: Annotated[
+        str, typer.Option(help=f"A script file, or a measurement: {', '.join(MEASURES)}.")
+    ] = "crash",
     as_json: Json = False,
     plot: Annotated[
-        Path | None, typer.Option(help="Draws what came of it into this PNG.", dir_okay=False, callback=_png)
+        Path | None, typer.Option(help="Plot the results to this PNG file.", dir_okay=False, callback=_png)
     ] = None,
 ) -> None:
-    """Runs one scenario and prints what came of it; p50 and p99 over the seeds."""
+    """Run the deterministic cluster simulator.
+
+    Without a subcommand, run one gossip measurement and print the median and 99th percentile over the seeds,
+    or run a scenario script.
+    """
     if context.invoked_subcommand is not None:
-        _refuse_given(context, f"does nothing here; options of {context.invoked_subcommand} stand behind it")
+        _reject_options(context, f"has no effect here; put options after '{context.invoked_subcommand}'")
         return
     if Path(scenario).is_file():
-        _refuse_given(
-            context, "does nothing for a script: its own words say what it simulates", "scenario", "as_json"
+        _reject_options(
+            context, "has no effect on a script, which sets its own parameters", "scenario", "as_json"
         )
         _run_script(Path(scenario), as_json)
         return
     case = Case(nodes, primaries, fanout, seed, loss, latency_ms, jitter_ms, node_timeout, duration_ms)
     if scenario not in MEASURES:
         raise typer.BadParameter(f"no such scenario: {scenario}", param_hint="--scenario")
-    if reason := why_not(scenario, case):
+    if reason := invalid_reason(scenario, case):
         raise typer.BadParameter(reason, param_hint="--nodes")
     if plot is not None:
         require_matplotlib()
@@ -128,23 +144,23 @@ def sim(
     if plot is not None:
         save_plot(plot, {f"{scenario}, {nodes} nodes": outcomes})
     if as_json:
-        typer.echo(json.dumps([_plain(outcome) for outcome in outcomes]))
+        typer.echo(json.dumps([_outcome_json(outcome) for outcome in outcomes]))
     else:
         _show(scenario, case, outcomes)
 
 
-def _refuse_given(context: typer.Context, reason: str, *but: str) -> None:
-    """No option that was typed, but these, is passed over in silence."""
+def _reject_options(context: typer.Context, reason: str, *allowed: str) -> None:
+    """Rejects any option on the command line except those in `allowed`, so that none is silently ignored."""
     for parameter in context.command.params:
         source = context.get_parameter_source(parameter.name or "")
-        if source is not None and source.name == "COMMANDLINE" and parameter.name not in but:
+        if source is not None and source.name == "COMMANDLINE" and parameter.name not in allowed:
             raise typer.BadParameter(reason, param_hint=parameter.opts[0])
 
 
-def _refuse_unknown(words: list[str] | None, known: Collection[str], option: str) -> None:
-    for word in words or ():
-        if word not in known:
-            raise typer.BadParameter(f"'{word}' is none of {', '.join(sorted(known))}", param_hint=option)
+def _reject_unknown(names: list[str] | None, known: Collection[str], option: str) -> None:
+    for name in names or ():
+        if name not in known:
+            raise typer.BadParameter(f"'{name}' is not one of {', '.join(sorted(known))}", param_hint=option)
 
 
 @app.command()
@@ -154,7 +170,11 @@ def faults(
     workers: Workers = 0,
     as_json: Json = False,
 ) -> None:
-    """Searches for what breaks an invariant: clusters of 5 to 12 nodes under every fault, one a seed."""
+    """Search for cluster invariant violations under random faults.
+
+    Each seed simulates a cluster of 5 to 12 nodes. A failure is printed as a short script that --scenario can
+    replay. Exits with 1 if any seed fails.
+    """
     jobs = range(seed, seed + seeds)
     results = progress(each(try_seed, jobs, workers=workers or None), seeds, "faults")
     found = [broken for broken in results if broken is not None]
@@ -163,7 +183,7 @@ def faults(
     else:
         for broken in found:
             _show_broken(broken)
-        say(f"{seeds} seeds, {len(found)} of them broke an invariant")
+        say(f"{seeds} seeds, {len(found)} violated an invariant")
     raise typer.Exit(1 if found else 0)
 
 
@@ -171,26 +191,34 @@ def faults(
 def history(
     seeds: Seeds = 100,
     seed: Seed = 1,
-    acks: Annotated[int, typer.Option(help="cluster-write-acks of the nodes.", min=0, max=1000)] = 1,
+    acks: Annotated[int, typer.Option(help="The nodes' cluster-write-acks.", min=0, max=1000)] = 1,
     workers: Workers = 0,
     only: Annotated[
         list[str] | None,
-        typer.Option(help=f"Draw only these, separated by commas: {', '.join(history_kinds.NAMES)}."),
+        typer.Option(
+            help=f"Use only these operations and faults (comma-separated): {', '.join(history_kinds.NAMES)}."
+        ),
     ] = None,
-    without: Annotated[list[str] | None, typer.Option(help="Do not draw these; names as for --only.")] = None,
+    without: Annotated[
+        list[str] | None,
+        typer.Option(help="Exclude these operations and faults; takes the same names as --only."),
+    ] = None,
     timeline: Annotated[
         bool,
         typer.Option(
             "--timeline",
-            help="For each failing seed, or a single one, print faults, tool commands, node logs and the "
-            "operations on the first offending key in the order of time.",
+            help="Print a timeline of faults, tool commands, node logs and the operations on the first "
+            "offending key, for each failing seed or when running a single seed.",
         ),
     ] = False,
     brief: Annotated[bool, typer.Option("--brief", help="Print one line for each failing seed.")] = False,
     as_json: Json = False,
 ) -> None:
-    """Searches for lost writes and histories that are not linearizable: whole nodes with clients, while admin
-    operations and faults happen at once. Each seed is one history."""
+    """Search for lost writes and linearizability violations.
+
+    Each seed simulates whole nodes and clients while admin operations and faults run concurrently. Exits with
+    1 if any seed fails.
+    """
     kinds = history_kinds.select(_kinds(only, "--only"), _kinds(without, "--without"))
     work = partial(try_history, acks=acks, kinds=kinds, with_timeline=timeline)
     results = each(work, range(seed, seed + seeds), workers=workers or None)
@@ -199,30 +227,30 @@ def history(
     broken = [outcome for outcome in found if outcome.is_broken]
     lost = sum(len(outcome.appends.lost) for outcome in found)
     if as_json:
-        plain = [asdict(outcome) for outcome in broken]
-        typer.echo(json.dumps({"seeds": seeds, "acks": acks, "lost": lost, "broken": plain}))
+        as_dict = [asdict(outcome) for outcome in broken]
+        typer.echo(json.dumps({"seeds": seeds, "acks": acks, "lost": lost, "broken": as_dict}))
     else:
         for outcome in found if timeline and seeds == 1 else broken:
             if not brief:
                 _show_outcome(outcome)
         operations = sum(outcome.operations for outcome in found)
         acknowledged = sum(outcome.appends.acknowledged for outcome in found)
-        say(f"{seeds} seeds with cluster-write-acks {acks}: {operations} operations, {acknowledged} of them")
-        say(f"acknowledged appends; {lost} lost; {len(broken)} seeds not as promised")
+        say(f"{seeds} seeds with cluster-write-acks {acks}: {operations} operations")
+        say(f"{acknowledged} acknowledged appends; {lost} lost; {len(broken)} seeds failed")
     raise typer.Exit(1 if broken else 0)
 
 
 def _one_line_each(outcomes: Iterable[HistoryOutcome]) -> Iterator[HistoryOutcome]:
-    """Passes the outcomes on, and prints the failures as they come."""
+    """Yields the outcomes, printing one line for each failure as it arrives."""
     for outcome in outcomes:
         if outcome.is_broken:
             typer.echo(f"seed {outcome.seed}: {outcome.reason}")
         yield outcome
 
 
-def _kinds(given: list[str] | None, option: str) -> list[str]:
-    names = [name for text in given or () for name in text.split(",")]
-    _refuse_unknown(names, history_kinds.NAMES, option)
+def _kinds(values: list[str] | None, option: str) -> list[str]:
+    names = [name for text in values or () for name in text.split(",")]
+    _reject_unknown(names, history_kinds.NAMES, option)
     return names
 
 
@@ -240,7 +268,7 @@ def _show_outcome(outcome: HistoryOutcome) -> None:
             say(line)
 
 
-def _show_broken(broken: Broken) -> None:
+def _show_broken(broken: SeedFailure) -> None:
     out.rule(f"seed {broken.seed}")
     say(broken.reason)
     say("")
@@ -253,11 +281,17 @@ def power_cuts(
     seeds: Seeds = 500,
     seed: Seed = 1,
     workers: Workers = 0,
-    appendfsync: Annotated[list[str] | None, typer.Option(help="Only this policy (may be repeated).")] = None,
+    appendfsync: Annotated[
+        list[str] | None, typer.Option(help="Test only this policy: always or everysec. Repeatable.")
+    ] = None,
     as_json: Json = False,
 ) -> None:
-    """Cuts the power under write load, several times a seed; what was acknowledged must be there."""
-    _refuse_unknown(appendfsync, POLICIES, "--appendfsync")
+    """Check AOF durability under simulated power cuts.
+
+    Each seed cuts the power several times under write load, and checks that no more is lost than the
+    appendfsync policy allows. Exits with 1 if any seed fails.
+    """
+    _reject_unknown(appendfsync, POLICIES, "--appendfsync")
     jobs = [(number, policy) for policy in appendfsync or POLICIES for number in range(seed, seed + seeds)]
     found = list(progress(each(try_power_cuts, jobs, workers=workers or None), len(jobs), "power cuts"))
     broken = sorted((each for each in found if each.broken), key=lambda each: (each.policy, each.seed))
@@ -267,58 +301,68 @@ def power_cuts(
         for outcome in broken:
             say(f"{outcome.policy}, seed {outcome.seed}: {outcome.broken}")
         for policy in appendfsync or POLICIES:
-            of_it = [outcome for outcome in found if outcome.policy == policy]
-            acknowledged, lost = sum(each.acknowledged for each in of_it), sum(each.lost for each in of_it)
-            failed = sum(bool(each.broken) for each in of_it)
+            of_policy = [outcome for outcome in found if outcome.policy == policy]
+            acknowledged, lost = (
+                sum(each.acknowledged for each in of_policy),
+                sum(each.lost for each in of_policy),
+            )
+            failed = sum(bool(each.broken) for each in of_policy)
             say(
-                f"{policy}: {len(of_it)} seeds, {acknowledged} writes acknowledged, {lost} lost; "
-                f"{failed} seeds broke the promise"
+                f"{policy}: {len(of_policy)} seeds, {acknowledged} writes acknowledged, {lost} lost; "
+                f"{failed} seeds failed"
             )
     raise typer.Exit(1 if broken else 0)
 
 
 def _run_script(path: Path, as_json: bool) -> None:
-    """Prints what the commands of a script's file print, and on stderr where that is not as it should be."""
+    """Runs a script file, printing its output on stdout and its failures on stderr."""
     try:
-        played = play(path)
+        result = play(path)
     except ScriptError as error:
         print_error(str(error))
         raise typer.Exit(2) from error
     if as_json:
-        plain = {"printed": played.printed, "as_expected": not played.trouble, "trouble": played.trouble}
-        typer.echo(json.dumps(plain))
+        as_dict = {"printed": result.printed, "as_expected": not result.failures, "trouble": result.failures}
+        typer.echo(json.dumps(as_dict))
     else:
-        for line in played.printed:
+        for line in result.printed:
             say(line)
-    for line in played.trouble:
+    for line in result.failures:
         print_error(line)
-    if played.trouble:
+    if result.failures:
         raise typer.Exit(1)
 
 
 @app.command()
 def figures(
     nodes: Annotated[
-        list[int] | None, typer.Option(help="This size only (may be repeated).", min=2, max=NODES_MAX)
+        list[int] | None,
+        typer.Option(help="Measure only this cluster size. Repeatable.", min=2, max=NODES_MAX),
     ] = None,
     seeds: Annotated[
-        int, typer.Option(help="How many seeds; 0: as many as the table asks for.", min=0, max=_SEEDS_MAX)
+        int, typer.Option(help="Number of seeds; 0 uses each cluster size's default.", min=0, max=_SEEDS_MAX)
     ] = 0,
     seed: Seed = 1,
     fanout: Fanout = 3,
-    measure: Annotated[list[str] | None, typer.Option(help="Only this measure (may be repeated).")] = None,
+    measure: Annotated[
+        list[str] | None, typer.Option(help="Run only this measurement, such as crash. Repeatable.")
+    ] = None,
     workers: Workers = 0,
     plots: Annotated[
         Path | None,
-        typer.Option(help="Draws each measure into a PNG in this folder.", exists=True, file_okay=False),
+        typer.Option(
+            help="Write a PNG plot of each measurement to this directory.", exists=True, file_okay=False
+        ),
     ] = None,
     as_json: Json = False,
 ) -> None:
-    """The table of what the gossip engine is to reach, and what it reaches: all sizes, each with its seeds,
-    takes hours."""
-    found: list[Answer] = []
-    asked_sizes = nodes or sizes()
-    _refuse_unknown(measure, {row.measure for size in asked_sizes for row in rows_at(size)}, "--measure")
+    """Measure gossip performance and compare it with its goals.
+
+    A full run, with all cluster sizes and their default seeds, takes hours.
+    """
+    found: list[GoalResult] = []
+    chosen_sizes = nodes or sizes()
+    _reject_unknown(measure, {goal.measure for size in chosen_sizes for goal in goals_at(size)}, "--measure")
     if plots is not None:
         require_matplotlib()
     bar = Progress(
@@ -326,46 +370,47 @@ def figures(
     )
     with bar:
         task = bar.add_task("measures")
-        for size in asked_sizes:
+        for size in chosen_sizes:
             case = Case(nodes=size, fanout=fanout, seed=seed)
             done = 0
-            for item in answers(case, seeds, measure or (), workers or None):
-                if isinstance(item, Answer):
+            for item in measure_goals(case, seeds, measure or (), workers or None):
+                if isinstance(item, GoalResult):
                     found.append(item)
                     done = 0
                 else:
                     done += 1
                     bar.update(task, description=f"{size} nodes, {item[0]}: {done} runs done")
     if plots is not None:
-        for answer in found:
-            name = answer.row.measure
-            save_plot(plots / f"gossip-{name}-{answer.nodes}.png", {name: answer.outcomes})
+        for result in found:
+            name = result.goal.measure
+            save_plot(plots / f"gossip-{name}-{result.nodes}.png", {name: result.outcomes})
     if as_json:
-        typer.echo(json.dumps([_answer_plain(answer) for answer in found]))
+        typer.echo(json.dumps([_result_json(result) for result in found]))
     else:
-        _show_answers(found)
+        _show_results(found)
 
 
-def _answer_plain(answer: Answer) -> dict[str, object]:
+def _result_json(result: GoalResult) -> dict[str, object]:
     return {
-        "title": answer.row.title, "nodes": answer.nodes, "seeds": len(answer.outcomes), "p50": answer.median,
-        "p99": answer.worst, "goal": answer.row.goals.get(answer.nodes), "reached": answer.is_reached,
+        "title": result.goal.title, "nodes": result.nodes, "seeds": len(result.outcomes),
+        "p50": result.median, "p99": result.worst, "goal": result.goal.limits.get(result.nodes),
+        "reached": result.is_reached,
     }  # fmt: skip
 
 
-def _show_answers(found: list[Answer]) -> None:
+def _show_results(found: list[GoalResult]) -> None:
     table = Table("nodes", "", "seeds", "p50", "p99", "goal", "")
-    for answer in found:
-        goal = answer.row.goals.get(answer.nodes)
-        mark = {True: "reached", False: "missed", None: ""}[answer.is_reached]
+    for result in found:
+        limit = result.goal.limits.get(result.nodes)
+        mark = {True: "reached", False: "missed", None: ""}[result.is_reached]
         table.add_row(
-            str(answer.nodes), answer.row.title, str(len(answer.outcomes)), shown(answer.median),
-            shown(answer.worst), "" if goal is None else shown(goal), mark,
+            str(result.nodes), result.goal.title, str(len(result.outcomes)), format_figure(result.median),
+            format_figure(result.worst), "" if limit is None else format_figure(limit), mark,
         )  # fmt: skip
     out.print(table)
 
 
-def _plain(outcome: Outcome) -> dict[str, object]:
+def _outcome_json(outcome: Outcome) -> dict[str, object]:
     return {
         "seed": outcome.case.seed,
         "nodes": outcome.case.nodes,
@@ -378,23 +423,25 @@ def _plain(outcome: Outcome) -> dict[str, object]:
 
 def _show(scenario: str, case: Case, outcomes: list[Outcome]) -> None:
     table = Table("", "p50", "p99", title=f"{scenario}: {case.nodes} nodes, {len(outcomes)} seeds")
-    median, worst = together(outcomes, 0.5), together(outcomes)
+    median, worst = percentiles(outcomes, 0.5), percentiles(outcomes)
     for name in worst:
-        table.add_row(name, shown(median[name]), shown(worst[name]))
+        table.add_row(name, format_figure(median[name]), format_figure(worst[name]))
     out.print(table)
-    kinds = Table("sent", "messages a node", "bytes a node", title=f"by kind, seed {outcomes[0].case.seed}")
+    kinds = Table(
+        "sent", "messages per node", "bytes per node", title=f"by message type, seed {outcomes[0].case.seed}"
+    )
     first = outcomes[0]
     for kind in sorted(first.bytes_by_kind, key=lambda kind: -first.bytes_by_kind[kind]):
         kinds.add_row(
             kind,
-            shown(first.messages_by_kind[kind] / case.nodes),
-            shown(first.bytes_by_kind[kind] / case.nodes),
+            format_figure(first.messages_by_kind[kind] / case.nodes),
+            format_figure(first.bytes_by_kind[kind] / case.nodes),
         )
     out.print(kinds)
 
 
-def shown(value: float | None) -> str:
-    """A figure for people."""
+def format_figure(value: float | None) -> str:
+    """Formats a measured value for a table. None means that the event never happened."""
     if value is None:
         return "never"
     return f"{value:,.0f}" if abs(value) >= 100 or value == int(value) else f"{value:,.2f}"

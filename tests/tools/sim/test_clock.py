@@ -2,10 +2,10 @@ from __future__ import annotations
 
 import pytest
 
-from starling.tools.sim.clock import START_US, Simulation, Standstill
+from starling.tools.sim.clock import START_US, BusyLoop, Simulation
 
 
-def test_events_happen_in_the_order_of_their_times_then_of_their_planning() -> None:
+def test_events_run_in_time_order_then_in_scheduling_order() -> None:
     simulation = Simulation(1)
     seen: list[str] = []
     for name, delay in (("late", 20), ("one", 10), ("two", 10), ("past", -5)):
@@ -30,7 +30,7 @@ def test_the_hash_covers_time_node_and_event() -> None:
     assert len({history(1, "a", "x"), history(2, "a", "x"), history(1, "b", "x"), history(1, "a", "y")}) == 4
 
 
-def test_running_until_something_is_so_has_an_end() -> None:
+def test_run_until_stops_at_the_condition_or_the_timeout() -> None:
     simulation = Simulation(1)
     assert not simulation.run_until(lambda: False, 100)
     assert simulation.now_us == START_US + 100_000
@@ -39,19 +39,19 @@ def test_running_until_something_is_so_has_an_end() -> None:
     assert simulation.now_us == START_US + 105_000
 
 
-def test_a_trace_can_be_kept() -> None:
+def test_notes_are_recorded_when_tracing_is_enabled() -> None:
     simulation = Simulation(1)
     simulation.trace = []
     simulation.note("n", "something")
     assert simulation.trace == [f"{START_US} n something"]
 
 
-def test_time_that_stands_still_is_found() -> None:
+def test_busy_loop_is_detected() -> None:
     simulation = Simulation(1)
 
     def again() -> None:
         simulation.at(simulation.now_us, "n", "spins", again)
 
     again()
-    with pytest.raises(Standstill, match=r"n at .*: spins"):
+    with pytest.raises(BusyLoop, match=r"n at .*: spins"):
         simulation.run_for(1)

@@ -1,4 +1,4 @@
-"""The checker on histories of which it is known whether they can be explained."""
+"""Tests the linearizability checker on histories whose verdict is known."""
 
 from __future__ import annotations
 
@@ -35,28 +35,28 @@ def read(value: str | None, called: int, returned: int, key: str = "k") -> Opera
     return Operation(2, READ, key, value, called, returned)
 
 
-def test_one_after_the_other() -> None:
+def test_sequential_read_must_see_the_latest_write() -> None:
     assert is_linearizable([read(None, 0, 1), write("a", 2, 3), read("a", 4, 5)])
     assert not is_linearizable([write("a", 0, 1), read(None, 2, 3)])
     assert not is_linearizable([write("a", 0, 1), write("b", 2, 3), read("a", 4, 5)])
     assert not is_linearizable([read("a", 0, 1), write("a", 2, 3)])
 
 
-def test_at_once_either_order_will_do_but_it_must_be_one() -> None:
-    at_once = [write("a", 0, 10), write("b", 0, 10)]
-    assert is_linearizable([*at_once, read("a", 11, 12), read("a", 13, 14)])
-    assert is_linearizable([*at_once, read("b", 11, 12)])
-    assert not is_linearizable([*at_once, read("a", 11, 12), read("b", 13, 14)])
-    assert is_linearizable([*at_once, read("a", 5, 6), read("b", 7, 8), read("b", 11, 12)])
-    assert not is_linearizable([*at_once, read("a", 1, 2), read("b", 3, 4), read("a", 11, 12)])
+def test_concurrent_writes_may_take_either_order_but_only_one() -> None:
+    concurrent = [write("a", 0, 10), write("b", 0, 10)]
+    assert is_linearizable([*concurrent, read("a", 11, 12), read("a", 13, 14)])
+    assert is_linearizable([*concurrent, read("b", 11, 12)])
+    assert not is_linearizable([*concurrent, read("a", 11, 12), read("b", 13, 14)])
+    assert is_linearizable([*concurrent, read("a", 5, 6), read("b", 7, 8), read("b", 11, 12)])
+    assert not is_linearizable([*concurrent, read("a", 1, 2), read("b", 3, 4), read("a", 11, 12)])
 
 
-def test_a_stale_read_while_a_write_is_under_way_is_none() -> None:
+def test_read_during_a_write_may_be_stale_but_cannot_go_back() -> None:
     assert is_linearizable([write("a", 0, 1), write("b", 2, 9), read("a", 3, 4), read("b", 5, 6)])
     assert not is_linearizable([write("a", 0, 1), write("b", 2, 9), read("b", 3, 4), read("a", 5, 6)])
 
 
-def test_a_write_of_unknown_outcome_happens_late_or_never() -> None:
+def test_write_with_unknown_outcome_takes_effect_later_or_never() -> None:
     unknown = [write("a", 0, 1), write("b", 2)]
     assert is_linearizable([*unknown, read("a", 100, 101)])
     assert is_linearizable([*unknown, read("a", 100, 101), read("b", 200, 201)])
@@ -65,10 +65,10 @@ def test_a_write_of_unknown_outcome_happens_late_or_never() -> None:
 
 
 def sequence(text):
-    """Operations one after the other, each as `kind value result`. `-` is None; `?` is an unknown outcome."""
+    """Parses sequential operations written as `kind value result`. `-` is None and `?` an unknown outcome."""
     history = []
     for index, step in enumerate(text.split(", ")):
-        kind, value, result = (None if word == "-" else word for word in step.split())
+        kind, value, result = (None if token == "-" else token for token in step.split())
         operation = Operation(1, kind, "k", value and value.replace("+", " "), 10 * index)
         if result != "?":
             operation.returned_us, operation.result = 10 * index + 1, result and int(result)
@@ -106,7 +106,7 @@ def test_a_bad_history_is_rejected(name):
     assert not is_linearizable(sequence(BAD[name]))
 
 
-def test_the_first_reply_that_cannot_be_explained_is_named():
+def test_first_violation_is_the_first_unexplained_reply():
     history = sequence("increment - 1, increment - 2, increment - 1, increment - 2")
     assert first_violation(history) is history[2]
 
@@ -125,18 +125,18 @@ def test_many_unknown_outcomes_do_not_blow_up_the_search():
 @pytest.mark.parametrize(
     "kinds", [(WRITE, READ, DELETE), (INCREMENT, READ), (ACQUIRE, RELEASE, READ), (APPEND, READ_LIST)]
 )
-def test_the_search_agrees_with_trying_all_orders(kinds):
+def test_search_agrees_with_brute_force(kinds):
     verdicts = set()
     for seed in range(300):
-        history = made_up(random.Random(seed), kinds)
+        history = random_history(random.Random(seed), kinds)
         verdict = is_linearizable(history)
-        assert verdict == by_all_orders(history), (seed, [str(each) for each in history])
+        assert verdict == brute_force(history), (seed, [str(each) for each in history])
         verdicts.add(verdict)
     assert verdicts == {True, False}
 
 
-def made_up(rng, kinds):
-    """The replies of a sequential run, at random times."""
+def random_history(rng, kinds):
+    """Returns a history with the replies of a sequential run but random timestamps."""
     history, state = [], None
     for number in range(5):
         kind, called = rng.choice(kinds), 2 * number + rng.randrange(12)
@@ -150,7 +150,7 @@ def made_up(rng, kinds):
 
 
 def execute(operation, state):
-    """The new value and the integer reply."""
+    """Applies an operation to a key's value, and returns the new value and the integer reply."""
     kind, value = operation.kind, operation.value
     if kind == APPEND:
         elements = [*(state or "").split(), value]
@@ -165,7 +165,7 @@ def execute(operation, state):
     }.get(kind, (state, None))
 
 
-def by_all_orders(history: list[Operation]) -> bool:
+def brute_force(history: list[Operation]) -> bool:
     optional = [each for each in history if each.returned_us == NEVER_US]
     for size in range(len(optional) + 1):
         for left_out in itertools.combinations(optional, size):
@@ -186,14 +186,14 @@ def explains(order: tuple[Operation, ...]) -> bool:
     return True
 
 
-def test_keys_are_judged_one_by_one() -> None:
+def test_keys_are_checked_independently() -> None:
     good = [write("a", 0, 1, "good"), read("a", 2, 3, "good")]
     bad = [write("a", 0, 1, "bad"), read(None, 2, 3, "bad")]
     assert list(by_key([*good, *bad])) == ["good", "bad"]
     assert wrong_keys([*good, *bad]) == {"bad": bad}
 
 
-def test_a_long_history_is_judged_quickly() -> None:
+def test_long_history_is_checked_quickly() -> None:
     history = [
         operation
         for number in range(300)
@@ -205,7 +205,7 @@ def test_a_long_history_is_judged_quickly() -> None:
     assert is_linearizable(history)
 
 
-def test_appends_that_are_gone_or_there_twice_or_nobodys() -> None:
+def test_lost_duplicated_and_invented_appends_are_reported() -> None:
     appends = [
         Operation(1, APPEND, "l", "a", 0, 1),
         Operation(1, APPEND, "l", "b", 0, 1),

@@ -9,32 +9,32 @@ import pytest
 from typer.testing import CliRunner
 
 from starling.tools.admin.client import AdminError
-from starling.tools.sim.cores.fault_search import Broken
+from starling.tools.sim.cores.fault_search import SeedFailure
 from starling.tools.sim.history.run import Outcome
 from starling.tools.sim.linearizability import Appends
-from starling.tools.sim.subcommands import app, shown
+from starling.tools.sim.subcommands import app, format_figure
 
 
-def run(*words: str) -> str:
-    result = CliRunner().invoke(app, list(words))
+def run(*args: str) -> str:
+    result = CliRunner().invoke(app, list(args))
     assert result.exit_code == 0, result.output
     return result.stdout
 
 
-def test_a_scenario_is_a_table() -> None:
+def test_measurement_prints_a_table() -> None:
     text = run("--nodes", "6", "--scenario", "rumor")
     assert "messages_per_node" in text
     assert "ping" in text
 
 
-def test_a_scenario_is_json() -> None:
+def test_measurement_prints_json() -> None:
     (found,) = json.loads(run("--nodes", "6", "--scenario", "rumor", "--seed", "7", "--json"))
     assert found["seed"] == 7
     assert len(found["times_ms"]) == 5
     assert found["bytes_by_kind"]["rumor"] > 0
 
 
-def test_a_script_is_run_and_compared_with_what_it_expects(tmp_path: Path) -> None:
+def test_script_output_is_compared_with_the_expected_output(tmp_path: Path) -> None:
     path = tmp_path / "one.txt"
     path.write_text("load 3 3\nserve 0\n----\nn1\n")
     assert "> serve 0" in run("--scenario", str(path))
@@ -42,25 +42,25 @@ def test_a_script_is_run_and_compared_with_what_it_expects(tmp_path: Path) -> No
     result = CliRunner().invoke(app, ["--scenario", str(path)])
     assert result.exit_code == 1
     assert result.stderr == (
-        f"{path}:2: seed 1: not as expected\n--- expected\n+++ got\n@@ -1 +1 @@\n-n2\n+n1\n"
+        f"{path}:2: seed 1: unexpected output\n--- expected\n+++ got\n@@ -1 +1 @@\n-n2\n+n1\n"
     )
     result = CliRunner().invoke(app, ["--scenario", str(path), "--json"])
     assert (result.exit_code, json.loads(result.stdout)["as_expected"]) == (1, False)
 
 
-def test_a_script_that_is_wrong_is_a_wrong_input_with_its_place(tmp_path: Path) -> None:
+def test_invalid_script_exits_with_2_and_names_the_line(tmp_path: Path) -> None:
     path = tmp_path / "one.txt"
     path.write_text("load 3 3\n\n# Nobody.\nkill n9\n")
     result = CliRunner().invoke(app, ["--scenario", str(path)])
     assert (result.exit_code, result.stderr) == (2, f"{path}:4: kill: no such node: n9\n")
 
 
-def test_seeds_without_a_finding_are_a_success() -> None:
-    assert "2 seeds, 0 of them broke" in run("faults", "--seeds", "2", "--workers", "1")
+def test_faults_succeeds_when_no_seed_fails() -> None:
+    assert "2 seeds, 0 violated an invariant" in run("faults", "--seeds", "2", "--workers", "1")
 
 
-def test_a_finding_is_shown_with_its_seed_and_script(monkeypatch: pytest.MonkeyPatch) -> None:
-    found = Broken(7, "two winners", ("load 5 3", "kill n1"), ("n2 said so",))
+def test_faults_prints_the_failing_seed_and_script(monkeypatch: pytest.MonkeyPatch) -> None:
+    found = SeedFailure(7, "two winners", ("load 5 3", "kill n1"), ("n2 said so",))
     monkeypatch.setattr("starling.tools.sim.subcommands.try_seed", lambda _seed: found)
     result = CliRunner().invoke(app, ["faults", "--seeds", "1", "--workers", "1"])
     assert result.exit_code == 1
@@ -68,14 +68,14 @@ def test_a_finding_is_shown_with_its_seed_and_script(monkeypatch: pytest.MonkeyP
         assert part in result.output
 
 
-def test_histories_say_what_was_lost(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_history_reports_lost_writes(monkeypatch: pytest.MonkeyPatch) -> None:
     text = run("history", "--seeds", "1", "--seed", "3", "--workers", "1", "--only", "crash,failover")
-    assert "acknowledged appends; 0 lost; 0 seeds not as promised" in text
+    assert "acknowledged appends; 0 lost; 0 seeds failed" in text
     lost = Outcome(7, 10, appends=Appends(3, ("list:0 0.1",), (), ()), trouble=["1 kill -9 10.0.0.1"])
     monkeypatch.setattr("starling.tools.sim.subcommands.try_history", lambda _seed, **_options: lost)
     result = CliRunner().invoke(app, ["history", "--seeds", "1", "--workers", "1"])
     assert result.exit_code == 1
-    for part in ("seed 7", "lost: list:0 0.1", "kill -9 10.0.0.1", "1 lost; 1 seeds not as promised"):
+    for part in ("seed 7", "lost: list:0 0.1", "kill -9 10.0.0.1", "1 lost; 1 seeds failed"):
         assert part in result.output
 
 
@@ -85,23 +85,21 @@ def test_the_timeline_of_a_history_has_tool_commands_and_node_logs() -> None:
     assert re.search(r"10\.0\.0\.1 M +# Cluster state changed: ok", text)
 
 
-def test_power_cuts_say_what_was_lost() -> None:
+def test_power_cuts_reports_lost_writes() -> None:
     text = run("power-cuts", "--seeds", "1", "--workers", "1", "--appendfsync", "always")
-    assert re.fullmatch(
-        r"always: 1 seeds, [1-9]\d* writes acknowledged, 0 lost; 0 seeds broke the promise\n", text
-    )
+    assert re.fullmatch(r"always: 1 seeds, [1-9]\d* writes acknowledged, 0 lost; 0 seeds failed\n", text)
     (found,) = json.loads(
         run("power-cuts", "--seeds", "1", "--workers", "1", "--appendfsync", "everysec", "--json")
     )
     assert (found["policy"], found["broken"]) == ("everysec", "")
 
 
-def test_the_table_has_the_goal_beside_the_figure_and_a_plot_for_each_measure(tmp_path: Path) -> None:
-    words = ("figures", "--nodes", "8", "--measure", "rumor", "--seeds", "1", "--workers", "1")
-    found = json.loads(run(*words, "--nodes", "100", "--plots", str(tmp_path), "--json"))
+def test_figures_prints_goals_and_writes_a_plot_per_measurement(tmp_path: Path) -> None:
+    args = ("figures", "--nodes", "8", "--measure", "rumor", "--seeds", "1", "--workers", "1")
+    found = json.loads(run(*args, "--nodes", "100", "--plots", str(tmp_path), "--json"))
     assert [(one["nodes"], one["goal"]) for one in found] == [(8, None), (8, None), (100, 30), (100, 1.3)]
     assert (tmp_path / "gossip-rumor-100.png").read_bytes().startswith(b"\x89PNG")
-    assert "a rumor at 1% loss" in run(*words)
+    assert "rumor at 1% loss" in run(*args)
 
 
 SCRIPT = str(next((Path(__file__).parents[2] / "scenarios").glob("*.txt")))
@@ -120,36 +118,36 @@ WRONG = {
     f"--scenario {SCRIPT} --plot one.png": "--plot",
     "--json faults --seeds 1": "--json",
     "--nodes 5 figures": "--nodes",
-    "--plot one.xyz": "not named .png",
-    "--plot /nowhere/one.png": "no folder",
+    "--plot one.xyz": "must end in .png",
+    "--plot /nowhere/one.png": "/nowhere does not exist",
     "--plot /": "directory",
     "figures --plots /nowhere": "not exist",
     "figures --nodes 0": "--nodes",
     "figures --nodes 1": "--nodes",
-    "figures --measure nosuch": "'nosuch' is none of",
-    "figures --nodes 100 --measure shards": "'shards' is none of",
+    "figures --measure nosuch": "'nosuch' is not one of",
+    "figures --nodes 100 --measure shards": "'shards' is not one of",
     "history --acks 1001": "--acks",
-    "history --only crash,nosuch": "'nosuch' is none of",
-    "history --without nosuch": "'nosuch' is none of",
-    "power-cuts --appendfsync bogus": "'bogus' is none of",
+    "history --only crash,nosuch": "'nosuch' is not one of",
+    "history --without nosuch": "'nosuch' is not one of",
+    "power-cuts --appendfsync bogus": "'bogus' is not one of",
 }
 
 
-@pytest.mark.parametrize("words", WRONG)
-def test_what_would_do_nothing_is_refused_before_the_run(words: str) -> None:
-    result = CliRunner().invoke(app, words.split(), env={"COLUMNS": "200"})
+@pytest.mark.parametrize("args", WRONG)
+def test_invalid_or_ineffective_options_are_rejected_before_the_run(args: str) -> None:
+    result = CliRunner().invoke(app, args.split(), env={"COLUMNS": "200"})
     assert result.exit_code == 2, result.output
-    assert WRONG[words] in re.sub(r"\x1b\[[\d;]*m", "", result.stderr)
+    assert WRONG[args] in re.sub(r"\x1b\[[\d;]*m", "", result.stderr)
 
 
 def test_without_matplotlib_nothing_is_run(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setitem(sys.modules, "matplotlib.figure", None)
     monkeypatch.setattr("starling.tools.sim.subcommands.measured", None)
-    monkeypatch.setattr("starling.tools.sim.subcommands.answers", None)
-    for words in (["--plot", str(tmp_path / "one.png")], ["figures", "--plots", str(tmp_path)]):
-        assert isinstance(CliRunner().invoke(app, words).exception, AdminError)
+    monkeypatch.setattr("starling.tools.sim.subcommands.measure_goals", None)
+    for args in (["--plot", str(tmp_path / "one.png")], ["figures", "--plots", str(tmp_path)]):
+        assert isinstance(CliRunner().invoke(app, args).exception, AdminError)
 
 
 @pytest.mark.parametrize(("value", "text"), [(None, "never"), (1234.5, "1,234"), (2.0, "2"), (0.333, "0.33")])
-def test_figures_are_for_people(value: float | None, text: str) -> None:
-    assert shown(value) == text
+def test_figures_are_formatted_for_reading(value: float | None, text: str) -> None:
+    assert format_figure(value) == text

@@ -1,10 +1,10 @@
-"""Many cores in one process: production cluster.core, nothing around it but this.
+"""Runs many instances of the production `cluster.core` in one process, without the rest of the node.
 
-The simulation carries out the cores' effects on a network, disks and clocks that can fail. Virtual time,
-one heap of events, one seed: the same seed and the same calls give the same history.
+The simulator executes each core's effects on a network, disks and clocks that can fail. Time is virtual, and
+the same seed and the same calls always produce the same run.
 
-What a message weighs is the length of its real frame. What is persisted is kept as the text of nodes.conf
-where a node may be restarted, and only counted in clusters of `KEEP_DISKS_MAX` nodes and more.
+A message's size is the length of its real frame. Each node's nodes.conf is kept so that the node can be
+restarted, except in clusters loaded with `KEEP_DISKS_MAX` nodes or more.
 """
 
 from __future__ import annotations
@@ -42,21 +42,25 @@ from starling.cluster.core.nodes_format import saved_text
 from starling.cluster.core.peers import Peer
 from starling.protocol.gossip.codec import DATAGRAM_BYTES_MAX, encoded_bytes
 from starling.protocol.gossip.messages import Message
-from starling.tools.sim.clock import Standstill
+from starling.tools.sim.clock import BusyLoop
 from starling.tools.sim.cores import formed
-from starling.tools.sim.cores.network import Fabric, Weather
+from starling.tools.sim.cores.network import CoreNetwork, LinkConditions
 
 START_MS = 1_000_000
 KEEP_DISKS_MAX = 100
 TICKS_AT_ONCE_MAX = 1000
 SOCKET_BYTES = 212_992
-"""What waits for a process that does not read: Linux's default for a datagram socket."""
+"""The receive buffer size of a process that is not reading. This is Linux's default for UDP sockets."""
 
 
 @dataclass(eq=False, slots=True)
 class SimNode:
-    """One node. `disk` is its nodes.conf, `durable` what of that a power cut leaves; `held` what has come
-    while it was paused. `clock_rate` is how fast its clock goes; `fsync_us` how long its disk takes."""
+    """One simulated node.
+
+    `disk` is the content of its nodes.conf, and `durable` the version that survives a power cut. `held` has
+    the messages that arrived while it was paused or waiting for fsync. `clock_rate` is the speed of its
+    clock, and `fsync_us` the duration of an fsync.
+    """
 
     name: str
     number: int
@@ -88,13 +92,15 @@ class SimNode:
         return self.alive and not self.paused
 
     def now_ms(self, now_us: int) -> int:
-        """What its clock shows."""
+        """Converts simulation time to the time on this node's clock."""
         if self.clock_rate == 1.0:
             return (self.clock_us + now_us - self.clock_set_us) // 1000
         return int(self.clock_us + (now_us - self.clock_set_us) * self.clock_rate) // 1000
 
     def when_us(self, clock_ms: int, now_us: int) -> int:
-        """When its clock will show this; not before now."""
+        """Returns the simulation time at which this node's clock reaches `clock_ms`, but at least
+        `now_us`.
+        """
         ahead_us = clock_ms * 1000 - self.clock_us
         when_us = self.clock_set_us + ahead_us
         if self.clock_rate != 1.0:
@@ -102,7 +108,7 @@ class SimNode:
         return max(when_us, now_us)
 
     def drift(self, rate: float, now_us: int) -> None:
-        """From now on its clock goes at this rate."""
+        """Changes the speed of this node's clock from now on."""
         self.clock_us = int(self.clock_us + (now_us - self.clock_set_us) * self.clock_rate)
         self.clock_set_us = now_us
         self.clock_rate = rate
@@ -110,7 +116,7 @@ class SimNode:
 
 @dataclass(slots=True)
 class Traffic:
-    """What has been sent, by kind."""
+    """Counts the messages and bytes sent, by message type."""
 
     messages: Counter[str] = field(default_factory=Counter)
     bytes: Counter[str] = field(default_factory=Counter)
@@ -120,18 +126,21 @@ class Traffic:
         self.bytes.clear()
 
 
-class Flock:
-    """Nodes n1, n2, ... `watch` is called with a node after each of its inputs, `sends` with each message
-    that leaves one, and `delivers` with what others publish: that is how figures are measured and invariants
-    checked."""
+class CoreCluster:
+    """A simulated cluster of cores named n1, n2, ...
+
+    Measurements and invariant checks use three hooks: `on_input` is called after a node handles an input,
+    `on_send` for each outgoing message, and `on_deliver` for each Pub/Sub message delivered to a node.
+    """
 
     def __init__(
-        self, seed: int = 1, *, settings: Settings | None = None, weather: Weather | None = None
+        self, seed: int = 1, *, settings: Settings | None = None, conditions: LinkConditions | None = None
     ) -> None:
         self.seed = seed
+        # Changing this prefix would change every run, including the expected output of the scenarios.
         self.rng = random.Random(f"flock {seed}")
         self.settings = settings or Settings(node_timeout_ms=1000)
-        self.fabric = Fabric(self.rng, weather or Weather())
+        self.network = CoreNetwork(self.rng, conditions or LinkConditions())
         self.now_us = START_MS * 1000
         self.nodes: dict[str, SimNode] = {}
         self.by_address: dict[Address, SimNode] = {}
@@ -141,36 +150,38 @@ class Flock:
         self.trace: list[str] | None = None
         self.events = 0
         self.keeps_disks = True
-        self.watch: Callable[[SimNode], None] | None = None
-        self.sends: Callable[[SimNode, Send], None] | None = None
-        self.delivers: Callable[[SimNode, Deliver], None] | None = None
+        self.on_input: Callable[[SimNode], None] | None = None
+        self.on_send: Callable[[SimNode, Send], None] | None = None
+        self.on_deliver: Callable[[SimNode, Deliver], None] | None = None
         self._links = 0
         self._heap: list[tuple[int, int, Callable[..., None], tuple[object, ...]]] = []
         self._count = 0
 
     @property
     def now_ms(self) -> int:
-        """Since the beginning, whatever nodes' clocks show."""
+        """The simulation time in milliseconds. The clocks of individual nodes can drift from it."""
         return self.now_us // 1000
 
-    # making nodes
+    # Creating nodes
 
     def load(self, count: int, primaries: int) -> None:
-        """A formed cluster, its nodes in the middle of their lives: all know the same."""
+        """Creates an already formed cluster, in which all nodes share the same view."""
         peers = formed.members(self.rng, count, primaries)
-        base = formed.whole(peers)
+        base = formed.shared_view(peers)
         self._load(peers, lambda _: base)
 
-    def load_parted(self, count: int, primaries: int) -> tuple[list[str], list[str]]:
-        """A cluster that was cut into random halves a while ago, each with its view of the other; who is on
-        either side, by name."""
+    def load_partitioned(self, count: int, primaries: int) -> tuple[list[str], list[str]]:
+        """Creates a cluster that has been partitioned into random halves for longer than the node timeout.
+
+        Returns the names of the nodes in each half.
+        """
         peers = formed.members(self.rng, count, primaries)
         numbers = self.rng.sample(range(count), count)
         halves = numbers[: count // 2], numbers[count // 2 :]
         ids = [{peers[number].node_id for number in half} for half in halves]
-        bases = [formed.of_one_side(peers, side, self.now_ms) for side in ids]
+        bases = [formed.side_view(peers, side, self.now_ms) for side in ids]
         names = [f"n{number + 1}" for number in halves[0]], [f"n{number + 1}" for number in halves[1]]
-        self.fabric.split(*names)
+        self.network.split(*names)
         self._load(peers, lambda node_id: bases[node_id in ids[1]])
         return names
 
@@ -179,16 +190,16 @@ class Flock:
         for number, peer in enumerate(peers, 1):
             name, base = f"n{number}", base_of(peer.node_id)
             rng = random.Random(f"{self.seed} {name}")
-            # Probes begin anywhere in a second, as those of nodes do that were started one after the other.
+            # Stagger the probe timers over one second, as if the nodes had been started one by one.
             begin_ms = self.now_ms + self.rng.randrange(1000)
             me = copy.copy(base.peers[peer.node_id])
             core = Core.formed(copy.copy(self.settings), rng, begin_ms, me, base)
             core.saved_incarnation = me.incarnation
             disk = saved_text(core) if self.keeps_disks else None
-            self._take(SimNode(name, number, core, Address(me.host, me.bus_port), disk, disk))
+            self._register(SimNode(name, number, core, Address(me.host, me.bus_port), disk, disk))
 
     def add(self, name: str, *, saved: str | None = None, host: str = "") -> SimNode:
-        """A node of its own, new or come back with what was on its disk."""
+        """Starts a node. It is new, unless `saved` gives the nodes.conf to restart it from."""
         number = int(name[1:])
         old = self.nodes.get(name)
         host = host or (old.address.host if old is not None else formed.host(number))
@@ -210,35 +221,35 @@ class Flock:
             clock.clock_rate,
         )
         node.fsync_us, node.offset = clock.fsync_us, clock.offset
-        self._take(node)
+        self._register(node)
         return node
 
-    def _take(self, node: SimNode) -> None:
+    def _register(self, node: SimNode) -> None:
         self.nodes[node.name] = node
         self.by_address[node.address] = node
         self.by_id[node.core.me.node_id] = node
         self._links += 1
         self.views[0] += 1
-        self._after(node)
+        self._after_input(node)
 
     def form(self, primaries: int, replicas: int = 0) -> None:
-        """A cluster made as redis-cli makes it: primaries n1.., then their replicas in turn."""
+        """Forms a cluster as redis-cli does. Primaries come first, and replicas are assigned round-robin."""
         names = [f"n{number}" for number in range(1, primaries * (1 + replicas) + 1)]
         for epoch, name in enumerate(names, 1):
             self.add(name)
-            self.order(name, SetConfigEpoch(epoch))
-        for place, name in enumerate(names[:primaries]):
-            first, last = 16384 * place // primaries, 16384 * (place + 1) // primaries
-            self.order(name, AddSlots(tuple(range(first, last))))
+            self.run_admin(name, SetConfigEpoch(epoch))
+        for index, name in enumerate(names[:primaries]):
+            first, last = 16384 * index // primaries, 16384 * (index + 1) // primaries
+            self.run_admin(name, AddSlots(tuple(range(first, last))))
         for name in names[1:]:
             self.meet(name, names[0])
-        everyone = len(names) - 1
-        self.run_until(lambda: all(len(self.core(name).members) == everyone for name in names), 10_000)
-        for place, name in enumerate(names[primaries:]):
-            self.order(name, Replicate(self.id(names[place % primaries]), 0))
+        peer_count = len(names) - 1
+        self.run_until(lambda: all(len(self.core(name).members) == peer_count for name in names), 10_000)
+        for index, name in enumerate(names[primaries:]):
+            self.run_admin(name, Replicate(self.id(names[index % primaries]), 0))
         self.run_until(lambda: all(self.core(name).is_ok for name in names) and self.agree(), 10_000)
 
-    # looking
+    # Inspection
 
     def core(self, name: str) -> Core:
         return self.nodes[name].core
@@ -247,7 +258,9 @@ class Flock:
         return self.core(name).me.node_id
 
     def name_of(self, node_id: str | None) -> str:
-        """The node's name; with a prime for one whose disk was lost, and whose name another has now."""
+        """Returns the name for a node id. The old id of a wiped and restarted node gets a prime, as in
+        n1'.
+        """
         node = self.by_id.get(node_id or "")
         if node is None:
             return "?"
@@ -257,58 +270,58 @@ class Flock:
         return [node for node in self.nodes.values() if node.is_running]
 
     def agree(self) -> bool:
-        """Whether all running nodes have the same view."""
+        """Returns whether all running nodes agree on membership and slot ownership."""
         running = self.running()
         if len({node.core.view_hash for node in running}) > 1:
             return False
         return len({(node.core.primary_ids, _owned(node.core)) for node in running}) <= 1
 
-    # acting
+    # Admin commands and faults
 
-    def order(self, name: str, order: AdminCommand) -> str:
-        """Raises OrderRefused."""
+    def run_admin(self, name: str, command: AdminCommand) -> str:
+        """Runs an admin command on a node and returns its reply. Raises if the core rejects the command."""
         node = self.nodes[name]
         try:
-            return node.core.execute(node.now_ms(self.now_us), order)
+            return node.core.execute(node.now_ms(self.now_us), command)
         finally:
-            self._after(node)
+            self._after_input(node)
 
     def meet(self, name: str, other: str) -> None:
         address = self.nodes[other].address
-        self.order(name, Meet(address.host, 7000, address.port))
+        self.run_admin(name, Meet(address.host, 7000, address.port))
 
-    def rename(self, name: str, hostname: str) -> None:
-        """CONFIG SET cluster-announce-hostname: a node has something to tell to all."""
+    def set_hostname(self, name: str, hostname: str) -> None:
+        """Sets cluster-announce-hostname, which is a simple way to make a node gossip an update."""
         self.configure(name, "announce_hostname", hostname)
 
     def configure(self, name: str, setting: str, value: object) -> None:
-        """CONFIG SET, in the words of Settings."""
+        """Simulates CONFIG SET. `setting` is the name of an attribute of the core's Settings."""
         node = self.nodes[name]
         setattr(node.core.settings, setting, value)
         node.core.settings_changed(node.now_ms(self.now_us))
-        self._after(node)
+        self._after_input(node)
 
     def kill(self, name: str) -> None:
-        """kill -9: what is on the disk stays."""
+        """Kills a node like kill -9. Its nodes.conf is kept."""
         node = self.nodes[name]
         if node.alive:
             node.alive = False
             node.held.clear()
             self._links += 1
-            self._show_view(node, None)
+            self._count_view(node, None)
 
     def power_cut(self, name: str) -> None:
-        """What was not fsynced is lost as well."""
+        """Kills a node and discards the changes to its nodes.conf that were not fsynced."""
         self.kill(name)
         self.nodes[name].disk = self.nodes[name].durable
 
     def wipe(self, name: str) -> None:
-        """The machine is lost, and its disk: whoever is started in its place is another node."""
+        """Kills a node and erases its disk, so that it restarts with a new node id."""
         self.kill(name)
         self.nodes[name].disk = self.nodes[name].durable = None
 
     def restart(self, name: str, *, host: str = "") -> SimNode:
-        """Starts a dead node with what is on its disk; on another host, if one is given."""
+        """Restarts a node from its nodes.conf, optionally on another host."""
         self.kill(name)
         old = self.nodes[name]
         if self.by_address.get(old.address) is old:
@@ -316,14 +329,14 @@ class Flock:
         return self.add(name, saved=old.disk, host=host)
 
     def stop(self, name: str) -> None:
-        """SIGSTOP: nothing is done; what comes waits in the socket."""
+        """Pauses a node like SIGSTOP. Incoming messages queue up in its socket buffer."""
         node = self.nodes[name]
         if node.alive and not node.paused:
             node.paused = True
             self._links += 1
 
     def resume(self, name: str) -> None:
-        """SIGCONT: first what lay in the socket is read, then the timer fires: the worse order."""
+        """Resumes a node like SIGCONT. It reads queued messages before its timer fires: the riskier order."""
         node = self.nodes[name]
         if node.paused:
             node.paused = False
@@ -333,17 +346,17 @@ class Flock:
 
     def _read_held(self, node: SimNode) -> None:
         held, node.held, node.held_bytes = node.held, [], 0
-        for place, (source, message) in enumerate(held):
+        for index, (source, message) in enumerate(held):
             if not node.is_running or node.busy_until_us > self.now_us:
-                node.held = held[place:] + node.held
+                node.held = held[index:] + node.held
                 return
             node.core.receive(node.now_ms(self.now_us), source, message)
-            self._after(node)
+            self._after_input(node)
 
-    # time
+    # Time
 
     def at(self, when_ms: int, action: Callable[..., None], *arguments: object) -> None:
-        """Plans something from outside."""
+        """Schedules a callback at the given simulation time."""
         self._push(when_ms * 1000, action, arguments)
 
     def run(self, duration_ms: int) -> None:
@@ -356,7 +369,7 @@ class Flock:
         self.now_us = end_us
 
     def run_until(self, condition: Callable[[], bool], limit_ms: int) -> int | None:
-        """Runs until it holds; how many ms that took, or None when it does not within the limit."""
+        """Runs until the condition holds. Returns the elapsed milliseconds, or None after `limit_ms`."""
         start_us = self.now_us
         end_us = start_us + limit_ms * 1000
         heap, pop = self._heap, heapq.heappop
@@ -373,13 +386,13 @@ class Flock:
         self._count += 1
         heapq.heappush(self._heap, (when_us, self._count, action, arguments))
 
-    # what goes on at a node
+    # Driving the cores
 
-    def _after(self, node: SimNode) -> None:
-        """After each input: carries out what the core wants, and sees that its timer is set."""
+    def _after_input(self, node: SimNode) -> None:
+        """Executes the effects that a core produced for its last input, and schedules its next timer."""
         core = node.core
         for effect in core.take_effects():
-            self._carry_out(node, effect)
+            self._execute_effect(node, effect)
         deadline_ms = core.deadline_ms()
         if deadline_ms is not None:
             when_us = node.when_us(deadline_ms, self.now_us)
@@ -387,13 +400,13 @@ class Flock:
                 node.timer_us = when_us
                 self._push(when_us, self._timer, (node,))
         if core.view_hash != node.view_hash:
-            self._show_view(node, core.view_hash)
+            self._count_view(node, core.view_hash)
             self.by_id.setdefault(core.me.node_id, node)
-        if self.watch is not None:
-            self.watch(node)
+        if self.on_input is not None:
+            self.on_input(node)
 
-    def _show_view(self, node: SimNode, view_hash: int | None) -> None:
-        """Keeps count of the views that running nodes have."""
+    def _count_view(self, node: SimNode, view_hash: int | None) -> None:
+        """Updates `views`, the number of live nodes per view hash. None removes the node from the counts."""
         self.views[node.view_hash] -= 1
         if not self.views[node.view_hash]:
             del self.views[node.view_hash]
@@ -412,42 +425,42 @@ class Flock:
         if deadline_ms is None or deadline_ms > now_ms:
             if node.timer_us <= self.now_us:
                 node.timer_us = 0
-                self._after(node)
+                self._after_input(node)
             return
         node.timer_us = 0
         if node.links_seen != self._links:
-            self._tell_status(node, now_ms)
+            self._report_replication_status(node, now_ms)
         node.ticks_at_once = node.ticks_at_once + 1 if node.ticked_us == self.now_us else 0
         if node.ticks_at_once > TICKS_AT_ONCE_MAX:
-            raise Standstill(f"{node.name} is called at {now_ms} ms again and again")
+            raise BusyLoop(f"{node.name} is called at {now_ms} ms again and again")
         node.ticked_us = self.now_us
         node.core.tick(now_ms)
-        self._after(node)
+        self._after_input(node)
 
-    def _tell_status(self, node: SimNode, now_ms: int) -> None:
-        """A replica in touch with its primary has all of its stream at once."""
+    def _report_replication_status(self, node: SimNode, now_ms: int) -> None:
+        """Reports the replication status to a core. A connected replica catches up instantly."""
         node.links_seen = self._links
-        leader_id = node.core.me.primary_id
-        leader = self.by_id.get(leader_id or "")
+        primary_id = node.core.me.primary_id
+        primary = self.by_id.get(primary_id or "")
         up = (
-            leader is not None
-            and leader.is_running
-            and not self.fabric.is_cut(leader.name, node.name, self.now_us)
-            and not self.fabric.is_cut(node.name, leader.name, self.now_us)
+            primary is not None
+            and primary.is_running
+            and not self.network.is_cut(primary.name, node.name, self.now_us)
+            and not self.network.is_cut(node.name, primary.name, self.now_us)
         )
-        if up and leader is not None:
-            node.offset = max(node.offset, leader.offset)
-        if up or leader_id is None:
+        if up and primary is not None:
+            node.offset = max(node.offset, primary.offset)
+        if up or primary_id is None:
             node.link_down_since_ms = 0
         else:
             node.link_down_since_ms = node.link_down_since_ms or now_ms
         node.core.execute(now_ms, ReplicationStatus(node.offset, up, node.link_down_since_ms))
 
     def links_changed(self) -> None:
-        """Who reaches whom is no longer what it was, or what was written: replicas look anew."""
+        """Makes replicas refresh their replication status, after connectivity or an offset has changed."""
         self._links += 1
 
-    def _carry_out(self, node: SimNode, effect: Effect) -> None:
+    def _execute_effect(self, node: SimNode, effect: Effect) -> None:
         kind = type(effect)
         if kind is Send:
             self._send(node, effect)  # type: ignore[arg-type]
@@ -459,21 +472,21 @@ class Flock:
         elif isinstance(effect, Resolve):
             self._push(self.now_us, self._resolve, (node, effect))
         elif isinstance(effect, Deliver):
-            if self.delivers is not None:
-                self.delivers(node, effect)
+            if self.on_deliver is not None:
+                self.on_deliver(node, effect)
         elif isinstance(effect, PauseWrites):
-            # Asks to be told where the stream stands.
+            # A core that pauses writes needs the current replication offset.
             node.links_seen = -1
         elif isinstance(effect, Trace) and self.trace is not None and effect.level in ("notice", "warning"):
             self.trace.append(f"{node.name} {effect.text}")
 
     def _resolve(self, node: SimNode, effect: Resolve) -> None:
-        """A name leads to where the node that calls itself so was started last."""
+        """Simulates DNS: a hostname resolves to the current address of each node that announces it."""
         named = (each for each in self.nodes.values() if each.core.settings.announce_hostname == effect.name)
         hosts = tuple(each.address.host for each in named)
         if node.is_running:
             node.core.execute(node.now_ms(self.now_us), HostnameResolved(effect.node_id, hosts))
-            self._after(node)
+            self._after_input(node)
 
     def _persist(self, node: SimNode, effect: Persist) -> None:
         if self.keeps_disks:
@@ -481,7 +494,7 @@ class Flock:
             if effect.durable:
                 node.durable = node.disk
         if effect.durable and node.fsync_us:
-            # The process waits for its disk: what it sends leaves after that, and what comes waits for it.
+            # The process blocks on fsync, which delays both its outgoing and its incoming messages.
             node.busy_until_us = max(node.busy_until_us, self.now_us) + node.fsync_us
             self._push(node.busy_until_us, self._ready, (node,))
 
@@ -496,19 +509,19 @@ class Flock:
         traffic.messages[message.kind] += 1
         traffic.bytes[message.kind] += size
         node.bytes_sent += size
-        if self.sends is not None:
-            self.sends(node, effect)
+        if self.on_send is not None:
+            self.on_send(node, effect)
         target = self.by_address.get(effect.to)
         if target is None:
             return
         leaves_us = max(self.now_us, node.busy_until_us)
         if effect.reliable or size > DATAGRAM_BYTES_MAX:
-            arrives_us = self.fabric.stream_us(node.name, target.name, leaves_us)
+            arrives_us = self.network.stream_us(node.name, target.name, leaves_us)
             if arrives_us is not None:
                 source = node.address._replace(by_link=True)
                 self._push(arrives_us, self._deliver, (target, source, message, size))
             return
-        for arrives_us in self.fabric.datagram_us(node.name, target.name, leaves_us):
+        for arrives_us in self.network.datagram_us(node.name, target.name, leaves_us):
             self._push(arrives_us, self._deliver, (target, node.address, message, size))
 
     def _deliver(self, target: SimNode, source: Address, message: Message, size: int) -> None:
@@ -520,7 +533,7 @@ class Flock:
                 target.held_bytes += size
             return
         target.core.receive(target.now_ms(self.now_us), source, message)
-        self._after(target)
+        self._after_input(target)
 
 
 def _owned(core: Core) -> tuple[int, ...]:

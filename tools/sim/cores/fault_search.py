@@ -1,9 +1,9 @@
-"""The search for what breaks an invariant: random faults by the seed, and the shortest script that shows it.
+"""`starling sim faults`: searches for invariant violations with random faults, and shrinks the failures.
 
-A seed is turned into a script (tools/sim/cores/script.py): a cluster of 5 to 12 nodes, some ten faults of every
-kind, and then all is made whole again. The script runs under the invariants. When one breaks, commands are
-dropped as long as the rest still breaks one: what is left can be read, kept under tests/scenarios, and run
-again by `starling sim --scenario FILE`.
+Each seed generates a script (see script.py) that loads a cluster of 5 to 12 nodes, injects about ten random
+faults, and then repairs everything. The script runs with invariant checks. If it fails, faults are removed
+for as long as it still fails. The resulting short script can be saved in tests/scenarios and replayed with
+`starling sim --scenario FILE`.
 """
 
 from __future__ import annotations
@@ -13,22 +13,22 @@ import traceback
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
-from starling.tools.sim.clock import Standstill
+from starling.tools.sim.clock import BusyLoop
 from starling.tools.sim.cores.invariants import InvariantBroken, Invariants, check_converged
 from starling.tools.sim.cores.script import NotSettled, Script
 
 FAULTS = 10
 FILTERED_SHARE = 0.25
 SETTLE_MS = 30_000
-"""How soon after healing views must be equal, at a node-timeout of a second."""
-_FORGET = ("wipe", "power-cut")
-"""What makes a node forget slots that it had."""
-_CALM = "weather latency=1 jitter=1 loss=0.01 duplication=0 reordering=0"
+"""The time within which views must converge after healing, with a node timeout of one second."""
+_LOSES_SLOTS = ("wipe", "power-cut")
+"""The faults that can make a node forget slots that it owned."""
+_GOOD_NETWORK = "weather latency=1 jitter=1 loss=0.01 duplication=0 reordering=0"
 
 
 @dataclass(frozen=True, slots=True)
-class Broken:
-    """What a seed has shown: which invariant, by which script, and the nodes' log."""
+class SeedFailure:
+    """A failing seed, with the violated invariant, the script that reproduces it, and the nodes' log."""
 
     seed: int
     reason: str
@@ -37,7 +37,7 @@ class Broken:
 
 
 class Plan:
-    """Makes a seed's script."""
+    """Generates the script for one seed: `setup`, then `faults`, then `repair`."""
 
     def __init__(self, seed: int) -> None:
         self._rng = random.Random(f"faults {seed}")
@@ -49,44 +49,44 @@ class Plan:
         self._wiped: set[str] = set()
         self._hosts = 0
         loss = rng.choice((0, 0.01, 0.05, 0.2))
-        self.head = [
+        self.setup = [
             f"cluster seed={seed} timeout=1000 latency={rng.choice((0.2, 1, 10))} "
             f"jitter={rng.choice((0, 1, 20))} loss={loss}",
             f"load {count} {rng.randint(3, max(3, count // 2 + 1))}",
         ]
         self.faults = [command for _ in range(FAULTS) for command in (self._fault(), self._wait())]
-        self.tail = self._mend()
+        self.repair = self._repair()
         if rng.random() < FILTERED_SHARE:
             self.faults.insert(rng.randrange(FAULTS), self._filter())
 
     def script(self) -> list[str]:
-        return [*self.head, *self.faults, *self.tail]
+        return [*self.setup, *self.faults, *self.repair]
 
     def _wait(self) -> str:
         return f"run {self._rng.choice((5, 50, 300, 1000, 1500, 3000))}"
 
     def _fault(self) -> str:
         kinds: tuple[Callable[[], str], ...] = (
-            self._end, self._end, self._back, self._back, self._stop, self._resume, self._split, self._cut,
-            self._flap, self._filter, self._heal, self._weather, self._drift, self._slow, self._failover,
-            self._offset, self._reshard, self._reshard, self._reshard,
+            self._crash, self._crash, self._revive, self._revive, self._stop, self._resume, self._split,
+            self._cut, self._flap, self._filter, self._heal, self._weather, self._drift, self._slow,
+            self._failover, self._offset, self._reshard, self._reshard, self._reshard,
         )  # fmt: skip
         return self._rng.choice(kinds)()
 
-    def _up(self) -> str:
+    def _running_node(self) -> str:
         running = [name for name in self._names if name not in self._down and name not in self._stopped]
         return self._rng.choice(running or self._names)
 
-    def _end(self) -> str:
-        name = self._up()
+    def _crash(self) -> str:
+        name = self._running_node()
         how = self._rng.choice(("kill", "kill", "power-cut", "wipe"))
         self._down[name] = how
         self._stopped.discard(name)
         return f"{how} {name}"
 
-    def _back(self) -> str:
+    def _revive(self) -> str:
         if not self._down:
-            return self._end()
+            return self._crash()
         return self._start(self._rng.choice(sorted(self._down)))
 
     def _start(self, name: str) -> str:
@@ -101,7 +101,7 @@ class Plan:
         return f"restart {name}"
 
     def _stop(self) -> str:
-        name = self._up()
+        name = self._running_node()
         self._stopped.add(name)
         return f"stop {name}"
 
@@ -141,79 +141,82 @@ class Plan:
         )
 
     def _drift(self) -> str:
-        return f"drift {self._up()} {self._rng.choice((0.8, 0.98, 1.02, 1.25))}"
+        return f"drift {self._running_node()} {self._rng.choice((0.8, 0.98, 1.02, 1.25))}"
 
     def _slow(self) -> str:
-        return f"slow {self._up()} {self._rng.choice((20, 200, 700))}"
+        return f"slow {self._running_node()} {self._rng.choice((20, 200, 700))}"
 
     def _failover(self) -> str:
-        return f"order {self._up()} failover {self._rng.choice(('', 'force'))}".rstrip()
+        return f"order {self._running_node()} failover {self._rng.choice(('', 'force'))}".rstrip()
 
     def _reshard(self) -> str:
-        """Few slots, so that the same ones move again. Some tools die in the middle."""
-        slot, orders = self._rng.choice((5, 5, 6000, 11000)), self._rng.choice(("", "", "", 1, 2, 3, 4))
-        return f"reshard {slot} {self._up()} {orders}".rstrip()
+        """Uses few slots, so that the same slot moves repeatedly. Some reshards are interrupted midway."""
+        slot, step_count = self._rng.choice((5, 5, 6000, 11000)), self._rng.choice(("", "", "", 1, 2, 3, 4))
+        return f"reshard {slot} {self._running_node()} {step_count}".rstrip()
 
     def _offset(self) -> str:
-        return f"offset {self._up()} {self._rng.randint(1, 1000)}"
+        return f"offset {self._running_node()} {self._rng.randint(1, 1000)}"
 
-    def _mend(self) -> list[str]:
-        commands = ["heal", _CALM]
+    def _repair(self) -> list[str]:
+        commands = ["heal", _GOOD_NETWORK]
         commands += [f"resume {name}" for name in sorted(self._stopped)]
         commands += [f"slow {name} 0" for name in self._names if f"slow {name}" in " ".join(self.faults)]
         commands += [f"drift {name} 1" for name in self._names if f"drift {name}" in " ".join(self.faults)]
         commands += [self._start(name) for name in sorted(self._down)]
-        # A newcomer's handshake ends after node-timeout: one that was cut off meanwhile has to be met again.
+        # A handshake expires after the node timeout, so repeat the MEET of wiped nodes in case a partition
+        # blocked it.
         old = [name for name in self._names if name not in self._wiped]
         commands += [f"order {name} meet {(old or self._names)[0]}" for name in sorted(self._wiped)]
         return [*commands, f"settle {SETTLE_MS}"]
 
 
-def broken_by(commands: list[str]) -> tuple[str, list[str]] | None:
-    """Runs a script under the invariants: what it broke and the log until then, or None."""
+def run_checked(commands: list[str]) -> tuple[str, list[str]] | None:
+    """Runs a script with invariant checks. Returns the failure and the log up to it, or None if it passes."""
     script = Script(prepare=Invariants)
-    printed: list[str] = []
+    log_lines: list[str] = []
     try:
         for command in commands:
             try:
                 script.run([command])
             finally:
-                printed += script.printed
-        check_converged(script.cluster, covered=not any(command.startswith(_FORGET) for command in commands))
+                log_lines += script.printed
+        check_converged(
+            script.cluster, covered=not any(command.startswith(_LOSES_SLOTS) for command in commands)
+        )
     except Exception as error:
-        return reason_of(error), printed
+        return reason_of(error), log_lines
     return None
 
 
 def reason_of(error: Exception) -> str:
-    """What a run has shown. Whatever a core raises is a finding as well: a node would have died of it."""
-    if isinstance(error, InvariantBroken | NotSettled | Standstill):
+    """Describes a failure. An unexpected exception counts as one, because it would crash a real node."""
+    if isinstance(error, InvariantBroken | NotSettled | BusyLoop):
         return f"{type(error).__name__}: {error}"
     return "".join(traceback.format_exception(error, limit=-3)).rstrip()
 
 
-def try_seed(seed: int, *, shortest: bool = True) -> Broken | None:
-    """Runs one seed's plan; when it breaks something, the shortest script found that still does."""
+def try_seed(seed: int, *, shortest: bool = True) -> SeedFailure | None:
+    """Runs one seed and returns its failure, if any. With `shortest`, the failing script is shrunk first."""
     plan = Plan(seed)
-    found = broken_by(plan.script())
+    found = run_checked(plan.script())
     if found is None:
         return None
     faults = plan.faults
     if shortest:
-        faults = _shortest(plan, faults)
-        found = broken_by([*plan.head, *faults, *plan.tail]) or found
+        faults = _shrink(plan, faults)
+        found = run_checked([*plan.setup, *faults, *plan.repair]) or found
     reason, log = found
-    return Broken(seed, reason, (*plan.head, *faults, *plan.tail), tuple(log))
+    return SeedFailure(seed, reason, (*plan.setup, *faults, *plan.repair), tuple(log))
 
 
-def _shortest(plan: Plan, faults: list[str]) -> list[str]:
-    """Drops halves, quarters, ... of the faults for as long as what is left still breaks something."""
+def _shrink(plan: Plan, faults: list[str]) -> list[str]:
+    """Removes chunks of faults (halves, then quarters, and so on) as long as the script still fails."""
     size = len(faults) // 2
     while size:
         at = 0
         while at < len(faults):
             fewer = faults[:at] + faults[at + size :]
-            if broken_by([*plan.head, *fewer, *plan.tail]) is not None:
+            if run_checked([*plan.setup, *fewer, *plan.repair]) is not None:
                 faults = fewer
             else:
                 at += size

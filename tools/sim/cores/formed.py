@@ -1,9 +1,9 @@
-"""Views of clusters that were formed long ago, for simulations that begin in the middle: whole, or parted
-into two halves that have held each other for dead for a while.
+"""Builds the membership state of an already formed cluster, so that simulations can skip the setup.
 
-A parted one is what a flock comes to by itself a few seconds after the cut (a test compares the two). Loading
-it costs what the members that are known cost; letting the halves find each other dead costs the square of
-that in messages.
+The cluster is either healthy or partitioned into two halves that consider each other down. The partitioned
+state is the one that a simulated cluster reaches a few seconds after a split (a test compares the two).
+Building it takes time linear in the number of nodes, while simulating the failure detection takes a quadratic
+number of messages.
 """
 
 from __future__ import annotations
@@ -21,12 +21,12 @@ BUS_PORT = 17000
 
 
 def host(number: int) -> str:
-    """The address of the node of this number."""
+    """Returns the IP address of the node with this number."""
     return f"10.{number >> 16}.{number >> 8 & 255}.{number & 255}"
 
 
 def members(rng: random.Random, count: int, primaries: int) -> list[Peer]:
-    """Primaries that share all slots, and then their replicas in turn."""
+    """Creates primaries that split all slots evenly, followed by replicas assigned round-robin."""
     peers = [_member(rng, number, primaries) for number in range(1, count + 1)]
     for number, peer in enumerate(peers[primaries:]):
         peer.is_replica, peer.primary_id = True, peers[number % primaries].node_id
@@ -45,24 +45,24 @@ def _member(rng: random.Random, number: int, primaries: int) -> Peer:
     return peer
 
 
-def whole(peers: Collection[Peer]) -> SharedView:
-    """The view of all in a cluster of these."""
+def shared_view(peers: Collection[Peer]) -> SharedView:
+    """Returns the view that these nodes share when they all agree."""
     return SharedView(peers, current_epoch=max(peer.config_epoch for peer in peers))
 
 
-def of_one_side(peers: Collection[Peer], side: Collection[str], cut_ms: int) -> SharedView:
-    """What the members of one side of a cut know of all, when node-timeout is long over.
+def side_view(peers: Collection[Peer], side: Collection[str], cut_ms: int) -> SharedView:
+    """Returns the view that one side of a partition has long after the node timeout.
 
-    A side with a majority of the primaries holds the others for FAIL since `cut_ms`, and has replaced those
-    primaries whose replica it has; any other side has its suspicions.
+    A side with a majority of the primaries has marked the other side FAIL since `cut_ms`, and has promoted
+    its replicas of the failed primaries. A side without a majority has only marked the other side PFAIL.
     """
     known = {peer.node_id: copy.copy(peer) for peer in peers}
     primaries = [peer for peer in known.values() if peer.owned]
     voters = [peer.node_id for peer in primaries if peer.node_id in side]
     has_majority = len(voters) > len(primaries) // 2
-    roster = sorted(known)
-    roster_hash = digest("".join(roster))
-    bitmap = sum(1 << roster.index(node_id) for node_id in voters)
+    member_ids = sorted(known)
+    members_hash = digest("".join(member_ids))
+    bitmap = sum(1 << member_ids.index(node_id) for node_id in voters)
     for peer in known.values():
         if peer.node_id not in side:
             peer.suspected, peer.reachable = True, False
@@ -70,27 +70,27 @@ def of_one_side(peers: Collection[Peer], side: Collection[str], cut_ms: int) -> 
                 peer.failed, peer.failed_since_ms, peer.failed_incarnation = True, cut_ms, peer.incarnation
                 peer.failed_primary_count, peer.failed_members_hash, peer.failed_voters = (
                     len(primaries),
-                    roster_hash,
+                    members_hash,
                     bitmap,
                 )
     if has_majority:
-        _replace_the_dead(known, side)
-    return whole(known.values())
+        _promote_replicas(known, side)
+    return shared_view(known.values())
 
 
-def _replace_the_dead(known: dict[str, Peer], side: Collection[str]) -> None:
+def _promote_replicas(known: dict[str, Peer], side: Collection[str]) -> None:
     epoch = max(peer.config_epoch for peer in known.values())
-    heirs: dict[str, Peer] = {}
+    successors: dict[str, Peer] = {}
     for peer in known.values():
         if peer.node_id not in side or peer.primary_id is None or peer.primary_id in side:
             continue
         dead = known[peer.primary_id]
         peer.incarnation += 1
         peer.claim_version = peer.incarnation
-        if dead.node_id in heirs:
-            peer.primary_id = heirs[dead.node_id].node_id
+        if dead.node_id in successors:
+            peer.primary_id = successors[dead.node_id].node_id
             continue
-        heirs[dead.node_id] = peer
+        successors[dead.node_id] = peer
         epoch += 1
         peer.is_replica, peer.primary_id, peer.config_epoch = False, None, epoch
         peer.claims = peer.owned = dead.owned

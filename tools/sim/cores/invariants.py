@@ -1,12 +1,12 @@
-"""What must hold in a cluster after each event, whatever befalls it.
+"""The safety properties that a cluster must keep after every event, under any faults.
 
-- A primary's vote is given once an epoch, also by a node that was killed, or lost power, in between.
-- At most one replica wins an epoch by votes (CLUSTER FAILOVER TAKEOVER asks for none).
-- The config epoch at which a node claims slots never goes back.
-- A node is held for FAIL only by a certificate: a majority of the primaries that owned slots, each of which
-  did hold it for PFAIL.
-- Once the network is whole and all nodes run, their views become equal, and then a slot has one owner, which
-  is the only one to serve it. It has one, unless a disk has lost what was said a moment ago.
+- A primary votes at most once per epoch, even across a crash or a power cut.
+- At most one replica wins the election of an epoch. (CLUSTER FAILOVER TAKEOVER holds no election.)
+- The config epoch with which a node claims slots never decreases.
+- A node is marked FAIL only with a certificate: failure reports from a majority of the primaries that owned
+  slots, each of which really had marked it PFAIL.
+- Once the network is healed and all nodes run, their views converge. Each slot then has at most one owner,
+  and no other node serves it. Every slot has an owner unless a disk lost recent writes.
 """
 
 from __future__ import annotations
@@ -16,43 +16,48 @@ from collections.abc import Callable
 from starling.cluster.core.effects import Address, Send
 from starling.protocol.gossip.messages import Vote
 from starling.protocol.gossip.slotset import ALL_SLOTS, to_ranges
-from starling.tools.sim.cores.cluster import Flock, SimNode
+from starling.tools.sim.cores.cluster import CoreCluster, SimNode
 
 
 class InvariantBroken(Exception):
-    """str() says which, and how."""
+    """An invariant was violated. The message says which one and how."""
 
 
 class Invariants:
-    """Looks at every input and every message of a flock. `watch` is passed on to what else wants to look."""
+    """Checks the invariants after every input and outgoing message of a simulated cluster.
 
-    def __init__(self, flock: Flock, watch: Callable[[SimNode], None] | None = None) -> None:
-        self._flock = flock
-        self._next = watch
+    It takes over the cluster's input hook, and calls `on_input` after its own checks.
+    """
+
+    def __init__(self, cluster: CoreCluster, on_input: Callable[[SimNode], None] | None = None) -> None:
+        self._cluster = cluster
+        self._next = on_input
         self._votes: dict[tuple[str, int], str] = {}
         self._names: dict[Address, str] = {}
-        """Who is, or was last, at an address: a vote may go to where its candidate no longer is."""
+        """The last node seen at each address. A vote can be sent to an address that its candidate has
+        left.
+        """
         self._elected: set[tuple[str, int]] = set()
         self._winners: dict[int, str] = {}
         self._config_epochs: dict[str, int] = {}
         self._replicas: set[str] = set()
         self._suspicions: set[tuple[str, str]] = set()
         self._fails: dict[SimNode, dict[str, int]] = {}
-        flock.watch = self._look
-        flock.sends = self._sent
+        cluster.on_input = self._check_node
+        cluster.on_send = self._check_message
 
-    def _sent(self, node: SimNode, effect: Send) -> None:
+    def _check_message(self, node: SimNode, effect: Send) -> None:
         message = effect.message
         if isinstance(message, Vote):
             name = self._names.get(effect.to, str(effect.to))
             self._elected.add((name, message.election_epoch))
-            given = self._votes.setdefault((message.sender, message.election_epoch), name)
-            if given != name:
+            first_vote = self._votes.setdefault((message.sender, message.election_epoch), name)
+            if first_vote != name:
                 raise InvariantBroken(
-                    f"{node.name} votes in epoch {message.election_epoch} for {name} after {given}"
+                    f"{node.name} votes in epoch {message.election_epoch} for {name} after {first_vote}"
                 )
 
-    def _look(self, node: SimNode) -> None:
+    def _check_node(self, node: SimNode) -> None:
         self._names[node.address] = node.name
         me = node.core.me
         if me.is_replica:
@@ -67,20 +72,20 @@ class Invariants:
                 raise InvariantBroken(f"{node.name}'s configEpoch goes from {before} to {me.config_epoch}")
             self._config_epochs[me.node_id] = me.config_epoch
         if node.core.failing or self._fails.get(node) != {}:
-            self._judge(node)
+            self._check_fail_flags(node)
         if self._next is not None:
             self._next(node)
 
     def _won(self, node: SimNode, epoch: int) -> None:
         winner = self._winners.setdefault(epoch, node.core.me.node_id)
         if winner != node.core.me.node_id:
-            raise InvariantBroken(f"{self._flock.name_of(winner)} and {node.name} both win epoch {epoch}")
+            raise InvariantBroken(f"{self._cluster.name_of(winner)} and {node.name} both win epoch {epoch}")
 
-    def _judge(self, node: SimNode) -> None:
+    def _check_fail_flags(self, node: SimNode) -> None:
         core = node.core
         known = self._fails.get(node)
         if known is None:
-            # What it holds at the first look it has from its disk: nodes.conf keeps no certificates.
+            # FAIL flags present at the first check came from nodes.conf, which stores no certificates.
             known = {peer.node_id: peer.failed_incarnation for peer in core.failing.values() if peer.failed}
             self._fails[node] = known
         for peer in core.failing.values():
@@ -96,23 +101,25 @@ class Invariants:
 
     def _check_certificate(self, node: SimNode, node_id: str) -> None:
         peer = node.core.peers[node_id]
-        suspect = self._flock.name_of(node_id)
+        suspect = self._cluster.name_of(node_id)
         voters = node.core.fail_voters(node_id)
         count = peer.failed_voters.bit_count()
         if count <= peer.failed_primary_count // 2:
             raise InvariantBroken(
-                f"{node.name} holds {suspect} for FAIL by {count} of {peer.failed_primary_count} votes"
+                f"{node.name} marked {suspect} FAIL by {count} of {peer.failed_primary_count} votes"
             )
-        liars = [voter for voter in voters if (voter, node_id) not in self._suspicions]
-        if liars:
-            names = " ".join(sorted(map(self._flock.name_of, liars)))
+        false_voters = [voter for voter in voters if (voter, node_id) not in self._suspicions]
+        if false_voters:
+            names = " ".join(sorted(map(self._cluster.name_of, false_voters)))
             raise InvariantBroken(f"{node.name} has votes against {suspect} that {names} never gave")
 
 
-def check_converged(flock: Flock, *, covered: bool = False) -> None:
-    """Once views are equal: who owns what, and who serves it; `covered` says that no slot may be without an
-    owner. Raises InvariantBroken."""
-    running = flock.running()
+def check_converged(cluster: CoreCluster, *, covered: bool = False) -> None:
+    """Checks that converged nodes agree on slot ownership and that no slot has two owners.
+
+    With `covered`, every slot must also have an owner. Raises InvariantBroken.
+    """
+    running = cluster.running()
     if not running:
         return
     claimed: dict[str, int] = {node.name: node.core.me.owned for node in running}
@@ -120,14 +127,14 @@ def check_converged(flock: Flock, *, covered: bool = False) -> None:
     first = running[0].name
     for name, owners in seen.items():
         if owners != seen[first]:
-            raise InvariantBroken(f"{name} and {first} see other owners")
+            raise InvariantBroken(f"{name} and {first} disagree on slot ownership")
     taken = 0
     for name, owned in claimed.items():
         if owned & taken:
             raise InvariantBroken(f"{name} owns {to_ranges(owned & taken)}, and so does another")
         taken |= owned
     if covered and taken != ALL_SLOTS:
-        raise InvariantBroken(f"nobody owns {to_ranges(ALL_SLOTS & ~taken)}")
+        raise InvariantBroken(f"no node owns {to_ranges(ALL_SLOTS & ~taken)}")
     for slot in range(0, 16384, 16):
         servers = [node.name for node in running if node.core.serving[slot]]
         if len(servers) > 1:

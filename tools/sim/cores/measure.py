@@ -1,6 +1,7 @@
-"""What is measured of a simulated cluster: one function for each question, one seed for each answer.
+"""Gossip measurements on the core simulator. Each function runs one scenario with one seed.
 
-All of them load a formed cluster, half of it primaries, let it come to rest, do one thing, and look.
+Every scenario loads a formed cluster (by default half primaries), lets it warm up, triggers one event and
+measures the result.
 """
 
 from __future__ import annotations
@@ -11,22 +12,22 @@ from dataclasses import dataclass, field, replace
 from starling.cluster.core.core import Settings
 from starling.cluster.core.effects import Send
 from starling.protocol.gossip.messages import Rumors
-from starling.tools.sim.cores.cluster import Flock, SimNode
-from starling.tools.sim.cores.network import Weather
+from starling.tools.sim.cores.cluster import CoreCluster, SimNode
+from starling.tools.sim.cores.network import LinkConditions
 
-REST_MS = 2500
+WARM_UP_MS = 2500
 IDLE_MS = 10_000
-PATIENCE_MS_MIN = 60_000
-PATIENCE_NODE_TIMEOUTS = 4
+WAIT_LIMIT_MS_MIN = 60_000
+WAIT_LIMIT_NODE_TIMEOUTS = 4
 DEAD_SHARE = 0.1
 PAUSED_SHARE = 0.05
 SPLIT_MS = 4000
-PARTS_BY_ITSELF_MAX = 200
+SIMULATED_SPLIT_NODES_MAX = 200
 
 
 @dataclass(frozen=True, slots=True)
 class Case:
-    """What to simulate. Times in milliseconds; `loss` is a share of the datagrams."""
+    """The parameters of one simulation. `loss` is the fraction of datagrams that are dropped."""
 
     nodes: int = 100
     primaries: int = 0
@@ -43,42 +44,51 @@ class Case:
         return self.primaries or max(1, self.nodes // 2)
 
     @property
-    def patience_ms(self) -> int:
-        """How long to wait for what may never come."""
-        return max(PATIENCE_MS_MIN, PATIENCE_NODE_TIMEOUTS * self.node_timeout_ms)
+    def wait_limit_ms(self) -> int:
+        """How long a measurement waits for its result before giving up."""
+        return max(WAIT_LIMIT_MS_MIN, WAIT_LIMIT_NODE_TIMEOUTS * self.node_timeout_ms)
 
-    def flock(self) -> Flock:
-        """The formed cluster."""
-        flock = self._empty()
-        flock.load(self.nodes, self.primary_count)
-        return flock
+    def formed_cluster(self) -> CoreCluster:
+        """Creates the formed cluster for this case."""
+        cluster = self._empty()
+        cluster.load(self.nodes, self.primary_count)
+        return cluster
 
-    def parted(self) -> tuple[Flock, tuple[list[str], list[str]]]:
-        """A cluster that was cut into halves a while ago; who is on either side."""
-        flock = self._empty()
-        return flock, flock.load_parted(self.nodes, self.primary_count)
+    def partitioned_cluster(self) -> tuple[CoreCluster, tuple[list[str], list[str]]]:
+        """Creates a cluster that is already partitioned into halves, and returns it with each half's
+        names.
+        """
+        cluster = self._empty()
+        return cluster, cluster.load_partitioned(self.nodes, self.primary_count)
 
-    def _empty(self) -> Flock:
+    def _empty(self) -> CoreCluster:
         settings = Settings(node_timeout_ms=self.node_timeout_ms, gossip_fanout=self.fanout)
-        weather = Weather(int(self.latency_ms * 1000), int(self.jitter_ms * 1000), self.loss)
-        return Flock(self.seed, settings=settings, weather=weather)
+        conditions = LinkConditions(int(self.latency_ms * 1000), int(self.jitter_ms * 1000), self.loss)
+        return CoreCluster(self.seed, settings=settings, conditions=conditions)
 
-    def bereaved(self, dead: int) -> tuple[Flock, SimNode, list[SimNode]]:
-        """The formed cluster when so many have just died and nobody knows it yet: one that lives, and the
-        others that do. Traffic counts from here."""
-        flock = self.flock()
-        flock.run(REST_MS)
-        origin, *others = flock.rng.sample(flock.running(), len(flock.nodes))
+    def cluster_with_dead_nodes(self, dead: int) -> tuple[CoreCluster, SimNode, list[SimNode]]:
+        """Creates a cluster in which `dead` nodes have just crashed, undetected so far, and resets its
+        traffic counters.
+
+        Returns the cluster, one random live node, and the other live nodes.
+        """
+        cluster = self.formed_cluster()
+        cluster.run(WARM_UP_MS)
+        origin, *others = cluster.rng.sample(cluster.running(), len(cluster.nodes))
         for node in others[:dead]:
-            flock.kill(node.name)
-        flock.traffic.clear()
-        return flock, origin, others[dead:]
+            cluster.kill(node.name)
+        cluster.traffic.clear()
+        return cluster, origin, others[dead:]
 
 
 @dataclass(slots=True)
 class Outcome:
-    """What one seed gave. `figures` by name, in the unit that ends the name, None for what did not come to
-    pass; `times_ms` when each node had got there; `bytes_by_kind` what was sent meanwhile."""
+    """The result of one measurement with one seed.
+
+    `figures` maps names, which end in their unit, to values; None means that the event never happened.
+    `times_ms` has the time at which each node reached the goal, and `bytes_by_kind` the traffic per message
+    type.
+    """
 
     case: Case
     figures: dict[str, float | None]
@@ -88,59 +98,61 @@ class Outcome:
 
 
 class Arrivals:
-    """Waits until a condition has come true at each of some nodes, and notes when."""
+    """Records the time at which a condition first becomes true on each of the given nodes."""
 
-    def __init__(self, flock: Flock, nodes: Iterable[SimNode], holds: Callable[[SimNode], bool]) -> None:
+    def __init__(
+        self, cluster: CoreCluster, nodes: Iterable[SimNode], holds: Callable[[SimNode], bool]
+    ) -> None:
         self.waiting = set(nodes)
         self.times_ms: list[float] = []
-        self._flock = flock
+        self._cluster = cluster
         self._holds = holds
-        self._begin_us = flock.now_us
-        flock.watch = self.look
+        self._begin_us = cluster.now_us
+        cluster.on_input = self.check
         for node in list(self.waiting):
-            self.look(node)
+            self.check(node)
 
-    def look(self, node: SimNode) -> None:
+    def check(self, node: SimNode) -> None:
         if node in self.waiting and self._holds(node):
             self.waiting.discard(node)
-            self.times_ms.append((self._flock.now_us - self._begin_us) / 1000)
+            self.times_ms.append((self._cluster.now_us - self._begin_us) / 1000)
 
     def finish(self, limit_ms: int) -> float | None:
-        """Runs until all are there: when the last one was, or None."""
-        self._flock.run_until(lambda: not self.waiting, limit_ms)
-        self._flock.watch = None
+        """Runs until the condition holds on all nodes. Returns the last node's time, or None on timeout."""
+        self._cluster.run_until(lambda: not self.waiting, limit_ms)
+        self._cluster.on_input = None
         return None if self.waiting else max(self.times_ms, default=0.0)
 
 
 def idle(case: Case) -> Outcome:
-    """What a node sends when nothing happens."""
-    flock = case.flock()
-    flock.run(REST_MS)
-    flock.traffic.clear()
+    """Measures the bus traffic per node of an idle cluster."""
+    cluster = case.formed_cluster()
+    cluster.run(WARM_UP_MS)
+    cluster.traffic.clear()
     duration_ms = case.duration_ms or IDLE_MS
-    flock.run(duration_ms)
-    share = case.nodes * duration_ms / 1000
+    cluster.run(duration_ms)
+    node_seconds = case.nodes * duration_ms / 1000
     figures: dict[str, float | None] = {
-        "bytes_per_node_s": flock.traffic.bytes.total() / share,
-        "messages_per_node_s": flock.traffic.messages.total() / share,
+        "bytes_per_node_s": cluster.traffic.bytes.total() / node_seconds,
+        "messages_per_node_s": cluster.traffic.messages.total() / node_seconds,
     }
-    return _outcome(case, flock, figures)
+    return _outcome(case, cluster, figures)
 
 
 def rumor(case: Case) -> Outcome:
-    """One node says something new: when all others know it, and with how many messages."""
+    """Measures the time and the number of messages needed to spread one node's update to all others."""
     return _rumor(case, dead=0)
 
 
 def rumor_with_dead(case: Case) -> Outcome:
-    """The same when a tenth of the nodes have just died and nobody knows it yet."""
+    """Like rumor(), but 10% of the nodes have just crashed and have not been detected yet."""
     return _rumor(case, dead=int(case.nodes * DEAD_SHARE))
 
 
 def _rumor(case: Case, dead: int) -> Outcome:
-    flock, origin, others = case.bereaved(dead)
+    cluster, origin, others = case.cluster_with_dead_nodes(dead)
     subject, before = origin.core.me.node_id, origin.core.me.incarnation
-    arrivals = Arrivals(flock, others, lambda node: node.core.peers[subject].incarnation > before)
+    arrivals = Arrivals(cluster, others, lambda node: node.core.peers[subject].incarnation > before)
     sent = 0
 
     def count(_: SimNode, effect: Send) -> None:
@@ -149,30 +161,30 @@ def _rumor(case: Case, dead: int) -> Outcome:
         if isinstance(message, Rumors):
             sent += any(rumor.fact.node_id == subject for rumor in message.rumors)
 
-    flock.sends = count
-    flock.rename(origin.name, "said.something.new")
-    last_ms = arrivals.finish(case.patience_ms)
+    cluster.on_send = count
+    cluster.set_hostname(origin.name, "said.something.new")
+    last_ms = arrivals.finish(case.wait_limit_ms)
     if not dead:
-        # What is said again by those who have not heard that it came, counts as well; but where many are dead
-        # the messages are soon about them.
-        flock.run(case.node_timeout_ms // 2)
+        # Keep running to count retransmissions after lost acks. This is skipped with dead nodes, because the
+        # traffic is then soon dominated by their failure detection.
+        cluster.run(case.node_timeout_ms // 2)
     figures = {"last_ms": last_ms, "messages_per_node": sent / case.nodes}
-    return _outcome(case, flock, figures, arrivals.times_ms)
+    return _outcome(case, cluster, figures, arrivals.times_ms)
 
 
 def crash(case: Case) -> Outcome:
-    """A primary dies: when every live node holds it for FAIL."""
-    flock = case.flock()
-    flock.run(REST_MS)
-    victim = flock.rng.choice([node for node in flock.running() if not node.core.me.is_replica])
-    flock.kill(victim.name)
-    flock.traffic.clear()
+    """Kills a primary and measures the time until every live node has marked it FAIL."""
+    cluster = case.formed_cluster()
+    cluster.run(WARM_UP_MS)
+    victim = cluster.rng.choice([node for node in cluster.running() if not node.core.me.is_replica])
+    cluster.kill(victim.name)
+    cluster.traffic.clear()
     subject = victim.core.me.node_id
-    arrivals = Arrivals(flock, flock.running(), lambda node: _fails(node, subject))
-    last_ms = arrivals.finish(case.patience_ms)
+    arrivals = Arrivals(cluster, cluster.running(), lambda node: _fails(node, subject))
+    last_ms = arrivals.finish(case.wait_limit_ms)
     figures = {"first_ms": min(arrivals.times_ms, default=None), "last_ms": last_ms}
-    figures["false_fails"] = false_fails(flock)
-    return _outcome(case, flock, figures, arrivals.times_ms)
+    figures["false_fails"] = false_fails(cluster)
+    return _outcome(case, cluster, figures, arrivals.times_ms)
 
 
 def _fails(node: SimNode, subject: str) -> bool:
@@ -180,112 +192,122 @@ def _fails(node: SimNode, subject: str) -> bool:
     return peer is not None and peer.failed
 
 
-def false_fails(flock: Flock) -> int:
-    """How often one live node holds another for FAIL, whoever the two are."""
-    living = {node.core.me.node_id for node in flock.running()}
+def false_fails(cluster: CoreCluster) -> int:
+    """Counts the pairs of live nodes in which the first has marked the second FAIL."""
+    living = {node.core.me.node_id for node in cluster.running()}
     return sum(
         peer.failed and peer.node_id in living
-        for node in flock.running()
+        for node in cluster.running()
         for peer in node.core.failing.values()
     )
 
 
 def heal(case: Case) -> Outcome:
-    """The network parts into random halves, something happens in each, and it heals: when all views are
-    equal. Large clusters begin parted: what they do until then grows with the square of the nodes."""
-    if case.nodes > PARTS_BY_ITSELF_MAX:
-        flock, halves = case.parted()
+    """Partitions the cluster, changes state in each half, and measures the time to converge after healing.
+
+    Large clusters start already partitioned, because simulating the split is quadratic in the number of
+    nodes.
+    """
+    if case.nodes > SIMULATED_SPLIT_NODES_MAX:
+        cluster, halves = case.partitioned_cluster()
     else:
-        flock = case.flock()
-        flock.run(REST_MS)
-        names = flock.rng.sample(list(flock.nodes), len(flock.nodes))
+        cluster = case.formed_cluster()
+        cluster.run(WARM_UP_MS)
+        names = cluster.rng.sample(list(cluster.nodes), len(cluster.nodes))
         halves = names[: len(names) // 2], names[len(names) // 2 :]
-        flock.fabric.split(*halves)
-        flock.links_changed()
-    flock.run(SPLIT_MS)
+        cluster.network.split(*halves)
+        cluster.links_changed()
+    cluster.run(SPLIT_MS)
     for half in halves:
-        flock.rename(half[0], "seen.by.half")
-    flock.run(200)
-    views_before = len(flock.views)
-    flock.fabric.heal()
-    flock.links_changed()
-    flock.traffic.clear()
-    took_ms = flock.run_until(lambda: len(flock.views) == 1, case.patience_ms)
+        cluster.set_hostname(half[0], "seen.by.half")
+    cluster.run(200)
+    views_before = len(cluster.views)
+    cluster.network.heal()
+    cluster.links_changed()
+    cluster.traffic.clear()
+    took_ms = cluster.run_until(lambda: len(cluster.views) == 1, case.wait_limit_ms)
     figures = {"views_before": float(views_before), "last_ms": took_ms}
-    return _outcome(case, flock, figures)
+    return _outcome(case, cluster, figures)
 
 
 def shards(case: Case) -> Outcome:
-    """All but a majority of the primaries die at once: FAIL everywhere, and every slot served again."""
-    flock = case.flock()
-    flock.run(REST_MS)
-    primaries = [node for node in flock.nodes.values() if not node.core.me.is_replica]
-    victims = flock.rng.sample(primaries, (len(primaries) - 1) // 2)
+    """Kills the largest possible minority of the primaries at once.
+
+    Measures the time until all nodes have marked them FAIL, and until all slots are served again.
+    """
+    cluster = case.formed_cluster()
+    cluster.run(WARM_UP_MS)
+    primaries = [node for node in cluster.nodes.values() if not node.core.me.is_replica]
+    victims = cluster.rng.sample(primaries, (len(primaries) - 1) // 2)
     for node in victims:
-        flock.kill(node.name)
-    flock.traffic.clear()
+        cluster.kill(node.name)
+    cluster.traffic.clear()
     dead = {node.core.me.node_id for node in victims}
-    heirs = {node: node.core.me.primary_id for node in flock.running() if node.core.me.primary_id in dead}
-    orphaned = set(heirs.values())
-    begin_us = flock.now_us
-    all_fail = Arrivals(flock, flock.running(), lambda node: _all_fail(node, dead))
+    candidates = {
+        node: node.core.me.primary_id for node in cluster.running() if node.core.me.primary_id in dead
+    }
+    orphaned = set(candidates.values())
+    begin_us = cluster.now_us
+    all_fail = Arrivals(cluster, cluster.running(), lambda node: _all_fail(node, dead))
     served: list[float] = []
 
-    def watch(node: SimNode) -> None:
-        all_fail.look(node)
-        if heirs.get(node) in orphaned and not node.core.me.is_replica and any(node.core.serving):
-            orphaned.remove(heirs[node])
-            served.append((flock.now_us - begin_us) / 1000)
+    def on_input(node: SimNode) -> None:
+        all_fail.check(node)
+        if candidates.get(node) in orphaned and not node.core.me.is_replica and any(node.core.serving):
+            orphaned.remove(candidates[node])
+            served.append((cluster.now_us - begin_us) / 1000)
 
-    flock.watch = watch
-    flock.run_until(lambda: not orphaned and not all_fail.waiting, case.patience_ms)
+    cluster.on_input = on_input
+    cluster.run_until(lambda: not orphaned and not all_fail.waiting, case.wait_limit_ms)
     figures = {
         "fail_last_ms": None if all_fail.waiting else max(all_fail.times_ms),
         "served_last_ms": None if orphaned else max(served),
-        "false_fails": false_fails(flock),
+        "false_fails": false_fails(cluster),
     }
-    return _outcome(case, flock, figures, served)
+    return _outcome(case, cluster, figures, served)
 
 
 def _all_fail(node: SimNode, dead: set[str]) -> bool:
-    troubled = node.core.failing
-    if len(troubled) < len(dead):
+    unreachable = node.core.failing
+    if len(unreachable) < len(dead):
         return False
-    return all(node_id in troubled and troubled[node_id].failed for node_id in dead)
+    return all(node_id in unreachable and unreachable[node_id].failed for node_id in dead)
 
 
 def pauses(case: Case) -> Outcome:
-    """At any time a twentieth of the nodes stand still for less than half of node-timeout: how many pairs
-    there are of a node and another that it ever holds for FAIL."""
-    flock = case.flock()
-    flock.run(REST_MS)
-    end_ms = flock.now_ms + (case.duration_ms or 600_000)
+    """Keeps 5% of the nodes paused, each for less than half the node timeout, and counts false FAILs.
+
+    Each pair of an observer and a node that it ever marks FAIL counts once.
+    """
+    cluster = case.formed_cluster()
+    cluster.run(WARM_UP_MS)
+    end_ms = cluster.now_ms + (case.duration_ms or 600_000)
     wrong: set[tuple[str, str]] = set()
 
-    def watch(node: SimNode) -> None:
+    def on_input(node: SimNode) -> None:
         for peer in node.core.failing.values():
             if peer.failed:
                 wrong.add((node.name, peer.node_id))
 
     def pause(name: str) -> None:
-        length_ms = flock.rng.randrange(1, max(2, case.node_timeout_ms // 2))
-        flock.stop(name)
-        flock.at(flock.now_ms + length_ms, flock.resume, name)
+        length_ms = cluster.rng.randrange(1, max(2, case.node_timeout_ms // 2))
+        cluster.stop(name)
+        cluster.at(cluster.now_ms + length_ms, cluster.resume, name)
 
     mean_ms = case.node_timeout_ms // 4
     every_ms = max(1, round(mean_ms / (case.nodes * PAUSED_SHARE)))
-    flock.watch = watch
-    while flock.now_ms < end_ms:
-        pause(flock.rng.choice(flock.running()).name)
-        flock.run(every_ms)
-    return _outcome(case, flock, {"false_fails": len(wrong)})
+    cluster.on_input = on_input
+    while cluster.now_ms < end_ms:
+        pause(cluster.rng.choice(cluster.running()).name)
+        cluster.run(every_ms)
+    return _outcome(case, cluster, {"false_fails": len(wrong)})
 
 
 def _outcome(
-    case: Case, flock: Flock, figures: dict[str, float | None], times_ms: list[float] | None = None
+    case: Case, cluster: CoreCluster, figures: dict[str, float | None], times_ms: list[float] | None = None
 ) -> Outcome:
-    figures["events"] = flock.events
-    traffic = flock.traffic
+    figures["events"] = cluster.events
+    traffic = cluster.traffic
     return Outcome(case, figures, times_ms or [], dict(traffic.bytes), dict(traffic.messages))
 
 

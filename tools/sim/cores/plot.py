@@ -1,4 +1,4 @@
-"""Plots of outcomes as PNG. Needs matplotlib, the optional part `sim` of the package."""
+"""Plots measurement results as PNG files. Requires matplotlib, from the package's `sim` extra."""
 
 from __future__ import annotations
 
@@ -9,8 +9,7 @@ from starling.tools.sim.cores.measure import Outcome
 
 
 def save(path: Path, outcomes: Mapping[str, Sequence[Outcome]]) -> None:
-    """Draws, for each named group of outcomes: coverage over time, bytes by kind, and when the last node had
-    got there."""
+    """Plots coverage over time, traffic by message type and completion time for each group of outcomes."""
     from matplotlib.backends.backend_agg import FigureCanvasAgg
     from matplotlib.figure import Figure
 
@@ -20,7 +19,7 @@ def save(path: Path, outcomes: Mapping[str, Sequence[Outcome]]) -> None:
     for name, group in outcomes.items():
         longest = max(group, key=lambda outcome: max(outcome.times_ms, default=0.0))
         times_ms = sorted(longest.times_ms)
-        shares = [100 * place / len(times_ms) for place in range(1, len(times_ms) + 1)]
+        shares = [100 * rank / len(times_ms) for rank in range(1, len(times_ms) + 1)]
         coverage.step([0.0, *times_ms], [0.0, *shares], where="post", label=f"{name}, slowest seed")
         ends_ms = [max(outcome.times_ms) for outcome in group if outcome.times_ms]
         last.hist(ends_ms, bins=20, alpha=0.6, label=name)
@@ -31,8 +30,8 @@ def save(path: Path, outcomes: Mapping[str, Sequence[Outcome]]) -> None:
         ]
         traffic.barh([f"{name}: {kind}" for kind in kinds], sent)
     coverage.set(title="Coverage over time", xlabel="ms", ylabel="% of the nodes")
-    traffic.set(title="Traffic by kind", xlabel="bytes a node")
-    last.set(title="When the last node had got there", xlabel="ms", ylabel="seeds")
+    traffic.set(title="Traffic by message type", xlabel="bytes per node")
+    last.set(title="Time to reach the last node", xlabel="ms", ylabel="seeds")
     for axes in (coverage, last):
         if axes.get_legend_handles_labels()[0]:
             axes.legend()

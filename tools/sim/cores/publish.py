@@ -1,4 +1,4 @@
-"""What publishing costs in a simulated cluster, and whether every node hears all, once and in order."""
+"""Measures the cost of cluster-wide PUBLISH, and checks for exactly-once, in-order delivery."""
 
 from __future__ import annotations
 
@@ -13,43 +13,46 @@ _END_MS = 5000
 
 
 def publish(case: Case) -> Outcome:
-    """One node publishes, again and again."""
+    """Measures the delivery of a series of messages that one node publishes."""
     return _publish(case, dead=0)
 
 
 def publish_with_dead(case: Case) -> Outcome:
-    """The same when a tenth of the nodes have just died and nobody knows it yet."""
+    """Like publish(), but 10% of the nodes have just crashed and have not been detected yet."""
     return _publish(case, dead=int(case.nodes * DEAD_SHARE))
 
 
 def _publish(case: Case, dead: int) -> Outcome:
-    """`slowest_ms` and `median_ms` are over all messages at all nodes that live; `frames_per_node` and
-    `receipts_per_node` are for each message. `missing`, `doubled` and `disordered` are counted over all."""
-    flock, origin, others = case.bereaved(dead)
-    begun_ms = flock.now_ms
-    heard: dict[str, list[int]] = {node.name: [] for node in others}
+    """Runs the measurement.
+
+    `slowest_ms` and `median_ms` cover every delivery to a live node. `frames_per_node` and
+    `receipts_per_node` (acks) are per message. `missing`, `doubled` and `disordered` are totals.
+    """
+    cluster, origin, others = case.cluster_with_dead_nodes(dead)
+    begun_ms = cluster.now_ms
+    received: dict[str, list[int]] = {node.name: [] for node in others}
     took_ms: list[float] = []
 
-    def note(node: SimNode, effect: Deliver) -> None:
+    def record(node: SimNode, effect: Deliver) -> None:
         number = int(effect.message)
-        heard[node.name].append(number)
-        took_ms.append(flock.now_us / 1000 - begun_ms - number * EVERY_MS)
+        received[node.name].append(number)
+        took_ms.append(cluster.now_us / 1000 - begun_ms - number * EVERY_MS)
 
-    flock.delivers = note
+    cluster.on_deliver = record
     for number in range(MESSAGES):
-        flock.order(origin.name, Publish(b"news", b"%d" % number, sharded=False))
-        flock.run(EVERY_MS)
-    flock.run(_END_MS)
-    each = MESSAGES * len(heard)
-    sent, times_ms = flock.traffic.messages, sorted(took_ms)
+        cluster.run_admin(origin.name, Publish(b"news", b"%d" % number, sharded=False))
+        cluster.run(EVERY_MS)
+    cluster.run(_END_MS)
+    deliveries = MESSAGES * len(received)
+    sent, times_ms = cluster.traffic.messages, sorted(took_ms)
     figures: dict[str, float | None] = {
         "median_ms": times_ms[len(times_ms) // 2] if times_ms else None,
         "slowest_ms": times_ms[-1] if times_ms else None,
-        "frames_per_node": sent["publish"] / each,
-        "receipts_per_node": sent["publish-ack"] / each,
-        "missing": each - sum(len(set(numbers)) for numbers in heard.values()),
-        "doubled": sum(len(numbers) - len(set(numbers)) for numbers in heard.values()),
-        "disordered": sum(numbers != sorted(numbers) for numbers in heard.values()),
-        "events": flock.events,
+        "frames_per_node": sent["publish"] / deliveries,
+        "receipts_per_node": sent["publish-ack"] / deliveries,
+        "missing": deliveries - sum(len(set(numbers)) for numbers in received.values()),
+        "doubled": sum(len(numbers) - len(set(numbers)) for numbers in received.values()),
+        "disordered": sum(numbers != sorted(numbers) for numbers in received.values()),
+        "events": cluster.events,
     }
-    return Outcome(case, figures, times_ms, dict(flock.traffic.bytes), dict(sent))
+    return Outcome(case, figures, times_ms, dict(cluster.traffic.bytes), dict(sent))

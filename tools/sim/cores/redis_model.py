@@ -1,11 +1,14 @@
-"""The control arm: how Redis 7.0's own cluster bus does, in the same world.
+"""A model of the Redis 7.0 cluster bus, used as the baseline for Starling's gossip measurements.
 
-A model of it from its documentation and from what a real cluster was seen to send: a full mesh of TCP links;
-ten times a second a node looks at all others; each second it pings the one of five random ones that it has
-heard from the longest ago, and at any time those that it has not heard from for half of node-timeout. A
-message is a header of 2256 bytes and gossip sections of 104 bytes: about a tenth of the nodes, three at
-least, and all that are PFAIL. What a section says of when a node was last heard from spares a ping. A primary
-that says PFAIL is a report; a majority of them, one's own opinion among them, is FAIL, which is broadcast.
+The model follows the cluster specification and traffic observed from a real cluster:
+
+- Nodes form a full mesh of TCP links, and each runs its cron ten times per second.
+- Once per second, a node picks five random peers and pings the one with the oldest pong. It also pings every
+  peer whose last pong is older than half the node timeout.
+- A message has a 2256-byte header and 104-byte gossip sections. The sections cover about a tenth of the nodes
+  (at least three) plus all PFAIL nodes. A recent pong time in a section saves the receiver a ping.
+- A PFAIL flag from a primary is a failure report. A node that flags the peer PFAIL itself and has reports
+  from a majority of the primaries marks it FAIL and broadcasts that.
 
 Source: https://redis.io/docs/latest/operate/oss_and_stack/reference/cluster-spec/
 """
@@ -18,7 +21,7 @@ from collections.abc import Callable
 
 from starling.tools.sim.cores.cluster import Traffic
 from starling.tools.sim.cores.measure import IDLE_MS, Case, Outcome
-from starling.tools.sim.cores.network import Fabric, Weather
+from starling.tools.sim.cores.network import CoreNetwork, LinkConditions
 
 HEADER_BYTES = 2256
 SECTION_BYTES = 104
@@ -27,53 +30,67 @@ _CRON_US = 100_000
 _TRIES = 3
 
 _Section = tuple[int, int, bool]
-"""A node, the second in which it was last heard from, and whether it is PFAIL or FAIL to the sender."""
+"""A gossip section: node number, time of its last pong in seconds, and whether it is PFAIL or FAIL."""
 
 
-class Heart:
-    """One node of the model. `heard_us` is when it last heard from each; `asked_us` whom it waits for."""
+class RedisNode:
+    """One modelled Redis node.
 
-    __slots__ = ("asked_us", "beats", "fail", "heard_us", "is_alive", "number", "pfail", "reports", "rng")
+    `pong_received_us` has the last pong time of each peer, and `ping_sent_us` the send time of each
+    unanswered ping.
+    """
+
+    __slots__ = (
+        "cron_runs",
+        "fail",
+        "is_alive",
+        "number",
+        "pfail",
+        "ping_sent_us",
+        "pong_received_us",
+        "reports",
+        "rng",
+    )
 
     def __init__(self, number: int, count: int, now_us: int, rng: random.Random) -> None:
         self.number = number
         self.rng = rng
-        self.heard_us = [now_us] * count
-        self.asked_us: dict[int, int] = {}
+        self.pong_received_us = [now_us] * count
+        self.ping_sent_us: dict[int, int] = {}
         self.pfail: set[int] = set()
         self.fail: set[int] = set()
         self.reports: dict[int, dict[int, int]] = {}
-        self.beats = 0
+        self.cron_runs = 0
         self.is_alive = True
 
 
-class Heartbeats:
-    """A formed cluster of such nodes."""
+class RedisBusModel:
+    """A modelled Redis cluster that is already formed."""
 
     def __init__(self, case: Case) -> None:
         self.case = case
         self.count = case.nodes
         self.primaries = case.primary_count
         self.rng = random.Random(f"heartbeats {case.seed}")
-        weather = Weather(int(case.latency_ms * 1000), int(case.jitter_ms * 1000), case.loss)
-        self.fabric = Fabric(self.rng, weather)
+        conditions = LinkConditions(int(case.latency_ms * 1000), int(case.jitter_ms * 1000), case.loss)
+        self.network = CoreNetwork(self.rng, conditions)
         self.traffic = Traffic()
         self.now_us = 0
         self.events = 0
         self._timeout_us = case.node_timeout_ms * 1000
-        self._wanted = min(max(3, self.count // 10), self.count - 2)
+        self._section_count = min(max(3, self.count // 10), self.count - 2)
         self._heap: list[tuple[int, int, Callable[..., None], tuple[object, ...]]] = []
         self._pushed = 0
-        self.hearts = []
+        self.nodes = []
         for number in range(self.count):
-            heart = Heart(number, self.count, -self.rng.randrange(self._timeout_us // 2), self.rng)
-            # Links were last used at all kinds of times.
-            heart.heard_us = [-self.rng.randrange(self._timeout_us // 2) for _ in range(self.count)]
-            self.hearts.append(heart)
-            self._push(self.rng.randrange(_CRON_US), self._cron, (heart,))
+            node = RedisNode(number, self.count, -self.rng.randrange(self._timeout_us // 2), self.rng)
+            # Spread the last pong times, as in a cluster that has been running for a while.
+            node.pong_received_us = [-self.rng.randrange(self._timeout_us // 2) for _ in range(self.count)]
+            self.nodes.append(node)
+            self._push(self.rng.randrange(_CRON_US), self._cron, (node,))
 
     def run_until(self, condition: Callable[[], bool], limit_ms: int) -> bool:
-        """Runs until it holds; whether it did within the limit."""
+        """Runs until the condition holds. Returns False if that takes longer than `limit_ms`."""
         end_us = self.now_us + limit_ms * 1000
         while not condition():
             if self._heap[0][0] > end_us:
@@ -88,141 +105,147 @@ class Heartbeats:
         self._pushed += 1
         heapq.heappush(self._heap, (when_us, self._pushed, action, arguments))
 
-    def _cron(self, heart: Heart) -> None:
-        if not heart.is_alive:
+    def _cron(self, node: RedisNode) -> None:
+        if not node.is_alive:
             return
-        self._push(self.now_us + _CRON_US, self._cron, (heart,))
-        heart.beats += 1
-        if heart.beats % 10 == 0:
-            some = [heart.rng.randrange(self.count) for _ in range(5)]
-            idle = [other for other in some if other != heart.number and other not in heart.asked_us]
+        self._push(self.now_us + _CRON_US, self._cron, (node,))
+        node.cron_runs += 1
+        if node.cron_runs % 10 == 0:
+            some = [node.rng.randrange(self.count) for _ in range(5)]
+            idle = [other for other in some if other != node.number and other not in node.ping_sent_us]
             if idle:
-                self._ping(heart, min(idle, key=heart.heard_us.__getitem__))
+                self._ping(node, min(idle, key=node.pong_received_us.__getitem__))
         late_us = self.now_us - self._timeout_us // 2
-        for other in [other for other, heard_us in enumerate(heart.heard_us) if heard_us < late_us]:
-            if other != heart.number and other not in heart.asked_us:
-                self._ping(heart, other)
-        for other, asked_us in heart.asked_us.items():
-            if self.now_us - asked_us > self._timeout_us and other not in heart.pfail | heart.fail:
-                heart.pfail.add(other)
-                self._count(heart, other)
+        for other in [
+            other
+            for other, pong_received_us in enumerate(node.pong_received_us)
+            if pong_received_us < late_us
+        ]:
+            if other != node.number and other not in node.ping_sent_us:
+                self._ping(node, other)
+        for other, ping_sent_us in node.ping_sent_us.items():
+            if self.now_us - ping_sent_us > self._timeout_us and other not in node.pfail | node.fail:
+                node.pfail.add(other)
+                self._mark_failed_if_quorum(node, other)
 
-    def _ping(self, heart: Heart, other: int) -> None:
-        heart.asked_us[other] = self.now_us
-        self._send(heart, other, "ping")
+    def _ping(self, node: RedisNode, other: int) -> None:
+        node.ping_sent_us[other] = self.now_us
+        self._send(node, other, "ping")
 
-    def _send(self, heart: Heart, other: int, kind: str) -> None:
-        sections = self._sections(heart, other)
-        self._transmit(heart, other, kind, HEADER_BYTES + SECTION_BYTES * len(sections), sections)
+    def _send(self, node: RedisNode, other: int, kind: str) -> None:
+        sections = self._sections(node, other)
+        self._transmit(node, other, kind, HEADER_BYTES + SECTION_BYTES * len(sections), sections)
 
-    def _transmit(self, heart: Heart, other: int, kind: str, size: int, content: object) -> None:
+    def _transmit(self, node: RedisNode, other: int, kind: str, size: int, content: object) -> None:
         self.traffic.messages[kind] += 1
         self.traffic.bytes[kind] += size
-        when_us = self.fabric.stream_us(str(heart.number), str(other), self.now_us)
+        when_us = self.network.stream_us(str(node.number), str(other), self.now_us)
         if when_us is not None:
-            # The link is there already: no handshake.
-            when_us -= 2 * self.fabric.weather.latency_us
-            self._push(when_us, self._arrive, (self.hearts[other], heart.number, kind, content))
+            # Redis keeps its links open, so subtract the TCP handshake.
+            when_us -= 2 * self.network.conditions.latency_us
+            self._push(when_us, self._arrive, (self.nodes[other], node.number, kind, content))
 
-    def _sections(self, heart: Heart, other: int) -> list[_Section]:
+    def _sections(self, node: RedisNode, other: int) -> list[_Section]:
         chosen: dict[int, _Section] = {}
-        bad = heart.pfail | heart.fail
-        for _ in range(_TRIES * self._wanted):
-            if len(chosen) >= self._wanted:
+        bad = node.pfail | node.fail
+        for _ in range(_TRIES * self._section_count):
+            if len(chosen) >= self._section_count:
                 break
-            number = heart.rng.randrange(self.count)
-            if number not in (heart.number, other) and number not in heart.pfail:
-                chosen[number] = (number, heart.heard_us[number] // 1_000_000, number in bad)
-        for number in heart.pfail:
-            chosen[number] = (number, heart.heard_us[number] // 1_000_000, True)
+            number = node.rng.randrange(self.count)
+            if number not in (node.number, other) and number not in node.pfail:
+                chosen[number] = (number, node.pong_received_us[number] // 1_000_000, number in bad)
+        for number in node.pfail:
+            chosen[number] = (number, node.pong_received_us[number] // 1_000_000, True)
         return list(chosen.values())
 
-    def _arrive(self, heart: Heart, source: int, kind: str, content: list[_Section] | int) -> None:
-        if not heart.is_alive:
+    def _arrive(self, node: RedisNode, source: int, kind: str, content: list[_Section] | int) -> None:
+        if not node.is_alive:
             return
         if isinstance(content, int):
-            self._hold_for_fail(heart, content)
+            self._mark_failed(node, content)
             return
         if kind == "ping":
-            self._send(heart, source, "pong")
+            self._send(node, source, "pong")
         else:
-            heart.asked_us.pop(source, None)
-            heart.heard_us[source] = self.now_us
-            heart.pfail.discard(source)
-        self._take(heart, source, content)
+            node.ping_sent_us.pop(source, None)
+            node.pong_received_us[source] = self.now_us
+            node.pfail.discard(source)
+        self._process_sections(node, source, content)
 
-    def _take(self, heart: Heart, source: int, sections: list[_Section]) -> None:
+    def _process_sections(self, node: RedisNode, source: int, sections: list[_Section]) -> None:
         votes = source < self.primaries
         for number, second, is_bad in sections:
-            if number == heart.number:
+            if number == node.number:
                 continue
             if is_bad and votes:
-                heart.reports.setdefault(number, {})[source] = self.now_us
-                self._count(heart, number)
+                node.reports.setdefault(number, {})[source] = self.now_us
+                self._mark_failed_if_quorum(node, number)
             elif not is_bad:
-                if votes and number in heart.reports:
-                    heart.reports[number].pop(source, None)
-                heard_us = second * 1_000_000
+                if votes and number in node.reports:
+                    node.reports[number].pop(source, None)
+                pong_received_us = second * 1_000_000
                 if (
-                    heard_us > heart.heard_us[number]
-                    and number not in heart.asked_us
-                    and number not in heart.pfail
-                    and not heart.reports.get(number)
+                    pong_received_us > node.pong_received_us[number]
+                    and number not in node.ping_sent_us
+                    and number not in node.pfail
+                    and not node.reports.get(number)
                 ):
-                    heart.heard_us[number] = heard_us
+                    node.pong_received_us[number] = pong_received_us
 
-    def _count(self, heart: Heart, number: int) -> None:
-        if number not in heart.pfail or number in heart.fail:
+    def _mark_failed_if_quorum(self, node: RedisNode, number: int) -> None:
+        if number not in node.pfail or number in node.fail:
             return
         valid_us = self.now_us - 2 * self._timeout_us
-        reports = heart.reports.get(number, {})
-        votes = sum(told_us >= valid_us for told_us in reports.values()) + (heart.number < self.primaries)
+        reports = node.reports.get(number, {})
+        votes = sum(reported_us >= valid_us for reported_us in reports.values()) + (
+            node.number < self.primaries
+        )
         if votes > self.primaries // 2:
-            self._hold_for_fail(heart, number)
+            self._mark_failed(node, number)
             for other in range(self.count):
-                if other != heart.number:
-                    self._transmit(heart, other, "fail", FAIL_BYTES, number)
+                if other != node.number:
+                    self._transmit(node, other, "fail", FAIL_BYTES, number)
 
-    def _hold_for_fail(self, heart: Heart, number: int) -> None:
-        if number != heart.number:
-            heart.pfail.discard(number)
-            heart.fail.add(number)
+    def _mark_failed(self, node: RedisNode, number: int) -> None:
+        if number != node.number:
+            node.pfail.discard(number)
+            node.fail.add(number)
 
 
 def idle(case: Case) -> Outcome:
-    """What a Redis node sends when nothing happens."""
-    model = Heartbeats(case)
-    # Who was heard from when has to become what it always is: that takes some node-timeouts.
+    """Measures the bus traffic per node of an idle Redis cluster."""
+    model = RedisBusModel(case)
+    # Warm up: the ages of the last pongs take a few node timeouts to reach a steady state.
     model.run_until(lambda: False, max(5000, 2 * case.node_timeout_ms))
     model.traffic.clear()
     duration_ms = case.duration_ms or max(IDLE_MS, case.node_timeout_ms)
     model.run_until(lambda: False, duration_ms)
-    share = case.nodes * duration_ms / 1000
+    node_seconds = case.nodes * duration_ms / 1000
     figures: dict[str, float | None] = {
-        "bytes_per_node_s": model.traffic.bytes.total() / share,
-        "messages_per_node_s": model.traffic.messages.total() / share,
+        "bytes_per_node_s": model.traffic.bytes.total() / node_seconds,
+        "messages_per_node_s": model.traffic.messages.total() / node_seconds,
     }
     return _outcome(model, figures)
 
 
 def crash(case: Case) -> Outcome:
-    """A Redis primary dies: when every live node holds it for FAIL."""
-    model = Heartbeats(case)
+    """Kills a Redis primary and measures the time until every live node has marked it FAIL."""
+    model = RedisBusModel(case)
     model.run_until(lambda: False, max(2500, case.node_timeout_ms))
     victim = model.rng.randrange(model.primaries)
-    model.hearts[victim].is_alive = False
+    model.nodes[victim].is_alive = False
     model.traffic.clear()
-    waiting = {heart for heart in model.hearts if heart.is_alive}
+    waiting = {node for node in model.nodes if node.is_alive}
     begin_us = model.now_us
     times_ms: list[float] = []
 
     def all_know() -> bool:
-        there = [heart for heart in waiting if victim in heart.fail]
-        waiting.difference_update(there)
-        times_ms.extend([(model.now_us - begin_us) / 1000] * len(there))
+        informed = [node for node in waiting if victim in node.fail]
+        waiting.difference_update(informed)
+        times_ms.extend([(model.now_us - begin_us) / 1000] * len(informed))
         return not waiting
 
-    model.run_until(all_know, case.patience_ms)
+    model.run_until(all_know, case.wait_limit_ms)
     figures: dict[str, float | None] = {
         "first_ms": min(times_ms, default=None),
         "last_ms": None if waiting else max(times_ms),
@@ -231,7 +254,7 @@ def crash(case: Case) -> Outcome:
 
 
 def _outcome(
-    model: Heartbeats, figures: dict[str, float | None], times_ms: list[float] | None = None
+    model: RedisBusModel, figures: dict[str, float | None], times_ms: list[float] | None = None
 ) -> Outcome:
     figures["events"] = model.events
     traffic = model.traffic

@@ -1,4 +1,4 @@
-"""Many seeds on all processors, and what comes of them together."""
+"""Runs a measurement with many seeds in parallel, and aggregates the results."""
 
 from __future__ import annotations
 
@@ -11,17 +11,17 @@ from concurrent.futures import ProcessPoolExecutor, as_completed
 from typing import TypeVar
 
 from starling.tools.sim.cores import publish, redis_model
-from starling.tools.sim.cores.measure import MEASURES as OURS
+from starling.tools.sim.cores.measure import MEASURES as GOSSIP_MEASURES
 from starling.tools.sim.cores.measure import Case, Outcome
 
 _Job = TypeVar("_Job")
 _Result = TypeVar("_Result")
 _BIG = 3000
-"""From so many nodes on one simulation at a time: it takes most of a machine's memory."""
+"""From this cluster size on, simulations run one at a time, because each needs most of the memory."""
 
 
 MEASURES: dict[str, Callable[[Case], Outcome]] = {
-    **OURS,
+    **GOSSIP_MEASURES,
     "publish": publish.publish,
     "publish-with-dead": publish.publish_with_dead,
     "redis-idle": redis_model.idle,
@@ -29,25 +29,26 @@ MEASURES: dict[str, Callable[[Case], Outcome]] = {
 }
 
 
-def why_not(measure: str, case: Case) -> str:
-    """Why there would be nothing to measure; empty where there is."""
+def invalid_reason(measure: str, case: Case) -> str:
+    """Returns the reason why the measurement cannot run with this case, or "" if it can."""
     nodes, primaries = case.nodes, case.primary_count
     if primaries > nodes:
         return f"{primaries} of {nodes} nodes cannot be primaries"
     if measure == "shards" and not 3 <= primaries <= nodes // 2:
-        return "shards needs at least 3 primaries that can lose one, and a replica for each"
+        return "shards needs at least 3 primaries, so that one can fail, and a replica for each"
     return ""
 
 
 def each(
     work: Callable[[_Job], _Result], jobs: Sequence[_Job], *, workers: int | None = None
 ) -> Iterator[_Result]:
-    """The results of all jobs, as they are ready."""
+    """Runs `work` on each job in worker processes, and yields the results in completion order."""
     count = min(workers or os.cpu_count() or 1, len(jobs))
     if count <= 1:
         yield from map(work, jobs)
         return
-    # Fresh processes: a simulation of many nodes leaves much behind, and the parent's screen is not theirs.
+    # Spawn instead of fork, so that workers inherit neither the memory that a large simulation left behind
+    # nor the parent's progress display.
     context = multiprocessing.get_context("spawn")
     with ProcessPoolExecutor(count, mp_context=context) as pool:
         waiting = [pool.submit(work, job) for job in jobs]
@@ -57,7 +58,8 @@ def each(
 
 def _measured(job: tuple[str, Case]) -> Outcome:
     name, case = job
-    # A simulation makes no cycles, and to look for them among millions of objects costs more than all else.
+    # A simulation creates no cyclic garbage, and scanning millions of objects for it would dominate the run
+    # time.
     gc.disable()
     try:
         return MEASURES[name](case)
@@ -66,21 +68,23 @@ def _measured(job: tuple[str, Case]) -> Outcome:
 
 
 def measured(name: str, cases: Sequence[Case], *, workers: int | None = None) -> Iterator[Outcome]:
-    """One measure at many cases, in so many processes; None: one a processor, but one alone for what needs
-    most of a machine's memory."""
+    """Runs one measurement for each case in `workers` processes.
+
+    The default is one process per CPU, or a single process for very large clusters.
+    """
     if workers is None and any(case.nodes >= _BIG for case in cases):
         workers = 1
     yield from each(_measured, [(name, case) for case in cases], workers=workers)
 
 
 def percentile(values: Sequence[float], share: float) -> float:
-    """The least value that this share of them does not exceed."""
+    """Returns the nearest-rank percentile. `share` is a fraction from 0 to 1."""
     ordered = sorted(values)
     return ordered[max(0, math.ceil(share * len(ordered)) - 1)]
 
 
-def together(outcomes: Sequence[Outcome], share: float = 0.99) -> dict[str, float | None]:
-    """Each figure's percentile over the seeds; None where it did not come to pass at one of them."""
+def percentiles(outcomes: Sequence[Outcome], share: float = 0.99) -> dict[str, float | None]:
+    """Returns each figure's percentile over the seeds, or None if any seed has no value for it."""
     found: dict[str, float | None] = {}
     for name in outcomes[0].figures:
         values = [outcome.figures[name] for outcome in outcomes]

@@ -1,4 +1,4 @@
-"""A script's file, run under the invariants: what it prints, and where it is not as it should be."""
+"""Runs a script file with invariant checks, and compares its output with the expected output."""
 
 from __future__ import annotations
 
@@ -14,26 +14,29 @@ from starling.tools.sim.cores.script_args import ScriptError
 
 
 @dataclass(slots=True)
-class Played:
-    """What a file's commands printed, and each trouble with its place and seed: a block that is not what the
-    file expects, or what the run ended with."""
+class ScenarioResult:
+    """The output of a script file, and its failures.
+
+    Each entry in `failures` has the file, line and seed, followed by an output diff or the error that ended
+    the run.
+    """
 
     path: Path
     printed: list[str] = field(default_factory=list)
-    trouble: list[str] = field(default_factory=list)
+    failures: list[str] = field(default_factory=list)
 
 
-def play(path: Path) -> Played:
-    """Raises ScriptError, with the file and the line."""
-    played, script = Played(path), blocks(_text(path))
-    run = _Run(played)
+def play(path: Path) -> ScenarioResult:
+    """Runs a script file. Raises ScriptError, with the file and line, if the script is invalid."""
+    result, script = ScenarioResult(path), blocks(_text(path))
+    run = _Run(result)
     try:
-        run.through(script)
+        run.run_blocks(script)
     except ScriptError as error:
         raise ScriptError(f"{path}:{run.line.number}: {error}") from error
     except Exception as error:
         run.print_error(reason_of(error))
-    return played
+    return result
 
 
 def _text(path: Path) -> str:
@@ -45,33 +48,34 @@ def _text(path: Path) -> str:
 
 
 class _Run:
-    def __init__(self, played: Played) -> None:
+    def __init__(self, result: ScenarioResult) -> None:
         self.line = Line("", 1)
-        """The command that is carried out."""
-        self._played = played
+        """The command being executed."""
+        self._result = result
         self._script = Script(prepare=Invariants)
 
-    def through(self, script: Iterable[tuple[list[Line], list[str]]]) -> None:
+    def run_blocks(self, script: Iterable[tuple[list[Line], list[str]]]) -> None:
         for commands, expected in script:
             self._block(commands)
             if expected and self._script.printed != expected:
                 diff = difflib.unified_diff(expected, self._script.printed, "expected", "got", lineterm="")
-                self.print_error("\n".join(["not as expected", *diff]))
+                self.print_error("\n".join(["unexpected output", *diff]))
         if self.line.startswith("settle"):
-            # As the search for faults ends a script: what it found comes up again.
+            # The fault search does the same check after its final `settle`, so a saved script reproduces the
+            # failure.
             check_converged(self._script.cluster)
 
     def _block(self, commands: list[Line]) -> None:
-        self._played.printed += [f"> {command}" for command in commands]
+        self._result.printed += [f"> {command}" for command in commands]
         try:
-            self._script.run(self._followed(commands))
+            self._script.run(self._track_lines(commands))
         finally:
-            self._played.printed += self._script.printed
+            self._result.printed += self._script.printed
 
-    def _followed(self, commands: list[Line]) -> Iterator[Line]:
+    def _track_lines(self, commands: list[Line]) -> Iterator[Line]:
         for self.line in commands:
             yield self.line
 
     def print_error(self, what: str) -> None:
         seed = self._script.cluster.seed
-        self._played.trouble.append(f"{self._played.path}:{self.line.number}: seed {seed}: {what}")
+        self._result.failures.append(f"{self._result.path}:{self.line.number}: seed {seed}: {what}")

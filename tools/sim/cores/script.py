@@ -1,40 +1,63 @@
-"""Clusters as short scripts: tests/scenarios/*.txt, and what the search for faults comes up with.
+"""The script language of tests/scenarios/*.txt, which the fault search also generates.
 
-A script is blocks parted by empty lines; a block is a command, a line of dashes, and what the command is to
-print:
+A script consists of blocks separated by blank lines. A block has one or more commands, a line of dashes, and
+the expected output:
 
     kill n1
     run 3000
     ----
     n4 Failover election won: I'm the new master.
 
-Several commands may share a block. A `#` begins a comment, on a line of its own or behind a command. What is
-printed is what the nodes log (from "notice" up), with node ids as names, the answer to an order, and what the
-commands below that look at the cluster print. What each word may be is in tools/sim/cores/script_args.py.
+A `#` starts a comment, on its own line or after a command. The output consists of the nodes' log lines (level
+"notice" and up, with names in place of node ids), the replies to `order`, and the output of the inspection
+commands. script_args.py defines the valid range of each argument.
 
-    cluster [seed=1] [timeout=1000] [latency=1] [jitter=1] [loss=0.0]   an empty cluster (else one with these)
-    form PRIMARIES REPLICAS      load NODES PRIMARIES        new NAME...
-    run MS                       settle [MS]     runs until all running nodes agree, at most so long
-    order NAME WORDS...          a CLUSTER command, node ids written as names
-    reshard SLOT NAME [ORDERS]   moves an empty slot there as redis-cli does, which dies after so many orders
-    offset NAME N                where its replication stream stands
-    set OPTION VALUE             CONFIG SET at all running nodes
-    name NAME HOSTNAME           its cluster-announce-hostname, which leads to wherever it is
+Setup and time:
 
-    kill NAME                    power-cut NAME  what was not fsynced is gone    wipe NAME  so is the disk
-    restart NAME                 move NAME HOST  restarts on another host
-    rejoin NAME OTHER            starts a wiped one anew and has it meet another
-    stop NAME                    resume NAME     SIGSTOP, SIGCONT
-    drift NAME RATE              slow NAME MS    its clock's rate; how long its disk takes to fsync
-    split NAMES | NAMES          cut NAME NAME   one way only
-    flap NAME NAME MS            filter NAMES    lets their datagrams not pass, but TCP
-    heal                         ends split, cut, flap and filter
-    weather [latency=] [jitter=] [loss=] [duplication=] [reordering=]    of all links from now on
+    cluster [seed=1] [timeout=1000] [latency=1] [jitter=1] [loss=0.0]
+                                 start over with an empty cluster (optional if the defaults fit)
+    form PRIMARIES REPLICAS      form a cluster with MEET, with REPLICAS per primary
+    load NODES PRIMARIES         create an already formed cluster
+    new NAME...                  start nodes that have not joined the cluster
+    run MS                       advance time
+    settle [MS]                  run until all running nodes agree, for at most MS
 
-    show                         each running node: role, slots, config epoch, state
-    view NAME                    the flags that a node shows for each
-    serve SLOT                   who would serve a client on the slot
-    quiet                        drops what has been logged so far
+Administration:
+
+    order NAME ARGS...           run a CLUSTER subcommand, with names in place of node ids
+    reshard SLOT NAME [COUNT]    move an empty slot to NAME as redis-cli does, stopping after COUNT commands
+    offset NAME N                set the node's replication offset
+    set OPTION VALUE             run CONFIG SET on all running nodes
+    name NAME HOSTNAME           set cluster-announce-hostname, which resolves to the node's current address
+
+Node faults:
+
+    kill NAME                    kill -9
+    power-cut NAME               kill the node and lose its unsynced writes
+    wipe NAME                    kill the node and erase its disk
+    restart NAME                 restart the node from its disk
+    move NAME HOST               restart the node at another IP address
+    rejoin NAME OTHER            restart a wiped node and make it MEET another
+    stop NAME, resume NAME       SIGSTOP and SIGCONT
+    drift NAME RATE              set the speed of the node's clock
+    slow NAME MS                 set the duration of the node's fsync
+
+Network faults:
+
+    split NAMES | NAMES          partition the network
+    cut NAME NAME                block traffic in one direction
+    flap NAME NAME MS            toggle a link between up and down every MS
+    filter NAMES                 block these nodes' datagrams, but not TCP
+    heal                         undo split, cut, flap and filter
+    weather [latency=] [jitter=] [loss=] [duplication=] [reordering=]
+                                 change the quality of all links
+
+Inspection:
+
+    show                         print each running node's role, slots, config epoch and cluster state
+    view NAME                    print the flags and link state that the node has for each peer
+    serve SLOT                   print the nodes that would serve the slot
+    quiet                        discard the block's output so far
 """
 
 from __future__ import annotations
@@ -47,60 +70,62 @@ from starling.cluster.core import admin_commands, nodes_format
 from starling.cluster.core.core import Settings
 from starling.cluster.spec.option_kinds import OptionError
 from starling.cluster.spec.options import DIRECTIVES
-from starling.tools.sim.cores import script_args as read
-from starling.tools.sim.cores.cluster import Flock, SimNode
-from starling.tools.sim.cores.network import Weather
+from starling.tools.sim.cores import script_args as parse
+from starling.tools.sim.cores.cluster import CoreCluster, SimNode
+from starling.tools.sim.cores.network import LinkConditions
 from starling.tools.sim.cores.script_args import Node, ScriptError
 
 _FORMED_MAX = 200
-"""Nodes that are made one by one and meet: the work grows with their square."""
+"""The largest cluster that `form` accepts, because its run time is quadratic in the number of nodes."""
 _DASHES = "----"
 
 
 class NotSettled(Exception):
-    """The running nodes do not agree within the time given; str() has the views."""
+    """The running nodes did not converge in time. The message lists the groups that disagree."""
 
 
-def slots_in(words: list[str]) -> tuple[int, ...]:
-    """The slots in words like 5 or 0-99."""
+def slots_in(args: list[str]) -> tuple[int, ...]:
+    """Parses slot numbers and ranges, such as 5 or 0-99."""
     slots: list[int] = []
-    for word in words:
-        first, dash, last = word.partition("-")
-        run = range(read.slot(first), read.slot(last if dash else first) + 1)
+    for arg in args:
+        first, dash, last = arg.partition("-")
+        run = range(parse.slot(first), parse.slot(last if dash else first) + 1)
         if not run:
-            raise ScriptError(f"'{word}' is no range of slots")
+            raise ScriptError(f"'{arg}' is not a valid slot range")
         slots += run
     return tuple(slots)
 
 
-def _keys_in(words: list[str]) -> int:
-    """The number of keys that a node has, which may end an order."""
-    if len(words) > 1:
-        raise ScriptError(f"'{words[1]}' is one word too many")
-    return sum(map(read.count, words))
+def _keys_in(args: list[str]) -> int:
+    """Parses the optional last argument of some admin commands: the number of keys that the node holds."""
+    if len(args) > 1:
+        raise ScriptError(f"unexpected argument '{args[1]}'")
+    return sum(map(parse.count, args))
 
 
-def order_of(words: list[str], meet: Callable[[str], admin_commands.Meet]) -> admin_commands.AdminCommand:
-    """The order in these words of a CLUSTER command, with node ids; `meet` knows where a node is."""
-    match words:
+def parse_admin_command(
+    args: list[str], meet: Callable[[str], admin_commands.Meet]
+) -> admin_commands.AdminCommand:
+    """Parses a CLUSTER subcommand. `meet` builds the MEET command for a node id."""
+    match args:
         case ["meet", node_id]:
             return meet(node_id)
         case ["forget", node_id]:
             return admin_commands.Forget(node_id)
         case ["addslots", _, *_]:
-            return admin_commands.AddSlots(slots_in(words[1:]))
+            return admin_commands.AddSlots(slots_in(args[1:]))
         case ["delslots", _, *_]:
-            return admin_commands.DelSlots(slots_in(words[1:]))
+            return admin_commands.DelSlots(slots_in(args[1:]))
         case ["flushslots"]:
             return admin_commands.FlushSlots()
         case ["setslot", slot, "migrating", node_id]:
-            return admin_commands.SetSlotMigrating(read.slot(slot), node_id)
+            return admin_commands.SetSlotMigrating(parse.slot(slot), node_id)
         case ["setslot", slot, "importing", node_id]:
-            return admin_commands.SetSlotImporting(read.slot(slot), node_id)
+            return admin_commands.SetSlotImporting(parse.slot(slot), node_id)
         case ["setslot", slot, "stable"]:
-            return admin_commands.SetSlotStable(read.slot(slot))
+            return admin_commands.SetSlotStable(parse.slot(slot))
         case ["setslot", slot, "node", node_id, *keys]:
-            return admin_commands.SetSlotNode(read.slot(slot), node_id, _keys_in(keys))
+            return admin_commands.SetSlotNode(parse.slot(slot), node_id, _keys_in(keys))
         case ["replicate", node_id, *keys]:
             return admin_commands.Replicate(node_id, _keys_in(keys))
         case ["failover"]:
@@ -112,32 +137,36 @@ def order_of(words: list[str], meet: Callable[[str], admin_commands.Meet]) -> ad
         case ["bumpepoch"]:
             return admin_commands.BumpEpoch()
         case ["set-config-epoch", epoch]:
-            return admin_commands.SetConfigEpoch(read.count(epoch))
+            return admin_commands.SetConfigEpoch(parse.count(epoch))
         case _:
-            raise ScriptError(f"unknown order: {' '.join(words)}")
+            raise ScriptError(f"unknown CLUSTER subcommand: {' '.join(args)}")
 
 
 class Script:
-    """Runs commands and gathers what they print. `prepare` is shown each new cluster before anything
-    happens in it."""
+    """Executes script commands and collects their output.
 
-    def __init__(self, prepare: Callable[[Flock], object] = lambda _: None) -> None:
+    `prepare` is called with each new cluster before it runs, so that checks can be attached.
+    """
+
+    def __init__(self, prepare: Callable[[CoreCluster], object] = lambda _: None) -> None:
         self._prepare = prepare
         self.printed: list[str] = []
-        """By the block that was run last, also where it broke off."""
+        """The output of the most recent block, even if the block failed midway."""
         self._log: list[str] = []
         self.do_cluster()
 
     def run(self, commands: Iterable[str]) -> list[str]:
-        """Carries out one block's commands; what they print. Raises ScriptError for one that is wrong."""
+        """Executes one block's commands and returns their output. Raises ScriptError for an invalid
+        command.
+        """
         self.printed = []
         for command in commands:
-            name, *words = command.split()
+            name, *args = command.split()
             run: Callable[..., None] | None = getattr(self, f"do_{name.replace('-', '_')}", None)
             if run is None:
                 raise ScriptError(f"unknown command: {name}")
             try:
-                run(*read.bound(run, words, self._known).args)
+                run(*parse.bind_args(run, args, self._known).args)
             except ScriptError as error:
                 raise ScriptError(f"{name}: {error}") from error
             finally:
@@ -162,61 +191,63 @@ class Script:
             line = line.replace(node_id, self.cluster.name_of(node_id))
         return line.rstrip()
 
-    # the cluster
+    # Setup and time
 
-    def do_cluster(self, *parts: read.ClusterPart) -> None:
-        given = {"seed": 1, "timeout": 1000, "latency": 1, "jitter": 1, "loss": 0, **dict(parts)}
-        self.cluster = Flock(
-            int(given["seed"]),
-            settings=Settings(node_timeout_ms=int(given["timeout"])),
-            weather=Weather(int(given["latency"] * 1000), int(given["jitter"] * 1000), given["loss"]),
+    def do_cluster(self, *parts: parse.ClusterPart) -> None:
+        values = {"seed": 1, "timeout": 1000, "latency": 1, "jitter": 1, "loss": 0, **dict(parts)}
+        self.cluster = CoreCluster(
+            int(values["seed"]),
+            settings=Settings(node_timeout_ms=int(values["timeout"])),
+            conditions=LinkConditions(
+                int(values["latency"] * 1000), int(values["jitter"] * 1000), values["loss"]
+            ),
         )
         self.cluster.trace = self._log
         self._prepare(self.cluster)
 
-    def do_form(self, primaries: read.Primaries, replicas: read.Replicas) -> None:
-        self._is_to_be_empty()
+    def do_form(self, primaries: parse.Primaries, replicas: parse.Replicas) -> None:
+        self._require_empty()
         if primaries * (1 + replicas) > _FORMED_MAX:
-            raise ScriptError(f"more than {_FORMED_MAX} nodes take too long to meet: load them")
+            raise ScriptError(f"more than {_FORMED_MAX} nodes take too long to form; use load instead")
         self.cluster.form(primaries, replicas)
         self.cluster.run(500)
 
-    def do_load(self, nodes: read.Nodes, primaries: read.Primaries) -> None:
-        self._is_to_be_empty()
+    def do_load(self, nodes: parse.Nodes, primaries: parse.Primaries) -> None:
+        self._require_empty()
         if primaries > nodes:
             raise ScriptError(f"{primaries} of {nodes} nodes cannot be primaries")
         self.cluster.load(nodes, primaries)
         self.cluster.run(1500)
 
-    def _is_to_be_empty(self) -> None:
+    def _require_empty(self) -> None:
         if self.cluster.nodes:
-            raise ScriptError("there are nodes already; cluster begins anew")
+            raise ScriptError("the cluster already has nodes; use cluster to start over")
 
-    def do_new(self, name: read.NewNode, *more: read.NewNode) -> None:
+    def do_new(self, name: parse.NewNode, *more: parse.NewNode) -> None:
         for each in (name, *more):
             if each in self.cluster.nodes:
-                raise ScriptError(f"there is a node {each} already")
+                raise ScriptError(f"node {each} already exists")
             self.cluster.add(each)
 
-    def do_run(self, duration_ms: read.RunMs) -> None:
+    def do_run(self, duration_ms: parse.RunMs) -> None:
         self.cluster.run(duration_ms)
 
-    def do_settle(self, limit_ms: read.RunMs = 10_000) -> None:
+    def do_settle(self, limit_ms: parse.RunMs = 10_000) -> None:
         if self.cluster.run_until(self.cluster.agree, limit_ms) is None:
-            raise NotSettled(f"no agreement within {limit_ms} ms on {self._parties()}")
+            raise NotSettled(f"no agreement within {limit_ms} ms on {self._describe_disagreement()}")
         self._print("all agree")
 
-    def _parties(self) -> str:
+    def _describe_disagreement(self) -> str:
         views: dict[object, list[str]] = {}
         owners: dict[object, list[str]] = {}
         for node in self.cluster.running():
             views.setdefault(node.core.view_hash, []).append(node.name)
             seen = tuple((peer.node_id, peer.owned) for peer in node.core.primaries)
             owners.setdefault(seen, []).append(node.name)
-        what, parties = ("the views", views) if len(views) > 1 else ("who owns what", owners)
-        return f"{what}: {' | '.join(' '.join(names) for names in parties.values())}"
+        what, groups = ("the views", views) if len(views) > 1 else ("slot ownership", owners)
+        return f"{what}: {' | '.join(' '.join(names) for names in groups.values())}"
 
-    def do_offset(self, name: Node, offset: read.Count) -> None:
+    def do_offset(self, name: Node, offset: parse.Count) -> None:
         self.cluster.nodes[name].offset = offset
         self.cluster.links_changed()
 
@@ -236,7 +267,7 @@ class Script:
         self._log.clear()
         self.printed.clear()
 
-    # what befalls nodes
+    # Node faults
 
     def do_kill(self, name: Node) -> None:
         self.cluster.kill(name)
@@ -250,7 +281,7 @@ class Script:
     def do_restart(self, name: Node) -> None:
         self.cluster.restart(name)
 
-    def do_move(self, name: Node, host: read.Host) -> None:
+    def do_move(self, name: Node, host: parse.Host) -> None:
         self.cluster.restart(name, host=host)
 
     def do_rejoin(self, name: Node, other: Node) -> None:
@@ -263,79 +294,79 @@ class Script:
     def do_resume(self, name: Node) -> None:
         self.cluster.resume(name)
 
-    def do_name(self, name: Node, hostname: read.Hostname) -> None:
-        self.cluster.rename(name, hostname)
+    def do_name(self, name: Node, hostname: parse.Hostname) -> None:
+        self.cluster.set_hostname(name, hostname)
 
-    def do_drift(self, name: Node, rate: read.Rate) -> None:
+    def do_drift(self, name: Node, rate: parse.Rate) -> None:
         self.cluster.nodes[name].drift(rate, self.cluster.now_us)
 
-    def do_slow(self, name: Node, fsync_ms: read.FsyncMs) -> None:
+    def do_slow(self, name: Node, fsync_ms: parse.FsyncMs) -> None:
         self.cluster.nodes[name].fsync_us = fsync_ms * 1000
 
-    # what befalls the network
+    # Network faults
 
-    def do_split(self, *words: str) -> None:
-        sides = [side.split() for side in " ".join(words).split("|")]
+    def do_split(self, *args: str) -> None:
+        sides = [side.split() for side in " ".join(args).split("|")]
         named = [self._known(name) for side in sides for name in side]
         if not all(sides):
-            raise ScriptError("nobody is on one of the sides")
+            raise ScriptError("each side needs at least one node")
         if len(set(named)) < len(named):
-            raise ScriptError("a node stands there twice")
-        self.cluster.fabric.split(*sides)
+            raise ScriptError("a node is listed twice")
+        self.cluster.network.split(*sides)
         self.cluster.links_changed()
 
     def do_cut(self, source: Node, target: Node) -> None:
-        self.cluster.fabric.cut(source, target)
+        self.cluster.network.cut(source, target)
         self.cluster.links_changed()
 
-    def do_flap(self, one: Node, other: Node, period_ms: read.PeriodMs) -> None:
-        self.cluster.fabric.flap(one, other, period_ms)
+    def do_flap(self, one: Node, other: Node, period_ms: parse.PeriodMs) -> None:
+        self.cluster.network.flap(one, other, period_ms)
 
     def do_filter(self, *names: Node) -> None:
-        self.cluster.fabric.filter(names)
+        self.cluster.network.filter(names)
 
     def do_heal(self) -> None:
-        self.cluster.fabric.heal()
+        self.cluster.network.heal()
         self.cluster.links_changed()
 
-    def do_weather(self, *parts: read.WeatherPart) -> None:
-        weather = self.cluster.fabric.weather
+    def do_weather(self, *parts: parse.WeatherPart) -> None:
+        conditions = self.cluster.network.conditions
         for name, value in parts:
             if name in ("latency", "jitter"):
-                setattr(weather, f"{name}_us", int(value * 1000))
+                setattr(conditions, f"{name}_us", int(value * 1000))
             else:
-                setattr(weather, name, value)
+                setattr(conditions, name, value)
 
-    # orders
+    # Admin commands
 
-    def do_order(self, name: Node, *words: str) -> None:
-        named = [self.cluster.id(word) if word in self.cluster.nodes else word for word in words]
-        order = order_of(named, self._meet)
+    def do_order(self, name: Node, *args: str) -> None:
+        named = [self.cluster.id(arg) if arg in self.cluster.nodes else arg for arg in args]
+        command = parse_admin_command(named, self._meet)
         if not self.cluster.nodes[name].is_running:
             self._print(f"{name}: is not running")
             return
         try:
-            answer = self.cluster.order(name, order)
+            reply = self.cluster.run_admin(name, command)
         except admin_commands.CommandRefused as refused:
-            answer = str(refused)
-        self._print(f"{name}: {answer}")
+            reply = str(refused)
+        self._print(f"{name}: {reply}")
 
-    def do_reshard(self, slot: read.Slot, name: Node, count: read.Count = 1000) -> None:
+    def do_reshard(self, slot: parse.Slot, name: Node, count: parse.Count = 1000) -> None:
         target = self.cluster.nodes[name]
         owners = [node for node in self.cluster.running() if node.core.me.owned >> slot & 1]
         if not target.is_running or not owners or target in owners:
             return
         source = max(owners, key=lambda node: node.core.me.config_epoch)
         others = [node for node in self.cluster.running() if node not in (target, source)]
-        given = admin_commands.SetSlotNode(slot, self.cluster.id(name), 0)
+        assign_slot = admin_commands.SetSlotNode(slot, self.cluster.id(name), 0)
         steps: list[tuple[SimNode, admin_commands.AdminCommand]] = [
             (target, admin_commands.SetSlotImporting(slot, self.cluster.id(source.name))),
             (source, admin_commands.SetSlotMigrating(slot, self.cluster.id(name))),
-            *((node, given) for node in (target, source, *others) if not node.core.me.is_replica),
+            *((node, assign_slot) for node in (target, source, *others) if not node.core.me.is_replica),
         ]
-        for node, order in steps[:count]:
+        for node, command in steps[:count]:
             try:
-                self.cluster.order(node.name, order)
+                self.cluster.run_admin(node.name, command)
             except admin_commands.CommandRefused as refused:
                 self._print(f"{node.name}: {refused}")
                 return
@@ -346,13 +377,13 @@ class Script:
         address = self.cluster.by_id[node_id].address
         return admin_commands.Meet(address.host, 7000, address.port)
 
-    # looking
+    # Inspection
 
     def do_show(self) -> None:
         for node in self.cluster.running():
-            self._print(f"{node.name} {self._described(node)}")
+            self._print(f"{node.name} {self._describe(node)}")
 
-    def _described(self, node: SimNode) -> str:
+    def _describe(self, node: SimNode) -> str:
         core = node.core
         state = "ok" if core.is_ok else "fail"
         if core.me.is_replica:
@@ -368,13 +399,13 @@ class Script:
                 f"{other} {nodes_format.flags_text(core, peer)} {nodes_format.link_state(core, peer)}"
             )
 
-    def do_serve(self, slot: read.Slot) -> None:
+    def do_serve(self, slot: parse.Slot) -> None:
         servers = [node.name for node in self.cluster.running() if node.core.serving[slot]]
         self._print(" ".join(servers) or "nobody")
 
 
 class Line(str):
-    """A line that knows its number in the file."""
+    """A line of text with its line number in the file."""
 
     number: int
 
@@ -384,8 +415,8 @@ class Line(str):
         return line
 
 
-def _halves(text: str) -> Iterator[tuple[list[Line], list[Line]]]:
-    """Of each block the lines above its dashes and those below."""
+def _split_blocks(text: str) -> Iterator[tuple[list[Line], list[Line]]]:
+    """Yields each block's lines above and below the dashes."""
     lines = [Line(line.rstrip(), number) for number, line in enumerate(text.split("\n"), 1)]
     for has_text, group in groupby(lines, key=bool):
         if has_text:
@@ -400,9 +431,9 @@ def _commands(lines: list[Line]) -> list[Line]:
 
 
 def blocks(text: str) -> list[tuple[list[Line], list[str]]]:
-    """The blocks of a script: commands, and what they are to print."""
+    """Parses a script into blocks of commands and expected output."""
     found = []
-    for above, below in _halves(text):
+    for above, below in _split_blocks(text):
         commands, expected = _commands(above), [str(line) for line in below if not line.startswith("#")]
         if commands or expected:
             found.append((commands, expected))
@@ -410,10 +441,10 @@ def blocks(text: str) -> list[tuple[list[Line], list[str]]]:
 
 
 def rewritten(text: str) -> str:
-    """The script with what its commands print now."""
+    """Runs a script and returns its text with the expected output replaced by the actual output."""
     script = Script()
     made = []
-    for above, _ in _halves(text):
+    for above, _ in _split_blocks(text):
         commands = _commands(above)
         made.append("\n".join([*above, _DASHES, *script.run(commands)] if commands else above))
     return "\n\n".join(made) + "\n"

@@ -1,7 +1,7 @@
-"""What the words of a script may be: each is read and checked here, once.
+"""Parses and validates the arguments of script commands.
 
-A command's parameters are annotated with what reads them (`period_ms: PeriodMs`), as those of a verb are with
-their options.
+Each parameter of a command is annotated with its parser, as in `period_ms: PeriodMs`, much as typer commands
+declare their options.
 """
 
 from __future__ import annotations
@@ -16,110 +16,112 @@ from typing import Annotated, Any, NewType, TypeAlias, TypeVar
 
 NODES_MAX = 20_000
 PRIMARIES_MAX = 16_384
-"""A slot for each."""
+"""Each primary needs at least one slot."""
 NODE_TIMEOUT_MS_MIN, NODE_TIMEOUT_MS_MAX = 100, 600_000
 DELAY_MS_MAX = 60_000.0
 SEED_MAX = 2**63 - 1
 _RUN_MS_MAX = 3_600_000
 
 _Number = TypeVar("_Number", int, float)
-Reader: TypeAlias = Callable[[str], Any]
+Parser: TypeAlias = Callable[[str], Any]
 
 
 class ScriptError(Exception):
-    """A command that cannot be carried out as it is written; str() says why."""
+    """A script command is invalid. The message says why."""
 
 
-def _number(kind: Callable[[str], _Number], what: str, least: _Number, most: _Number) -> Reader:
-    def read(word: str) -> _Number:
+def _number(kind: Callable[[str], _Number], what: str, minimum: _Number, maximum: _Number) -> Parser:
+    def parse(arg: str) -> _Number:
         with suppress(ValueError):
-            if least <= (value := kind(word)) <= most:
+            if minimum <= (value := kind(arg)) <= maximum:
                 return value
-        raise ScriptError(f"'{word}' is not a {what} from {least} to {most}")
+        raise ScriptError(f"'{arg}' is not a {what} from {minimum} to {maximum}")
 
-    return read
+    return parse
 
 
-whole = partial(_number, int, "whole number")
+integer = partial(_number, int, "whole number")
 decimal = partial(_number, float, "number")
 
 
-def _new_node(word: str) -> str:
-    if re.fullmatch(r"n[1-9][0-9]{0,4}", word) is None:
-        raise ScriptError(f"'{word}' is not a node's name, such as n7")
-    return word
+def _new_node(arg: str) -> str:
+    if re.fullmatch(r"n[1-9][0-9]{0,4}", arg) is None:
+        raise ScriptError(f"'{arg}' is not a node name such as n7")
+    return arg
 
 
-def _host(word: str) -> str:
+def _host(arg: str) -> str:
     with suppress(ValueError):
-        return str(ipaddress.ip_address(word))
-    raise ScriptError(f"'{word}' is not an IP address")
+        return str(ipaddress.ip_address(arg))
+    raise ScriptError(f"'{arg}' is not an IP address")
 
 
-def _hostname(word: str) -> str:
-    if re.fullmatch(r"[a-z0-9][a-z0-9.-]{0,252}", word) is None:
-        raise ScriptError(f"'{word}' is not a hostname")
-    return word
+def _hostname(arg: str) -> str:
+    if re.fullmatch(r"[a-z0-9][a-z0-9.-]{0,252}", arg) is None:
+        raise ScriptError(f"'{arg}' is not a hostname")
+    return arg
 
 
-def _part_of(readers: Mapping[str, Reader]) -> Reader:
-    """Reads NAME=VALUE."""
+def _name_value(parsers: Mapping[str, Parser]) -> Parser:
+    """Returns a parser for NAME=VALUE arguments, given a value parser for each allowed name."""
 
-    def read(word: str) -> tuple[str, float]:
-        name, _, value = word.partition("=")
-        if name not in readers or not value:
-            raise ScriptError(f"'{word}' is none of {' '.join(f'{name}=' for name in readers)}")
-        return name, readers[name](value)
+    def parse(arg: str) -> tuple[str, float]:
+        name, _, value = arg.partition("=")
+        if name not in parsers or not value:
+            raise ScriptError(f"'{arg}' is not one of {' '.join(f'{name}=' for name in parsers)}")
+        return name, parsers[name](value)
 
-    return read
+    return parse
 
 
-slot = whole(0, 16383)
-count = whole(0, SEED_MAX)
+slot = integer(0, 16383)
+count = integer(0, SEED_MAX)
 _delay_ms = decimal(0.0, DELAY_MS_MAX)
 _share = decimal(0.0, 1.0)
 _links = {"latency": _delay_ms, "jitter": _delay_ms, "loss": _share}
 
 Node = NewType("Node", str)
-"""The name of a node that there is: whose cluster it is knows who that may be."""
+"""The name of an existing node. The caller of bind_args() supplies the parser, as it knows the cluster."""
 NewNode = Annotated[str, _new_node]
 Host = Annotated[str, _host]
 Hostname = Annotated[str, _hostname]
 Slot = Annotated[int, slot]
 Count = Annotated[int, count]
-Nodes = Annotated[int, whole(1, NODES_MAX)]
-Primaries = Annotated[int, whole(1, PRIMARIES_MAX)]
-Replicas = Annotated[int, whole(0, 100)]
-RunMs = Annotated[int, whole(0, _RUN_MS_MAX)]
-PeriodMs = Annotated[int, whole(1, _RUN_MS_MAX)]
-FsyncMs = Annotated[int, whole(0, int(DELAY_MS_MAX))]
+Nodes = Annotated[int, integer(1, NODES_MAX)]
+Primaries = Annotated[int, integer(1, PRIMARIES_MAX)]
+Replicas = Annotated[int, integer(0, 100)]
+RunMs = Annotated[int, integer(0, _RUN_MS_MAX)]
+PeriodMs = Annotated[int, integer(1, _RUN_MS_MAX)]
+FsyncMs = Annotated[int, integer(0, int(DELAY_MS_MAX))]
 Rate = Annotated[float, decimal(0.01, 100.0)]
-WeatherPart = Annotated[tuple[str, float], _part_of({**_links, "duplication": _share, "reordering": _share})]
+WeatherPart = Annotated[
+    tuple[str, float], _name_value({**_links, "duplication": _share, "reordering": _share})
+]
 ClusterPart = Annotated[
     tuple[str, float],
-    _part_of({"seed": count, "timeout": whole(NODE_TIMEOUT_MS_MIN, NODE_TIMEOUT_MS_MAX), **_links}),
+    _name_value({"seed": count, "timeout": integer(NODE_TIMEOUT_MS_MIN, NODE_TIMEOUT_MS_MAX), **_links}),
 ]
 
 
-def bound(run: Callable[..., None], words: Sequence[str], node: Reader) -> inspect.BoundArguments:
-    """The words as what the command's parameters are. `node` reads the names of nodes. Raises ScriptError."""
+def bind_args(run: Callable[..., None], args: Sequence[str], node: Parser) -> inspect.BoundArguments:
+    """Parses `args` according to the annotations of `run`. `node` parses node names. Raises ScriptError."""
     signature = inspect.signature(run, eval_str=True)
     try:
-        arguments = signature.bind(*words)
+        arguments = signature.bind(*args)
     except TypeError:
-        names = " ".join(map(_shown, signature.parameters.values()))
-        raise ScriptError(f"wrong number of words; expected: {names or 'none'}") from None
-    for name, given in arguments.arguments.items():
+        names = " ".join(map(_usage, signature.parameters.values()))
+        raise ScriptError(f"wrong number of arguments; expected: {names or 'none'}") from None
+    for name, value in arguments.arguments.items():
         parameter = signature.parameters[name]
-        (read,) = getattr(parameter.annotation, "__metadata__", (str,))
+        (parse,) = getattr(parameter.annotation, "__metadata__", (str,))
         if parameter.annotation is Node:
-            read = node
-        several = parameter.kind is parameter.VAR_POSITIONAL
-        arguments.arguments[name] = tuple(map(read, given)) if several else read(given)
+            parse = node
+        is_variadic = parameter.kind is parameter.VAR_POSITIONAL
+        arguments.arguments[name] = tuple(map(parse, value)) if is_variadic else parse(value)
     return arguments
 
 
-def _shown(parameter: inspect.Parameter) -> str:
+def _usage(parameter: inspect.Parameter) -> str:
     name = parameter.name.upper()
     if parameter.kind is parameter.VAR_POSITIONAL:
         return f"{name}..."

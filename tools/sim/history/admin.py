@@ -1,4 +1,4 @@
-"""Schedules the admin operations of a simulated history, and steers faults into slot migrations."""
+"""Schedules the admin operations of a history run, and aims faults at slot migrations in progress."""
 
 from __future__ import annotations
 
@@ -18,7 +18,10 @@ _NOT_SHOWN = ("CLUSTER NODES", "CLUSTER INFO", "CLIENT ", "CONFIG GET", "INFO", 
 
 
 class Admin:
-    """Runs operations until stop(): one at a time of those that move slots, and the others beside them."""
+    """Runs random admin operations until stop().
+
+    Only one operation that moves slots runs at a time. The other operations run concurrently with it.
+    """
 
     def __init__(self, state: RunState, faults: Faults) -> None:
         self.operator = operator = Operator(state)
@@ -27,7 +30,7 @@ class Admin:
         self._random = state.random("admin")
         self._processes: list[SimProcess] = []
         self._is_shown: dict[SimProcess, bool] = {}
-        """Whether the timeline shows the reply that a tool waits for."""
+        """For each tool, whether the reply it is waiting for should appear in the timeline."""
         self._pause_s = self._random.choice((0.02, 0.1, 0.25))
         self._operations: dict[str, Callable[[], None]] = {
             "cli-reshard": partial(operator.reshard, "cli-reshard"),
@@ -46,7 +49,7 @@ class Admin:
         self._state.later(self._random.uniform(100, 2500), self._next_concurrent)
 
     def stop(self) -> None:
-        """Kills the tools if that is among the faults; else they run to their end."""
+        """Kills the running tools if the kill-tool fault is enabled. Otherwise they run to completion."""
         if "kill-tool" in self._state.kinds:
             for process in self._processes:
                 self._kill(process)
@@ -57,7 +60,7 @@ class Admin:
         return not any(process.alive for process in self._processes)
 
     def spawn(self, name: str, operation: Callable[[], None]) -> SimProcess:
-        """Starts a tool. It may fail, but only with an AdminError."""
+        """Starts an admin tool as a simulated process. Any exception except AdminError fails the run."""
 
         def body(process: SimProcess) -> None:
             if self._state.timeline is not None:
@@ -88,7 +91,11 @@ class Admin:
         self._state.later(self._random.uniform(200, 1000), partial(self._next_exclusive, previous))
 
     def _draw_exclusive(self) -> str:
-        """Only `fix` works on a cluster with an open slot, and loading the topology to be refused is slow."""
+        """Picks the next operation that moves slots.
+
+        While a slot is open, only `fix` is picked: the other tools would load the topology, which is slow,
+        and then refuse to run.
+        """
         if open_slots(self._state):
             return self._draw("fix") if self._random.random() < 0.6 else ""
         return self._draw(*["cli-reshard", "reshard"] * 5, *["add-primary", "del-node"] * 3, "fix")
@@ -100,11 +107,11 @@ class Admin:
 
     def _failover(self) -> None:
         state = self._state
-        ends = [host for host in state.members() if host.host in self._faults.targets]
-        self.operator.failover([replica for host in ends for replica in state.replicas_of(host)])
+        migration_hosts = [host for host in state.members() if host.host in self._faults.targets]
+        self.operator.failover([replica for host in migration_hosts for replica in state.replicas_of(host)])
 
     def _before_send(self, name: str, process: SimProcess, host: str, data: bytes) -> None:
-        """Slows migrations down, and lets faults land between and within their steps."""
+        """Slows down slot migrations, and injects faults between and during their steps."""
         state, rng = self._state, self._random
         is_migrate = b"\r\nMIGRATE\r\n" in data
         if not state.is_over and (is_migrate or b"\r\nSETSLOT\r\n" in data):
@@ -141,7 +148,7 @@ def _commands(data: bytes) -> list[str]:
     reader = ReplyReader()
     reader.feed(data)
     return [
-        " ".join(word.decode(errors="replace") for word in words if isinstance(word, bytes))
-        for words in reader.replies()
-        if isinstance(words, list)
+        " ".join(arg.decode(errors="replace") for arg in args if isinstance(arg, bytes))
+        for args in reader.replies()
+        if isinstance(args, list)
     ]

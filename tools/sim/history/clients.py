@@ -1,4 +1,4 @@
-"""The clients of a simulated history: they follow redirects and record what they see."""
+"""The clients of a history run, which follow redirects and record every operation and its result."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ from starling.tools.sim.nodes.process import SimProcess
 
 CLIENT_HOST = "10.9.9.9"
 REPLY_S = 1.3
-"""A little more than cluster-write-acks-timeout-ms."""
+"""The reply timeout, slightly longer than cluster-write-acks-timeout-ms."""
 _ATTEMPTS = 5
 _RETRY_S = 0.05
 
@@ -45,23 +45,23 @@ _COMMANDS = {
 }  # fmt: skip
 _OPTIONS = {ACQUIRE: ("NX",), READ_LIST: ("0", "-1")}
 _REFUSALS = ("MOVED", "ASK", "TRYAGAIN", "CLUSTERDOWN", "LOADING", "MASTERDOWN", "MISCONF", "NOREPLICAS")
-"""Errors after which nothing has changed, unless their text says otherwise."""
+"""Errors that mean the command was not executed, unless the message says "may have been applied"."""
 
 
 @cache
 def keys_of(slot: int) -> list[str]:
-    """The keys under test in a slot."""
+    """Returns the test keys that hash to this slot."""
     tag = next(number for number in itertools.count() if key_slot(b"%d" % number) == slot)
     return [f"{{{tag}}}{name}" for name in _NAMES]
 
 
 def type_of(key: str) -> str:
-    """register, list, counter or lock."""
+    """Returns how a test key is used: "register", "list", "counter" or "lock"."""
     return key.partition("}")[2].partition(":")[0]
 
 
 class HistoryClient:
-    """Runs one operation at a time, inside a SimProcess. `error` is why the last one failed."""
+    """A client that runs one operation at a time inside a SimProcess. `error` describes its last failure."""
 
     def __init__(self, number: int, state: RunState, operations: list[Operation]) -> None:
         self.error = ""
@@ -73,7 +73,7 @@ class HistoryClient:
         self._owners: dict[int, str] = {}
         self._connections: dict[str, Client] = {}
         self._tokens: dict[str, str] = {}
-        """The locks that this client holds, or may hold."""
+        """The token of each lock that this client holds or may hold."""
 
     def work(self, process: SimProcess) -> None:
         """Runs random operations until the faults end."""
@@ -81,7 +81,7 @@ class HistoryClient:
         while not self._state.is_over:
             keys = keys_of(rng.choice(self._state.slots))
             if rng.random() < 0.08:
-                # Only commands with several keys get TRYAGAIN.
+                # Only multi-key commands can get TRYAGAIN, so send some.
                 self._run(process, rng.choice((READ, WRITE)), keys[:2])
             else:
                 key = rng.choice(keys)
@@ -89,11 +89,11 @@ class HistoryClient:
             process.sleep(rng.uniform(0.002, 0.08))
 
     def read(self, process: SimProcess, key: str) -> bool:
-        """Reads a key; whether that succeeded."""
+        """Reads a key and returns whether the read succeeded."""
         return self._run(process, READ_LIST if type_of(key) == "list" else READ, [key])
 
     def write(self, process: SimProcess, key: str) -> bool:
-        """Runs a write command on a key; whether that succeeded."""
+        """Runs a write command on a key and returns whether it succeeded."""
         return self._run(process, _MIX[type_of(key)][0], [key])
 
     def _run(self, process: SimProcess, kind: str, keys: Sequence[str]) -> bool:
@@ -101,18 +101,18 @@ class HistoryClient:
         parts = [
             Operation(self._number, kind, key, self._value(kind, key), simulation.now_us) for key in keys
         ]
-        words: list[Arg] = [("M" if len(keys) > 1 else "") + _COMMANDS[kind]]
+        args: list[Arg] = [("M" if len(keys) > 1 else "") + _COMMANDS[kind]]
         for part in parts:
-            words += [part.key] if part.value is None else [part.key, part.value]
-        host, reply = self._request(process, key_slot(keys[0].encode()), [*words, *_OPTIONS.get(kind, ())])
+            args += [part.key] if part.value is None else [part.key, part.value]
+        host, reply = self._request(process, key_slot(keys[0].encode()), [*args, *_OPTIONS.get(kind, ())])
         for part in parts:
             part.node = host
         if isinstance(reply, Exception):
             self._failed(parts, reply)
             return False
-        for part, answer in zip(parts, reply if words[0] == "MGET" else [reply] * len(parts), strict=True):
+        for part, result in zip(parts, reply if args[0] == "MGET" else [reply] * len(parts), strict=True):
             part.returned_us = simulation.now_us
-            self._succeeded(part, answer)
+            self._succeeded(part, result)
         self._operations += parts
         return True
 
@@ -148,15 +148,15 @@ class HistoryClient:
         if first.kind == ACQUIRE:
             self._tokens[first.key] = first.value or ""
 
-    def _request(self, process: SimProcess, slot: int, words: list[Arg]) -> tuple[str, Any]:
-        """The host that was asked last, and its reply or the error."""
+    def _request(self, process: SimProcess, slot: int, args: list[Arg]) -> tuple[str, Any]:
+        """Sends a command, following redirects. Returns the last host tried, and its reply or the error."""
         host = self._owners.get(slot) or self._random.choice(self._state.cluster.hosts).host
         asking: list[list[Arg]] = []
         for attempt in range(1, _ATTEMPTS + 1):
             if host not in self._connections:
                 self._connections[host] = Client((host, PORT), timeout_s=REPLY_S)
             try:
-                reply = self._connections[host].pipeline([*asking, words])[-1]
+                reply = self._connections[host].pipeline([*asking, args])[-1]
             except UnreachableError as error:
                 reply = error
                 break

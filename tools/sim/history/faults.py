@@ -1,4 +1,4 @@
-"""The faults of a simulated history: crashes, damaged restarts, partitions, pauses and a bad network."""
+"""The faults of a history run: crashes, restarts with lost files, partitions, pauses and packet loss."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ _SUPERVISOR_MS = 250
 
 
 class Faults:
-    """Injects faults at random times until stop(). `targets` are hosts that faults prefer."""
+    """Injects faults at random times until stop(). Hosts in `targets` are hit more often."""
 
     def __init__(self, state: RunState) -> None:
         self.targets: Sequence[str] = ()
@@ -25,7 +25,7 @@ class Faults:
         self._cluster = state.cluster
         self._random = state.random("faults")
         self._down: dict[str, Callable[[], None]] = {}
-        """How to restart each host that was crashed."""
+        """A restart callback for each crashed host."""
         self._backups: dict[str, dict[str, bytes]] = {}
         self._has_wiped = False
         weighted: dict[str, tuple[int, Callable[[SimHost], None]]] = {
@@ -79,7 +79,7 @@ class Faults:
             self.strike()
             self._state.later(self._random.uniform(100, 1800), self._strike_repeatedly)
 
-    # crashes and restarts
+    # Crashes and restarts
 
     def _crash(self, downtimes_ms: Sequence[int], host: SimHost) -> None:
         state, rng = self._state, self._random
@@ -105,9 +105,9 @@ class Faults:
     def _choose_damage(self, host: SimHost) -> str:
         state = self._state
         is_primary = not core_of(host).me.is_replica
-        is_calm = not state.is_disturbed or "wipe-overlap" in state.kinds
-        # One wipe a seed: a second could leave no majority to elect anyone.
-        may_wipe = not self._has_wiped and (is_calm or not is_primary) and is_replaceable(state, host)
+        is_undisturbed = not state.is_disturbed or "wipe-overlap" in state.kinds
+        # Wipe at most one node per run: a second wipe could leave no majority for an election.
+        may_wipe = not self._has_wiped and (is_undisturbed or not is_primary) and is_replaceable(state, host)
         kinds = ["changed-settings", "lost-files", *(["wipe"] if may_wipe else [])]
         damage = self._random.choice([*(kind for kind in kinds if kind in state.kinds), "", ""])
         if damage == "wipe":
@@ -162,7 +162,7 @@ class Faults:
         self._state.later(_SUPERVISOR_MS, self._supervise)
 
     def _save_repeatedly(self) -> None:
-        """Has nodes write RDB files, so that they restart with old data, and keeps backups of files."""
+        """Triggers BGSAVE on random nodes, so that they restart with stale data, and backs up their files."""
         if self._state.is_over:
             return
         host = self._random.choice(self._cluster.hosts)
@@ -172,7 +172,9 @@ class Faults:
         self._state.later(self._random.uniform(50, 700), self._save_repeatedly)
 
     def _fail_system_calls(self, host: SimHost) -> None:
-        """The node may exit because of it, so this needs the same redundancy as a crash."""
+        """Makes a node's system calls fail. The node may exit, so this needs as much redundancy as a
+        crash.
+        """
         state, rng = self._state, self._random
         if host.host in state.failing or not (state.any_crash or is_redundant(state, host)):
             return
@@ -184,14 +186,14 @@ class Faults:
         state.later(duration_ms, host.disk.errors.clear)
         state.later(duration_ms + 2 * _SUPERVISOR_MS, partial(state.failing.discard, host.host))
 
-    # the network, and pauses
+    # Network faults and pauses
 
     def _partition(self, host: SimHost) -> None:
         rng, hosts = self._random, self._cluster.hosts
-        few = {host.host, *(each.host for each in rng.sample(hosts, rng.choice((0, 0, 1, 2, 3))))}
+        isolated = {host.host, *(each.host for each in rng.sample(hosts, rng.choice((0, 0, 1, 2, 3))))}
         if rng.random() < 0.2:
-            few.update(each.host for each in self._state.replicas_of(host))
-        sides = [sorted(few), [each.host for each in hosts if each.host not in few]]
+            isolated.update(each.host for each in self._state.replicas_of(host))
+        sides = [sorted(isolated), [each.host for each in hosts if each.host not in isolated]]
         self._note(f"cut off: {sides[0]}")
         self._cluster.network.cut(*sides)
         voters = {each.host for each in hosts if core_of(each).me.owned}

@@ -32,8 +32,11 @@ FAULTS = {
 NOT_PROMISED = {
     "wipe-overlap": "a primary is wiped while other faults and failovers are under way",
 }
-"""Drawn only when named. If one of three primaries is gone for good while another must be elected, neither
-gets a majority."""
+"""Faults that are used only when named explicitly, because the cluster cannot always recover from them.
+
+If one of three primaries is lost permanently while another needs a failover, neither election gets a
+majority.
+"""
 
 GROUPS = {"all": (*OPERATIONS, *FAULTS), "operations": tuple(OPERATIONS), "faults": tuple(FAULTS)}
 NAMES = (*GROUPS, *OPERATIONS, *FAULTS, *NOT_PROMISED)
@@ -41,7 +44,7 @@ DEFAULT = frozenset(GROUPS["all"])
 
 
 def select(only: Iterable[str] = (), without: Iterable[str] = ()) -> frozenset[str]:
-    """The kinds in `only` (default: all) that are not in `without`. Both may name groups."""
+    """Returns the kinds in `only` (default: all) that are not in `without`. Both accept group names."""
     return (_expand(only) or DEFAULT) - _expand(without)
 
 

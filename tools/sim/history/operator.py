@@ -1,4 +1,4 @@
-"""The admin operations of a simulated history. Each runs in a SimProcess and may raise AdminError."""
+"""The admin operations of a history run. Each runs in a SimProcess and may raise AdminError."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from starling.tools.sim.nodes.cluster import PORT, SimHost
 
 HOSTS_MAX = 11
 _TIMEOUT_S = 2.0
-"""How long tools wait for a node: twice the node timeout."""
+"""The tools' timeout for a node to reply: twice the node timeout."""
 _REPLICATION_COMMANDS = (
     "CONFIG SET repl-backlog-size 16384",
     "CONFIG SET repl-diskless-sync no",
@@ -54,7 +54,7 @@ class _NoProgress:
 
 
 class Operator:
-    """Chooses the arguments of operations and runs the tools."""
+    """Plays the human operator: picks random arguments for each operation and runs the real admin tool."""
 
     def __init__(self, state: RunState) -> None:
         self._state = state
@@ -71,19 +71,19 @@ class Operator:
             raise AdminError("no node is running")
         return Cluster((self._random.choice(members).host, PORT), timeout_s=_TIMEOUT_S)
 
-    def _connect_if_sound(self) -> Cluster:
-        """Both tools refuse to reshard a cluster that fails their check."""
+    def _connect_if_healthy(self) -> Cluster:
+        """Loads the topology and requires the health check to pass, as both reshard tools do."""
         cluster = self.connect()
         health = check(cluster)
         if not health.is_healthy:
             raise AdminError(" ".join(line for line in health.lines() if not line.startswith("[OK]")))
         return cluster
 
-    # moving slots
+    # Moving slots
 
     def reshard(self, tool: str, target_id: str = "") -> None:
         """Moves some of the slots under test to one primary."""
-        cluster, rng = self._connect_if_sound(), self._random
+        cluster, rng = self._connect_if_healthy(), self._random
         targets = [each for each in cluster.primaries if each.slots or cluster.replicas_of(each)]
         target = cluster.find(target_id) if target_id else rng.choice(targets)
         slots = [slot for slot in self._state.slots if slot not in target.slots]
@@ -110,30 +110,31 @@ class Operator:
         return self._random.choice(sorted(self._state.kinds & {"cli-reshard", "reshard"}) or ["reshard"])
 
     def fix(self) -> None:
-        """starling fix."""
+        """Runs `starling fix`."""
         fix(self.connect(), _NoProgress(), lambda text: self._note(f"fix: {text}"))
 
-    # adding and removing nodes
+    # Adding and removing nodes
 
     def add_primary(self) -> None:
         """Adds a shard and gives it its first slots."""
         replicas = max(1, self._state.cluster.write_acks)
         if len(self._state.cluster.hosts) + replicas < HOSTS_MAX:
-            primary_id = self._add(self._connect_if_sound(), None)
+            primary_id = self._add(self._connect_if_healthy(), None)
             for _ in range(replicas):
                 self.add_replica(primary_id)
             self.reshard(self._any_tool(), primary_id)
 
     def add_replica(self, primary_id: str = "") -> None:
-        """Adds a replica to this primary, or to the one with the fewest."""
+        """Adds a replica to the given primary, or by default to the primary with the fewest replicas."""
         if primary_id or self._removed or len(self._state.cluster.hosts) < HOSTS_MAX:
             cluster = self.connect()
             self._add(
-                cluster, cluster.find(primary_id) if primary_id else membership.poorest_primary(cluster)
+                cluster,
+                cluster.find(primary_id) if primary_id else membership.primary_with_fewest_replicas(cluster),
             )
 
     def _add(self, cluster: Cluster, primary: Member | None) -> str:
-        # A power cut can undo CLUSTER RESET. Such a node stays outside.
+        # A power cut can undo the CLUSTER RESET of a removed node. Do not reuse such a node.
         self._removed = [each for each in self._removed if len(core_of(each).peers) == 1]
         host = self._removed.pop() if self._removed else self._state.cluster.add_host()
         self._state.leaving.discard(host.host)
@@ -142,14 +143,14 @@ class Operator:
 
     def del_node(self) -> None:
         """Drains and removes a primary that has only slots under test, or else removes a spare replica."""
-        state, cluster = self._state, self._connect_if_sound()
+        state, cluster = self._state, self._connect_if_healthy()
         small = [each for each in cluster.primaries if each.slots.issubset(state.slots)]
         if small:
             member = self._random.choice(small)
             if member.slots:
                 target = self._random.choice([each for each in cluster.primaries if each not in small])
                 self._move(cluster, self._any_tool(), sorted(member.slots), target)
-                cluster = self._connect_if_sound()
+                cluster = self._connect_if_healthy()
                 member = cluster.find(member.id)
         else:
             groups = [cluster.replicas_of(each) for each in cluster.primaries]
@@ -161,7 +162,7 @@ class Operator:
             member = self._random.choice(spare)
         self._remove(cluster, member)
         if self._removed and "add-replica" in state.kinds and self._random.random() < 0.5:
-            # The others still have it on their blacklist.
+            # Add the node again while the other nodes still have it on their CLUSTER FORGET blacklist.
             self.add_replica()
 
     def _remove(self, cluster: Cluster, member: Member) -> None:
@@ -172,7 +173,7 @@ class Operator:
             raise AdminError(f"{host.host} is needed")
         self._note(f"del-node {host.host}")
         state.leaving.add(host.host)
-        # A node that is promoted while the others forget it takes its slots with it.
+        # If the node were promoted while the others forget it, its slots would leave the cluster with it.
         cluster.client(member).call("CONFIG", "SET", "cluster-replica-no-failover", "yes")
         membership.del_node(cluster, member, lambda text: self._note(f"del-node: {text}"))
         cluster.client(member).call("CONFIG", "SET", "cluster-replica-no-failover", "no")
@@ -180,7 +181,7 @@ class Operator:
             self._removed.append(host)
 
     def forget_absent(self) -> None:
-        """Has all members forget nodes that were wiped, or whose del-node was interrupted."""
+        """Sends CLUSTER FORGET to all members for nodes that were wiped or whose del-node was interrupted."""
         members = self._state.members()
         ids = {id_of(host) for host in members}
         for host in members:
@@ -189,10 +190,10 @@ class Operator:
             ]
             Client((host.host, PORT)).pipeline([("CLUSTER", "FORGET", each) for each in sorted(absent)])
 
-    # single commands
+    # Single commands
 
     def failover(self, preferred: list[SimHost]) -> None:
-        """A manual failover, usually to one of the preferred replicas."""
+        """Starts a manual failover, usually on one of the `preferred` replicas."""
         rng = self._random
         replicas = [host for host in self._state.members() if core_of(host).me.is_replica]
         if replicas and self._state.may_disturb():
@@ -201,7 +202,7 @@ class Operator:
             self._command(host, rng.choice(("CLUSTER FAILOVER", "CLUSTER FAILOVER FORCE")))
 
     def config_set(self) -> None:
-        """Changes a setting of one node."""
+        """Changes a random replication or persistence setting on a random node."""
         commands = _REPLICATION_COMMANDS + (() if self._state.any_crash else _PERSISTENCE_COMMANDS)
         self._command(self._random.choice(self._state.cluster.hosts), self._random.choice(commands))
 

@@ -1,4 +1,4 @@
-"""What must hold when the faults of a simulated history have ended."""
+"""Checks that the cluster recovers after the faults of a history run have ended."""
 
 from __future__ import annotations
 
@@ -17,17 +17,17 @@ from starling.tools.sim.nodes.process import SimProcess
 
 RECOVERY_MS = 30_000
 _TOOLS_MS = 150_000
-"""Enough for a MIGRATE with the default timeout."""
+"""The time limit for an admin tool, long enough for a MIGRATE with the default timeout."""
 _POLL_MS = 100
 _FIX_ATTEMPTS = 3
 
 
 class NotRecovered(Exception):
-    """The text begins with the kind of failure."""
+    """The cluster did not recover. The message starts with the kind of failure."""
 
 
 class Recovery:
-    """The final checks. Their reads and writes become part of the history. `keys` are those that failed."""
+    """Runs the final checks, whose reads and writes join the history. `keys` lists unreachable keys."""
 
     def __init__(self, state: RunState, admin: Admin, operations: list[Operation]) -> None:
         self.keys: list[str] = []
@@ -37,9 +37,9 @@ class Recovery:
         self._client_numbers = itertools.count(-1, -1)
 
     def run(self) -> None:
-        """Raises NotRecovered."""
+        """Checks that all keys work without `fix`, then that `fix` closes all slots. Raises NotRecovered."""
         state = self._state
-        self._until("tool hangs", lambda: "" if self._admin.is_idle else "it does not end", _TOOLS_MS)
+        self._until("tool hangs", lambda: "" if self._admin.is_idle else "it did not finish", _TOOLS_MS)
         state.later(1500, self._replace_lost_replicas)
         self.use_every_key("unreachable without fix", writes=True)
         # A removed node that was added again during a partition is ignored until its ban ends.
@@ -56,7 +56,10 @@ class Recovery:
         self.use_every_key("unreachable after fix", writes=False)
 
     def use_every_key(self, failure: str, *, writes: bool) -> None:
-        """Reads, and writes, each key until that succeeds. Raises NotRecovered with `failure`."""
+        """Reads each key, and writes it if `writes` is set, retrying on errors.
+
+        On timeout, raises NotRecovered with `failure` as the start of the message.
+        """
         state = self._state
         client = HistoryClient(next(self._client_numbers), state, self._operations)
         simulation = state.cluster.simulation
@@ -88,7 +91,7 @@ class Recovery:
     def _wait_for(self, process: SimProcess) -> None:
         if not self._state.cluster.simulation.run_until(lambda: not process.alive, _TOOLS_MS):
             process.kill()
-            raise NotRecovered("tool hangs: it does not end")
+            raise NotRecovered("tool hangs: it did not finish")
 
     def _until(self, failure: str, problem: Callable[[], str], timeout_ms: int) -> None:
         simulation = self._state.cluster.simulation
@@ -99,7 +102,7 @@ class Recovery:
             simulation.run_for(_POLL_MS)
 
     def _replace_lost_replicas(self) -> None:
-        """A shard whose replica was wiped or removed takes no writes until an operator adds another."""
+        """Adds replicas as an operator would: a shard with too few replicas rejects all writes."""
         state = self._state
         if self._admin.is_idle and len(state.cluster.hosts) < 2 * HOSTS_MAX:
             for host in state.members():
@@ -128,4 +131,4 @@ class Recovery:
                 return f"master_link_status:down at {host.host}"
             if core.me.owned and host.node.server.lacks_in_sync_replicas:
                 return f"too few replicas in sync at {host.host}"
-        return "" if self._admin.is_idle else "add-node does not end"
+        return "" if self._admin.is_idle else "add-node did not finish"

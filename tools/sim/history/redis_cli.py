@@ -12,15 +12,17 @@ TIMEOUT_MS = 60_000
 def move_slot(
     cluster: Cluster, slot: int, source: Member, target: Member, batch: int, timeout_ms: int = TIMEOUT_MS
 ) -> None:
-    """Raises AdminError at the first error, and leaves the slot as it is then."""
-    giver, taker = cluster.client(source), cluster.client(target)
-    taker.call("CLUSTER", "SETSLOT", slot, "IMPORTING", source.id)
-    giver.call("CLUSTER", "SETSLOT", slot, "MIGRATING", target.id)
-    while keys := giver.call("CLUSTER", "GETKEYSINSLOT", slot, batch):
-        giver.call("MIGRATE", *target.address, "", 0, timeout_ms, "KEYS", *keys, timeout_s=TIMEOUT_MS / 1000)
-    taker.call("CLUSTER", "SETSLOT", slot, "NODE", target.id)
+    """Moves one slot. Raises AdminError at the first error, without any cleanup."""
+    source_client, target_client = cluster.client(source), cluster.client(target)
+    target_client.call("CLUSTER", "SETSLOT", slot, "IMPORTING", source.id)
+    source_client.call("CLUSTER", "SETSLOT", slot, "MIGRATING", target.id)
+    while keys := source_client.call("CLUSTER", "GETKEYSINSLOT", slot, batch):
+        source_client.call(
+            "MIGRATE", *target.address, "", 0, timeout_ms, "KEYS", *keys, timeout_s=TIMEOUT_MS / 1000
+        )
+    target_client.call("CLUSTER", "SETSLOT", slot, "NODE", target.id)
     try:
-        giver.call("CLUSTER", "SETSLOT", slot, "NODE", target.id)
+        source_client.call("CLUSTER", "SETSLOT", slot, "NODE", target.id)
     except ServerError as error:
         # A source that has lost its last slot may already be a replica of the target.
         if "SETSLOT only with masters" not in error.reply:

@@ -1,6 +1,7 @@
-"""Decides from the nodes' real state whether one of them may lose its data.
+"""Inspects the nodes' internal state to decide whether a fault may destroy a node's data.
 
-cluster-write-acks promises nothing when all holders of a write fail at once, so faults must leave one.
+cluster-write-acks guarantees nothing if all copies of a write are lost at once, so faults must leave one
+copy.
 """
 
 from __future__ import annotations
@@ -10,7 +11,7 @@ from starling.tools.sim.nodes.cluster import SimHost
 
 
 def is_redundant(state: RunState, host: SimHost) -> bool:
-    """Whether another running node holds everything that this node's shard has acknowledged."""
+    """Returns whether another running node has every write that this node's shard has acknowledged."""
     if len(core_of(host).peers) == 1:
         return True
     primary = _primary_of(state, host)
@@ -19,7 +20,7 @@ def is_redundant(state: RunState, host: SimHost) -> bool:
     core = core_of(primary)
     in_sync = core.agreed_in_sync
     if core.me.owned and not in_sync:
-        # Either nothing is promised, or the new primary does not know yet who has what.
+        # Either write acks are off, or a new primary does not know yet which replicas are in sync.
         return state.cluster.write_acks == 0
     if primary is not host and not core.is_comparing_data and _is_reliable(state, primary):
         # A primary without slots may have restarted empty without being marked so.
@@ -35,8 +36,11 @@ def is_redundant(state: RunState, host: SimHost) -> bool:
 
 
 def is_replaceable(state: RunState, host: SimHost) -> bool:
-    """Whether the cluster can do without this node for good: its data is redundant, and its shard is not
-    about to drop the replica that would have to be elected."""
+    """Returns whether the cluster can lose this node permanently.
+
+    Its data must be redundant, and its shard must not be removing from the in-sync set a replica that would
+    have to be elected.
+    """
     primary = _primary_of(state, host)
     if primary is None or not is_redundant(state, host):
         return False

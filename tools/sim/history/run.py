@@ -1,7 +1,7 @@
-"""One seed of `starling sim history`: whole nodes, recording clients, admin operations and faults at once.
+"""Runs one seed of `starling sim history`: clients, admin operations and faults, all concurrently.
 
-When the faults end, every key must be readable and writable without `fix`. Then `fix` must close all slots,
-and the history of every key, with the reads before and after `fix`, must be linearizable.
+After the faults end, every key must be readable and writable without `fix`. Then `fix` must close all open
+slots. The history of every key, including the reads before and after `fix`, must be linearizable.
 """
 
 from __future__ import annotations
@@ -39,8 +39,11 @@ _SETUP_MS = 60_000
 
 @dataclass
 class Outcome:
-    """The result of one seed. `wrong` has the operations on each key that is not linearizable, `stuck` all
-    other failures, and `trouble` the faults and admin operations."""
+    """The result of one seed. The field names are keys in the JSON output.
+
+    `wrong` has the operations on each key that is not linearizable, `stuck` describes all other failures, and
+    `trouble` logs the faults and admin operations.
+    """
 
     seed: int
     operations: int = 0
@@ -54,20 +57,20 @@ class Outcome:
 
     @property
     def is_broken(self) -> bool:
-        """Whether an acknowledged write is gone, clients saw something impossible, or recovery failed."""
+        """Whether an acknowledged write was lost, a history is not linearizable, or recovery failed."""
         appends = self.appends
         return bool(appends.lost or appends.doubled or appends.invented or self.wrong or self.stuck)
 
     @property
     def reason(self) -> str:
-        """What is wrong, in one line."""
+        """A one-line summary of the failures."""
         appends = self.appends
         parts = [
             f"{name}: {', '.join(found[:3])}" + (f" and {len(found) - 3} more" if len(found) > 3 else "")
             for name, found in (
                 ("lost", appends.lost),
-                ("twice", appends.doubled),
-                ("made up", appends.invented),
+                ("duplicated", appends.doubled),
+                ("never written", appends.invented),
                 ("not linearizable", tuple(self.wrong)),
             )
             if found
@@ -78,8 +81,9 @@ class Outcome:
 def try_history(
     seed: int, acks: int = 1, kinds: frozenset[str] = DEFAULT, *, with_timeline: bool = False
 ) -> Outcome:
-    """Runs one seed with the given kinds of operations and faults (see history_kinds)."""
-    # Each node has 16384 slot objects; scanning them over and over would take a quarter of the time.
+    """Runs one seed with the given kinds of operations and faults (see kinds.py)."""
+    # Each node has 16384 slot objects. The garbage collector would spend a quarter of the run time scanning
+    # them.
     was_enabled = gc.isenabled()
     gc.disable()
     try:
@@ -111,7 +115,7 @@ def _run(seed: int, acks: int, kinds: frozenset[str], with_timeline: bool) -> Ou
         _form(state, shards, rng)
         recovery.use_every_key("unreachable at the start", writes=True)
         for host in cluster.hosts:
-            # The cluster stands for one that was formed long ago, so a power cut cannot undo its setup.
+            # Model a cluster that was formed long ago, so that a power cut cannot undo its setup.
             for name in list(host.disk.unsynced):
                 host.disk.synced(name)
         for number in range(rng.choice((3, 4))):
@@ -127,15 +131,19 @@ def _run(seed: int, acks: int, kinds: frozenset[str], with_timeline: bool) -> Ou
     except NotRecovered as error:
         state.failures.append(str(error))
     except Exception as error:
-        # A real node would have died of it, or logged it and left its work undone.
+        # A real node would have crashed, or logged the exception and left its work unfinished.
         state.failures.append(f"exception: {error!r}")
         state.note("CHECK", traceback.format_exc())
-    return _judge(state, operations, recovery.keys)
+    return _evaluate(state, operations, recovery.keys)
 
 
 def _form(state: RunState, shards: int, rng: random.Random) -> None:
-    """Three primaries share the slots and always keep some, so that two can elect a successor of the third.
-    A fourth has no slots, or one under test, so that it can gain its first and lose its last."""
+    """Forms the cluster.
+
+    Three primaries share the slots and always keep some, so that two can elect a successor to the third. An
+    optional fourth has no slots or one test slot, so that runs cover gaining the first slot and losing the
+    last.
+    """
     cluster = state.cluster
     hosts = cluster.hosts
     owners = [min(slot // 5461, 2) for slot in range(16384)]
@@ -162,7 +170,7 @@ def _form(state: RunState, shards: int, rng: random.Random) -> None:
         )
 
 
-def _judge(state: RunState, operations: list[Operation], unreachable: list[str]) -> Outcome:
+def _evaluate(state: RunState, operations: list[Operation], unreachable: list[str]) -> Outcome:
     simulation = state.cluster.simulation
     outcome = Outcome(simulation.seed, len(operations), trouble=state.log, trace_hash=simulation.trace_hash())
     outcome.unknown = sum(each.returned_us == NEVER_US for each in operations)
@@ -178,7 +186,7 @@ def _judge(state: RunState, operations: list[Operation], unreachable: list[str])
 
 
 def _appends(operations: list[Operation]) -> Appends:
-    """Compares the appends with the last read of each list. Later ones need not be in it."""
+    """Compares the appends with the last read of each list. Appends that finish later may be absent."""
     reads = {each.key: each for each in operations if each.kind == READ_LIST}
     due = [
         each if each.returned_us <= reads[each.key].called_us else replace(each, returned_us=NEVER_US)

@@ -1,4 +1,4 @@
-"""What the clients, faults and admin operations of one simulated history share."""
+"""The state shared by the clients, faults and admin operations of one history run."""
 
 from __future__ import annotations
 
@@ -15,19 +15,19 @@ ADMIN_HOST = "10.9.9.8"
 
 
 def core_of(host: SimHost) -> Core:
-    """The cluster state of the node that runs, or last ran, on a host."""
+    """Returns the cluster core of the node that runs, or last ran, on a host."""
     assert host.node.core is not None
     return host.node.core
 
 
 def id_of(host: SimHost) -> str:
-    """That node's id."""
+    """Returns the id of the node that runs, or last ran, on a host."""
     return core_of(host).me.node_id
 
 
 @dataclass
 class RunState:
-    """One seed's cluster, and what is being done to it."""
+    """The cluster of one history run, and the status of its faults and admin operations."""
 
     cluster: SimCluster
     kinds: frozenset[str]
@@ -36,43 +36,45 @@ class RunState:
     any_crash: bool = False
     """All nodes have `appendfsync always` and keep their files, so any number of them may crash at once."""
     is_over: bool = False
-    """No more faults and operations begin."""
+    """Set when no more faults or operations may start."""
     leaving: set[str] = field(default_factory=set)
-    """Hosts on which del-node was begun: their data may go at any moment."""
+    """Hosts on which del-node has started. Their data can disappear at any moment."""
     failing: set[str] = field(default_factory=set)
     """Hosts whose system calls fail, so that their node may exit at any moment."""
     former_ids: dict[str, str] = field(default_factory=dict)
-    """The ids of nodes that were wiped, and their hosts."""
+    """Maps the old id of each wiped node to its host."""
     is_disturbed: bool = False
-    """A fault or a manual failover has happened."""
+    """Whether a fault or a manual failover has happened in this run."""
     wiped_primary: str = ""
     log: list[str] = field(default_factory=list)
-    """Faults and admin operations."""
+    """A timestamped line for each fault and admin operation."""
     failures: list[str] = field(default_factory=list)
     timeline: list[tuple[int, str, str]] | None = None
-    """Time, source and text of everything that helps debugging; None unless it was asked for."""
+    """Debugging entries as (time, source, text), or None unless --timeline was given."""
 
     def random(self, purpose: str) -> random.Random:
-        """A generator for one purpose, so that restricting one kind changes little else."""
+        """Returns a separate random generator per purpose, so that disabling one fault changes little
+        else.
+        """
         return random.Random(f"{purpose} {self.cluster.simulation.seed}")
 
     def later(self, delay_ms: float, action: Callable[[], None]) -> None:
-        """Schedules an action."""
+        """Schedules `action` to run after `delay_ms`."""
         simulation = self.cluster.simulation
         simulation.at(simulation.now_us + int(delay_ms * 1000), "history", "action", action)
 
     def note(self, source: str, text: str) -> None:
-        """Records a fault or an operation."""
+        """Records a fault or an admin operation in the log and the timeline."""
         self.log.append(f"{self.cluster.simulation.now_us} {text}")
         self.detail(source, text)
 
     def detail(self, source: str, text: str) -> None:
-        """Records something for the timeline only."""
+        """Records an entry in the timeline only."""
         if self.timeline is not None:
             self.timeline.append((self.cluster.simulation.now_us - START_US, source, text))
 
     def members(self) -> list[SimHost]:
-        """The running nodes that are part of the cluster."""
+        """Returns the hosts whose node is running and is part of the cluster."""
         return [
             host
             for host in self.cluster.alive()
@@ -80,19 +82,21 @@ class RunState:
         ]
 
     def may_disturb(self) -> bool:
-        """Whether a fault or a manual failover may begin: not before a wiped primary has been replaced."""
+        """Returns whether a fault or manual failover may start. Both wait until a wiped primary is
+        replaced.
+        """
         if not self.wiped_primary or "wipe-overlap" in self.kinds:
             return True
         peers = (core_of(host).peers.get(self.wiped_primary) for host in self.members())
         return not any(peer is not None and peer.owned for peer in peers)
 
     def replicas_of(self, primary: SimHost) -> list[SimHost]:
-        """The members that replicate a node."""
+        """Returns the running replicas of a primary."""
         return [host for host in self.members() if core_of(host).me.primary_id == id_of(primary)]
 
 
 def open_slots(state: RunState) -> str:
-    """Names a primary that has slots in migrating or importing state; empty if there is none."""
+    """Describes the migrating or importing slots of the first primary that has any, or returns ""."""
     for host in state.members():
         core = core_of(host)
         if not core.me.is_replica and (core.migrating or core.importing):

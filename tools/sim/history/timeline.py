@@ -16,7 +16,7 @@ _NODE_ID = re.compile(r"\b[0-9a-f]{40}\b")
 def timeline(
     state: RunState, operations: Iterable[Operation], keys: Collection[str], violations: Collection[Operation]
 ) -> list[str]:
-    """Lines that begin with the seconds since the simulation began. Node ids are shown as `<host>`."""
+    """Returns the timeline's lines, each starting with the elapsed seconds. Node ids appear as `<host>`."""
     entries = [
         entry
         for entry in state.timeline or ()

@@ -1,4 +1,4 @@
-"""A simulated cluster: nodes on hosts, a client that speaks RESP to them, and the faults that befall them."""
+"""A cluster of whole nodes on simulated hosts, and a RESP client for sending commands to them."""
 
 from __future__ import annotations
 
@@ -21,12 +21,14 @@ _CALL_TIMEOUT_MS = 30_000
 
 
 class NoReplyError(Exception):
-    """The connection has ended, or no reply came in time."""
+    """A command got no usable reply: the connection closed, the reply timed out, or it was an error."""
 
 
 class SimHost:
-    """A host: its disk, and the node that runs on it, if one does. `settings` override the cluster's from the
-    next start on."""
+    """A simulated machine with a disk and at most one running node.
+
+    `settings` override the cluster's directives, starting with the node's next start.
+    """
 
     def __init__(self, cluster: SimCluster, host: str) -> None:
         self.host = host
@@ -39,7 +41,7 @@ class SimHost:
         self.start()
 
     def start(self) -> None:
-        """Starts a node on what the disk holds."""
+        """Starts a new node process, which loads the files on this host's disk."""
         cluster = self._cluster
         self._runs += 1
         self.world = SimWorld(cluster.simulation, cluster.network, self.host, self.disk, self._runs)
@@ -47,20 +49,20 @@ class SimHost:
         self.node.start()
 
     def crash(self) -> None:
-        """kill -9."""
+        """Kills the node, like kill -9."""
         self.world.kill()
 
-    def call(self, *words: str | bytes) -> Reply:
-        """One command on a connection of its own."""
+    def call(self, *args: str | bytes) -> Reply:
+        """Sends one command on a new connection and returns the reply."""
         client = self._cluster.client(self.host)
         try:
-            return client.call(*words)
+            return client.call(*args)
         finally:
             client.close()
 
 
 class SimClient:
-    """A client's connection."""
+    """A client connection to a simulated node."""
 
     def __init__(self, simulation: Simulation) -> None:
         self._simulation = simulation
@@ -69,21 +71,20 @@ class SimClient:
         self._link: Link | None = None
         self._ended = False
 
-    def call(self, *words: str | bytes) -> Reply:
-        """Sends a command and lets time pass until its reply is there. Raises NoReplyError."""
+    def call(self, *args: str | bytes) -> Reply:
+        """Sends a command and runs the simulation until the reply arrives. Raises NoReplyError."""
         run_until = self._simulation.run_until
         if (
             not run_until(lambda: self._link is not None or self._ended, _CALL_TIMEOUT_MS)
             or self._link is None
         ):
             raise NoReplyError("not connected")
-        self._link.write(encode_command([word.encode() if isinstance(word, str) else word for word in words]))
+        self._link.write(encode_command([arg.encode() if isinstance(arg, str) else arg for arg in args]))
         if not run_until(lambda: bool(self._replies) or self._ended, _CALL_TIMEOUT_MS) or not self._replies:
-            raise NoReplyError(str(words[0]))
+            raise NoReplyError(str(args[0]))
         return self._replies.popleft()
 
     def close(self) -> None:
-        """Ends it."""
         if self._link is not None:
             self._link.close()
 
@@ -99,29 +100,29 @@ class SimClient:
 
 
 class _Sender:
-    """Sends a command when it is connected, and leaves with the reply."""
+    """An endpoint that sends one command once connected, and disconnects when the reply arrives."""
 
-    def __init__(self, words: list[bytes]) -> None:
-        self._words = words
+    def __init__(self, args: list[bytes]) -> None:
+        self._args = args
         self._link: Link | None = None
 
     def connected(self, link: Link) -> None:
         self._link = link
-        link.write(encode_command(self._words))
+        link.write(encode_command(self._args))
 
     def received(self, _data: bytes) -> None:
         if self._link is not None:
             self._link.close()
 
     def closed(self, _reason: str) -> None:
-        """Whatever came of it."""
+        """Ignores the close, because no caller waits for the result."""
 
 
 class SimCluster:
-    """Nodes on hosts 10.0.0.1, 10.0.0.2, ... in one simulation."""
+    """A set of nodes that run on the hosts 10.0.0.1, 10.0.0.2, ... of one simulation."""
 
     def __init__(self, seed: int, count: int, **settings: str) -> None:
-        """`settings` are directives for every node, with underscores."""
+        """`settings` are config directives for every node, written with underscores instead of hyphens."""
         self.simulation = Simulation(seed)
         self.network = Network(self.simulation)
         self._settings = settings
@@ -129,51 +130,53 @@ class SimCluster:
         self.hosts = [SimHost(self, f"10.0.0.{number}") for number in range(1, count + 1)]
 
     def add_host(self) -> SimHost:
-        """Starts one more node, which knows no other."""
+        """Starts another node, which has not joined the cluster yet."""
         self.hosts.append(SimHost(self, f"10.0.0.{len(self.hosts) + 1}"))
         return self.hosts[-1]
 
     def options(self, **overrides: str) -> Options:
-        """A node's options."""
+        """Builds a node's configuration from the defaults, the cluster's settings and `overrides`."""
         options = Options()
-        given = {"port": str(PORT), "cluster-enabled": "yes", "protected-mode": "no", "save": ""}
+        defaults = {"port": str(PORT), "cluster-enabled": "yes", "protected-mode": "no", "save": ""}
         for name, value in (
-            given | {key.replace("_", "-"): word for key, word in (self._settings | overrides).items()}
+            defaults | {key.replace("_", "-"): arg for key, arg in (self._settings | overrides).items()}
         ).items():
             options.set(name, [value])
         return options
 
     def client(self, host: str) -> SimClient:
-        """A new connection to a node."""
+        """Opens a client connection to the node on `host`."""
         client = SimClient(self.simulation)
         self._client_world.connect(host, PORT, client)
         return client
 
     @property
     def write_acks(self) -> int:
-        """The nodes' cluster-write-acks."""
+        """The configured value of cluster-write-acks."""
         return int(self._settings.get("cluster_write_acks", "0"))
 
     def connect(self, host: str, endpoint: Endpoint) -> None:
-        """A client's connection to a node, for an endpoint of its own."""
+        """Opens a client connection to the node on `host`, handled by the caller's endpoint."""
         self._client_world.connect(host, PORT, endpoint)
 
-    def send(self, host: str, *words: str) -> None:
-        """A command whose reply nobody waits for."""
-        self.connect(host, _Sender([word.encode() for word in words]))
+    def send(self, host: str, *args: str) -> None:
+        """Sends a command without waiting for its reply."""
+        self.connect(host, _Sender([arg.encode() for arg in args]))
 
     def until(self, condition: Callable[[], bool], timeout_ms: int) -> None:
-        """Lets time pass until the condition holds. Raises TimeoutError."""
+        """Runs the simulation until the condition holds. Raises TimeoutError."""
         if not self.simulation.run_until(condition, timeout_ms):
             raise TimeoutError(f"seed {self.simulation.seed}")
 
     def form(self, primaries: int) -> None:
-        """Meets all nodes, spreads the slots over the first ones, and makes the others their replicas."""
+        """Joins all nodes, splits the slots among the first `primaries`, and makes the rest their
+        replicas.
+        """
         first = self.hosts[0]
         for other in self.hosts[1:]:
             self._expect_ok(first.call("CLUSTER", "MEET", other.host, str(PORT)))
-        everyone = len(self.hosts)
-        self.until(lambda: all(self._knows(host, everyone) for host in self.hosts), 60_000)
+        node_count = len(self.hosts)
+        self.until(lambda: all(self._knows(host, node_count) for host in self.hosts), 60_000)
         share = 16384 // primaries
         for index, host in enumerate(self.hosts[:primaries]):
             last = 16383 if index == primaries - 1 else (index + 1) * share - 1
@@ -185,29 +188,29 @@ class SimCluster:
         self.until(lambda: all(self.is_ok(host) for host in self.hosts) and self.agree(), 60_000)
 
     def agree(self) -> bool:
-        """Whether all that run have the same view."""
+        """Returns whether all running nodes have the same view of the cluster."""
         cores = [host.node.core for host in self.alive()]
         return len({core.view_hash for core in cores if core is not None}) == 1
 
     def set(self, key: str, value: str) -> None:
-        """SET, going where MOVED points. Raises NoReplyError where a node refuses for another reason."""
+        """Runs SET, following MOVED redirects. Raises NoReplyError on any other error."""
         self._redirected("SET", key, value)
 
     def get(self, key: str) -> Reply:
-        """GET, going where MOVED points."""
+        """Runs GET, following MOVED redirects."""
         return self._redirected("GET", key)
 
-    def ask(self, *words: str) -> Reply:
-        """Any command, going where MOVED points. Raises NoReplyError for any other error."""
-        return self._redirected(*words)
+    def ask(self, *args: str) -> Reply:
+        """Runs a command, following MOVED redirects. Raises NoReplyError on any other error."""
+        return self._redirected(*args)
 
     def alive(self) -> list[SimHost]:
-        """The hosts with a running node."""
+        """Returns the hosts whose node is running."""
         return [host for host in self.hosts if host.world.alive]
 
     @staticmethod
     def is_ok(host: SimHost) -> bool:
-        """cluster_state:ok, as this node sees it."""
+        """Returns whether the host's node reports cluster_state:ok."""
         return host.node.core is not None and host.node.core.is_ok
 
     @staticmethod
@@ -220,10 +223,10 @@ class SimCluster:
         if reply != b"OK":
             raise NoReplyError(repr(reply))
 
-    def _redirected(self, *words: str) -> Reply:
+    def _redirected(self, *args: str) -> Reply:
         host = self.alive()[0]
         for _ in range(8):
-            reply = host.call(*words)
+            reply = host.call(*args)
             if not isinstance(reply, ErrorReply):
                 return reply
             if not reply.startswith(b"MOVED"):

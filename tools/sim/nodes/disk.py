@@ -1,4 +1,4 @@
-"""The simulated disk: files that outlive a process, and what a power cut leaves of them."""
+"""A simulated disk whose files survive a process crash, and whose unsynced data a power cut can lose."""
 
 from __future__ import annotations
 
@@ -15,44 +15,51 @@ Later = Callable[[int, str, Callable[[], None]], Event]
 
 
 class SimDisk:
-    """A host's files. They outlive its processes. `unsynced` has what a file was (None: not there) before
-    what was done to it without an fsync; those in `whole` were replaced or removed, the others have grown.
-    `changes_left` is after how many changes the power fails, in the middle of one; None: it does not.
-    `errors` makes the host's system calls fail, also those that do not touch the disk."""
+    """The files of one host, which persist across its processes.
+
+    - `unsynced` maps each file with unsynced changes to its last synced content (None if it did not exist).
+    - `replaced` names the unsynced files that were replaced or removed. The others were appended to.
+    - `changes_left` is the number of changes that succeed before the power fails during the next one. None
+      disables this.
+    - `errors` injects failures into the host's system calls, including those that do not touch the disk.
+    """
 
     def __init__(self) -> None:
         self.errors = ErrorInjector()
         self.contents: dict[str, bytes] = {}
         self.locks: set[str] = set()
         self.unsynced: dict[str, bytes | None] = {}
-        self.whole: set[str] = set()
+        self.replaced: set[str] = set()
         self.changes_left: int | None = None
         self.power_fails: Callable[[], None] = lambda: None
 
-    def changing(self) -> None:
-        """Called within each change, before it is sure to last."""
+    def count_change(self) -> None:
+        """Counts a change that is not durable yet, and cuts the power when `changes_left` runs out."""
         if self.changes_left is not None:
             self.changes_left -= 1
             if self.changes_left < 0:
                 self.power_fails()
 
-    def unsure(self, name: str, *, whole: bool) -> None:
-        """A change to this file begins that the next synced() makes last."""
+    def mark_unsynced(self, name: str, *, replaced: bool) -> None:
+        """Remembers a file's durable content before a change, which the next synced() makes durable."""
         self.unsynced.setdefault(name, self.contents.get(name))
-        if whole:
-            self.whole.add(name)
+        if replaced:
+            self.replaced.add(name)
 
     def synced(self, name: str) -> None:
-        """What this file is now, it is for good."""
+        """Marks the file's current content as durable."""
         self.unsynced.pop(name, None)
-        self.whole.discard(name)
+        self.replaced.discard(name)
 
     def cut_power(self, rng: random.Random) -> None:
-        """What was not synced is lost: of what was appended a part, from any byte on; of what was replaced
-        or removed all or nothing."""
+        """Randomly discards unsynced changes.
+
+        Appended data is truncated at a random byte. A replacement or removal is either kept or undone
+        entirely.
+        """
         for name, before in sorted(self.unsynced.items()):
             now = self.contents.get(name, b"")
-            if before is not None and name not in self.whole and now.startswith(before):
+            if before is not None and name not in self.replaced and now.startswith(before):
                 self.contents[name] = now[: rng.randint(len(before), len(now))]
             elif rng.random() < 0.5:
                 if before is None:
@@ -60,11 +67,11 @@ class SimDisk:
                 else:
                     self.contents[name] = before
         self.unsynced.clear()
-        self.whole.clear()
+        self.replaced.clear()
 
 
 class SimFiles:
-    """cluster.node.world.Files on a SimDisk."""
+    """Implements `cluster.node.world.Files` on a SimDisk."""
 
     def __init__(self, simulation: Simulation, host: str, disk: SimDisk) -> None:
         self._simulation = simulation
@@ -91,16 +98,16 @@ class SimFiles:
 
     def _write(self, kind: str, name: str, data: bytes) -> None:
         self._simulation.note(self._host, f"{kind} {name} {len(data)} {zlib.crc32(data):08x}")
-        self._disk.unsure(name, whole=True)
+        self._disk.mark_unsynced(name, replaced=True)
         self._disk.contents[name] = data
-        self._disk.changing()
+        self._disk.count_change()
 
     def sync_soon(self, name: str) -> None:
         self._check("files.sync_soon")
         self._disk.synced(name)
 
     def enter(self, folder: str) -> str:
-        """There is one folder only."""
+        """Does not change directory, because the simulated disk has only one."""
         self._check("files.enter")
         return folder
 
@@ -124,13 +131,13 @@ class SimFiles:
 
     def truncate(self, name: str, size_bytes: int) -> None:
         self._check("files.truncate")
-        self._disk.changing()
+        self._disk.count_change()
         self._disk.contents[name] = self._disk.contents[name][:size_bytes]
         self._disk.synced(name)
 
     def rename(self, old: str, new: str) -> None:
         self._check("files.rename")
-        self._disk.changing()
+        self._disk.count_change()
         before = self._disk.unsynced.get(old)
         self._disk.synced(old)
         self._disk.synced(new)
@@ -140,16 +147,16 @@ class SimFiles:
         self._check("files.sync_folder")
 
     def make_folder(self, name: str) -> None:
-        """Folders are nothing but parts of names here."""
+        """Creates nothing, because a directory is only a prefix of file names on the simulated disk."""
         del name
         self._check("files.make_folder")
 
     def remove(self, name: str) -> None:
         self._check("files.remove")
         if name in self._disk.contents:
-            self._disk.unsure(name, whole=True)
+            self._disk.mark_unsynced(name, replaced=True)
             del self._disk.contents[name]
-            self._disk.changing()
+            self._disk.count_change()
 
     def lock(self, name: str) -> bool:
         self._check("files.lock")
@@ -160,7 +167,7 @@ class SimFiles:
 
 
 class SimAppendFile:
-    """cluster.node.world.AppendFile on a SimDisk."""
+    """Implements `cluster.node.world.AppendFile` on a SimDisk."""
 
     def __init__(self, later: Later, disk: SimDisk, name: str) -> None:
         disk.errors.check("open_append")
@@ -168,7 +175,7 @@ class SimAppendFile:
         self._disk = disk
         self._name = name
         if name not in disk.contents:
-            disk.changing()
+            disk.count_change()
             disk.contents[name] = b""
             disk.synced(name)
 
@@ -178,20 +185,20 @@ class SimAppendFile:
 
     def write(self, data: bytes) -> None:
         self._disk.errors.check("file.write")
-        self._disk.unsure(self._name, whole=False)
+        self._disk.mark_unsynced(self._name, replaced=False)
         self._disk.contents[self._name] += data
-        self._disk.changing()
+        self._disk.count_change()
 
     def sync(self) -> None:
         self._disk.errors.check("file.sync")
         self._sync()
 
     def _sync(self) -> None:
-        self._disk.changing()
+        self._disk.count_change()
         self._disk.synced(self._name)
 
     def sync_soon(self, done: Callable[[str], None]) -> None:
-        """What was written when it began is on disk when it ends."""
+        """Starts a background fsync, which covers only the data written before this call."""
         covered = self._disk.contents[self._name]
 
         def end() -> None:
@@ -208,4 +215,4 @@ class SimAppendFile:
         self._later(_SYNC_US, "fsync", end)
 
     def close(self) -> None:
-        """There is nothing to let go of."""
+        """Does nothing, because a simulated file holds no descriptor."""

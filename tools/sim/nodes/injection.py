@@ -39,7 +39,7 @@ CALLS_BY_ERROR: Final = {
     "ENOMEM": SYSTEM_CALLS,
     "MemoryError": ALL_CALLS,
 }
-"""Where each error occurs on a real machine."""
+"""The calls that can fail with each error on a real machine."""
 
 _MARK = "injected by the simulator"
 
@@ -66,7 +66,7 @@ class _Rule:
 
 
 class ErrorInjector:
-    """The failures planned for one host. They apply to every process on it until clear().
+    """Holds the failure rules of one host. They apply to every process on the host until clear().
 
     `failed` lists the (call, error) pairs injected so far. If `trace` is a list, every call is added to it.
     """
@@ -106,7 +106,7 @@ class ErrorInjector:
             raise error
 
     def reason(self, call: str) -> str:
-        """For calls that report failure through a callback: the error's text, or "" for success."""
+        """Like check(), for calls that report failure through a callback. Returns the error text or ""."""
         error = self._draw(call)
         return "" if error is None else error_text(error)
 

@@ -1,4 +1,4 @@
-"""Simulated links and datagrams: latency, loss and cuts, from the simulation's one source of randomness."""
+"""The node simulator's network: TCP streams and UDP datagrams with latency, loss and partitions."""
 
 from __future__ import annotations
 
@@ -20,16 +20,17 @@ _SYN_RETRY_US = 1_000_000
 
 @dataclass(slots=True)
 class Conditions:
-    """How the network is now. `loss` is the share of datagrams lost; streams lose nothing, they wait."""
+    """The current network quality. `loss` is the fraction of datagrams dropped; streams lose no data."""
 
     latency_us: int = 500
     jitter_us: int = 500
     loss: float = 0.0
 
 
-class Place(Protocol):
-    """Where code runs: a node's process on a host. A place that is paused gets its events later; a dead one
-    never.
+class SocketOwner(Protocol):
+    """A simulated process that owns sockets.
+
+    Its run() defers callbacks while the process is paused, and drops them once the process is dead.
     """
 
     host: str
@@ -43,38 +44,40 @@ Received = Callable[[bytes, str, int], None]
 
 
 class Network:
-    """All hosts, what listens on them, and which pairs of hosts cannot reach each other. `names` leads from a
-    name to the host that has it."""
+    """Tracks the listening ports of all hosts and the partitions between hosts.
+
+    `names` is the simulated DNS, which maps hostnames to IP addresses.
+    """
 
     def __init__(self, simulation: Simulation) -> None:
         self.simulation = simulation
         self.conditions = Conditions()
         self.names: dict[str, str] = {}
-        self.streams: dict[tuple[str, int], tuple[Place, Accept]] = {}
-        self.datagrams: dict[tuple[str, int], tuple[Place, Received]] = {}
+        self.streams: dict[tuple[str, int], tuple[SocketOwner, Accept]] = {}
+        self.datagrams: dict[tuple[str, int], tuple[SocketOwner, Received]] = {}
         self._cut: set[frozenset[str]] = set()
         self._next_port = 40000
 
     def cut(self, *groups: list[str]) -> None:
-        """Parts the groups of hosts from each other; within a group all is well."""
+        """Partitions the groups of hosts from each other. Hosts within a group stay connected."""
         for index, group in enumerate(groups):
             for other in groups[index + 1 :]:
                 self._cut |= {frozenset((one, two)) for one in group for two in other}
 
     def heal(self) -> None:
-        """Ends all cuts."""
+        """Removes all partitions."""
         self._cut.clear()
 
     def is_cut(self, one: str, two: str) -> bool:
-        """Whether nothing passes between two hosts."""
+        """Returns whether a partition separates the two hosts."""
         return frozenset((one, two)) in self._cut
 
     def delay_us(self) -> int:
-        """How long the next thing takes to arrive."""
+        """Draws a random transit time for one packet."""
         return self.conditions.latency_us + self.simulation.random.randrange(self.conditions.jitter_us + 1)
 
     def send_datagram(self, data: bytes, source: tuple[str, int], target: tuple[str, int]) -> None:
-        """Delivers it, unless it is lost."""
+        """Schedules the delivery of a datagram, unless packet loss or a partition drops it."""
         lost = self.simulation.random.random() < self.conditions.loss
         if lost or self.is_cut(source[0], target[0]):
             self.simulation.note(source[0], f"lost to {target[0]}:{target[1]}")
@@ -90,9 +93,14 @@ class Network:
         self.simulation.at(self.simulation.now_us + self.delay_us(), target[0], what, arrive)
 
     def connect(
-        self, place: Place, target: tuple[str, int], endpoint: Endpoint, timeout_ms: int, stall_ms: int = 0
+        self,
+        place: SocketOwner,
+        target: tuple[str, int],
+        endpoint: Endpoint,
+        timeout_ms: int,
+        stall_ms: int = 0,
     ) -> None:
-        """Opens a stream; the endpoint hears of it, or of the failure."""
+        """Opens a stream. The endpoint later gets connected(), or closed() if the attempt fails."""
         self._next_port += 1
         source = (place.host, self._next_port)
         simulation = self.simulation
@@ -115,25 +123,27 @@ class Network:
             elif target not in self.streams:
                 fail("Connection refused", self.delay_us())
             else:
-                there, accept = self.streams[target]
-                join(self, (place, source, endpoint), (there, target, accept()), stall_ms)
+                listener, accept = self.streams[target]
+                join(self, (place, source, endpoint), (listener, target, accept()), stall_ms)
 
         what = f"connect from {source[0]}:{source[1]} to port {target[1]}"
         simulation.at(simulation.now_us + self.delay_us(), target[0], what, arrive)
 
-    def bind_stream(self, place: Place, host: str, port: int, accept: Accept) -> Callable[[], None]:
-        """Listens; what it returns ends that. Raises OSError."""
+    def bind_stream(self, place: SocketOwner, host: str, port: int, accept: Accept) -> Callable[[], None]:
+        """Listens for streams and returns a function that stops listening. Raises OSError."""
         return _bind(self.streams, (host, port), (place, accept))
 
-    def bind_datagrams(self, place: Place, host: str, port: int, received: Received) -> Callable[[], None]:
-        """Takes datagrams; what it returns ends that. Raises OSError."""
+    def bind_datagrams(
+        self, place: SocketOwner, host: str, port: int, received: Received
+    ) -> Callable[[], None]:
+        """Binds a datagram port and returns a function that unbinds it. Raises OSError."""
         return _bind(self.datagrams, (host, port), (place, received))
 
-    def drop_process(self, place: Place) -> None:
-        """What listened for a process that has ended does so no more."""
-        for key in [key for key, (owner, _) in self.streams.items() if owner is place]:
+    def drop_process(self, place: SocketOwner) -> None:
+        """Releases the ports of a process that has exited."""
+        for key in [key for key, (bound, _) in self.streams.items() if bound is place]:
             del self.streams[key]
-        for key in [key for key, (owner, _) in self.datagrams.items() if owner is place]:
+        for key in [key for key, (bound, _) in self.datagrams.items() if bound is place]:
             del self.datagrams[key]
 
 
@@ -142,17 +152,19 @@ def _bind(table: dict[tuple[str, int], _T], key: tuple[str, int], entry: _T) -> 
         raise OSError(errno.EADDRINUSE, "Address already in use")
     table[key] = entry
 
-    def forget() -> None:
+    def unbind() -> None:
         table.pop(key, None)
 
-    return forget
+    return unbind
 
 
-End = tuple[Place, tuple[str, int], Endpoint]
+End = tuple[SocketOwner, tuple[str, int], Endpoint]
 
 
 def join(network: Network, one: End, two: End, stall_ms: int = 0) -> None:
-    """Connects two endpoints; the first gives up when nothing of what it has written arrives for so long."""
+    """Connects two endpoints. With `stall_ms`, the first times out if its data stays undelivered that
+    long.
+    """
     first = SimLink(network, one, two[1], stall_ms)
     second = SimLink(network, two, one[1])
     first.peer, second.peer = second, first
@@ -161,7 +173,7 @@ def join(network: Network, one: End, two: End, stall_ms: int = 0) -> None:
 
 
 class SimLink:
-    """One end of a stream: cluster.node.world.Link."""
+    """One end of a simulated TCP stream. Implements `cluster.node.world.Link`."""
 
     peer: SimLink
 
@@ -179,7 +191,7 @@ class SimLink:
         self.place.links.append(self)
 
     def start(self) -> None:
-        """The connection is there."""
+        """Notifies the endpoint that the connection is established."""
         self._endpoint.connected(self)
 
     def write(self, data: bytes | bytearray) -> None:
@@ -216,34 +228,34 @@ class SimLink:
         return self._unsent
 
     def _transmit(self, data: bytes | None) -> None:
-        """In order, whatever the delays."""
+        """Queues data for in-order delivery. None stands for the end of the stream."""
         ready_us = self._network.simulation.now_us + self._network.delay_us()
         self._leaving.append((ready_us, data))
         if len(self._leaving) == 1:
-            self._plan_delivery(ready_us)
+            self._schedule_delivery(ready_us)
 
-    def _plan_delivery(self, when_us: int) -> None:
+    def _schedule_delivery(self, when_us: int) -> None:
         data = self._leaving[0][1]
-        told = "end" if data is None else f"{len(data)} {zlib.crc32(data):08x}"
-        what = f"stream from {self.local_address[0]}:{self.local_address[1]} {told}"
+        summary = "end" if data is None else f"{len(data)} {zlib.crc32(data):08x}"
+        what = f"stream from {self.local_address[0]}:{self.local_address[1]} {summary}"
         self._network.simulation.at(when_us, self.peer.place.host, what, self._deliver)
 
     def _deliver(self) -> None:
         if self._network.is_cut(self.place.host, self.peer.place.host):
-            # What meets a cut is tried again until the cut is healed.
+            # Retransmit until the partition heals or the stall timeout expires.
             now_us = self._network.simulation.now_us
             if self._stall_us and now_us - self._leaving[0][0] >= self._stall_us:
                 self._leaving.clear()
                 self._end_later("Connection timed out")
             else:
-                self._plan_delivery(now_us + _RETRANSMIT_US)
+                self._schedule_delivery(now_us + _RETRANSMIT_US)
             return
         _, data = self._leaving.popleft()
         self._unsent -= len(data or b"")
         self.peer._arriving.append(data)
         self.peer.place.run(self.peer._read)
         if self._leaving:
-            self._plan_delivery(self._leaving[0][0])
+            self._schedule_delivery(self._leaving[0][0])
 
     def _read(self) -> None:
         while self._arriving and not self._paused and not self._closed:
@@ -270,7 +282,7 @@ class SimLink:
             self._endpoint.closed(reason)
 
     def owner_died(self) -> None:
-        """The process has been killed: the system closes its streams for it."""
+        """Closes the stream after its process was killed, as the kernel would."""
         if not self._closed:
             self._closed = True
             self._transmit(None)

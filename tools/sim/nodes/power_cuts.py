@@ -1,8 +1,8 @@
-"""Power cuts under write load, and what is left: one node with an append only file on a simulated disk.
+"""`starling sim power-cuts`: checks the appendfsync guarantees of one node under simulated power cuts.
 
-A seed has some writers, rewrites in between, and several cuts one after the other on the same disk: at any
-moment, or in the middle of any change to the disk, of those of the start that follows a cut as well. What was
-not synced is lost or torn. Then the promise of appendfsync is looked at.
+Each seed runs a few writers and occasional AOF rewrites, and cuts the power several times on the same disk. A
+cut comes at a random time or in the middle of a disk change, including changes during the restart after a
+cut. Unsynced data is lost or torn. After each restart, the data is compared with the acknowledged writes.
 """
 
 from __future__ import annotations
@@ -28,14 +28,13 @@ _CHANGES_MAX = 150
 _STARTS_MAX = 100
 
 
-class PromiseBroken(Exception):
-    """What was promised is not there."""
+class DurabilityViolation(Exception):
+    """The node violated the durability guarantee of its appendfsync policy."""
 
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """What a seed came to: how many writes were acknowledged and how many of those were lost, over all cuts;
-    `broken` is empty where that was allowed."""
+    """The result of one seed, summed over all power cuts. `broken` describes the violation, or is empty."""
 
     seed: int
     policy: str
@@ -45,12 +44,12 @@ class Outcome:
 
 
 class Writer:
-    """A client that appends numbers to a list of its own, now and then two in a transaction."""
+    """A client that appends consecutive numbers to its own list, sometimes two in one transaction."""
 
     def __init__(self, simulation: Simulation, rng: random.Random, key: str) -> None:
         self.key = key.encode()
         self.acknowledged_ms: list[int] = []
-        """When each number was acknowledged, in their order."""
+        """The time at which each number was acknowledged, indexed by the number."""
         self._simulation = simulation
         self._rng = rng
         self._reader = ReplyReader()
@@ -59,16 +58,15 @@ class Writer:
         self._numbers = 0
 
     def connected(self, link: Link) -> None:
-        """The connection stands."""
         self._link = link
         self._write()
 
     def received(self, data: bytes) -> None:
-        """Replies: the last of a request's acknowledges it."""
+        """Records a write as acknowledged once all of its replies have arrived, and schedules the next."""
         self._reader.feed(data)
         for reply in self._reader.replies():
             if isinstance(reply, ErrorReply):
-                raise PromiseBroken(f"{self.key.decode()} got {reply!r}")
+                raise DurabilityViolation(f"{self.key.decode()} got {reply!r}")
             self._missing -= 1
             if not self._missing:
                 self.acknowledged_ms += [self._simulation.now_ms] * self._numbers
@@ -76,7 +74,6 @@ class Writer:
                 self._simulation.at(self._simulation.now_us + delay_us, "writer", "write", self._write)
 
     def closed(self, _reason: str) -> None:
-        """The node is gone."""
         self._link = None
 
     def _write(self) -> None:
@@ -92,7 +89,7 @@ class Writer:
 
 
 class Trial:
-    """One seed's node."""
+    """Runs the power cuts of one seed against one node."""
 
     def __init__(self, seed: int, policy: str) -> None:
         self._rng = random.Random(f"power {seed} {policy}")
@@ -117,16 +114,16 @@ class Trial:
         self.lost = 0
 
     def run(self) -> None:
-        """Raises PromiseBroken."""
-        for turn in range(_CUTS):
-            writers = self._work(turn)
-            self._start_again()
-            self._look(writers)
+        """Repeatedly writes, cuts the power, restarts and checks the data. Raises DurabilityViolation."""
+        for round_number in range(_CUTS):
+            writers = self._write_until_cut(round_number)
+            self._restart()
+            self._check(writers)
 
-    def _work(self, turn: int) -> list[Writer]:
-        """Writes until the power is cut."""
+    def _write_until_cut(self, round_number: int) -> list[Writer]:
+        """Runs writers until the power is cut, and returns them."""
         rng, simulation, disk = self._rng, self._cluster.simulation, self._host.disk
-        writers = [Writer(simulation, rng, f"list:{turn}:{number}") for number in range(_WRITERS)]
+        writers = [Writer(simulation, rng, f"list:{round_number}:{number}") for number in range(_WRITERS)]
         for writer in writers:
             self._client_world.connect(self._host.host, PORT, writer)
         simulation.run_for(rng.randrange(50))
@@ -151,8 +148,8 @@ class Trial:
         self._host.disk.changes_left = None
         self._host.disk.cut_power(self._rng)
 
-    def _start_again(self) -> None:
-        """The power may fail while it starts, too."""
+    def _restart(self) -> None:
+        """Restarts the node, sometimes cutting the power again during startup."""
         for tried in range(_STARTS_MAX):
             self._host.disk.changes_left = tried if self._rng.random() < 0.3 else None
             try:
@@ -162,49 +159,51 @@ class Trial:
                 continue
             self._host.disk.changes_left = None
             return
-        raise PromiseBroken("it does not start any more")
+        raise DurabilityViolation("the node no longer starts")
 
-    def _look(self, writers: list[Writer]) -> None:
+    def _check(self, writers: list[Writer]) -> None:
         for key, count in self._kept.items():
-            found = self._found(key)
+            found = self._read_list(key)
             if len(found) != count:
-                raise PromiseBroken(f"{key.decode()} had {count} after the last cut, and has {len(found)}")
+                raise DurabilityViolation(
+                    f"{key.decode()} had {count} after the last cut, and has {len(found)}"
+                )
         for writer in writers:
-            found = self._found(writer.key)
+            found = self._read_list(writer.key)
             self._kept[writer.key] = len(found)
-            self._judge(writer, found)
+            self._check_writer(writer, found)
 
-    def _found(self, key: bytes) -> list[int]:
+    def _read_list(self, key: bytes) -> list[int]:
         reply = self._host.call("LRANGE", key, "0", "-1")
         if not isinstance(reply, list):
-            raise PromiseBroken(f"LRANGE gave {reply!r}")
+            raise DurabilityViolation(f"LRANGE gave {reply!r}")
         return [int(str(each, "ascii")) for each in reply if isinstance(each, bytes)]
 
-    def _judge(self, writer: Writer, found: list[int]) -> None:
+    def _check_writer(self, writer: Writer, found: list[int]) -> None:
         key, acknowledged_ms = writer.key.decode(), writer.acknowledged_ms
         if found != list(range(len(found))):
-            raise PromiseBroken(f"{key} has gaps: {found}")
+            raise DurabilityViolation(f"{key} has gaps: {found}")
         if found and found[-1] % 5 == 0:
-            raise PromiseBroken(f"{key} ends with half a transaction: {found[-3:]}")
+            raise DurabilityViolation(f"{key} ends with half a transaction: {found[-3:]}")
         lost_ms = acknowledged_ms[len(found) :]
         self.acknowledged += len(acknowledged_ms)
         self.lost += len(lost_ms)
         if lost_ms and self._policy == "always":
-            raise PromiseBroken(f"{key} lost {len(lost_ms)} acknowledged writes")
+            raise DurabilityViolation(f"{key} lost {len(lost_ms)} acknowledged writes")
         if lost_ms and self._cut_ms - lost_ms[0] >= LOSS_MS_MAX:
-            raise PromiseBroken(
+            raise DurabilityViolation(
                 f"{key} lost a write acknowledged {self._cut_ms - lost_ms[0]} ms before the cut"
             )
 
 
 def try_power_cuts(job: tuple[int, str]) -> Outcome:
-    """Runs a seed under an appendfsync policy."""
+    """Runs one job, given as (seed, appendfsync policy)."""
     seed, policy = job
     trial = Trial(seed, policy)
     broken = ""
     try:
         trial.run()
     except Exception as error:
-        # Whatever a node raises is a finding as well: it would have died of it.
+        # Any exception counts as a failure, because it would crash a real node.
         broken = f"{type(error).__name__}: {error}"
     return Outcome(seed, policy, trial.acknowledged, trial.lost, broken)

@@ -20,7 +20,7 @@ from starling.tools.sim.nodes.cluster import SimCluster
 from starling.tools.sim.nodes.network import SimLink
 
 Tap = Callable[[str, bytes], None]
-"""Called with a node's host and the bytes that are about to be sent to it, or have come from it."""
+"""A hook that receives a node's host and the bytes about to be sent to it or just received from it."""
 
 
 class Killed(BaseException):
@@ -28,8 +28,10 @@ class Killed(BaseException):
 
 
 class SimProcess:
-    """One process on a client host; a Place of the network. `body` starts with the simulation's next event,
-    and what it raises leaves Simulation.step()."""
+    """A client process that runs `body` in the simulation. It implements the network's SocketOwner.
+
+    `body` starts with the simulation's next event. Its exceptions propagate out of Simulation.step().
+    """
 
     def __init__(self, cluster: SimCluster, host: str, body: Callable[[SimProcess], None]) -> None:
         self.host = host
@@ -56,7 +58,7 @@ class SimProcess:
             body(self)
         except Killed:
             if self.alive:
-                raise RuntimeError("a process has used the socket of one that has ended") from None
+                raise RuntimeError("a process has used the socket of a process that has exited") from None
         finally:
             self._end()
 
@@ -66,7 +68,9 @@ class SimProcess:
             link.owner_died()
 
     def kill(self) -> None:
-        """kill -9: its connections close, and its cleanup code can send nothing."""
+        """Kills the process like kill -9: its connections close, and its cleanup code cannot send
+        anything.
+        """
         self._end()
         if getcurrent() is self._greenlet:
             raise Killed
@@ -91,7 +95,7 @@ class SimProcess:
                 setattr(module, name, original)
 
     def wait(self, is_ready: Callable[[], bool], timeout_s: float) -> bool:
-        """Blocks until `is_ready`, which is looked at after each wake(); False after the timeout."""
+        """Blocks until `is_ready()` is true, checking after each wake(). Returns False on timeout."""
         simulation = self._simulation
         end_us = simulation.now_us + int(timeout_s * 1e6)
         timer = simulation.at(end_us, self.host, "timeout", self.wake)
@@ -103,12 +107,12 @@ class SimProcess:
         return is_ready()
 
     def sleep(self, duration_s: float) -> None:
-        """Blocks for so long."""
+        """Blocks for `duration_s` of simulated time."""
         self.wait(lambda: False, duration_s)
 
 
 class SimSocket:
-    """What tools.admin.client uses of a connected socket; an Endpoint of the network."""
+    """A simulated socket with the methods that tools.admin.client uses. It is also a network Endpoint."""
 
     def __init__(self, process: SimProcess, address: Address, timeout: float) -> None:
         """Connects. Raises ConnectionRefusedError, also after a timeout: nothing was sent either way."""
@@ -169,12 +173,12 @@ class SimSocket:
 
 
 def _numeric_address(host: str, port: int, **_hints: int) -> list[tuple[Address]]:
-    """getaddrinfo: simulated hosts have no names."""
+    """Replaces getaddrinfo. Simulated hosts have only numeric addresses."""
     return [((host, port),)]
 
 
 @cache
 def _imports(_modules_loaded: int) -> list[tuple[ModuleType, str]]:
-    """Where tools.admin has imported `socket` or `time`. The argument invalidates the cache."""
+    """Lists the imports of `socket` and `time` in tools.admin. The argument only invalidates the cache."""
     admin = [module for name, module in sys.modules.items() if name.startswith("starling.tools.admin.")]
     return [(module, name) for module in admin for name in ("socket", "time") if hasattr(module, name)]

@@ -1,6 +1,4 @@
-"""The simulated World: what cluster.node.world promises, on virtual time, a simulated network and a simulated
-disk (tools.sim.disk).
-"""
+"""Implements `cluster.node.world.World`, a node's interface to the OS, with simulated time and I/O."""
 
 from __future__ import annotations
 
@@ -25,28 +23,28 @@ _CHUNK_BYTES = 1 << 16
 _FORK_CHUNK_US = 1000
 _FAILED_CONNECT_US = 100
 
-__all__ = ["NOTHING", "ProcessEnded", "SimAppendFile", "SimChild", "SimDisk", "SimWorld"]
+__all__ = ["NO_ALLOCATIONS", "ProcessEnded", "SimAppendFile", "SimChild", "SimDisk", "SimWorld"]
 
-NOTHING = Allocated(0, 0)
-"""Many nodes share this process, so none can tell what is its own; and no run may depend on it."""
+NO_ALLOCATIONS = Allocated(0, 0)
+"""Simulated nodes report no allocated memory: they share one process, and runs must be deterministic."""
 
 
 class SimListener:
     """A listening port, or a bound datagram port."""
 
-    def __init__(self, forget: Callable[[], None], port: int) -> None:
-        self._forget = forget
+    def __init__(self, unbind: Callable[[], None], port: int) -> None:
+        self._unbind = unbind
         self.port = port
 
     def close(self) -> None:
-        self._forget()
+        self._unbind()
 
 
 class SimDatagrams(SimListener):
     """A bound datagram port."""
 
-    def __init__(self, world: SimWorld, host: str, port: int, forget: Callable[[], None]) -> None:
-        super().__init__(forget, port)
+    def __init__(self, world: SimWorld, host: str, port: int, unbind: Callable[[], None]) -> None:
+        super().__init__(unbind, port)
         self._world = world
         self._host = host
 
@@ -100,14 +98,14 @@ class _Unaccepted:
         link.abort()
 
     def received(self, _data: bytes) -> None:
-        """Discarded."""
+        """Discards the data."""
 
     def closed(self, _reason: str) -> None:
-        """Nobody to notify."""
+        """Ignored, because the node never saw this connection."""
 
 
 class SimChild:
-    """A forked child: the copy of memory is made by running it to its end at once."""
+    """A simulated forked child. Its output is computed at fork time, which gives it a memory snapshot."""
 
     pid = 2
 
@@ -120,7 +118,9 @@ class SimChild:
         *,
         writes_file: bool = False,
     ) -> None:
-        """With `writes_file`, `chunk` stands for the child's own write, whose failure only `done` hears."""
+        """With `writes_file`, `chunk` is the child's own file write, whose failure is reported only to
+        `done`.
+        """
         self._world = world
         self._writes_file = writes_file
         self._chunks = deque(chunks)
@@ -128,7 +128,7 @@ class SimChild:
         self._done = done
         self._paused = False
         self._failure = ""
-        self._plan()
+        self._schedule()
 
     def pause_reading(self) -> None:
         self._paused = True
@@ -136,16 +136,16 @@ class SimChild:
     def resume_reading(self) -> None:
         if self._paused:
             self._paused = False
-            self._plan()
+            self._schedule()
 
     def kill(self) -> None:
         self._chunks.clear()
         self._failure = STOPPED
 
-    def _plan(self) -> None:
-        self._world.later(_FORK_CHUNK_US, "child", self._turn)
+    def _schedule(self) -> None:
+        self._world.later(_FORK_CHUNK_US, "child", self._step)
 
-    def _turn(self) -> None:
+    def _step(self) -> None:
         if self._paused:
             return
         if not self._chunks:
@@ -161,22 +161,22 @@ class SimChild:
                 self._world.report_error("a child's output", error)
         if self._failure:
             self._chunks.clear()
-        self._plan()
+        self._schedule()
 
 
 class ProcessEnded(BaseException):
-    """Leaves the code of a process that has ended itself."""
+    """Unwinds the stack of a simulated process that has aborted or lost power."""
 
 
 class SimWorld:
-    """One process on one host. `kill`, `pause` and `resume` are what a fault injector does to it."""
+    """The World of one node process on one host. Faults are injected with kill(), pause() and resume()."""
 
     pid = 1
     keepalive_s = 0
     source_host = ""
 
     def __init__(self, simulation: Simulation, network: Network, host: str, disk: SimDisk, run: int) -> None:
-        """`run` counts the processes that this host has had: each has its own randomness."""
+        """`run` counts the processes started on this host, so that each gets a different random seed."""
         self.simulation = simulation
         self.network = network
         self.host = host
@@ -195,13 +195,13 @@ class SimWorld:
 
     @property
     def alive(self) -> bool:
-        """Whether the process is still there."""
+        """Whether the process has not exited yet."""
         return self.exit_code is None
 
-    # the fault injector's side
+    # Fault injection
 
     def kill(self) -> None:
-        """kill -9: nothing more runs, and the system closes its ports and streams."""
+        """Kills the process like kill -9: no more callbacks run, and its ports and streams are closed."""
         self._end(137)
 
     def _lose_power(self) -> None:
@@ -209,17 +209,19 @@ class SimWorld:
         raise ProcessEnded
 
     def pause(self) -> None:
-        """SIGSTOP: what arrives waits."""
+        """Pauses the process like SIGSTOP. Its callbacks are queued."""
         self._paused = True
 
     def resume(self) -> None:
-        """SIGCONT: all that has waited happens now, in order."""
+        """Resumes the process like SIGCONT, and runs the queued callbacks in order."""
         self._paused = False
         while self._held and not self._paused:
             self.run(self._held.popleft())
 
     def run(self, action: Callable[[], None]) -> None:
-        """Runs code of this process now; later when it is paused, never when it is dead."""
+        """Runs a callback of this process. It is queued if the process is paused, and dropped if it is
+        dead.
+        """
         if not self.alive:
             return
         if self._paused:
@@ -233,7 +235,7 @@ class SimWorld:
             self.report_error("a callback", error)
 
     def later(self, delay_us: int, what: str, action: Callable[[], None]) -> Event:
-        """Runs code of this process in a while."""
+        """Schedules a callback of this process after `delay_us`."""
         return self.simulation.at(
             self.simulation.now_us + delay_us, self.host, what, lambda: self.run(action)
         )
@@ -247,7 +249,7 @@ class SimWorld:
         for link in list(self.links):
             link.owner_died()
 
-    # the World
+    # The World interface
 
     def report_error(self, where: str, error: Exception) -> None:
         if not is_injected(error):
@@ -276,7 +278,7 @@ class SimWorld:
         return self.later(max(0, when_ms * 1000 - self.simulation.now_us), "timer", callback)
 
     def use_tls(self, options: Options) -> None:
-        """Nobody listens in on a simulated network."""
+        """Does nothing, because the simulated network has no TLS."""
 
     def listen(
         self,
@@ -294,10 +296,10 @@ class SimWorld:
         def guarded() -> Endpoint:
             return _Unaccepted() if self.errors.reason("accept") else _GuardedEndpoint(self, accept())
 
-        return SimListener(self.network.bind_stream(self, self._own(host), port, guarded), port)
+        return SimListener(self.network.bind_stream(self, self._bind_address(host), port, guarded), port)
 
     def around_reads(self, before: Callable[[], None], after: Callable[[], None]) -> None:
-        """Connections are read from one at a time."""
+        """Does nothing, because the simulator reads one connection at a time and has no batches of reads."""
 
     def listen_unix(self, path: str, mode: int, accept: Callable[[], Endpoint]) -> SimListener:
         del mode, accept
@@ -320,7 +322,7 @@ class SimWorld:
             self.network.connect(self, (host, port), _GuardedEndpoint(self, endpoint), timeout_ms, stall_ms)
 
     def read_soon(self, _link: Link, /) -> bytes:
-        """Nothing comes while a node is at work: its work takes no time here."""
+        """Returns no data: a node's code takes no simulated time, so nothing arrives while it runs."""
         return b""
 
     def address_towards(self, _host: str, /) -> str:
@@ -332,11 +334,11 @@ class SimWorld:
 
     def datagram(self, host: str, port: int, received: Callable[[bytes, str, int], None]) -> SimDatagrams:
         self.errors.check("datagram")
-        own = self._own(host)
-        forget = self.network.bind_datagrams(self, own, port, received)
-        return SimDatagrams(self, own, port, forget)
+        own = self._bind_address(host)
+        unbind = self.network.bind_datagrams(self, own, port, received)
+        return SimDatagrams(self, own, port, unbind)
 
-    def _own(self, host: str) -> str:
+    def _bind_address(self, host: str) -> str:
         if host in _WILDCARDS:
             return self.host
         if host != self.host:
@@ -376,7 +378,7 @@ class SimWorld:
         self.lines.append(line)
 
     def arm_watchdog(self, period_ms: int) -> None:
-        """Code takes no time here."""
+        """Does nothing, because code takes no simulated time and cannot stall the event loop."""
 
     def stall(self, duration_us: int) -> None:
         self.pause()
@@ -387,26 +389,26 @@ class SimWorld:
         return Usage(0, 0, 0, 0.0, 0.0, 0.0, 0.0, 0, 0)
 
     def set_oom_score(self, own: int, children: int, *, is_relative: bool) -> None:
-        """There is no OOM killer here."""
+        """Only checks for injected errors, because the simulator has no OOM killer."""
         del own, children, is_relative
         self.errors.check("set_oom_score")
 
     def restore_oom_score(self) -> None:
-        """As it was."""
+        """Does nothing, because set_oom_score() changes nothing."""
 
     def reset_fork_stats(self) -> None:
-        """usage() has none."""
+        """Does nothing, because usage() reports no fork statistics."""
 
     def allocated(self, *, force: bool = False) -> Allocated:
-        del anew
+        del force
         self.errors.check("allocated")
-        return NOTHING
+        return NO_ALLOCATIONS
 
     def release_memory(self) -> None:
         pass
 
     def stop(self, exit_code: int) -> None:
-        # The streams close after what has been written is delivered, so the process ends behind that.
+        # Delay the exit, so that data already written is delivered before the streams close.
         self.later(1_000, "exit", lambda: self._end(exit_code))
 
     def abort(self, exit_code: int) -> NoReturn:
@@ -415,7 +417,7 @@ class SimWorld:
 
 
 def _produced(produce: Callable[[], Iterable[bytes]], account: ProgressCounter | None) -> bytes:
-    """All chunks at once, as code takes no time here; the child has a copy of everything and copies none."""
+    """Computes a child's whole output at once, and reports zero copy-on-write bytes."""
     data = b"".join(produce())
     if account is not None:
         account.record_report(account.keys_done, 0)

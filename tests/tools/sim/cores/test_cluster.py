@@ -4,119 +4,119 @@ import pytest
 
 from starling.cluster.core.effects import Send
 from starling.protocol.gossip.codec import encode
-from starling.tools.sim.cores.cluster import SOCKET_BYTES, Flock, SimNode
-from starling.tools.sim.cores.network import Weather
+from starling.tools.sim.cores.cluster import SOCKET_BYTES, CoreCluster, SimNode
+from starling.tools.sim.cores.network import LinkConditions
 
 
-def loaded(seed: int = 1, count: int = 9, loss: float = 0.0) -> Flock:
-    flock = Flock(seed, weather=Weather(500, 500, loss))
-    flock.load(count, 3)
-    return flock
+def loaded(seed: int = 1, count: int = 9, loss: float = 0.0) -> CoreCluster:
+    cluster = CoreCluster(seed, conditions=LinkConditions(500, 500, loss))
+    cluster.load(count, 3)
+    return cluster
 
 
-def test_a_loaded_cluster_is_whole_and_of_one_view() -> None:
-    flock = loaded()
-    flock.run(3000)
-    assert all(node.core.is_ok for node in flock.nodes.values())
-    assert flock.agree()
-    assert len(flock.views) == 1
-    assert flock.views.total() == 9
+def test_loaded_cluster_is_healthy_and_converged() -> None:
+    cluster = loaded()
+    cluster.run(3000)
+    assert all(node.core.is_ok for node in cluster.nodes.values())
+    assert cluster.agree()
+    assert len(cluster.views) == 1
+    assert cluster.views.total() == 9
 
 
-def test_a_cluster_can_be_formed_by_meeting() -> None:
-    flock = Flock(1)
-    flock.form(3, 1)
-    assert flock.agree()
-    assert [node.core.me.is_replica for node in flock.nodes.values()] == [False] * 3 + [True] * 3
+def test_cluster_can_be_formed_with_meet() -> None:
+    cluster = CoreCluster(1)
+    cluster.form(3, 1)
+    assert cluster.agree()
+    assert [node.core.me.is_replica for node in cluster.nodes.values()] == [False] * 3 + [True] * 3
 
 
-def test_one_seed_is_one_history() -> None:
+def test_same_seed_gives_the_same_run() -> None:
     def history(seed: int) -> tuple[int, list[str], dict[str, int]]:
-        flock = loaded(seed, loss=0.1)
-        flock.trace = []
-        flock.run(1500)
-        flock.kill("n1")
-        flock.run(4000)
-        return flock.events, flock.trace, dict(flock.traffic.bytes)
+        cluster = loaded(seed, loss=0.1)
+        cluster.trace = []
+        cluster.run(1500)
+        cluster.kill("n1")
+        cluster.run(4000)
+        return cluster.events, cluster.trace, dict(cluster.traffic.bytes)
 
     assert history(3) == history(3)
     assert history(3) != history(4)
 
 
-def test_traffic_is_what_the_frames_weigh() -> None:
-    flock = loaded()
-    weighed = 0
+def test_traffic_counts_the_encoded_frame_sizes() -> None:
+    cluster = loaded()
+    encoded_bytes = 0
 
-    def weigh(_node: SimNode, effect: Send) -> None:
-        nonlocal weighed
-        weighed += len(encode(effect.message))
+    def count_bytes(_node: SimNode, effect: Send) -> None:
+        nonlocal encoded_bytes
+        encoded_bytes += len(encode(effect.message))
 
-    flock.sends = weigh
-    flock.traffic.clear()
-    flock.run(2000)
-    assert weighed == flock.traffic.bytes.total() > 0
+    cluster.on_send = count_bytes
+    cluster.traffic.clear()
+    cluster.run(2000)
+    assert encoded_bytes == cluster.traffic.bytes.total() > 0
 
 
 def test_a_dead_primary_is_replaced_and_comes_back_as_a_replica() -> None:
-    flock = loaded()
-    flock.run(1500)
-    heirs = [name for name, node in flock.nodes.items() if node.core.me.primary_id == flock.id("n1")]
-    flock.kill("n1")
-    assert flock.run_until(lambda: any(not flock.core(name).me.is_replica for name in heirs), 8000)
-    flock.restart("n1", host="10.0.9.9")
-    assert flock.run_until(lambda: flock.core("n1").me.is_replica and flock.agree(), 8000)
-    assert flock.core("n2").peers[flock.id("n1")].host == "10.0.9.9"
+    cluster = loaded()
+    cluster.run(1500)
+    replicas = [name for name, node in cluster.nodes.items() if node.core.me.primary_id == cluster.id("n1")]
+    cluster.kill("n1")
+    assert cluster.run_until(lambda: any(not cluster.core(name).me.is_replica for name in replicas), 8000)
+    cluster.restart("n1", host="10.0.9.9")
+    assert cluster.run_until(lambda: cluster.core("n1").me.is_replica and cluster.agree(), 8000)
+    assert cluster.core("n2").peers[cluster.id("n1")].host == "10.0.9.9"
 
 
-def test_a_power_cut_leaves_what_was_fsynced_and_a_lost_disk_nothing() -> None:
-    flock = loaded()
-    flock.run(1500)
-    flock.nodes["n1"].disk, flock.nodes["n1"].durable = "newer", "older"
-    flock.power_cut("n1")
-    assert flock.nodes["n1"].disk == "older"
-    before = flock.id("n2")
-    flock.wipe("n2")
-    flock.restart("n2")
-    assert flock.id("n2") != before
-    assert len(flock.core("n2").peers) == 1
+def test_power_cut_keeps_fsynced_state_and_wipe_keeps_nothing() -> None:
+    cluster = loaded()
+    cluster.run(1500)
+    cluster.nodes["n1"].disk, cluster.nodes["n1"].durable = "newer", "older"
+    cluster.power_cut("n1")
+    assert cluster.nodes["n1"].disk == "older"
+    before = cluster.id("n2")
+    cluster.wipe("n2")
+    cluster.restart("n2")
+    assert cluster.id("n2") != before
+    assert len(cluster.core("n2").peers) == 1
 
 
-def test_what_comes_for_a_stopped_process_waits_in_its_socket_while_there_is_room() -> None:
-    flock = loaded()
-    flock.run(1500)
-    flock.stop("n1")
-    flock.run(600)
-    node = flock.nodes["n1"]
+def test_messages_for_a_paused_node_queue_in_its_socket_buffer() -> None:
+    cluster = loaded()
+    cluster.run(1500)
+    cluster.stop("n1")
+    cluster.run(600)
+    node = cluster.nodes["n1"]
     assert node.held
     assert node.held_bytes <= SOCKET_BYTES
-    flock.resume("n1")
+    cluster.resume("n1")
     assert not node.held
-    assert flock.run_until(flock.agree, 5000) is not None
+    assert cluster.run_until(cluster.agree, 5000) is not None
 
 
 @pytest.mark.parametrize("rate", [0.9, 1.1])
-def test_a_clock_can_go_wrong(rate: float) -> None:
-    flock = loaded()
-    node = flock.nodes["n1"]
-    flock.run(1000)
-    begin_ms = node.now_ms(flock.now_us)
-    node.drift(rate, flock.now_us)
-    assert node.now_ms(flock.now_us) == begin_ms
-    flock.run(10_000)
-    assert node.now_ms(flock.now_us) - begin_ms == pytest.approx(10_000 * rate, abs=2)
-    due_us = node.when_us(begin_ms + 20_000, flock.now_us)
+def test_node_clock_can_drift(rate: float) -> None:
+    cluster = loaded()
+    node = cluster.nodes["n1"]
+    cluster.run(1000)
+    begin_ms = node.now_ms(cluster.now_us)
+    node.drift(rate, cluster.now_us)
+    assert node.now_ms(cluster.now_us) == begin_ms
+    cluster.run(10_000)
+    assert node.now_ms(cluster.now_us) - begin_ms == pytest.approx(10_000 * rate, abs=2)
+    due_us = node.when_us(begin_ms + 20_000, cluster.now_us)
     assert node.now_ms(due_us) == begin_ms + 20_000
 
 
-def test_a_slow_disk_holds_up_what_is_sent_after_it() -> None:
-    flock = loaded()
-    flock.run(1500)
-    node = flock.nodes["n1"]
+def test_slow_fsync_delays_outgoing_messages() -> None:
+    cluster = loaded()
+    cluster.run(1500)
+    node = cluster.nodes["n1"]
     node.fsync_us = 300_000
     node.core.me.incarnation = node.core.saved_incarnation + 1
-    told = flock.core("n2").peers[flock.id("n1")].incarnation
-    flock.rename("n1", "slow.one")
-    assert node.busy_until_us == flock.now_us + 300_000
-    flock.run(290)
-    assert flock.core("n2").peers[flock.id("n1")].incarnation == told
-    assert flock.run_until(lambda: flock.core("n2").peers[flock.id("n1")].hostname == "slow.one", 2000)
+    incarnation = cluster.core("n2").peers[cluster.id("n1")].incarnation
+    cluster.set_hostname("n1", "slow.one")
+    assert node.busy_until_us == cluster.now_us + 300_000
+    cluster.run(290)
+    assert cluster.core("n2").peers[cluster.id("n1")].incarnation == incarnation
+    assert cluster.run_until(lambda: cluster.core("n2").peers[cluster.id("n1")].hostname == "slow.one", 2000)

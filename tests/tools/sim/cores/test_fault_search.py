@@ -13,8 +13,8 @@ from starling.cluster.core.peers import Peer
 from starling.cluster.core.slots.ownership import Slots
 from starling.cluster.core.state import State
 from starling.protocol.gossip.messages import Vote
-from starling.tools.sim.cores.cluster import Flock
-from starling.tools.sim.cores.fault_search import Plan, broken_by, try_seed
+from starling.tools.sim.cores.cluster import CoreCluster
+from starling.tools.sim.cores.fault_search import Plan, run_checked, try_seed
 from starling.tools.sim.cores.invariants import InvariantBroken, Invariants
 from starling.tools.sim.cores.runs import each
 from starling.tools.sim.cores.scenario import play
@@ -25,15 +25,15 @@ SEEDS_AT_ONCE = 20
 
 
 @pytest.mark.parametrize("first", range(0, SEEDS, SEEDS_AT_ONCE))
-def test_no_fault_of_many_seeds_breaks_an_invariant(first: int) -> None:
+def test_random_faults_violate_no_invariant(first: int) -> None:
     seeds = range(first, first + SEEDS_AT_ONCE)
     assert [broken for broken in map(try_seed, seeds) if broken is not None] == []
 
 
 def test_plans_have_every_kind_of_fault_and_differ() -> None:
     plans = [Plan(seed).script() for seed in range(60)]
-    words = {command.split()[0] for plan in plans for command in plan}
-    assert words == {
+    commands = {command.split()[0] for plan in plans for command in plan}
+    assert commands == {
         "cluster", "load", "run", "kill", "power-cut", "wipe", "restart", "move", "rejoin", "stop", "resume",
         "drift", "slow", "split", "cut", "flap", "filter", "heal", "weather", "order", "offset", "reshard",
         "settle",
@@ -42,7 +42,7 @@ def test_plans_have_every_kind_of_fault_and_differ() -> None:
     assert Plan(7).script() == Plan(7).script()
 
 
-def test_a_core_that_votes_twice_is_found_with_a_short_script_that_shows_it_again(
+def test_double_vote_is_found_and_shrunk_to_a_reproducing_script(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(Election, "_has_voted", lambda *_: False)
@@ -55,21 +55,21 @@ def test_a_core_that_votes_twice_is_found_with_a_short_script_that_shows_it_agai
     broken = next(found for found in map(try_seed, range(100)) if found is not None)
     assert "votes in epoch" in broken.reason or "win epoch" in broken.reason
     assert len(broken.script) < len(Plan(broken.seed).script())
-    assert broken_by(list(broken.script)) is not None
+    assert run_checked(list(broken.script)) is not None
     assert broken.log
     path = tmp_path / "found.txt"
     path.write_text("\n".join(broken.script))
-    (trouble,) = play(path).trouble
-    assert trouble.endswith(f"seed {broken.seed}: {broken.reason}")
+    (failure,) = play(path).failures
+    assert failure.endswith(f"seed {broken.seed}: {broken.reason}")
 
 
-def test_a_core_that_forgets_its_votes_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
-    """It votes, is killed, comes back without knowing, and is asked again."""
+def test_core_that_does_not_persist_its_votes_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Without persistence, a node can vote, crash, restart and vote again in the same epoch."""
     monkeypatch.setattr(State, "save", lambda *_args, **_kwargs: None)
     assert any(try_seed(seed, shortest=False) for seed in range(150))
 
 
-def test_a_core_that_counts_too_few_votes_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_core_with_too_small_a_quorum_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(State, "quorum", lambda state: len(state.primary_ids) // 2)
     broken = next(found for found in map(try_seed, range(100)) if found is not None)
     assert "FAIL by" in broken.reason or "win epoch" in broken.reason
@@ -87,50 +87,48 @@ def _prefers_itself(slots: Slots, changed: int) -> list[tuple[int, str, int]]:
 _restore, _contenders = Core._restore, Slots._contenders
 WRONG_RULES = {
     "configEpoch goes from": (Core, "_restore", _begins_at_epoch_0),
-    "no agreement within 30000 ms on who owns what": (Slots, "_contenders", _prefers_itself),
+    "no agreement within 30000 ms on slot ownership": (Slots, "_contenders", _prefers_itself),
     "no agreement within 30000 ms on the views": (AntiEntropy, "compare", lambda *_: None),
-    "Standstill: n": (Election, "deadline_ms", lambda election: election._state.now_ms),
+    "BusyLoop: n": (Election, "deadline_ms", lambda election: election._state.now_ms),
 }
 
 
 @pytest.mark.parametrize("why", WRONG_RULES)
-def test_a_core_with_a_wrong_rule_breaks_the_invariant_that_it_is_about(
-    monkeypatch: pytest.MonkeyPatch, why: str
-) -> None:
+def test_each_injected_bug_violates_the_expected_invariant(monkeypatch: pytest.MonkeyPatch, why: str) -> None:
     monkeypatch.setattr(*WRONG_RULES[why])
     found = (try_seed(seed, shortest=False) for seed in range(100))
     assert any(broken is not None and why in broken.reason.splitlines()[0] for broken in found)
 
 
-def test_a_core_that_needs_no_majority_has_two_winners(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_election_without_a_majority_produces_two_winners(monkeypatch: pytest.MonkeyPatch) -> None:
     def takes_any_vote(election: Election, _source: Peer, message: Vote) -> None:
         primary = election._state.primary()
         if primary is not None and message.election_epoch == election._epoch:
             election.take_over(primary, message.election_epoch)
 
     monkeypatch.setattr(Election, "receive_vote", takes_any_vote)
-    flock = Flock(1)
-    Invariants(flock)
-    flock.load(9, 4)
-    flock.run(1500)
-    flock.kill("n1")
-    dead = flock.id("n1")
-    flock.run_until(lambda: all(node.core.peers[dead].failed for node in flock.running()), 5000)
-    flock.fabric.split(["n5", "n2"], ["n9", "n3", "n4"])
+    cluster = CoreCluster(1)
+    Invariants(cluster)
+    cluster.load(9, 4)
+    cluster.run(1500)
+    cluster.kill("n1")
+    dead = cluster.id("n1")
+    cluster.run_until(lambda: all(node.core.peers[dead].failed for node in cluster.running()), 5000)
+    cluster.network.split(["n5", "n2"], ["n9", "n3", "n4"])
     with pytest.raises(InvariantBroken, match="both win epoch 5"):
-        flock.run(5000)
+        cluster.run(5000)
 
 
-def test_a_core_that_dies_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_exception_in_a_core_is_reported_as_a_failure(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Gossip, "receive_rumors", lambda *_: 1 // 0)
     broken = try_seed(1)
     assert broken is not None
     assert "ZeroDivisionError" in broken.reason
 
 
-def test_seeds_can_be_tried_in_other_processes() -> None:
+def test_seeds_can_run_in_worker_processes() -> None:
     assert list(each(try_seed, [1, 2], workers=2)) == [None, None]
 
 
-def test_scripts_of_plans_are_scripts() -> None:
-    assert Script().run(Plan(3).head)[-1:] == []
+def test_plan_setup_runs_without_output() -> None:
+    assert Script().run(Plan(3).setup)[-1:] == []

@@ -4,7 +4,7 @@ from starling.tools.sim.cores.measure import Case
 from starling.tools.sim.cores.publish import MESSAGES, publish, publish_with_dead
 
 
-def test_everyone_hears_all_once_and_in_order_for_a_frame_each() -> None:
+def test_messages_arrive_once_and_in_order_with_one_frame_per_node() -> None:
     figures = publish(Case(nodes=20)).figures
     assert (figures["missing"], figures["doubled"], figures["disordered"]) == (0, 0, 0)
     assert figures["frames_per_node"] == 1.0
@@ -12,7 +12,7 @@ def test_everyone_hears_all_once_and_in_order_for_a_frame_each() -> None:
     assert figures["receipts_per_node"] < 1.0
 
 
-def test_loss_costs_time_and_frames_but_no_message() -> None:
+def test_packet_loss_loses_no_message() -> None:
     outcome = publish(Case(nodes=20, loss=0.05))
     figures = outcome.figures
     assert (figures["missing"], figures["doubled"], figures["disordered"]) == (0, 0, 0)
@@ -20,6 +20,6 @@ def test_loss_costs_time_and_frames_but_no_message() -> None:
     assert outcome == publish(Case(nodes=20, loss=0.05))
 
 
-def test_dead_heads_cost_a_moment() -> None:
+def test_dead_relays_lose_no_message() -> None:
     figures = publish_with_dead(Case(nodes=20)).figures
     assert (figures["missing"], figures["doubled"], figures["disordered"]) == (0, 0, 0)

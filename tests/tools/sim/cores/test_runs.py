@@ -3,15 +3,15 @@ from __future__ import annotations
 import pytest
 
 from starling.tools.sim.cores.measure import Case, Outcome, with_seed
-from starling.tools.sim.cores.runs import each, measured, percentile, together, why_not
+from starling.tools.sim.cores.runs import each, invalid_reason, measured, percentile, percentiles
 
 
-def test_jobs_are_done_here_or_in_other_processes_alike() -> None:
+def test_jobs_give_the_same_results_in_process_and_in_workers() -> None:
     assert sorted(each(abs, [-1, 2, -3], workers=1)) == [1, 2, 3]
     assert sorted(each(abs, [-1, 2, -3], workers=2)) == [1, 2, 3]
 
 
-def test_cases_are_measured() -> None:
+def test_measured_returns_an_outcome_per_case() -> None:
     cases = [with_seed(Case(nodes=4), seed) for seed in (1,)]
     (outcome,) = measured("idle", cases, workers=1)
     assert outcome.case == cases[0]
@@ -30,9 +30,9 @@ def test_cases_are_measured() -> None:
         ("shards", Case(nodes=5, primaries=3), "a replica for each"),
     ],
 )
-def test_what_cannot_be_measured_is_told(measure: str, case: Case, reason: str) -> None:
-    assert (reason in why_not(measure, case)) is True
-    assert bool(why_not(measure, case)) is bool(reason)
+def test_invalid_cases_are_explained(measure: str, case: Case, reason: str) -> None:
+    assert (reason in invalid_reason(measure, case)) is True
+    assert bool(invalid_reason(measure, case)) is bool(reason)
 
 
 @pytest.mark.parametrize(("share", "value"), [(0.5, 2), (0.99, 4), (0.0, 1)])
@@ -40,6 +40,6 @@ def test_percentiles(share: float, value: int) -> None:
     assert percentile([4, 1, 3, 2], share) == value
 
 
-def test_what_fails_at_one_seed_fails_together() -> None:
+def test_figure_missing_for_one_seed_has_no_percentile() -> None:
     outcomes = [Outcome(Case(), {"a_ms": 1.0, "b_ms": None}), Outcome(Case(), {"a_ms": 2.0, "b_ms": 1.0})]
-    assert together(outcomes) == {"a_ms": 2.0, "b_ms": None}
+    assert percentiles(outcomes) == {"a_ms": 2.0, "b_ms": None}

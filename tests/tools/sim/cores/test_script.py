@@ -18,7 +18,7 @@ serve 0
 {}"""
 
 
-def test_a_script_prints_what_nodes_log_and_what_it_is_asked_for() -> None:
+def test_output_has_node_logs_and_inspection_results() -> None:
     script = Script()
     for commands, _ in blocks(FAILOVER.format("")):
         printed = script.run(commands)
@@ -26,7 +26,7 @@ def test_a_script_prints_what_nodes_log_and_what_it_is_asked_for() -> None:
     assert "n4 Failover election won: I'm the new master." in printed
 
 
-def test_what_is_printed_can_be_written_down_and_compared() -> None:
+def test_rewritten_script_matches_its_own_output() -> None:
     text = rewritten(FAILOVER.format("nothing"))
     assert rewritten(text) == text
     script = Script()
@@ -34,7 +34,7 @@ def test_what_is_printed_can_be_written_down_and_compared() -> None:
         assert script.run(commands) == expected
 
 
-def test_orders_faults_and_questions() -> None:
+def test_admin_fault_and_inspection_commands_run() -> None:
     script = Script()
     script.run(["cluster timeout=500 loss=0.01", "load 6 3"])
     assert script.run(["order n4 failover takeover"])[-1] == "n4: OK"
@@ -64,35 +64,35 @@ def test_a_cluster_can_be_formed_and_grow() -> None:
 def test_nodes_that_cannot_agree_do_not_settle() -> None:
     script = Script()
     script.run(["load 4 3", "split n1 n2 | n3 n4"])
-    script.cluster.rename("n1", "unheard.of")
+    script.cluster.set_hostname("n1", "unheard.of")
     with pytest.raises(NotSettled, match=r"n1 n2 \| n3 n4|n1.*n3 n4"):
         script.run(["settle 500"])
 
 
-WRONG = {
+INVALID_COMMANDS = {
     "dance": "unknown command: dance",
-    "order n1 dance": "order: unknown order: dance",
-    "order n1 reset bogus": "unknown order",
-    "order n1 addslots": "unknown order",
+    "order n1 dance": "order: unknown CLUSTER subcommand: dance",
+    "order n1 reset bogus": "unknown CLUSTER subcommand",
+    "order n1 addslots": "unknown CLUSTER subcommand",
     "order n1 addslots 99999": "'99999' is not a whole number from 0 to 16383",
-    "order n1 addslots 7-5": "'7-5' is no range of slots",
-    "order n1 replicate n2 0 0": "one word too many",
+    "order n1 addslots 7-5": "'7-5' is not a valid slot range",
+    "order n1 replicate n2 0 0": "unexpected argument '0'",
     "order n1 meet n9": "order: no such node: n9",
     "order n9 bumpepoch": "no such node: n9",
     "kill n9": "kill: no such node: n9",
-    "kill": "kill: wrong number of words; expected: NAME",
+    "kill": "kill: wrong number of arguments; expected: NAME",
     "settle 1 2": r"expected: \[LIMIT_MS\]",
     "split n1 | n2 n9": "no such node: n9",
     "split n1 n2 | n2": "twice",
-    "split n1 |": "nobody",
+    "split n1 |": "at least one node",
     "cut n1 n9": "no such node: n9",
-    "weather mood=5": "'mood=5' is none of latency= ",
-    "weather loss": "'loss' is none of",
+    "weather mood=5": "'mood=5' is not one of latency= ",
+    "weather loss": "'loss' is not one of",
     "weather loss=2": "'2' is not a number from 0.0 to 1.0",
     "weather loss=nan": "'nan' is not a number",
     "weather latency=-5": "'-5' is not a number",
-    "cluster seed": "'seed' is none of seed= ",
-    "cluster foo=3": "'foo=3' is none of seed= ",
+    "cluster seed": "'seed' is not one of seed= ",
+    "cluster foo=3": "'foo=3' is not one of seed= ",
     "cluster timeout=-5": "'-5' is not a whole number from 100 to 600000",
     "set mood 5": "no such option: mood",
     "set gossip-fanout 0": "between 1 and 64",
@@ -106,11 +106,11 @@ WRONG = {
     "slow n1 -5": "'-5' is not a whole number",
     "move n1 there": "'there' is not an IP address",
     "new": "expected: NAME MORE...",
-    "new a": "'a' is not a node's name",
-    "new n1": "there is a node n1 already",
-    "load 3 3": "there are nodes already",
+    "new a": "'a' is not a node name",
+    "new n1": "node n1 already exists",
+    "load 3 3": "the cluster already has nodes",
 }
-WRONG_BEGINNINGS = {
+INVALID_SETUPS = {
     "load 0 0": "'0' is not a whole number from 1",
     "load 3 4": "4 of 3 nodes cannot be primaries",
     "form -1 0": "'-1' is not a whole number from 1",
@@ -119,33 +119,33 @@ WRONG_BEGINNINGS = {
 }
 
 
-@pytest.mark.parametrize("command", WRONG)
-def test_a_wrong_command_is_refused_with_the_reason(command: str) -> None:
+@pytest.mark.parametrize("command", INVALID_COMMANDS)
+def test_invalid_command_is_rejected_with_a_reason(command: str) -> None:
     script = Script()
     script.run(["load 3 3"])
-    with pytest.raises(ScriptError, match=WRONG[command]):
+    with pytest.raises(ScriptError, match=INVALID_COMMANDS[command]):
         script.run([command])
 
 
-@pytest.mark.parametrize("command", WRONG_BEGINNINGS)
-def test_a_cluster_that_cannot_be_is_refused(command: str) -> None:
-    with pytest.raises(ScriptError, match=WRONG_BEGINNINGS[command]):
+@pytest.mark.parametrize("command", INVALID_SETUPS)
+def test_invalid_cluster_size_is_rejected(command: str) -> None:
+    with pytest.raises(ScriptError, match=INVALID_SETUPS[command]):
         Script().run([command])
 
 
-def test_what_a_dead_node_is_told_is_read_as_well() -> None:
+def test_command_for_a_dead_node_is_still_validated() -> None:
     script = Script()
     script.run(["load 3 3", "kill n1"])
-    with pytest.raises(ScriptError, match="unknown order"):
+    with pytest.raises(ScriptError, match="unknown CLUSTER subcommand"):
         script.run(["order n1 dance"])
 
 
-def test_lines_of_blanks_part_blocks_and_comments_stand_anywhere() -> None:
+def test_blank_lines_separate_blocks_and_comments_are_stripped() -> None:
     text = "  # about\nrun 5 # a little\n   \n\trun 6\n----\nn1 (rank #0)\n#\n"
     found = blocks(text)
     assert found == [(["run 5"], []), (["run 6"], ["n1 (rank #0)"])]
     assert [line.number for commands, _ in found for line in commands] == [2, 4]
 
 
-def test_slots_are_numbers_and_ranges() -> None:
+def test_slots_are_parsed_from_numbers_and_ranges() -> None:
     assert slots_in(["5", "7-9"]) == (5, 7, 8, 9)

@@ -17,7 +17,7 @@ def state():
 
 
 @pytest.mark.parametrize(("victim", "survivor"), [(0, 3), (3, 0)])
-def test_the_last_holder_is_protected_until_the_other_is_back_in_sync(state, victim, survivor):
+def test_last_copy_is_protected_until_the_other_node_is_back_in_sync(state, victim, survivor):
     hosts = state.cluster.hosts
     hosts[victim].crash()
     assert not is_redundant(state, hosts[survivor])
@@ -27,7 +27,7 @@ def test_the_last_holder_is_protected_until_the_other_is_back_in_sync(state, vic
     state.cluster.until(lambda: is_redundant(state, hosts[survivor]), 10_000)
 
 
-def test_a_node_that_may_exit_or_be_removed_is_no_holder(state):
+def test_node_that_may_exit_or_be_removed_does_not_count_as_a_copy(state):
     hosts = state.cluster.hosts
     state.failing.add(hosts[3].host)
     state.leaving.add(hosts[4].host)

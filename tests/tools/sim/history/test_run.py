@@ -1,5 +1,4 @@
-"""Whole nodes under admin operations and faults lose nothing with cluster-write-acks, and the checks notice
-when they do."""
+"""Tests that history runs lose no write with cluster-write-acks, and that they detect injected bugs."""
 
 from __future__ import annotations
 
@@ -23,7 +22,7 @@ def test_no_acknowledged_write_is_lost(first):
     assert sum(each.appends.acknowledged for each in outcomes) > 50
 
 
-def test_without_write_acks_some_are():
+def test_writes_are_lost_without_write_acks():
     kinds = select(["partition", "failover"])
     assert any(try_history(seed, 0, kinds).appends.lost for seed in range(1, 20))
 
@@ -32,7 +31,9 @@ def test_without_write_acks_some_are():
     ("component", "safeguard"), [(SlotFailover, "_open_marked_slots"), (Restart, "data_loaded")]
 )
 def test_the_loss_is_found_when_a_safeguard_is_removed(monkeypatch, component, safeguard):
-    """A successor forgets the open slots; a restarted primary serves whatever it has loaded."""
+    """Without the safeguards, a promoted replica forgets open slots or a restarted primary serves stale
+    data.
+    """
     monkeypatch.setattr(component, safeguard, lambda *_: 0)
     assert any(outcome.appends.lost or outcome.wrong for outcome in map(try_history, range(1, 41)))
 
@@ -68,7 +69,7 @@ def test_keys_that_only_fix_makes_reachable_are_found(monkeypatch):
     assert "unreachable without fix" in try_history(1, kinds=select(["cli-reshard"])).reason
 
 
-def test_a_seed_has_the_same_history_in_another_process_and_with_a_timeline():
+def test_trace_is_the_same_in_another_process_and_with_a_timeline():
     code = "from starling.tools.sim.history.run import try_history; print(try_history(3).trace_hash)"
     environment = os.environ | {"PYTHONHASHSEED": "1", "PYTHONPATH": os.pathsep.join(sys.path)}
     printed = subprocess.check_output([sys.executable, "-c", code], env=environment, text=True)

@@ -1,4 +1,4 @@
-"""The node code that runs on sockets, in the simulated World: a cluster fails over; one seed, one history."""
+"""Tests failover and determinism with whole nodes in the node simulator."""
 
 from __future__ import annotations
 
@@ -15,12 +15,12 @@ KEYS = {f"key:{number}": f"value {number}" for number in range(60)}
 
 
 def formed(seed: int, **settings: str) -> SimCluster:
-    """Three primaries and three replicas, with some keys."""
+    """Returns a cluster of three primaries and three replicas that holds KEYS."""
     cluster = SimCluster(seed, 6, cluster_node_timeout="1000", **settings)
     cluster.form(primaries=3)
     for key, value in KEYS.items():
         cluster.set(key, value)
-    # Replication is asynchronous: what is to survive a crash must have reached a replica.
+    # Replication is asynchronous, so wait for the keys to reach the replicas before any crash.
     cluster.simulation.run_for(500)
     return cluster
 
@@ -31,7 +31,7 @@ def check_keys(cluster: SimCluster) -> None:
 
 
 def failed_over(seed: int) -> SimCluster:
-    """After a primary has crashed, a replica has taken over, and the crashed node has come back."""
+    """Crashes a primary, waits for its failover, restarts it, and returns the cluster."""
     cluster = formed(seed)
     first = cluster.hosts[0]
     first.crash()
@@ -47,32 +47,32 @@ def failed_over(seed: int) -> SimCluster:
     return cluster
 
 
-def test_a_replica_that_was_in_step_for_a_moment_only_takes_over() -> None:
+def test_replica_that_was_only_briefly_in_sync_takes_over() -> None:
     cluster = SimCluster(5, 6, cluster_node_timeout="1000")
     cluster.form(primaries=3)
-    first, heir = cluster.hosts[0], cluster.hosts[3]
-    heir.node.follow(None)
-    core = heir.node.core
+    first, successor = cluster.hosts[0], cluster.hosts[3]
+    successor.node.follow(None)
+    core = successor.node.core
     assert core is not None
     core.synced = False
-    heir.node.follow(("10.0.0.1", 7000))
-    cluster.until(lambda: heir.node.replication.link_up, 10_000)
+    successor.node.follow(("10.0.0.1", 7000))
+    cluster.until(lambda: successor.node.replication.link_up, 10_000)
     first.crash()
-    cluster.until(lambda: not heir.node.replication.link_up, 10_000)
+    cluster.until(lambda: not successor.node.replication.link_up, 10_000)
     cluster.until(lambda: not core.me.is_replica, 10_000)
 
 
 def history(seed: int) -> str:
-    """The hash of all events up to and behind a failover."""
+    """Returns the trace hash of a run that includes a failover."""
     return failed_over(seed).simulation.trace_hash()
 
 
-def test_a_replica_takes_over_and_one_seed_has_one_history() -> None:
+def test_failover_is_deterministic_per_seed() -> None:
     assert history(1) == history(1)
     assert history(2) != history(1)
 
 
-def test_history_does_not_depend_on_how_python_hashes_strings() -> None:
+def test_trace_does_not_depend_on_pythonhashseed() -> None:
     program = "from tests.tools.sim.nodes.test_cluster import history; print(history(7))"
     hashes = {
         subprocess.run(
@@ -90,11 +90,11 @@ def test_history_does_not_depend_on_how_python_hashes_strings() -> None:
 
 
 @pytest.mark.parametrize("seed", range(10, 15))
-def test_failover_at_other_seeds(seed: int) -> None:
+def test_failover_succeeds_with_other_seeds(seed: int) -> None:
     failed_over(seed)
 
 
-def test_datagram_loss_slows_but_does_not_stop_it() -> None:
+def test_failover_succeeds_despite_datagram_loss() -> None:
     cluster = formed(3)
     cluster.network.conditions.loss = 0.2
     cluster.hosts[1].crash()
@@ -103,7 +103,7 @@ def test_datagram_loss_slows_but_does_not_stop_it() -> None:
     check_keys(cluster)
 
 
-def test_a_primary_that_is_cut_off_stops_serving_and_comes_back_as_a_replica() -> None:
+def test_partitioned_primary_stops_serving_and_rejoins_as_a_replica() -> None:
     cluster = formed(4)
     lone, *others = cluster.hosts
     cluster.network.cut([lone.host], [host.host for host in others])
@@ -118,7 +118,7 @@ def test_a_primary_that_is_cut_off_stops_serving_and_comes_back_as_a_replica() -
     check_keys(cluster)
 
 
-def test_a_primary_that_was_stopped_steps_down_when_it_goes_on() -> None:
+def test_paused_primary_steps_down_when_resumed() -> None:
     cluster = formed(5)
     first = cluster.hosts[0]
     first.world.pause()
@@ -130,7 +130,7 @@ def test_a_primary_that_was_stopped_steps_down_when_it_goes_on() -> None:
     check_keys(cluster)
 
 
-def test_a_node_that_is_told_to_end_saves_its_data() -> None:
+def test_shutdown_saves_the_data() -> None:
     cluster = formed(6)
     first = cluster.hosts[0]
     before = len(first.node.server.databases[0])
@@ -142,17 +142,17 @@ def test_a_node_that_is_told_to_end_saves_its_data() -> None:
     assert len(first.node.server.databases[0]) == before
 
 
-def test_a_demoted_primary_says_what_it_discards() -> None:
+def test_demoted_primary_logs_the_writes_it_discards() -> None:
     cluster = formed(7)
     lone, *others = cluster.hosts
     cluster.network.cut([lone.host], [host.host for host in others])
-    # Its slot, 3300, is the first primary's, which does not know yet that it is alone.
+    # The key is in slot 3300 of the first primary, which has not detected the partition yet.
     assert lone.call("SET", "b", "written alone") == b"OK"
-    heir = others[2].node.core
-    assert heir is not None
-    cluster.until(lambda: not heir.me.is_replica, 10_000)
+    successor = others[2].node.core
+    assert successor is not None
+    cluster.until(lambda: not successor.me.is_replica, 10_000)
     cluster.network.heal()
     cluster.until(lambda: lone.node.replication.link_up, 30_000)
-    told = [line for line in lone.world.lines if "Discarding what I wrote" in line]
-    assert len(told) == 1
-    assert told[0].endswith(" 1 commands.")
+    logged = [line for line in lone.world.lines if "Discarding what I wrote" in line]
+    assert len(logged) == 1
+    assert logged[0].endswith(" 1 commands.")

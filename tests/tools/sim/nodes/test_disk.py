@@ -9,7 +9,7 @@ from starling.tools.sim.nodes.world import ProcessEnded, SimWorld
 from tests.tools.sim.nodes.test_network import Pair
 
 
-def test_a_power_cut_takes_what_was_not_synced() -> None:
+def test_power_cut_can_lose_only_unsynced_data() -> None:
     sizes, replaced = set(), set()
     for seed in range(40):
         pair = Pair()
@@ -29,7 +29,7 @@ def test_a_power_cut_takes_what_was_not_synced() -> None:
     assert replaced == {b"old", b"new"}
 
 
-def test_a_sync_in_the_background_covers_what_was_there_when_it_began() -> None:
+def test_background_fsync_covers_only_earlier_writes() -> None:
     pair = Pair()
     disk = SimDisk()
     world = SimWorld(pair.simulation, pair.network, "10.0.0.9", disk, 0)
@@ -44,7 +44,7 @@ def test_a_sync_in_the_background_covers_what_was_there_when_it_began() -> None:
     assert file.size_bytes == 11
 
 
-def test_what_was_removed_may_come_back_unless_it_is_made_anew() -> None:
+def test_power_cut_can_undo_a_removal_unless_the_file_was_recreated() -> None:
     found = set()
     for seed in range(10):
         pair = Pair()
@@ -60,7 +60,7 @@ def test_what_was_removed_may_come_back_unless_it_is_made_anew() -> None:
     assert found == {None, b"old"}
 
 
-def test_the_power_fails_in_the_middle_of_a_change() -> None:
+def test_power_can_fail_in_the_middle_of_a_change() -> None:
     left = set()
     for seed in range(20):
         pair = Pair()

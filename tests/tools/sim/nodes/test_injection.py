@@ -8,7 +8,7 @@ from starling.tools.sim.nodes.injection import ErrorInjector, injected
 from tests.cluster.node.single import SingleNode
 
 
-def test_a_rule_skips_then_fails_so_many_times() -> None:
+def test_rule_skips_calls_and_then_fails_a_limited_number() -> None:
     errors = ErrorInjector()
     errors.fail("EIO", ["file.sync"], skip=1, times=2)
     assert errors.reason("file.write") == ""
@@ -16,7 +16,7 @@ def test_a_rule_skips_then_fails_so_many_times() -> None:
     assert errors.failed == [("file.sync", "EIO")] * 2
 
 
-def test_by_default_an_error_hits_the_calls_that_can_have_it_until_cleared() -> None:
+def test_error_hits_its_default_calls_until_cleared() -> None:
     errors = ErrorInjector()
     errors.fail("EMFILE")
     errors.check("file.write")
@@ -28,12 +28,12 @@ def test_by_default_an_error_hits_the_calls_that_can_have_it_until_cleared() -> 
 
 
 @pytest.mark.parametrize(("error", "calls"), [("EMFILES", None), ("EIO", ["write"])])
-def test_a_misspelt_rule_is_refused(error: str, calls: list[str] | None) -> None:
+def test_unknown_error_or_call_is_rejected(error: str, calls: list[str] | None) -> None:
     with pytest.raises(ValueError, match="cannot inject"):
         ErrorInjector().fail(error, calls)
 
 
-def test_only_an_injected_exception_is_survived() -> None:
+def test_only_injected_exceptions_are_survived() -> None:
     single = SingleNode()
     seen = []
     single.world.on_error = lambda _where, error: seen.append(error)

@@ -23,7 +23,7 @@ class Recorder:
 
 
 class Pair:
-    """Two hosts, and a stream from the second to the first."""
+    """Two simulated hosts, with a stream connected from the second to the first."""
 
     def __init__(self, seed: int = 1) -> None:
         self.simulation = Simulation(seed)
@@ -40,7 +40,7 @@ class Pair:
         self.server_link, self.client_link = self.server.link, self.client.link
 
 
-def test_a_stream_keeps_its_order_whatever_the_delays() -> None:
+def test_stream_stays_in_order_despite_jitter() -> None:
     pair = Pair()
     pair.network.conditions.jitter_us = 100_000
     for number in range(50):
@@ -52,7 +52,7 @@ def test_a_stream_keeps_its_order_whatever_the_delays() -> None:
     assert pair.client_link.local_address == pair.server_link.peer_address
 
 
-def test_closing_delivers_what_was_written_and_both_hear_of_it_once() -> None:
+def test_close_delivers_pending_data_and_notifies_both_ends_once() -> None:
     pair = Pair()
     pair.server_link.write(b"bye")
     pair.server_link.close()
@@ -62,7 +62,7 @@ def test_closing_delivers_what_was_written_and_both_hear_of_it_once() -> None:
     assert (pair.client.ends, pair.server.ends) == ([""], [""])
 
 
-def test_paused_reading_holds_back() -> None:
+def test_paused_reading_defers_data() -> None:
     pair = Pair()
     pair.server_link.pause_reading()
     pair.client_link.write(b"later")
@@ -73,7 +73,7 @@ def test_paused_reading_holds_back() -> None:
     assert pair.server.data == b"later"
 
 
-def test_a_cut_holds_streams_back_and_loses_datagrams() -> None:
+def test_partition_delays_streams_and_drops_datagrams() -> None:
     pair = Pair()
     got: list[bytes] = []
     pair.worlds[0].datagram("*", 9000, lambda data, *_: got.append(data))
@@ -91,7 +91,7 @@ def test_a_cut_holds_streams_back_and_loses_datagrams() -> None:
     assert (pair.server.data, got) == (b"held", [b"found"])
 
 
-def test_loss_is_a_share_of_datagrams() -> None:
+def test_loss_drops_the_given_fraction_of_datagrams() -> None:
     pair = Pair()
     got: list[bytes] = []
     pair.worlds[0].datagram("*", 9000, lambda data, *_: got.append(data))
@@ -103,7 +103,7 @@ def test_loss_is_a_share_of_datagrams() -> None:
     assert 620 < len(got) < 780
 
 
-def test_nobody_listening_refuses() -> None:
+def test_connect_to_a_closed_port_is_refused() -> None:
     pair = Pair()
     late = Recorder()
     pair.worlds[1].connect("10.0.0.1", 7001, late)
@@ -111,7 +111,7 @@ def test_nobody_listening_refuses() -> None:
     assert late.ends == ["Connection refused"]
 
 
-def test_a_stream_that_may_stall_for_so_long_ends_after_that() -> None:
+def test_stalled_stream_times_out_only_with_a_stall_limit() -> None:
     pair = Pair()
     stalled, patient = Recorder(), Recorder()
     pair.worlds[1].connect("10.0.0.1", 7000, stalled, stall_ms=700)

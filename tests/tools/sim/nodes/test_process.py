@@ -18,7 +18,7 @@ def cluster():
     return SimCluster(1, 1, cluster_enabled="no")
 
 
-def test_a_client_talks_to_a_node_and_the_real_modules_are_back_afterwards(cluster):
+def test_client_reaches_a_node_and_the_real_modules_are_restored(cluster):
     replies = []
     process = SimProcess(cluster, "10.9.9.8", lambda _: replies.append(Client(NODE).call("INCR", "k")))
     cluster.simulation.run_for(100)

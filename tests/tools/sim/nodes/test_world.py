@@ -8,7 +8,7 @@ from starling.tools.sim.nodes.world import SimDisk, SimWorld
 from tests.tools.sim.nodes.test_network import Pair, Recorder
 
 
-def test_a_killed_process_runs_no_more_and_its_streams_end() -> None:
+def test_killed_process_stops_running_and_its_streams_close() -> None:
     pair = Pair()
     fired: list[int] = []
     pair.worlds[0].call_at(pair.worlds[0].now_ms() + 50, lambda: fired.append(1))
@@ -23,7 +23,7 @@ def test_a_killed_process_runs_no_more_and_its_streams_end() -> None:
     assert late.ends == ["Connection refused"]
 
 
-def test_a_paused_process_gets_everything_later_in_order() -> None:
+def test_paused_process_runs_its_callbacks_after_resume() -> None:
     pair = Pair()
     fired: list[str] = []
     world = pair.worlds[0]
@@ -36,7 +36,7 @@ def test_a_paused_process_gets_everything_later_in_order() -> None:
     assert (fired, pair.server.data) == (["timer"], b"one")
 
 
-def test_stop_lets_what_was_written_out() -> None:
+def test_stop_delivers_pending_data_before_exiting() -> None:
     pair = Pair()
     pair.server_link.write(b"last words")
     pair.server_link.close()
@@ -77,7 +77,7 @@ def test_files_outlive_the_process() -> None:
     assert first.random.random() != second.random.random()
 
 
-def test_a_child_has_the_memory_of_its_moment() -> None:
+def test_forked_child_sees_a_snapshot_of_memory() -> None:
     pair = Pair()
     world = pair.worlds[0]
     state = [b"before"]
@@ -100,7 +100,7 @@ def test_a_child_has_the_memory_of_its_moment() -> None:
     assert world.files.read("file") == b"saved"
 
 
-def test_a_stalled_process_wakes_up_and_goes_on() -> None:
+def test_stall_delays_timers() -> None:
     pair = Pair()
     world = pair.worlds[0]
     start_ms = world.now_ms()
@@ -111,7 +111,7 @@ def test_a_stalled_process_wakes_up_and_goes_on() -> None:
     assert at_ms == [50]
 
 
-def test_a_process_that_ends_itself_runs_no_more_of_its_code() -> None:
+def test_abort_stops_the_calling_code() -> None:
     pair = Pair()
     reached: list[int] = []
 
