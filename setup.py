@@ -105,6 +105,8 @@ PYTHON = [
     "starling.cluster.scripting.values",
     "starling.cluster.node.clients.connections",
     "starling.cluster.node.clients.memory",
+    "starling.cluster.node.clients.output_limit",
+    "starling.cluster.node.clients.registry",
     "starling.cluster.node.clients.traffic",
     "starling.cluster.node.os.tls_link",
     "starling.cluster.node.os.poller",

@@ -42,9 +42,9 @@ def test_only_injected_exceptions_are_survived() -> None:
         raise error
 
     deliberate = injected(KeyError())
-    single.node.soon(lambda: throw(deliberate))
+    single.node.engine_host.soon(lambda: throw(deliberate))
     single.simulation.run_for(1)
-    single.node.soon(lambda: throw(OSError(errno.EIO, "a bug")))
+    single.node.engine_host.soon(lambda: throw(OSError(errno.EIO, "a bug")))
     with pytest.raises(OSError, match="a bug"):
         single.simulation.run_for(1)
     assert seen == [deliberate]
