@@ -1,1 +1,1 @@
-"""What tests share: a node without sockets, a real server to compare with."""
+"""Shared test helpers: nodes without sockets, server processes, and a real Redis to compare with."""

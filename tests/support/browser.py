@@ -1,4 +1,4 @@
-"""A real browser without a window, and `starling dashboard` as a user starts it."""
+"""Starts headless Chromium and `starling dashboard` for browser tests."""
 
 from __future__ import annotations
 
@@ -24,35 +24,37 @@ CHROMIUM = next(filter(None, map(shutil.which, _NAMES)), None)
 REQUIRED = os.environ.get("STARLING_REQUIRE_BROWSER") == "1"
 
 expect.set_options(timeout=30_000)
-"""Other tests want the processor too."""
+"""The timeout is generous because other tests compete for the CPU."""
 
 needs_browser = pytest.mark.skipif(CHROMIUM is None and not REQUIRED, reason=NO_BROWSER)
 
 
 @contextmanager
 def browsing(**options: Any) -> Iterator[Page]:
-    """An empty page. `options` are those of Playwright's new_page: viewport, color_scheme and so on. What a
-    script of the page raises, or is refused, makes the test fail."""
-    assert CHROMIUM is not None, NO_BROWSER
-    complaints: list[str] = []
+    """Yields a blank browser page. Any JavaScript exception or console error fails the test.
 
-    def is_complaint(said: ConsoleMessage) -> bool:
-        # A node that is asked about a slot may be busy, which the page says and goes on.
-        return said.type == "error" and not said.text.startswith("Failed to load resource")
+    `options` are passed to Playwright's new_page(), such as viewport or color_scheme.
+    """
+    assert CHROMIUM is not None, NO_BROWSER
+    errors: list[str] = []
+
+    def is_error(message: ConsoleMessage) -> bool:
+        # A request for a slot's details can fail while the node is busy. The page shows that and continues.
+        return message.type == "error" and not message.text.startswith("Failed to load resource")
 
     with sync_playwright() as playwright:
         browser = playwright.chromium.launch(executable_path=CHROMIUM, args=["--disable-quic"])
         page = browser.new_page(**options)
-        page.on("pageerror", lambda error: complaints.append(str(error)))
-        page.on("console", lambda said: complaints.append(said.text) if is_complaint(said) else None)
+        page.on("pageerror", lambda error: errors.append(str(error)))
+        page.on("console", lambda message: errors.append(message.text) if is_error(message) else None)
         yield page
         browser.close()
-    assert not complaints, complaints
+    assert not errors, errors
 
 
 @contextmanager
 def dashboard(cluster: RunningCluster, *options: str) -> Iterator[str]:
-    """Where the page is."""
+    """Runs `starling dashboard` against the cluster and yields its URL."""
     command = [*cluster.command_of("starling", "dashboard"), cluster.address, "--port", f"{free_port()}"]
     with subprocess.Popen([*command, *options], stdout=subprocess.PIPE, text=True) as process:
         try:
@@ -66,9 +68,9 @@ def dashboard(cluster: RunningCluster, *options: str) -> Iterator[str]:
 
 @contextmanager
 def playground() -> Iterator[str]:
-    """Where the page is that plays with a cluster of its own."""
-    words = [sys.executable, "-m", "starling.tools.cli", "dashboard", "--play", "--port", f"{free_port()}"]
-    with subprocess.Popen(words, stdout=subprocess.PIPE, text=True, env=environment()) as process:
+    """Runs `starling dashboard --play`, which starts its own cluster, and yields its URL."""
+    command = [sys.executable, "-m", "starling.tools.cli", "dashboard", "--play", "--port", f"{free_port()}"]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, env=environment()) as process:
         try:
             assert process.stdout is not None
             yield next(line.split()[-1] for line in process.stdout if "http://" in line)

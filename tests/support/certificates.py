@@ -1,4 +1,4 @@
-"""Certificates for tests: good ones, and some that nobody should trust."""
+"""Valid and deliberately invalid TLS certificates for tests."""
 
 from __future__ import annotations
 
@@ -12,23 +12,27 @@ PASSWORD = "open sesame"
 
 
 class Certificates:
-    """`node` is what nodes and clients show; the others are each wrong in their way."""
+    """A test CA and its certificates.
+
+    `node` is the valid certificate for nodes and clients. `encrypted` has a password-protected key, `expired`
+    has expired, and `untrusted` is signed by another CA.
+    """
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
         now = datetime.now(UTC)
-        authority = CertificateAuthority(folder, now)
-        self.authority = authority.file
-        self.node = authority.issue("node", HOSTS)
-        self.encrypted = authority.issue("locked", HOSTS, password=PASSWORD.encode())
-        self.expired = authority.issue("expired", HOSTS, lifetime=timedelta(hours=-1))
+        ca = CertificateAuthority(folder, now)
+        self.authority = ca.file
+        self.node = ca.issue("node", HOSTS)
+        self.encrypted = ca.issue("encrypted", HOSTS, password=PASSWORD.encode())
+        self.expired = ca.issue("expired", HOSTS, lifetime=timedelta(hours=-1))
         (folder / "elsewhere").mkdir()
-        stranger = CertificateAuthority(folder / "elsewhere", now, "somebody else")
-        self.untrusted_ca_file = stranger.file
-        self.untrusted = stranger.issue("strange", HOSTS)
+        other_ca = CertificateAuthority(folder / "elsewhere", now, "somebody else")
+        self.untrusted_ca_file = other_ca.file
+        self.untrusted = other_ca.issue("untrusted", HOSTS)
 
     def options(self) -> dict[str, str]:
-        """The directives of a node that has them."""
+        """Returns the config directives that make a node use the valid certificate."""
         return {
             "tls-cert-file": str(self.node.certificate),
             "tls-key-file": str(self.node.key),

@@ -1,4 +1,4 @@
-"""How end-to-end tests reach their nodes: plainly or, with STARLING_E2E_TLS=1, by nothing but TLS."""
+"""Connects end-to-end tests to their nodes over plain TCP, or over TLS if STARLING_E2E_TLS=1."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ _CHUNK = 1 << 16
 
 @cache
 def certificates() -> TlsFiles | None:
-    """Those of this run; None without TLS."""
+    """Returns the TLS files for this test run, or None without TLS."""
     if not USES_TLS:
         return None
     folder = Path(tempfile.mkdtemp())
@@ -31,18 +31,18 @@ def certificates() -> TlsFiles | None:
 
 
 def options(port: int) -> dict[str, str]:
-    """The directives of a node that is to be reached at this port."""
+    """Returns the config directives that make a node listen on this port."""
     tls = certificates()
     return {"port": str(port)} if tls is None else tls.options(port)
 
 
 def server_args(port: int) -> list[str]:
-    """The same for its command line."""
-    return [word for name, value in options(port).items() for word in (f"--{name}", value)]
+    """Returns options() as command-line arguments."""
+    return [arg for name, value in options(port).items() for arg in (f"--{name}", value)]
 
 
 def for_redis_py(tls: TlsFiles | None) -> dict[str, Any]:
-    """The options by which redis-py connects."""
+    """Returns the TLS keyword arguments for redis-py."""
     if tls is None:
         return {}
     files = {"ssl_ca_certs": tls.authority, "ssl_certfile": tls.certificate, "ssl_keyfile": tls.key}
@@ -50,20 +50,20 @@ def for_redis_py(tls: TlsFiles | None) -> dict[str, Any]:
 
 
 def for_tools() -> list[str]:
-    """The options by which redis-cli and `starling` connect."""
+    """Returns the TLS command-line arguments for redis-cli and `starling`."""
     tls = certificates()
     return [] if tls is None else tls.words()
 
 
 def dial(port: int) -> socket.socket:
-    """A connection on which anything can be said."""
+    """Opens a raw socket to a node, wrapped in TLS if that is enabled."""
     connection = socket.create_connection((HOST, port), timeout=20)
     tls = certificates()
     return connection if tls is None else tls.context().wrap_socket(connection, server_hostname=HOST)
 
 
 def accepted(connection: socket.socket) -> socket.socket:
-    """A connection that a node has opened to us, ready to be spoken on."""
+    """Wraps a connection accepted from a node in server-side TLS, if that is enabled."""
     tls = certificates()
     if tls is None:
         return connection
@@ -73,35 +73,37 @@ def accepted(connection: socket.socket) -> socket.socket:
 
 
 def exchange(port: int, data: bytes) -> bytes:
-    """What a node answers until it closes, or until it has read that nothing more comes."""
-    answer = b""
+    """Sends `data`, closes the write side, and returns everything received until the node disconnects."""
+    received = b""
     with socket.create_connection((HOST, port), timeout=20) as connection:
         try:
-            speaker = _Plain(connection) if (tls := certificates()) is None else _Sealed(connection, tls)
-            speaker.say_all(data)
-            while got := speaker.hear():
-                answer += got
+            stream = (
+                _PlainStream(connection) if (tls := certificates()) is None else _TlsStream(connection, tls)
+            )
+            stream.send_and_half_close(data)
+            while chunk := stream.receive():
+                received += chunk
         except TimeoutError:
             raise
         except OSError:
-            pass  # it had had enough before we had sent all
-    return answer
+            pass  # The node closed the connection before all data was sent.
+    return received
 
 
-class _Plain:
+class _PlainStream:
     def __init__(self, connection: socket.socket) -> None:
         self._connection = connection
 
-    def say_all(self, data: bytes) -> None:
+    def send_and_half_close(self, data: bytes) -> None:
         self._connection.sendall(data)
         self._connection.shutdown(socket.SHUT_WR)
 
-    def hear(self) -> bytes:
+    def receive(self) -> bytes:
         return self._connection.recv(_CHUNK)
 
 
-class _Sealed:
-    """Python's SSLSocket can't end its own side and still read."""
+class _TlsStream:
+    """A TLS connection over memory BIOs, because SSLSocket cannot half-close and keep reading."""
 
     def __init__(self, connection: socket.socket, tls: TlsFiles) -> None:
         self._connection = connection
@@ -119,18 +121,18 @@ class _Sealed:
     def _flush(self) -> None:
         self._connection.sendall(self._to_send.read())
 
-    def say_all(self, data: bytes) -> None:
+    def send_and_half_close(self, data: bytes) -> None:
         self._tls.write(data)
         with suppress(ssl.SSLWantReadError):
             self._tls.unwrap()
         self._flush()
 
-    def hear(self) -> bytes:
+    def receive(self) -> bytes:
         while True:
             try:
                 return self._tls.read(_CHUNK)
             except ssl.SSLWantReadError:
-                got = self._connection.recv(_CHUNK)
-                if not got:
+                chunk = self._connection.recv(_CHUNK)
+                if not chunk:
                     return b""
-                self._received.write(got)
+                self._received.write(chunk)

@@ -1,4 +1,4 @@
-"""Random data of all types and encodings, as the commands that make it, and all that can be read of it."""
+"""Generates random data sets of all types and encodings, and reads servers' contents for comparison."""
 
 from __future__ import annotations
 
@@ -11,17 +11,17 @@ from tests.support.frames import Frame, parse_reply
 from tests.support.oracle import Connection, to_argv
 
 DATABASES: Final = 4
-"""The data sets use so many; 16 are looked at."""
+"""The number of databases that data sets write to. Comparisons read all 16."""
 FAR_MS: Final = 4_000_000_000_000
-"""Expiries lie behind this: they must not come while a test runs."""
-_PATIENCE_S: Final = 100.0
-"""A SAVE waits for the disk, on which others may be at work."""
+"""Expiry times are later than this Unix time, so that no key expires during a test."""
+_TIMEOUT_S: Final = 100.0
+"""The reply timeout. It is long because SAVE competes with other tests for the disk."""
 Command = list[bytes]
 Content = dict[tuple[int, bytes], list[bytes | Frame]]
-"""For each database and key: the value, when it expires, and how it is encoded."""
+"""Maps (database, key) to the key's value, expiry time and encoding."""
 
 NOT_REPLICATED: Final = frozenset((b"seen-time", b"entries-read", b"lag"))
-"""What a replica may see otherwise: Redis tells it with XCLAIM what has been read, but not these."""
+"""Stream fields that can differ on a replica: Redis replicates reads as XCLAIM, which omits them."""
 
 _INTEGERS: Final = (
     0,
@@ -54,13 +54,13 @@ _SCORES: Final = (
 
 
 class Texts:
-    """Words of all kinds that the files encode in different ways."""
+    """Generates random strings that cover the different string encodings of RDB files."""
 
     def __init__(self, rng: random.Random) -> None:
         self._rng = rng
 
     def one(self) -> bytes:
-        """An integer, what only looks like one, a short text, a compressible one, one that is not."""
+        """Returns an integer, a near-integer, or a short, compressible or incompressible string."""
         rng = self._rng
         match rng.randrange(6):
             case 0:
@@ -77,17 +77,17 @@ class Texts:
                 return b"word:%d" % rng.randrange(500)
 
     def large(self) -> bytes:
-        """A text that does not fit where small ones lie together."""
+        """Returns a string that is too large for compact encodings such as listpack."""
         rng = self._rng
         size = rng.choice((4095, 4096, 8192, 20_000, 100_000))
         return rng.randbytes(size) if rng.random() < 0.5 else (rng.randbytes(50) * (size // 50 + 1))[:size]
 
     def several(self, most: int) -> list[bytes]:
-        """At least one."""
+        """Returns between 1 and `most` random strings."""
         return [self.one() for _ in range(self._rng.randrange(1, most + 1))]
 
     def key(self, number: int) -> bytes:
-        """No two numbers give the same."""
+        """Returns a random key name that is unique to `number`."""
         rng = self._rng
         return (
             b"%d" % number
@@ -97,7 +97,7 @@ class Texts:
 
 
 def data_set(rng: random.Random, keys: int = 12) -> Iterator[Command]:
-    """Commands that make about so many keys, on an empty server."""
+    """Yields commands that create about `keys` random keys on an empty server."""
     texts = Texts(rng)
     for number in range(rng.randrange(1, 2 * keys)):
         if rng.random() < 0.15:
@@ -135,20 +135,20 @@ def _set(rng: random.Random, texts: Texts, key: bytes) -> Iterator[Command]:
 
 
 def score(rng: random.Random) -> str:
-    """A score of any kind but -0: whether Redis makes 0 of that depends on how the value is encoded then."""
+    """Returns a random score other than -0, which Redis turns into 0 only in some encodings."""
     return rng.choice((rng.choice(_SCORES), repr(rng.uniform(-9, 9)), str(rng.randrange(9))))
 
 
 def _sorted_set(rng: random.Random, texts: Texts, key: bytes) -> Iterator[Command]:
     members = texts.several(rng.choice((4, 200)))
-    pairs = [word for text in members for word in (score(rng), text)]
+    pairs = [arg for text in members for arg in (score(rng), text)]
     yield to_argv(("ZADD", key, *pairs))
     if rng.random() < 0.1:
         yield to_argv(("ZADD", key, 7, texts.large()))
 
 
 def _hash(rng: random.Random, texts: Texts, key: bytes) -> Iterator[Command]:
-    pairs = [word for text in texts.several(rng.choice((4, 700))) for word in (text, texts.one())]
+    pairs = [arg for text in texts.several(rng.choice((4, 700))) for arg in (text, texts.one())]
     yield to_argv(("HSET", key, *pairs))
     if rng.random() < 0.1:
         yield to_argv(("HSET", key, texts.one(), texts.large()))
@@ -161,7 +161,7 @@ def _stream(rng: random.Random, texts: Texts, key: bytes) -> Iterator[Command]:
         ms += rng.randrange(1, 500)
         fields = names if rng.random() < 0.7 else texts.several(3)
         ids.append(f"{ms}-{rng.randrange(3)}")
-        yield to_argv(("XADD", key, ids[-1], *(word for name in fields for word in (name, texts.one()))))
+        yield to_argv(("XADD", key, ids[-1], *(arg for name in fields for arg in (name, texts.one()))))
     for number in range(rng.choice((0, 0, 1, 3))):
         yield from _group(rng, key, f"group{number}", ids)
     if ids and rng.random() < 0.4:
@@ -190,21 +190,23 @@ _MAKERS: Final[tuple[_Maker, ...]] = (_string, _string, _list, _set, _sorted_set
 
 
 class Reader:
-    """A connection that sends many requests in one go."""
+    """A connection that pipelines requests, used to read a server's whole contents."""
 
     def __init__(self, port: int) -> None:
-        self._connection = Connection(port, timeout_s=_PATIENCE_S)
+        self._connection = Connection(port, timeout_s=_TIMEOUT_S)
 
     def ask(self, *commands: Command) -> list[bytes]:
-        """The bytes of each reply."""
+        """Pipelines the commands and returns the raw bytes of each reply."""
         return self._connection.many(b"".join(map(encode_command, commands)), len(commands))
 
     def close(self) -> None:
         self._connection.close()
 
     def settle(self, soon_ms: int, databases: int = 16) -> bool:
-        """Has keys that would expire soon stay for ever; False while there are some that have expired, but
-        are not deleted yet."""
+        """Removes the TTL of keys that expire within `soon_ms`, so that the data stops changing.
+
+        Returns False if it found such keys, or keys that have expired but are not deleted yet.
+        """
         settled = True
         for database in range(databases):
             size, names = self.ask(
@@ -219,30 +221,32 @@ class Reader:
         return settled
 
     def content(self, databases: int = 16, *, without: Set[bytes] = frozenset()) -> Content:
-        """All that can be read of each key, in an order that two servers share, but for the fields `without`
-        of streams."""
+        """Reads every key, in a canonical order that can be compared between servers.
+
+        The stream fields named in `without` are blanked.
+        """
         selects = [to_argv(("SELECT", database)) for database in range(databases)]
         names = self.ask(*(each for select in selects for each in (select, [b"KEYS", b"*"])))[1::2]
-        places = [
+        locations = [
             (database, child.text)
             for database, reply in enumerate(names)
             for child in parse_reply(reply).children
         ]
-        kinds = self.ask(*(each for at, key in places for each in (selects[at], [b"TYPE", key])))[1::2]
-        asked = [
-            [selects[place[0]], *_questions(place[1], parse_reply(kind).text.decode())]
-            for place, kind in zip(places, kinds, strict=True)
+        kinds = self.ask(*(each for at, key in locations for each in (selects[at], [b"TYPE", key])))[1::2]
+        requests = [
+            [selects[location[0]], *_read_commands(location[1], parse_reply(kind).text.decode())]
+            for location, kind in zip(locations, kinds, strict=True)
         ]
-        replies = iter(self.ask(*(question for each in asked for question in each)))
+        replies = iter(self.ask(*(request for each in requests for request in each)))
         found: Content = {}
-        for place, kind, each in zip(places, kinds, asked, strict=True):
-            answers = [next(replies) for _ in each][1:]
-            found[place] = [_in_order(kind, answers[0], without), *answers[1:]]
+        for location, kind, each in zip(locations, kinds, requests, strict=True):
+            key_replies = [next(replies) for _ in each][1:]
+            found[location] = [_canonical(kind, key_replies[0], without), *key_replies[1:]]
         return found
 
 
 def _without(names: Set[bytes], frame: Frame) -> Frame:
-    """A reply without the values that follow these names."""
+    """Returns the reply with the values of the named fields blanked."""
     children = [_without(names, child) for child in frame.children]
     for at, child in enumerate(children[:-1]):
         if child.text in names:
@@ -250,7 +254,7 @@ def _without(names: Set[bytes], frame: Frame) -> Frame:
     return Frame(frame.kind, frame.text, tuple(children))
 
 
-def _questions(key: bytes, kind: str) -> list[Command]:
+def _read_commands(key: bytes, kind: str) -> list[Command]:
     content: dict[str, tuple[bytes | str | int, ...]] = {
         "string": ("GET", key),
         "list": ("LRANGE", key, 0, -1),
@@ -262,30 +266,33 @@ def _questions(key: bytes, kind: str) -> list[Command]:
     return [to_argv(content[kind]), to_argv(("PEXPIRETIME", key)), to_argv(("OBJECT", "ENCODING", key))]
 
 
-def _in_order(kind: bytes, answer: bytes, without: Set[bytes]) -> bytes | Frame:
+def _canonical(kind: bytes, reply: bytes, without: Set[bytes]) -> bytes | Frame:
     if kind == b"+stream\r\n" and without:
-        return _without(without, parse_reply(answer))
+        return _without(without, parse_reply(reply))
     if kind not in (b"+set\r\n", b"+hash\r\n"):
-        return answer
-    frame = parse_reply(answer)
+        return reply
+    frame = parse_reply(reply)
     step = 1 if kind == b"+set\r\n" else 2
     parts = [frame.children[at : at + step] for at in range(0, len(frame.children), step)]
     return Frame(frame.kind, frame.text, tuple(child for part in sorted(parts) for child in part))
 
 
 def differences(one: Content, other: Content, *, encodings: bool = True) -> list[str]:
-    """What differs, in short. A loaded value may be encoded otherwise than one that has grown: without
-    `encodings` only content and expiry count."""
+    """Returns a short description of each key that differs.
+
+    Pass `encodings=False` to compare only values and expiry times: a value loaded from a file can have a
+    different encoding from one that grew command by command.
+    """
     found = []
     parts = 3 if encodings else 2
     for key in sorted(one.keys() | other.keys()):
         left, right = one.get(key, [])[:parts], other.get(key, [])[:parts]
         if left != right:
-            found.append(f"{key!r:.80}: {_first(left, right)}")
+            found.append(f"{key!r:.80}: {_first_difference(left, right)}")
     return found
 
 
-def _first(left: Sequence[bytes | Frame], right: Sequence[bytes | Frame]) -> str:
+def _first_difference(left: Sequence[bytes | Frame], right: Sequence[bytes | Frame]) -> str:
     if not left or not right:
         return "only on one side"
     pair = next((one, other) for one, other in zip(left, right, strict=True) if one != other)

@@ -1,4 +1,4 @@
-"""A node without sockets: the whole engine, any number of clients, a host that notes what it is asked."""
+"""A test harness that runs the whole engine without sockets, with many clients and a recording host."""
 
 from __future__ import annotations
 
@@ -21,11 +21,11 @@ from tests.support.oracle import to_argv
 
 NOW_MS = 1_700_000_000_000
 DATABASES = 4
-"""Enough to tell them apart: each costs a dict for every slot."""
+"""Tests use few databases, because each one allocates a dict for every slot."""
 
 
 class RecordingHost:
-    """The process around the engine, as far as tests need one."""
+    """A stub of the Host interface that records the calls it gets. Set `refuses` to make them fail."""
 
     run_id = "f" * 40
     pid = 4242
@@ -49,7 +49,7 @@ class RecordingHost:
         return Usage(self.rss_bytes, self.rss_bytes, 8 << 30, 1.0, 2.0, 0.0, 0.0, 0, 0)
 
     def reset_statistics(self) -> None:
-        """Nothing is counted here."""
+        """Does nothing, because the stub keeps no statistics."""
 
     def allocated(self, *, force: bool = False) -> Allocated:
         return Allocated(0, self.rss_bytes)
@@ -58,7 +58,7 @@ class RecordingHost:
         self.changed.append("memory")
 
     def in_background(self, job: Iterator[object]) -> None:
-        """Goes through it at once."""
+        """Runs the job to completion immediately."""
         for _ in job:
             pass
 
@@ -160,7 +160,7 @@ class RecordingHost:
 
 
 class Stopwatch:
-    """Goes on by `step_usec` each time that it is looked at: so long does a command take."""
+    """A fake timer that advances by `step_usec` on every read, which sets the duration of each command."""
 
     def __init__(self) -> None:
         self.step_usec = 0
@@ -172,7 +172,7 @@ class Stopwatch:
 
 
 class Client:
-    """One client: what it asks and what it gets, the pushes and late replies in `got`."""
+    """One client session. Its push messages and deferred replies are collected in `got`."""
 
     def __init__(self, served: EngineHarness) -> None:
         self.engine = served.engine
@@ -186,11 +186,13 @@ class Client:
         self.engine.close(self.session)
 
     def call(self, *argv: bytes | str | int) -> Reply:
-        """What serve() gives: a reply, NO_REPLY or LATER."""
+        """Runs a command and returns its reply, NO_REPLY or LATER."""
         return self.engine.serve(self.session, to_argv(argv))
 
     def raw(self, *argv: bytes | str | int) -> bytes:
-        """The bytes that the client sees of one request."""
+        """Runs a command and returns the RESP bytes that the client would receive, including pending
+        pushes.
+        """
         reply = self.call(*argv)
         out = bytearray()
         for value in [*self.got, *([] if reply in (NO_REPLY, LATER) else [reply])]:
@@ -200,7 +202,7 @@ class Client:
 
 
 class EngineHarness:
-    """A node; `client` is its first client."""
+    """An engine with its server state and a stub host. `client` is its first client."""
 
     def __init__(self, options: Options | None = None, core: Core | None = None) -> None:
         self.options = options or Options()
@@ -225,6 +227,6 @@ class EngineHarness:
         return self.client.call(*argv)
 
     def feeds(self) -> bytes:
-        """The stream for replicas since the last call; the first call makes it begin."""
+        """Returns the replication stream produced since the last call. The first call starts the stream."""
         self.replication._create_backlog()
         return self.replication.take_outgoing()

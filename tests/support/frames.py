@@ -1,4 +1,4 @@
-"""RESP replies taken apart but not interpreted, so that two servers' bytes can be compared piece by piece."""
+"""Parses RESP replies without converting their values, so that two servers can be compared exactly."""
 
 from __future__ import annotations
 
@@ -6,12 +6,12 @@ from dataclasses import dataclass
 
 
 class Incomplete(Exception):
-    """The bytes end before the reply does."""
+    """The data ends in the middle of a reply."""
 
 
 @dataclass(frozen=True, slots=True, order=True)
 class Frame:
-    """One reply: the type's mark, the text after it (a bulk's content; a size), and what it contains."""
+    """One RESP value: its type byte, its text (a bulk string's content or an array's size) and elements."""
 
     kind: bytes
     text: bytes
@@ -19,7 +19,7 @@ class Frame:
 
 
 def parse_frame(data: bytes, at: int = 0) -> tuple[Frame, int]:
-    """The reply that begins at a place, and where it ends. Raises Incomplete."""
+    """Parses the reply at offset `at`, and returns it with its end offset. Raises Incomplete."""
     end_of_line = data.find(b"\r\n", at)
     if end_of_line < 0:
         raise Incomplete
@@ -39,7 +39,7 @@ def parse_frame(data: bytes, at: int = 0) -> tuple[Frame, int]:
 
 
 def parse_reply(data: bytes) -> Frame:
-    """The one reply that the bytes are. Raises ValueError when there are more."""
+    """Parses exactly one reply. Raises ValueError if data remains after it."""
     frame, end = parse_frame(data)
     if end != len(data):
         raise ValueError(data[end:])
@@ -47,7 +47,7 @@ def parse_reply(data: bytes) -> Frame:
 
 
 def frames(data: bytes) -> list[Frame]:
-    """All the replies that the bytes are. Raises Incomplete."""
+    """Parses a sequence of replies. Raises Incomplete."""
     found, at = [], 0
     while at < len(data):
         frame, at = parse_frame(data, at)

@@ -1,4 +1,4 @@
-"""A Starling without sockets: requests in, replies out, on a clock that the test sets."""
+"""An in-process Starling without sockets, for testing commands with a clock that the test controls."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ NOTHING = Allocated(0, 0)
 
 
 class TappedReplication(Replication):
-    """Keeps what the engine propagates, as if a replica were there."""
+    """Records the commands that the engine propagates, as if a replica were connected."""
 
     def __init__(self, options: Options, rng: random.Random) -> None:
         super().__init__(options, rng)
@@ -48,7 +48,7 @@ class TappedReplication(Replication):
 
 
 class TappedContext(Context):
-    """Keeps what the handlers say that they have changed: key, event, count."""
+    """Records the key changes that command handlers report, as (key, event, count)."""
 
     def __init__(self, server: Server, session: Session) -> None:
         super().__init__(server, session)
@@ -64,7 +64,7 @@ class TappedContext(Context):
 
 
 class QuietHost:
-    """A process that keeps its log lines and has little else to offer."""
+    """A minimal stub of the Host interface that records log lines."""
 
     run_id = "0" * 40
     pid = 1
@@ -84,7 +84,7 @@ class QuietHost:
         return Usage(1 << 20, 1 << 21, 1 << 30, 0.0, 0.0, 0.0, 0.0, 0, 0)
 
     def reset_statistics(self) -> None:
-        """Nothing is counted here."""
+        """Does nothing, because the stub keeps no statistics."""
 
     def allocated(self, *, force: bool = False) -> Allocated:
         return self.measure()
@@ -93,7 +93,7 @@ class QuietHost:
         self.lines.append(("debug", "released memory"))
 
     def in_background(self, job: Iterator[object]) -> None:
-        """Goes through it at once."""
+        """Runs the job to completion immediately."""
         for _ in job:
             pass
 
@@ -123,7 +123,7 @@ class QuietHost:
 
 
 class Local:
-    """One node and one client of it; in cluster mode the node owns every slot."""
+    """An in-process node with one client. In cluster mode, the node owns every slot."""
 
     def __init__(self, *, cluster: bool = False, protocol: int = 2, now_ms: int = NOW_MS) -> None:
         self.clock = Clock(now_ms)
@@ -144,7 +144,7 @@ class Local:
         self.session = self.connect(protocol)
 
     def connect(self, protocol: int = 2) -> Session:
-        """One more client. What comes out of turn is lost."""
+        """Opens another client session. Its push messages and deferred replies are discarded."""
         session = self.engine.open("127.0.0.1:1", f"127.0.0.1:{PORT}", lambda _: None, lambda: None)
         session.protocol = protocol
         session.context = TappedContext(self.server, session)
@@ -152,7 +152,7 @@ class Local:
 
     @property
     def now_ms(self) -> int:
-        """The time that the node sees, unix milliseconds."""
+        """The node's current Unix time in milliseconds."""
         return self.clock.now_ms
 
     @now_ms.setter
@@ -161,20 +161,20 @@ class Local:
 
     @property
     def written(self) -> list[list[bytes]]:
-        """What has been propagated."""
+        """The commands propagated to replicas so far."""
         return self.replication.fed
 
     @property
     def events(self) -> list[tuple[bytes, bytes, int]]:
-        """What the handlers said of their changes: key, event, count."""
+        """The key changes that command handlers reported, as (key, event, count)."""
         return cast(TappedContext, self.session.context).events
 
     def call(self, *argv: bytes | str | int, session: Session | None = None) -> Reply:
-        """The reply to a request; errors come as ErrorReply, LATER and NO_REPLY as they are."""
+        """Runs a command and returns its reply, which can be an ErrorReply, LATER or NO_REPLY."""
         return self.engine.serve(session or self.session, to_argv(argv))
 
     def raw(self, *argv: bytes | str | int, session: Session | None = None) -> bytes:
-        """The bytes of the reply to a request."""
+        """Runs a command and returns its reply encoded as RESP."""
         reply = self.call(*argv, session=session)
         assert reply is not LATER
         out = bytearray()

@@ -1,4 +1,4 @@
-"""Writes of all types without end, for servers that follow one another."""
+"""An endless random write load over all data types, for replication tests."""
 
 from __future__ import annotations
 
@@ -12,13 +12,13 @@ from tests.support.data_sets import DATABASES, Command, Reader, Texts, score
 from tests.support.oracle import to_argv
 
 _KEYS: Final = 40
-"""Of each type: each is changed often."""
+"""The number of keys per type. It is small so that each key changes often."""
 _BATCH: Final = 20
 _PAUSE_S: Final = 0.04
 
 
 def writes(rng: random.Random) -> Iterator[Command]:
-    """Commands, some of which depend on chance or on the time: what they did must be told, not they."""
+    """Yields random writes, including random or time-dependent ones that must be replicated as effects."""
     texts = Texts(rng)
     while True:
         if rng.random() < 0.02:
@@ -106,7 +106,7 @@ def _sorted_set(rng: random.Random, texts: Texts) -> Iterator[Command]:
     yield to_argv(
         rng.choice(
             [
-                ("ZADD", key, *(word for text in texts.several(9) for word in (score(rng), text))),
+                ("ZADD", key, *(arg for text in texts.several(9) for arg in (score(rng), text))),
                 ("ZADD", key, "GT", "CH", 5, texts.one()),
                 ("ZINCRBY", key, "1.25", rng.randrange(9)),
                 ("ZPOPMIN", key, rng.randrange(4)),
@@ -132,7 +132,7 @@ def _hash(rng: random.Random, texts: Texts) -> Iterator[Command]:
     yield to_argv(
         rng.choice(
             [
-                ("HSET", key, *(word for text in texts.several(9) for word in (text, texts.one()))),
+                ("HSET", key, *(arg for text in texts.several(9) for arg in (text, texts.one()))),
                 ("HSETNX", key, texts.one(), "first"),
                 ("HINCRBY", key, "count", 3),
                 ("HINCRBYFLOAT", key, "float", "0.3"),
@@ -188,7 +188,7 @@ _MAKERS: Final[tuple[_Maker, ...]] = (_string, _string, _list, _set, _sorted_set
 
 
 class MixedLoad:
-    """A thread that writes to one server, some hundred commands a second. A context manager."""
+    """A context manager that runs a thread sending a few hundred writes per second to one server."""
 
     def __init__(self, port: int, seed: int) -> None:
         self.sent = 0
@@ -207,7 +207,7 @@ class MixedLoad:
         self._thread.join()
 
     def wait_for(self, count: int, timeout_s: float = 30.0) -> None:
-        """Waits until so many more commands have been answered."""
+        """Waits until `count` more commands have been answered."""
         due, deadline_s = self.sent + count, time.monotonic() + timeout_s
         while self.sent < due:
             assert self.failure is None, self.failure

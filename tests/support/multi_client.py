@@ -1,4 +1,4 @@
-"""Several clients of one server, ours and a real one, played step by step and compared byte by byte."""
+"""Runs the same multi-client steps on Starling and on Redis, and compares the replies byte for byte."""
 
 from __future__ import annotations
 
@@ -25,21 +25,21 @@ Arg = bytes | str | int
 
 @dataclass(frozen=True)
 class ClientId:
-    """Stands in a request for the id of the so-manieth client."""
+    """A placeholder argument that is replaced by the CLIENT ID of the client with this index."""
 
     client: int
 
 
 @dataclass(frozen=True)
 class Step:
-    """One client's request. `ends` says that it, or what it waits for, ends by its own timeout."""
+    """One request, and the index of the client that sends it."""
 
     client: int
     argv: tuple[Arg | ClientId, ...]
 
 
-class Ours:
-    """Clients of a Starling without sockets."""
+class StarlingClients:
+    """The clients of an in-process Starling."""
 
     def __init__(self, clients: int, protocol: int, served: EngineHarness | None = None) -> None:
         self.served = served or EngineHarness()
@@ -55,7 +55,7 @@ class Ours:
         return self.clients[client].session.waiting is not None
 
     def play(self, client: int, argv: list[bytes]) -> list[bytes]:
-        """What each client gets in consequence of one request."""
+        """Sends one request and returns the bytes that each client receives as a result."""
         self.served.clock.now_ms = time.time_ns() // 1_000_000
         mine = self.clients[client]
         reply = mine.call(*argv)
@@ -65,7 +65,7 @@ class Ours:
         return self._take()
 
     def run_out(self) -> list[bytes]:
-        """What each client gets when all timeouts are over."""
+        """Advances the clock past all blocking timeouts and returns the bytes that each client receives."""
         self.served.clock.now_ms += LONGER_THAN_ANY_TIMEOUT_MS
         self.served.engine.tick()
         return self._take()
@@ -75,7 +75,7 @@ class Ours:
 
 
 def encoded(client: Client) -> bytes:
-    """The bytes of what a client has got."""
+    """Returns the client's pending replies and pushes as RESP, and clears them."""
     out = bytearray()
     for value in client.got:
         if value is not NO_REPLY:
@@ -84,8 +84,8 @@ def encoded(client: Client) -> bytes:
     return bytes(out)
 
 
-class Theirs:
-    """Clients of a real server, and one more that looks on."""
+class RedisClients:
+    """The clients of a real Redis, plus a control connection that observes them."""
 
     def __init__(self, oracle: Oracle, clients: int, protocol: int) -> None:
         self._control = Connection(oracle.port)
@@ -94,8 +94,8 @@ class Theirs:
         self._ids = []
         for each in self._sockets:
             each.sendall(encode_command([b"HELLO", b"%d" % protocol]) + encode_command([b"CLIENT", b"ID"]))
-            answer = self._await_frames(each, 2)
-            self._ids.append(int(answer.rsplit(b":", 1)[1]))
+            replies = self._await_frames(each, 2)
+            self._ids.append(int(replies.rsplit(b":", 1)[1]))
             each.setblocking(False)
 
     def _await_frames(self, each: socket.socket, count: int) -> bytes:
@@ -114,10 +114,10 @@ class Theirs:
         return self._ids
 
     def play(self, client: int, argv: list[bytes], *, answers: bool) -> list[bytes]:
-        """What each client gets in consequence of one request, once it is answered or waits."""
+        """Sends one request, waits until it is answered or blocked, and returns what each client received."""
         self._sockets[client].sendall(encode_command(argv))
         got = self._await(client) if answers else self._await_waiting(client)
-        # The server writes to all clients before it reads again: with this answer all is here.
+        # Redis flushes all clients' output before it reads again, so everything has arrived after this PING.
         self._control.raw("PING")
         return [early + self._drain(each) for early, each in zip(got, self._sockets, strict=True)]
 
@@ -138,7 +138,7 @@ class Theirs:
         return [b""] * len(self._sockets)
 
     def run_out(self, waiting: Sequence[int]) -> list[bytes]:
-        """What each of these clients gets when its timeout is over."""
+        """Waits for the blocked clients to time out and returns the bytes that each client received."""
         got = [b""] * len(self._sockets)
         for client in waiting:
             got[client] = self._await(client)[client]
@@ -169,51 +169,54 @@ def compare_with_redis(
     served: EngineHarness | None = None,
     before_step: Callable[[Step], bool] = lambda _step: False,
 ) -> list[tuple[list[bytes], bytes]]:
-    """Plays the steps on both servers from an empty database; each request with what its client got of it. A
-    step of a client that waits is left out.
+    """Runs the steps on both servers, starting empty, and returns each request with its reply.
 
-    With `runs_out` all who wait in the end have short timeouts, which are waited for. Raises AssertionError
-    at the first difference in what any of the clients gets. `before_step` says whether a step is no request.
+    Raises AssertionError at the first difference in what any client receives. Steps of a blocked client are
+    skipped, as are steps for which `before_step` returns True. With `runs_out`, the clients still blocked at
+    the end must have short timeouts, and their timeout replies are compared too.
     """
-    ours, theirs = Ours(clients, protocol, served), Theirs(oracle, clients, protocol)
-    told: list[str] = []
+    ours, theirs = StarlingClients(clients, protocol, served), RedisClients(oracle, clients, protocol)
+    transcript: list[str] = []
     played: list[tuple[list[bytes], bytes]] = []
     try:
         for step in steps:
             if before_step(step) or ours.is_waiting(step.client):
                 continue
-            told.append(f"{step.client}: {' '.join(map(str, step.argv))}")
+            transcript.append(f"{step.client}: {' '.join(map(str, step.argv))}")
             mine = ours.play(step.client, _request(step, ours.ids()))
             request = _request(step, theirs.ids())
             try:
                 others = theirs.play(step.client, request, answers=bool(mine[step.client]))
             except TimeoutError as error:
-                raise AssertionError("\n".join([*told, str(error)])) from None
+                raise AssertionError("\n".join([*transcript, str(error)])) from None
             assert _same(request, mine, others), "\n".join(
-                [f"RESP{protocol}, after", *told, f"ours   {mine}", f"theirs {others}"]
+                [f"RESP{protocol}, after", *transcript, f"ours   {mine}", f"theirs {others}"]
             )
             played.append((request, mine[step.client]))
         waiting = [client for client in range(clients) if ours.is_waiting(client)]
         if runs_out:
-            assert ours.run_out() == theirs.run_out(waiting), "\n".join([*told, "time runs out"])
+            assert ours.run_out() == theirs.run_out(waiting), "\n".join([*transcript, "time runs out"])
     finally:
         theirs.close()
     return played
 
 
 def _same(request: list[bytes], ours: list[bytes], theirs: list[bytes]) -> bool:
-    """Equality, up to the order where Redis promises none."""
-    if ours == theirs or not _is_unordered([word.upper() for word in request[:2]]):
+    """Compares replies, ignoring order where Redis does not guarantee one."""
+    if ours == theirs or not _is_unordered([arg.upper() for arg in request[:2]]):
         return ours == theirs
     lines = [[sorted(each.split(b"\r\n")) for each in got] for got in (ours, theirs)]
     return lines[0] == lines[1]
 
 
 def _is_unordered(args: list[bytes]) -> bool:
-    """Channels come in the order of a hash table. Redis answers PEXPIREAT, as some other commands, before it
-    tells of the change, which a client sees that is told of its own."""
+    """Returns whether the order of a command's output can differ between the servers.
+
+    PUBSUB lists channels in hash table order. Redis replies to PEXPIREAT before it sends the notification of
+    the change, which a client that is notified of its own writes can observe.
+    """
     return args in ([b"PUBSUB", b"CHANNELS"], [b"PUBSUB", b"SHARDCHANNELS"]) or args[0] == b"PEXPIREAT"
 
 
 def _request(step: Step, ids: list[int]) -> list[bytes]:
-    return to_argv(tuple(ids[word.client] if isinstance(word, ClientId) else word for word in step.argv))
+    return to_argv(tuple(ids[arg.client] if isinstance(arg, ClientId) else arg for arg in step.argv))

@@ -1,4 +1,4 @@
-"""A real redis-server, started for the tests, to compare with."""
+"""Runs a real redis-server as the reference that tests compare Starling with."""
 
 from __future__ import annotations
 
@@ -20,12 +20,12 @@ LAST = b"that was the last of the replies"
 
 
 def to_argv(argv: tuple[bytes | str | int, ...]) -> list[bytes]:
-    """A request as its bytes."""
-    return [word if isinstance(word, bytes) else str(word).encode() for word in argv]
+    """Converts a command's arguments to bytes."""
+    return [arg if isinstance(arg, bytes) else str(arg).encode() for arg in argv]
 
 
 class Connection:
-    """A client's connection that hands out the very bytes of each reply."""
+    """A client connection that returns each reply as raw bytes."""
 
     def __init__(self, port: int, protocol: int = 2, timeout_s: float = START_SECONDS_MAX) -> None:
         self._socket = socket.create_connection(("127.0.0.1", port), timeout=timeout_s)
@@ -34,18 +34,18 @@ class Connection:
             self.raw("HELLO", 3)
 
     def raw(self, *argv: bytes | str | int) -> bytes:
-        """The bytes of the reply to one request."""
+        """Sends a command and returns the raw bytes of its reply."""
         self.send(*argv)
         return self.next_reply()
 
     def send(self, *argv: bytes | str | int) -> None:
-        """Sends a request, whose reply next_reply() gives."""
+        """Sends a command without waiting. Read its reply with next_reply()."""
         self._socket.sendall(encode_command(to_argv(argv)))
 
     def pipeline(self, requests: Iterable[Sequence[bytes]]) -> bytes:
-        """The bytes of the replies to several requests that are sent at once."""
-        told = b"".join(map(encode_command, requests))
-        self._socket.sendall(told + encode_command([b"ECHO", LAST]))
+        """Pipelines the requests and returns their replies as one byte string."""
+        encoded = b"".join(map(encode_command, requests))
+        self._socket.sendall(encoded + encode_command([b"ECHO", LAST]))
         data, end = bytearray(self._received), b"$%d\r\n%b\r\n" % (len(LAST), LAST)
         self._received = b""
         while not data.endswith(end):
@@ -56,7 +56,7 @@ class Connection:
         return bytes(data[: -len(end)])
 
     def next_reply(self) -> bytes:
-        """The bytes of the next reply or push."""
+        """Returns the raw bytes of the next reply or push message."""
         while True:
             try:
                 _, end = parse_frame(self._received)
@@ -67,7 +67,7 @@ class Connection:
             return reply
 
     def _receive_more(self) -> None:
-        """All that is there by now: to take a long reply apart anew with each piece would last minutes."""
+        """Reads all available data, because reparsing a long reply after every chunk would take minutes."""
         before = len(self._received)
         while data := self._socket.recv(1 << 20):
             self._received += data
@@ -77,12 +77,12 @@ class Connection:
             raise ConnectionError("the server has closed the connection")
 
     def many(self, requests: bytes, count: int) -> list[bytes]:
-        """The bytes of each reply to so many requests that are sent in one go."""
+        """Sends already encoded requests at once and returns the raw bytes of `count` replies."""
         self._socket.sendall(requests)
         return [self.next_reply() for _ in range(count)]
 
     def call(self, *argv: bytes | str | int) -> Frame:
-        """The reply to one request, taken apart."""
+        """Sends a command and returns its parsed reply."""
         return parse_reply(self.raw(*argv))
 
     def close(self) -> None:
@@ -90,7 +90,7 @@ class Connection:
 
 
 class Oracle:
-    """A redis-server on a free port with nothing on disk."""
+    """A redis-server on a free port, with persistence off."""
 
     def __init__(self, folder: Path, *arguments: str) -> None:
         assert SERVER is not None
@@ -103,21 +103,21 @@ class Oracle:
         self._first_config = self._config()
 
     def connection(self, protocol: int = 2) -> Connection:
-        """The shared connection that speaks RESP2 or RESP3."""
+        """Returns the shared RESP2 or RESP3 connection."""
         if protocol not in self._connections:
             self._connections[protocol] = Connection(self.port, protocol)
         return self._connections[protocol]
 
     def raw(self, *argv: bytes | str | int, protocol: int = 2) -> bytes:
-        """The bytes of the reply to one request."""
+        """Sends a command and returns the raw bytes of its reply."""
         return self.connection(protocol).raw(*argv)
 
     def call(self, *argv: bytes | str | int, protocol: int = 2) -> Frame:
-        """The reply to one request, taken apart."""
+        """Sends a command and returns its parsed reply."""
         return self.connection(protocol).call(*argv)
 
     def restore_config(self) -> None:
-        """Takes back each CONFIG SET: what one test has set must not reach the next. Nor must its spikes."""
+        """Undoes all CONFIG SETs and clears the latency history, so that one test cannot affect the next."""
         self.raw("LATENCY", "RESET")
         now = self._config()
         for name, value in self._first_config.items():
@@ -125,13 +125,13 @@ class Oracle:
                 self.raw("CONFIG", "SET", name, value)
 
     def _config(self) -> dict[bytes, bytes]:
-        words = [child.text for child in self.call("CONFIG", "GET", "*").children]
-        return dict(zip(words[::2], words[1::2], strict=True))
+        pairs = [child.text for child in self.call("CONFIG", "GET", "*").children]
+        return dict(zip(pairs[::2], pairs[1::2], strict=True))
 
     def stop(self) -> None:
         for connection in self._connections.values():
             connection.close()
-        self._process.kill()  # it has nothing to save, and a polite end would wait for replicas
+        self._process.kill()  # There is nothing to save, and a clean shutdown would wait for replicas.
         self._process.wait(timeout=START_SECONDS_MAX)
 
     def _await_start(self) -> None:

@@ -1,4 +1,4 @@
-"""A real process of a node, for tests of what whoever drives redis-server would notice."""
+"""Runs a node as a real process, for testing startup, signals, logs and exit codes."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ PROGRAM = "import sys; from starling.cluster.node.process import main; sys.exit(
 
 
 class Process:
-    """A running node; its log is collected as it comes."""
+    """A node process whose output is collected in `lines` by a background thread."""
 
     def __init__(self, folder: Path, arguments: list[str], stdin: str = "") -> None:
         self.process = subprocess.Popen(
@@ -51,7 +51,7 @@ class Process:
             self._grown.notify_all()
 
     def wait_for(self, text: str) -> str:
-        """The first log line with this text."""
+        """Waits for a log line that contains `text`, and returns the first one."""
 
         def found() -> list[str]:
             return [line for line in self.lines if text in line]
@@ -62,7 +62,7 @@ class Process:
         return found()[0]
 
     def end(self) -> tuple[int, str]:
-        """Waits for its end: the exit code and all that it said."""
+        """Waits for the process to exit, and returns its exit code and all its output."""
         code = self.process.wait(timeout=20)
         self._reader.join()
         return code, "\n".join(self.lines)
@@ -72,7 +72,7 @@ Start = Callable[..., Process]
 
 
 def ready(start: Start, *arguments: str, folder: Path | None = None) -> tuple[Process, redis.Redis]:
-    """A node that is ready, and a client."""
+    """Starts a node, waits until it accepts connections, and returns it with a client."""
     port = free_port()
     more = {} if folder is None else {"folder": folder}
     process = start(*connecting.server_args(port), "--bind", "127.0.0.1", *arguments, **more)
@@ -81,6 +81,6 @@ def ready(start: Start, *arguments: str, folder: Path | None = None) -> tuple[Pr
 
 
 def client_of(port: int) -> redis.Redis:
-    """A client that takes a closed connection for what it is."""
+    """Returns a redis-py client that raises on a closed connection instead of retrying."""
     tls = connecting.for_redis_py(connecting.certificates())
     return redis.Redis(port=port, decode_responses=True, retry=Retry(NoBackoff(), 0), **tls)

@@ -1,4 +1,4 @@
-"""A way between two processes that can be cut."""
+"""A TCP proxy whose connections a test can cut."""
 
 from __future__ import annotations
 
@@ -7,11 +7,11 @@ import socket
 import threading
 
 _PART_BYTES = 1000
-"""So little at a time that a cut may come anywhere in a message."""
+"""The proxy forwards small chunks, so that a cut can fall anywhere in a message."""
 
 
 class Proxy:
-    """Listens on `port` and passes on to another port of this machine, both ways."""
+    """Listens on `port` and forwards each connection to `target_port` on localhost."""
 
     def __init__(self, target_port: int) -> None:
         self._target_port = target_port
@@ -44,7 +44,7 @@ class Proxy:
                 each.shutdown(socket.SHUT_RDWR)
 
     def cut(self) -> int:
-        """Closes all connections at once; what is on its way is lost. How many there were."""
+        """Closes all connections, dropping data in flight, and returns how many were open."""
         with self._lock:
             cut, self._open = self._open, []
         for each in cut:
@@ -54,7 +54,7 @@ class Proxy:
         return len(cut) // 2
 
     def close(self) -> None:
-        """Cuts, and takes no more."""
+        """Stops listening and closes all connections."""
         with contextlib.suppress(OSError):
             self._listener.shutdown(socket.SHUT_RDWR)
         self._listener.close()

@@ -1,4 +1,4 @@
-"""Runs in place of starling.tools.testing.links, and keeps what nodes say to each other, to be said again."""
+"""Replaces the proxy starling.tools.testing.links with one that records bus traffic for replay."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from starling.tools.testing.links import Bus, Inlet, Links, serve
 
 KEPT = 10_000
 Recording: TypeAlias = deque[tuple[int, bytes | bytearray]]
-"""Each with the bus port that it was for."""
+"""Recorded messages, each with its destination bus port."""
 
 
 class Recorder(Links):
@@ -32,24 +32,24 @@ class Recorder(Links):
 
         class RecordedInlet(Inlet):
             def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
-                self.said = bytearray()
+                self.recorded = bytearray()
                 if self.port in buses:
-                    links.append((self.port, self.said))
+                    links.append((self.port, self.recorded))
                 super().connection_made(transport)
 
             def data_received(self, data: bytes) -> None:
-                self.said += data
+                self.recorded += data
                 super().data_received(data)
 
         self.bus, self.inlet = RecordedBus, RecordedInlet
 
     async def save(self, path: str) -> None:
-        """Writes the latest datagrams, and what the openers of links have said on them."""
+        """Writes the most recent datagrams, and the bytes sent by the connecting side of each TCP link."""
         Path(path).write_bytes(pickle.dumps(self._kept))
 
 
 def saved(path: Path) -> tuple[Recording, Recording]:
-    """What save() has written."""
+    """Loads the datagrams and TCP streams that Recorder.save() wrote."""
     found: tuple[Recording, Recording] = pickle.loads(path.read_bytes())
     return found
 

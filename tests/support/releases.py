@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 FIRST_COMPATIBLE = "41037ec27eb253063982bff7f3e874ad92147d4a"
-"""The oldest release that can be upgraded node by node."""
+"""The oldest release that supports a rolling upgrade to this one."""
 
 _ROOT = Path(__file__).parents[2]
 _PACKAGES = ("starling", "cluster", "protocol", "tools")

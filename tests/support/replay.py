@@ -1,8 +1,9 @@
-"""python -m tests.support.replay SEED RUNS: random requests to one node, and all that comes of them, as text.
+"""Sends seeded random requests to one node and prints the results, to compare the two builds.
 
-Run in both forms (see starling/hot_path.py) it must print the same: replies, data, what is counted, what goes
-to the append only file. What one read brings is cut anywhere. The world is the simulated one, so that nothing
-depends on the time.
+Usage: python -m tests.support.replay SEED RUNS
+
+The compiled and pure-Python builds must print the same replies, data, statistics and AOF contents. Requests
+are split across reads at random positions. The node runs in the simulator, so nothing depends on real time.
 """
 
 from __future__ import annotations
@@ -33,7 +34,7 @@ AROUND = [
 
 
 def bytes_of(rng: Random, family: Family) -> bytes:
-    """One client's requests, some of them malformed."""
+    """Returns one client's encoded requests, some of them malformed."""
     made = bytearray()
     for command in family.cases().draw(rng).script:
         if command[0] in (LATER, SOON):
@@ -41,7 +42,7 @@ def bytes_of(rng: Random, family: Family) -> bytes:
         made += encode_command(command)
         chance = rng.random()
         if chance < 0.04:
-            made += encode_command([word.encode() for word in rng.choice(AROUND).split()])
+            made += encode_command([arg.encode() for arg in rng.choice(AROUND).split()])
         elif chance < 0.06:
             made += rng.choice(ODD)
     if rng.random() < 0.05:
@@ -50,24 +51,24 @@ def bytes_of(rng: Random, family: Family) -> bytes:
 
 
 def send(rng: Random, raw: RawClient, data: bytes) -> bytes:
-    """In pieces of any size; what has come back."""
-    came, at = b"", 0
+    """Sends the data in chunks of random size and returns the replies."""
+    replies, at = b"", 0
     while at < len(data) and not raw.is_closed:
         size = rng.choice((1, 7, 40, 500, 10_000, 1_000_000))
-        came += raw.send(data[at : at + size], 1)
+        replies += raw.send(data[at : at + size], 1)
         at += size
-    return came + raw.take(5)
+    return replies + raw.take(5)
 
 
 def main(seed: int, runs: int) -> None:
-    """Prints a line for each run, and what is left in the end."""
+    """Prints one line per run, followed by the node's final state."""
     print(starling.IS_COMPILED, file=sys.stderr)
     rng, single = Random(seed), SingleNode(appendonly="yes", appendfsync="no")
     driven = [family for _, family in sorted(families().items()) if isinstance(family, Family)]
     for run in range(runs):
         raw = single.connect()
-        came = send(rng, raw, bytes_of(rng, driven[run % len(driven)]))
-        print(run, sha1(came).hexdigest(), came[-300:])
+        replies = send(rng, raw, bytes_of(rng, driven[run % len(driven)]))
+        print(run, sha1(replies).hexdigest(), replies[-300:])
     raw = single.connect()
     server = single.node.server
     print(raw.send(encode_command([b"DEBUG", b"DIGEST"])))

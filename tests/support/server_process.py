@@ -1,4 +1,4 @@
-"""A node of ours or a redis-server, started with the same words: what one does, the other has to do."""
+"""Runs Starling or redis-server with the same arguments, so that one test can check both."""
 
 from __future__ import annotations
 
@@ -16,17 +16,16 @@ SERVER_TIMEOUT_S = 30.0
 
 
 class ServerProcess:
-    """One of the two in a folder of its own, with nothing saved unless it is asked for."""
+    """A Starling or redis-server process with its own directory. Automatic RDB saves are off by default."""
 
-    def __init__(self, kind: str, folder: Path, *words: str, config: str | None = None) -> None:
-        """`kind` is "starling" or "redis-server"; `config` the text of a config file, where there is to be
-        one."""
+    def __init__(self, kind: str, folder: Path, *args: str, config: str | None = None) -> None:
+        """`kind` is "starling" or "redis-server". `config` is the text of an optional config file."""
         redis_server = real_server()
         self.kind = kind
         self.command = NODE_COMMAND if kind == "starling" else (redis_server,)
         self.folder = folder
         self.port = free_port()
-        self._words = words
+        self._args = args
         folder.mkdir()
         self.config = folder / "redis.conf"
         if config is not None:
@@ -34,19 +33,31 @@ class ServerProcess:
         self.start()
 
     def start(self, *more: str) -> None:
-        """Starts it, for the first time or again, on what is in the folder."""
-        given = [str(self.config)] if self.config.exists() else []
-        given += ["--port", str(self.port), "--dir", str(self.folder), "--save", "", "--bind", "127.0.0.1"]
-        # The shortest wait, and a primary that does not move on while a test compares offsets.
-        given += ["--repl-diskless-sync-delay", "0", "--repl-ping-replica-period", "3600"]
+        """Starts or restarts the server with the files in its directory, and waits until it has loaded
+        them.
+        """
+        base_args = [str(self.config)] if self.config.exists() else []
+        base_args += [
+            "--port",
+            str(self.port),
+            "--dir",
+            str(self.folder),
+            "--save",
+            "",
+            "--bind",
+            "127.0.0.1",
+        ]
+        # Start full syncs at once, and avoid PINGs that would advance the offset while a test compares
+        # offsets.
+        base_args += ["--repl-diskless-sync-delay", "0", "--repl-ping-replica-period", "3600"]
         with (self.folder / "log").open("ab") as log:
             self.process = subprocess.Popen(
-                [*self.command, *given, *self._words, *more], stdout=log, stderr=log
+                [*self.command, *base_args, *self._args, *more], stdout=log, stderr=log
             )
         self.client: Connection
-        wait_until("the server to answer", self._silent, SERVER_TIMEOUT_S)
+        wait_until("the server to answer", self._why_not_ready, SERVER_TIMEOUT_S)
 
-    def _silent(self) -> str:
+    def _why_not_ready(self) -> str:
         assert self.process.poll() is None, self.log
         try:
             self.client = Connection(self.port, timeout_s=SERVER_TIMEOUT_S)
@@ -58,15 +69,15 @@ class ServerProcess:
         return ""
 
     def do(self, *argv: bytes | str | int) -> bytes:
-        """The bytes of the reply to a request."""
+        """Sends a command and returns the raw bytes of its reply."""
         return self.client.raw(*argv)
 
     def ok(self, *argv: bytes | str | int) -> None:
-        """A request that must be granted."""
+        """Sends a command and asserts that the reply is OK."""
         assert self.do(*argv) == b"+OK\r\n", argv
 
     def info(self, section: str, name: str) -> str:
-        """A field of INFO; "" where there is none."""
+        """Returns the value of an INFO field, or "" if the field is absent."""
         for line in self.do("INFO", section).decode().split("\r\n"):
             if line.startswith(f"{name}:"):
                 return line.partition(":")[2]
@@ -83,13 +94,13 @@ class ServerProcess:
         wait_until(what, lambda: "" if holds() else "not yet", SERVER_TIMEOUT_S)
 
     def shutdown(self) -> None:
-        """Has it save its data and end."""
+        """Stops the server with SHUTDOWN SAVE and asserts a clean exit."""
         self.client._socket.sendall(b"SHUTDOWN SAVE\r\n")
         assert self.process.wait(SERVER_TIMEOUT_S) == 0
         self.client.close()
 
     def kill(self) -> None:
-        """However it is."""
+        """Kills the server, whatever state it is in."""
         self.client.close()
         self.process.kill()
         self.process.wait()
