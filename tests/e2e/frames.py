@@ -53,7 +53,7 @@ class SyntheticCluster:
         most = enumerate(self._primaries[:10])
         lines = {primary: [value + 100 * number for value in line] for number, primary in most}
         times = list(range(self._step, self._step + CURVE_POINTS))
-        text = "7003 has slots 0-5460 of 7000 now"
+        text = "7003 now owns slots 0-5460 (from 7000)"
         event = {"time": self._step, "event": "slots", "seen": self._step, "text": text}
         move = {
             "from": "p0",

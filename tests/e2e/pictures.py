@@ -44,7 +44,7 @@ def slots_move(cluster: RunningCluster, page: Page, file: Path) -> None:
     mover.start()
     page.locator("#find input").fill("user:1")
     page.keyboard.press("Enter")
-    expect(page.locator("#moves")).to_contain_text("on the way")
+    expect(page.locator("#moves")).to_contain_text("migrating with")
     time.sleep(SPREADING_S)
     page.screenshot(path=file)
     mover.join()
@@ -56,7 +56,7 @@ def a_scene(page: Page, file: Path) -> None:
     for caption in ("is about to die", "kill -9"):
         expect(page.locator(".caption")).to_contain_text(caption, timeout=20_000)
         page.get_by_role("button", name="Next").click(timeout=20_000)
-    expect(page.locator(".said")).to_contain_text("others serve", timeout=20_000)
+    expect(page.locator(".output")).to_contain_text("completed after", timeout=20_000)
     time.sleep(SPREADING_S)
     page.screenshot(path=file)
 

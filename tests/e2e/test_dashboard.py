@@ -48,7 +48,7 @@ def test_slots_change_colour_when_a_replica_takes_over(cluster: RunningCluster) 
         assert after.keys() == before.keys()
         assert len(after.items() - before.items()) == 1
         expect(page.locator(f"[data-node='{show(lost.address)}']")).to_have_attribute("data-state", "FAIL")
-        expect(page.locator("#events")).to_contain_text(f"{successor.address[1]} is a primary now")
+        expect(page.locator("#events")).to_contain_text(f"{successor.address[1]} is now a primary")
         expect(page.locator("#rumors")).to_contain_text(f"{lost.address[1]} is dead")
 
 
@@ -56,7 +56,7 @@ def test_slot_and_node_details(cluster: RunningCluster) -> None:
     cluster.redis().set("user:<b>1</b>", "Ada")
     with dashboard(cluster) as url, browsing() as page:
         page.goto(url)
-        details = page.locator("#closely")
+        details = page.locator("#details")
         page.locator("#find input").fill("user:<b>1</b>")
         page.keyboard.press("Enter")
         expect(details).to_contain_text("user:<b>1</b>")
@@ -85,7 +85,7 @@ def fed(**options: Any) -> Iterator[tuple[Feed, Page]]:
 
 def test_a_cluster_without_reports_is_not_shown_as_down() -> None:
     with fed() as (feed, page):
-        for state, text in (("", "Waiting for what the nodes tell"), ("ok", "The cluster is down")):
+        for state, text in (("", "Waiting for the nodes to respond"), ("ok", "The cluster is down")):
             feed.publish({"cluster": {"state": "fail", "tells": True, "nodes": [a_node(0, state=state)]}})
             expect(page.locator("#state")).to_have_text(text)
 

@@ -33,10 +33,10 @@ def test_a_primary_is_killed_by_a_click_and_a_scene_is_played() -> None:
             expect(next_button).to_be_enabled(timeout=60_000)
             expect(page.locator("#play")).to_contain_text(caption)
             next_button.dblclick()  # A double click must advance only one step.
-        expect(page.locator(".said")).to_contain_text("Why it happens", timeout=60_000)
+        expect(page.locator(".output")).to_contain_text("Why it happens", timeout=60_000)
         expect(page.locator(".load")).to_contain_text(re.compile("0of them lost"))
         page.get_by_role("button", name="Other scenes").click()
-        expect(page.get_by_role("button", name="Two die at once")).to_be_visible()
+        expect(page.get_by_role("button", name="Two primaries die at once")).to_be_visible()
 
 
 def page_data(*, scenes: int, scene: Playing | None = None, doing: str = "") -> dict[str, object]:
@@ -58,16 +58,16 @@ def test_gossip_and_fault_controls_are_visible(width: int, height: int) -> None:
     with fed(viewport={"width": width, "height": height}) as (feed, page):
         feed.publish(page_data(scenes=5))
         expect(page.get_by_role("heading", name="Gossip")).to_be_in_viewport(ratio=1)
-        page.get_by_text("Faults by hand").click()
+        page.get_by_text("Manual faults").click()
         expect(page.locator(".tools").get_by_role("button", name="Heal")).to_be_in_viewport(ratio=1)
-        page.get_by_role("heading", name="What has happened").scroll_into_view_if_needed()
-        expect(page.get_by_role("heading", name="What has happened")).to_be_in_viewport(ratio=1)
+        page.get_by_role("heading", name="Events").scroll_into_view_if_needed()
+        expect(page.get_by_role("heading", name="Events")).to_be_in_viewport(ratio=1)
 
 
 def test_no_scene_is_offered_where_there_is_none() -> None:
     with fed() as (feed, page):
         feed.publish(page_data(scenes=0))
-        expect(page.locator(".guide h2")).to_have_text("Play choose a node to harm it")
+        expect(page.locator(".guide h2")).to_have_text("Play select a node to inject a fault")
 
 
 def test_a_scene_says_what_it_waits_for() -> None:

@@ -117,7 +117,7 @@ def test_what_keeps_a_cluster_from_being_well_is_named(starling_cluster: Cluster
     for replica in starling_cluster.replicas_of("a"):
         replica.kill()
     dead = [node.port for node in starling_cluster.nodes if not node.is_running]
-    reason = "(NOREPLICAS): cluster-write-acks is 1, and in step with it: no replica"
+    reason = "(NOREPLICAS): cluster-write-acks is 1, and in sync with it: no replica"
 
     def untold(text: str) -> str:
         try:

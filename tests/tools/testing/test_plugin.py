@@ -70,7 +70,7 @@ def test_a_project_that_harms_its_clusters(pytester: pytest.Pytester, server: st
     pytester.makepyfile(TESTS)
     result = pytester.runpytest_subprocess("--starling-node-timeout-ms", "800")
     result.assert_outcomes(passed=4, failed=1, errors=1)
-    news = "Cluster state changed: ok" if server else " has slots * of 1???? now"
+    news = "Cluster state changed: ok" if server else " now owns slots * (from 1????)"
     result.stdout.fnmatch_lines(
         [
             "the marker starling is for fresh_starling_cluster, not starling_cluster",

@@ -40,9 +40,9 @@ def test_faults_of_a_cluster_without_primaries(starling_cluster: Cluster) -> Non
 
 def test_slots_are_refused_to_a_primary_that_could_take_no_writes(starling_cluster: Cluster) -> None:
     first, new = starling_cluster.primaries()[0], starling_cluster.add_node()
-    with pytest.raises(ValueError, match=f"slots to {new.port}: it would take no writes"):
+    with pytest.raises(ValueError, match=f"slots to {new.port}: it would reject writes"):
         starling_cluster.rebalance()
-    with pytest.raises(ValueError, match=f"slots to {new.port}: it would take no writes"):
+    with pytest.raises(ValueError, match=f"slots to {new.port}: it would reject writes"):
         starling_cluster.move_slots(9, first, new)
     starling_cluster.add_node(new)
     starling_cluster.rebalance()
