@@ -1,1 +1,1 @@
-"""Faults made on purpose in a cluster of real processes, under writes that are checked."""
+"""`starling chaos`: injects faults into a cluster of real processes and checks that no write is lost."""

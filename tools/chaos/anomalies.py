@@ -1,4 +1,4 @@
-"""Names what is wrong with the history of a key: a lost, a duplicated or a resurrected write."""
+"""Classifies a linearizability violation as a lost, duplicated or resurrected write."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from starling.tools.sim.linearizability import (
 
 
 class Anomaly(NamedTuple):
-    """`kind` is the name of the report's list."""
+    """A problem with one key. `kind` is the name of the Report field that lists it."""
 
     kind: Literal["lost", "duplicated", "resurrected", "unreachable"]
     key: str
@@ -27,8 +27,11 @@ class Anomaly(NamedTuple):
 
 
 def anomalies(history: Sequence[Operation]) -> list[Anomaly]:
-    """Empty if the history is linearizable. It is that of one key, and ends with a read made after all other
-    operations. A list has an anomaly for each wrong element, other keys for their first violation."""
+    """Returns the anomalies in one key's history, or an empty list if it is linearizable.
+
+    The history must end with a read made after all other operations. A list gets one anomaly per wrong
+    element, and other keys get one for their first violation.
+    """
     wrong = first_violation(history)
     if wrong is None:
         return []
@@ -36,9 +39,9 @@ def anomalies(history: Sequence[Operation]) -> list[Anomaly]:
     found: list[Anomaly] = []
     if final.kind == READ_LIST:
         appends = check_appends(history, {key: (final.value or "").split()})
-        found += [Anomaly("lost", key, f"element {each.split()[-1]} is gone") for each in appends.lost]
+        found += [Anomaly("lost", key, f"element {each.split()[-1]} is missing") for each in appends.lost]
         found += [
-            Anomaly("duplicated", key, f"element {each.split()[-1]} is there twice")
+            Anomaly("duplicated", key, f"element {each.split()[-1]} appears twice")
             for each in appends.doubled
         ]
     if found:
@@ -56,7 +59,7 @@ def _counts_too_much(history: Sequence[Operation], wrong: Operation) -> bool:
 
 
 def _sees_deleted_value(history: Sequence[Operation], wrong: Operation) -> bool:
-    """Whether the operation found the key although the last acknowledged change before it deleted it."""
+    """Returns whether the operation found the key although the last acknowledged change had deleted it."""
     finds_key = wrong.value is not None if wrong.kind == READ else wrong.result == int(wrong.kind != ACQUIRE)
     changes = [
         each

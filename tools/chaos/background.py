@@ -1,4 +1,4 @@
-"""Runs an admin tool as a process of its own, so that faults hit it in the middle of its work."""
+"""Runs an admin tool as a separate process, so that faults can hit it in the middle of its work."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ _WAITING_STARLING = (
     "import json, sys; from starling.tools.subcommands import run; sys.exit(run(json.load(sys.stdin)))"
 )
 _FINISH_S = 90.0
-"""Longer than a MIGRATE timeout, and than the tools retry."""
+"""How long to wait for a tool to exit: longer than a MIGRATE timeout and than the tools' retries."""
 _SHOWN_MAX = 300
 _COLORS = re.compile(r"\x1b\[[\d;]*m")
 
@@ -28,7 +28,7 @@ class _Tool(NamedTuple):
     output: IO[bytes]
 
     def end(self) -> tuple[int, str]:
-        """Kills it if it still runs. Returns its exit code and its last line of output."""
+        """Kills the tool if it is still running. Returns its exit code and its last line of output."""
         with self.process, self.output:
             self.process.kill()
             self.output.seek(0)
@@ -37,11 +37,11 @@ class _Tool(NamedTuple):
 
 
 class Background:
-    """At most one tool runs at a time. It may fail: faults are meant to get in its way."""
+    """Runs one admin tool at a time. A tool is allowed to fail, because faults are meant to disrupt it."""
 
-    def __init__(self, access: Access, tell: Callable[[str], None]) -> None:
+    def __init__(self, access: Access, log: Callable[[str], None]) -> None:
         self._access = access
-        self._tell = tell
+        self._log = log
         self._name = ""
         self._tool: _Tool | None = None
         self._spare: _Tool | None = None
@@ -51,17 +51,20 @@ class Background:
         return self._tool is not None and self._tool.process.poll() is None
 
     def require_idle(self) -> None:
-        """Raises AdminError while a tool runs."""
+        """Raises AdminError if a tool is still running."""
         if self.is_running:
             raise AdminError(f"{self._name} is still running")
         self.finish()
 
     def prepare(self) -> None:
-        """Starts the next `starling` ahead of time: its imports take longer than many faults last."""
+        """Starts the next `starling` process early, because its imports take longer than many faults last."""
         self._spare = self._spare or self._spawn([sys.executable, "-c", _WAITING_STARLING])
 
     def start(self, name: str, arguments: Sequence[str], program: str | None = None) -> None:
-        """Runs `starling`, or redis-cli as `program`, with our login. Raises AdminError while a tool runs."""
+        """Starts `starling`, or the redis-cli given as `program`, with the cluster's credentials.
+
+        Raises AdminError if a tool is still running.
+        """
         self.require_idle()
         user = self._access.login[:-1]
         arguments = [*arguments, *(("--user", *user) if user else ())]
@@ -86,11 +89,11 @@ class Background:
         return _Tool(process, output)
 
     def kill(self) -> None:
-        """kill -9, if a tool runs."""
+        """Kills the running tool, if any, with SIGKILL."""
         self.finish(0)
 
     def close(self) -> None:
-        """Ends all processes."""
+        """Kills the running tool and the process started by prepare()."""
         self.kill()
         if self._spare is not None:
             self._spare.end()
@@ -105,6 +108,6 @@ class Background:
         code, last_line = self._tool.end()
         self._tool = None
         if code > 0:
-            self._tell(f"{self._name} failed: {last_line[:_SHOWN_MAX]}")
+            self._log(f"{self._name} failed: {last_line[:_SHOWN_MAX]}")
         else:
-            self._tell(f"{self._name} {'was killed' if code else 'finished'}")
+            self._log(f"{self._name} {'was killed' if code else 'finished'}")

@@ -1,6 +1,6 @@
-"""Adds, removes and wipes nodes during faults, in a cluster that chaos has started itself.
+"""Adds, removes and wipes nodes during faults, in a cluster that `starling chaos` started itself.
 
-A fault can leave a node known to only some of the others. settle() ends that, as an operator would.
+A fault can leave a node known to only some of the others. settle() repairs that, as an operator would.
 """
 
 from __future__ import annotations
@@ -20,7 +20,10 @@ _T = TypeVar("_T")
 
 
 def _when_loaded(call: Callable[[], _T]) -> _T:
-    """Repeats a call while its node answers LOADING: after a fault, a replica may start a full sync."""
+    """Returns the result of `call`, retrying on LOADING: after a fault, a replica may start a full sync.
+
+    wait_until() does the retrying, but cannot return a result.
+    """
     results: list[_T] = []
 
     def attempt() -> str:
@@ -39,13 +42,13 @@ def _primary_among(shard: list[Node]) -> Node:
 
 
 class Membership:
-    def __init__(self, cluster: Cluster, tell: Callable[[str], None]) -> None:
-        self.tool = Background(cluster.access, tell)
+    def __init__(self, cluster: Cluster, log: Callable[[str], None]) -> None:
+        self.tool = Background(cluster.access, log)
         self._cluster = cluster
         self._joining: list[Node] = []
         self._leaving: list[Node] = []
         self._wiped: dict[Node, tuple[str, list[Node]]] = {}
-        """For a node that has lost its folder: the id that it had, and the rest of its shard."""
+        """Maps each wiped node to its old id and the other nodes of its shard."""
 
     def join(self, primary: Node) -> None:
         """Starts a node and runs `starling add-node` to make it a replica."""
@@ -57,20 +60,20 @@ class Membership:
         self.tool.start("starling add-node", ["add-node", *arguments])
 
     def leave(self) -> None:
-        """Runs `starling del-node` for a replica of a shard that has more than it started with."""
+        """Runs `starling del-node` on a replica of a shard that has more replicas than it started with."""
         self.tool.require_idle()
         node = self._spare_replica()
         if node is None:
             raise AdminError("no shard has a replica to spare")
         arguments = [show(self._cluster.entry().admin.address), view(node.admin)[0].id]
-        self._cluster.journal.note(f"remove {node}")
-        # From here on it is no target of faults, and its health does not count.
+        self._cluster.event_log.note(f"remove {node}")
+        # From now on, faults do not target the node and health checks ignore it.
         self._cluster.nodes.remove(node)
         self._leaving.append(node)
         self.tool.start("starling del-node", ["del-node", *arguments])
 
     def wipe(self, node: Node) -> None:
-        """Restarts a node with an empty folder, so with a new id at the old address."""
+        """Restarts a node with an empty directory, so that it has a new id at its old address."""
         others = [other for other in self._cluster.shard_of(node) if other is not node]
         if not others:
             raise AdminError(f"{node} is the only node of its shard")
@@ -81,7 +84,10 @@ class Membership:
         node.restart()
 
     def settle(self) -> None:
-        """Call when all nodes run and reach each other. Raises AdminError."""
+        """Completes interrupted joins and removals, and adds wiped nodes back. Raises AdminError.
+
+        Call this only when all nodes are running and can reach each other.
+        """
         self.tool.finish()
         for node in [*self._joining, *self._leaving]:
             self._keep_or_drop(node)
@@ -97,7 +103,9 @@ class Membership:
             del self._wiped[node]
 
     def _keep_or_drop(self, node: Node) -> None:
-        """Keeps a node that has joined as a replica or has been promoted. Any other holds nothing unique."""
+        """Keeps a node that has joined as a replica or been promoted. Any other has no unique data and is
+        removed.
+        """
         node.wait_until_serving()
         me = _when_loaded(partial(view, node.admin))[0]
         if me.slots or me.importing or (me.primary_id and node in self._joining):
@@ -111,7 +119,7 @@ class Membership:
     def _listed_owner(self, node_id: str) -> str:
         for node in self._cluster.nodes:
             if any(member.id == node_id and member.slots for member in view(node.admin)):
-                return f"{node} says that it still owns slots"
+                return f"{node} still lists it as a slot owner"
         return ""
 
     def _forget(self, node_id: str) -> None:
@@ -127,7 +135,7 @@ class Membership:
         wait_until(f"all nodes to forget {node_id}", refusal, TIMEOUT_S)
 
     def trim(self) -> None:
-        """Removes the smallest shards and spare replicas until the cluster has its first size."""
+        """Removes the smallest shards and spare replicas until the cluster is back to its original size."""
         cluster = self._cluster
         while len(cluster.nodes) > cluster.options.primaries * (cluster.options.replicas + 1):
             cluster.wait_ok()
@@ -149,7 +157,7 @@ class Membership:
         return None
 
     def close(self) -> None:
-        """Ends the tool, and the nodes that the cluster does not list."""
+        """Kills the running tool and the nodes that are not in `cluster.nodes`."""
         self.tool.close()
         for node in [*self._joining, *self._leaving, *self._wiped]:
             node.end()

@@ -1,5 +1,7 @@
-"""Pages to be read and played: Markdown with a scenario in parts, each below the paragraph that says what
-happens. docs/course has some."""
+"""Parses Markdown pages with embedded scenarios, such as the lessons in docs/course.
+
+Each `scenario` code block is one part, and the paragraph before it is its caption.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +19,7 @@ _LINK = re.compile(r"\[([^\]]*)\]\([^)]*\)")
 
 @dataclass(frozen=True)
 class Part:
-    """What is done, and what to read meanwhile."""
+    """The steps of one scenario block, and the caption to show while they run."""
 
     caption: str
     steps: Sequence[Step]
@@ -25,8 +27,11 @@ class Part:
 
 @dataclass(frozen=True)
 class Page:
-    """`name` is the file's. `closing` is what to read after the parts: paragraphs, and headings that begin
-    with `## `."""
+    """A parsed page.
+
+    `name` is the file name without its suffix. `closing` has the paragraphs and `## ` headings after the last
+    part.
+    """
 
     name: str
     title: str
@@ -35,15 +40,15 @@ class Page:
 
     @property
     def steps(self) -> list[Step]:
-        """Of all parts, with the captions among them."""
+        """The steps of all parts, each part preceded by a step that shows its caption."""
         return [step for part in self.parts for step in (Step(part.caption, SAY, 0.0, ()), *part.steps)]
 
 
 def read_page(path: Path) -> Page:
-    """Raises AdminError when a step is wrong or there is none."""
+    """Parses a page. Raises AdminError if a step is invalid or the page has no steps."""
     *before, after = _SCENARIO.split(path.read_text())
     if not before:
-        raise AdminError("there is no step in it")
+        raise AdminError("the page has no steps")
     parts = []
     for text, lines in zip(before[::2], before[1::2], strict=True):
         caption = _paragraphs(text)[-1]
@@ -56,6 +61,6 @@ def read_page(path: Path) -> Page:
 
 
 def _paragraphs(text: str) -> list[str]:
-    """Each as one line, without the addresses of links."""
+    """Splits Markdown into paragraphs of one line each, with links replaced by their text."""
     found = (" ".join(each.split()) for each in text.split("\n\n"))
     return [_LINK.sub(r"\1", each) for each in found if each]

@@ -1,4 +1,4 @@
-"""Does to a cluster what the steps of a scenario say, and tells of it."""
+"""Executes scenario steps on a cluster and logs each one."""
 
 from __future__ import annotations
 
@@ -17,13 +17,13 @@ from starling.tools.chaos.membership import Membership
 from starling.tools.chaos.resharding import Resharding
 from starling.tools.chaos.scenario import RESHARDS, SAY, Step, Target
 from starling.tools.testing.cluster import Cluster
-from starling.tools.testing.health import ask
+from starling.tools.testing.health import fetch_view
 from starling.tools.testing.node import TIMEOUT_S, Node
 from starling.tools.testing.running import RunningCluster
 
 _POLL_S = 0.1
 _ONLY_OWN = (
-    "nodes can be added, removed, wiped or given new directives only in a cluster that was started for this"
+    "nodes can be added, removed, wiped or reconfigured only in a cluster that was started for this run"
 )
 _RESTARTS = ("restart-with", "lose-data", "lose-folder")
 _FAULTS = ("kill", "pause", "restart", "partition", "failover", "force-failover", *_RESTARTS)
@@ -31,30 +31,30 @@ _FAULTS = ("kill", "pause", "restart", "partition", "failover", "force-failover"
 
 @dataclass(frozen=True)
 class Failover:
-    """Others have taken over from the nodes at these ports, so long after each was lost, at worst."""
+    """A completed failover: the ports of the failed primaries, and the longest time that one took."""
 
     ports: Sequence[int]
     took_s: float
 
 
 class Load(Protocol):
-    """Clients that write meanwhile."""
+    """The client load that runs during a scenario."""
 
     @property
     def longest_gap_s(self) -> float:
-        """For how long one of them got no write through, at worst."""
+        """The longest time that any client went without a successful write."""
 
 
 class Player:
-    """`faults` has what was done, each with its time of day, as the nodes' logs have it."""
+    """Executes scenario steps. `faults` lists each one with its time of day, to match against node logs."""
 
     def __init__(
-        self, cluster: RunningCluster, say: Callable[[str], None], *, heal_runs_fix: bool = True
+        self, cluster: RunningCluster, output: Callable[[str], None], *, heal_runs_fix: bool = True
     ) -> None:
         self.faults: list[tuple[str, str]] = []
         self.failovers: list[Failover] = []
         self._cluster = cluster
-        self._say = say
+        self._output = output
         self._heal_runs_fix = heal_runs_fix
         self.resharding = Resharding(cluster, self._note)
         self._membership = Membership(cluster, self._note) if isinstance(cluster, Cluster) else None
@@ -66,23 +66,23 @@ class Player:
             self._membership.tool.prepare()
 
     def close(self) -> None:
-        """Ends the tools that still run."""
+        """Kills the background tools that are still running."""
         self.resharding.tool.close()
         if self._membership:
             self._membership.close()
 
     def _note(self, what: str) -> None:
-        self._cluster.journal.note(what)
-        self.tell(what)
+        self._cluster.event_log.note(what)
+        self.log(what)
 
-    def tell(self, what: str) -> None:
-        """Says it with the time."""
-        self._say(f"{_time()}  {what}")
+    def log(self, what: str) -> None:
+        """Prints a message with a timestamp."""
+        self._output(f"{_time()}  {what}")
 
     def play(self, step: Step, load: Load) -> None:
-        """Raises AdminError when it does not work, or when what it waits for does not come true."""
+        """Executes one step. Raises AdminError if it fails or if its condition is not met in time."""
         if step.action == SAY:
-            self._say("\n" + textwrap.fill(step.text, WIDTH))
+            self._output("\n" + textwrap.fill(step.text, WIDTH))
             return
         if step.action == "wait":
             self._wait(step.number)
@@ -91,10 +91,10 @@ class Player:
         ports = " | ".join(" ".join(str(node.port) for node in side) for side in sides)
         self.faults.append((_time(), step.text))
         if not step.action.startswith(("wait-", "no-")):
-            self.tell(f"{step.text} ({ports})" if ports else step.text)
+            self.log(f"{step.text} ({ports})" if ports else step.text)
         if step.action == "no-gap":
             if load.longest_gap_s > step.number:
-                raise AdminError(f"a client got no write through for {load.longest_gap_s:.2f} s")
+                raise AdminError(f"a client had no successful write for {load.longest_gap_s:.2f} s")
         else:
             if step.action in _FAULTS:
                 self.resharding.fault_begins()
@@ -119,7 +119,9 @@ class Player:
                 cluster.drop(step.number)
             case "move-slots":
                 source, *others = sides[0]
-                cluster.move_slots(int(step.number), source, others[0] if others else self._poorest(source))
+                cluster.move_slots(
+                    int(step.number), source, others[0] if others else self._smallest_primary(source)
+                )
             case "rebalance":
                 cluster.rebalance()
             case "add-node":
@@ -134,7 +136,7 @@ class Player:
             case "wait-ok":
                 cluster.wait_ok()
             case "no-failover":
-                self._see_no_failover(step.number)
+                self._expect_no_failover(step.number)
             case "heal":
                 self._heal()
             case "kill" | "pause" | "resume" | "restart":
@@ -143,14 +145,14 @@ class Player:
                 self._operate(step, [node for side in sides for node in side])
 
     def _operate(self, step: Step, nodes: Sequence[Node]) -> None:
-        """The steps that stand for what an operator does."""
-        # A paused node would keep us waiting, and the faults in place, for the whole client timeout.
+        """Executes a step that represents an operator's action."""
+        # A paused node would block this call, and so prolong the faults, for the whole client timeout.
         if step.action not in ("restart-with", "lose-data") and not all(node.is_running for node in nodes):
             raise AdminError("the node is not running")
         match step.action:
-            case verb if verb in RESHARDS:
+            case action if action in RESHARDS:
                 target = nodes[1] if nodes[1:] else None
-                self.resharding.start(int(step.number), nodes[0], target, by_redis_cli=verb != "reshard")
+                self.resharding.start(int(step.number), nodes[0], target, by_redis_cli=action != "reshard")
             case "wait-open":
                 self.resharding.wait_open()
             case "interrupt":
@@ -177,11 +179,11 @@ class Player:
                 self._restart(step, nodes[0])
 
     def _call(self, node: Node, *command: str) -> None:
-        self._cluster.journal.note(f"{' '.join(command)} at {node}")
+        self._cluster.event_log.note(f"{' '.join(command)} at {node}")
         node.admin.call(*command)
 
     def _restart(self, step: Step, node: Node) -> None:
-        self._own().journal.note(f"{step.text} ({node})")
+        self._own().event_log.note(f"{step.text} ({node})")
         node.kill()
         node.settings.update(step.settings)
         if step.action == "lose-data":
@@ -209,14 +211,14 @@ class Player:
             raise AdminError(_ONLY_OWN)
         return self._membership
 
-    def _poorest(self, source: Node) -> Node:
-        """The other primary with the fewest slots; the source itself when no other runs."""
-        views = {node: ask(node.admin).me for node in self._cluster.nodes if node.is_running}
+    def _smallest_primary(self, source: Node) -> Node:
+        """Returns the other primary with the fewest slots, or `source` if no other primary is running."""
+        views = {node: fetch_view(node.admin).me for node in self._cluster.nodes if node.is_running}
         others = {node: len(me.slots) for node, me in views.items() if me.is_primary and node is not source}
         return min(others, key=others.__getitem__, default=source)
 
     def _wait(self, seconds: float) -> None:
-        """Sees the failovers that end within this time."""
+        """Waits for `seconds`, and records any failover that completes in that time."""
         end_s = time.monotonic() + seconds
         with suppress(AdminError):
             self._wait_failover(seconds)
@@ -226,22 +228,23 @@ class Player:
         ports = [node.port for node in self._cluster.pending_failovers()]
         found = Failover(ports, round(self._cluster.wait_failover(timeout_s), 2))
         self.failovers.append(found)
-        self.tell(f"others serve what {', '.join(map(str, ports))} did, after {found.took_s} s")
+        self.log(f"failover of {', '.join(map(str, ports))} completed after {found.took_s} s")
 
     def _replaced(self) -> list[Node]:
-        """The primaries that were lost since the last `heal`, if an earlier step, such as `wait`, has seen
-        others take over from all of them."""
+        """Returns the primaries lost since the last `heal`, if an earlier step has seen all of them fail
+        over.
+        """
         lost = [node for node in self._cluster.nodes if node.loss]
         return lost if all(node.loss and node.loss.is_over for node in lost) else []
 
-    def _see_no_failover(self, seconds: float) -> None:
+    def _expect_no_failover(self, seconds: float) -> None:
         if seen := self._replaced():
-            raise AdminError(f"others serve what {seen[0]} did")
+            raise AdminError(f"unexpected failover of {seen[0]}")
         end_s = time.monotonic() + seconds
-        awaited = self._cluster.pending_failovers()
+        pending = self._cluster.pending_failovers()
         while time.monotonic() < end_s:
-            if replaced := [node for node in self._cluster.replaced() if node in awaited]:
-                raise AdminError(f"others serve what {replaced[0]} did")
+            if replaced := [node for node in self._cluster.replaced() if node in pending]:
+                raise AdminError(f"unexpected failover of {replaced[0]}")
             time.sleep(_POLL_S)
 
 

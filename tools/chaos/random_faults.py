@@ -1,4 +1,4 @@
-"""Faults by chance, as lines of a scenario: the same seed gives the same ones in the same order."""
+"""Generates random faults as scenario lines. The same seed gives the same faults in the same order."""
 
 from __future__ import annotations
 
@@ -9,7 +9,10 @@ from starling.tools.chaos.workload import MOVING_SLOTS, tag_of
 
 _KEYS = 1000
 _FATAL = ("kill {}", "kill {}", "restart {}", "restart-with {settings} {}", "lose-data {}", "lose-folder {}")
-"""Each takes a node's memory. A round has one at most: with cluster-write-acks 1 a write is on two nodes."""
+"""Faults that destroy a node's in-memory data.
+
+A round has at most one, because with cluster-write-acks 1 a write is guaranteed to be on only two nodes.
+"""
 _GENTLE = ("pause {}", "partition {}", "partition {} replica-of {key}")
 _NETWORK = ("delay 5", "delay 20", "drop 0.02", "drop 0.1")
 _SETTINGS = (
@@ -26,13 +29,16 @@ _OPERATIONS = ("failover replica-of {key}", "force-failover replica-of {key}", *
 
 
 def random_rounds(random: Random, nodes: int = 9) -> Iterator[list[str]]:
-    """Without end, for a cluster of so many nodes. A round starts operations, injects faults while they run,
-    and heals the cluster. Nodes that a round adds are gone two rounds later."""
+    """Yields endless rounds for a cluster of `nodes` nodes.
+
+    A round starts admin operations, injects faults while they run, and heals the cluster. Nodes that a round
+    adds are removed within two rounds.
+    """
     while True:
         chance = random.random()
         if chance < 0.15:
             yield _round(random, beside=f"join primary-of {_moving_key(random)}")
-            # A fault may have kept that node out, so another one is added for del-node to remove.
+            # A fault may have prevented the join, so add another node for del-node to remove.
             yield [f"add-node primary-of {_moving_key(random)}", "wait-ok", *_round(random, beside="leave")]
         elif chance < 0.3:
             new = f"node {nodes + 1}"
@@ -46,7 +52,9 @@ def random_rounds(random: Random, nodes: int = 9) -> Iterator[list[str]]:
 
 
 def _round(random: Random, *, target: str = "", beside: str = "") -> list[str]:
-    """`target` gets the slots that move. `beside` is an operation to start just before the faults."""
+    """Generates one round. `target` receives the moved slots, and `beside` is started just before the
+    faults.
+    """
     key = _moving_key(random)
     tool = random.choice(("reshard", "redis-cli-reshard"))
     reshard = f"{tool} {random.randint(4, 16)} primary-of {key} {target}".rstrip()
@@ -58,7 +66,7 @@ def _round(random: Random, *, target: str = "", beside: str = "") -> list[str]:
         node = node or random.choice(nodes)
         return random.choice(choices).format(node, key=key, settings=random.choice(_SETTINGS))
 
-    # del-node takes away a copy of the data, so then nothing else may keep the other replicas out of sync.
+    # del-node removes a copy of the data, so no second fault may keep the other replicas out of sync.
     is_single = beside == "leave"
     lines = [draw(_NETWORK)] if random.random() < 0.3 and not is_single else []
     lines += [draw(_PERSISTENCE, f"primary-of {key}")] if random.random() < 0.4 else []
@@ -71,7 +79,7 @@ def _round(random: Random, *, target: str = "", beside: str = "") -> list[str]:
         events.append(draw(_OPERATIONS))
     random.shuffle(events)
     if reshards_first and random.random() < 0.4:
-        # The interrupted reshard leaves its slots open, and fix may meet the faults.
+        # The interrupted reshard leaves its slots open, and fix may run during the faults.
         at = random.randint(0, len(events))
         events.insert(at, "interrupt")
         events.insert(random.randint(at + 1, len(events)), "fix")
@@ -87,13 +95,15 @@ def _moving_key(random: Random) -> str:
 
 
 def careful_rounds(random: Random) -> Iterator[list[str]]:
-    """As random_rounds(), for a cluster that somebody else has started: its network is not ours to cut, and
-    its data count, so that a primary comes back only when it has been replaced."""
+    """Like random_rounds(), but for an existing cluster.
+
+    Its network cannot be controlled, and its data matters, so a primary is restarted only after its failover.
+    """
     while True:
-        harm, key = random.choice(("kill", "pause")), _key(random)
+        fault, key = random.choice(("kill", "pause")), _key(random)
         choices = (
-            [f"{harm} primary-of {key}", "wait-failover"],
-            [f"{harm} replica-of {key}"],
+            [f"{fault} primary-of {key}", "wait-failover"],
+            [f"{fault} replica-of {key}"],
             [f"move-slots {random.randint(1, 50)} primary-of {key}"],
         )
         yield [*random.choice(choices), f"wait {random.uniform(0, 4):.1f}", "heal"]

@@ -1,4 +1,4 @@
-"""Reshards and repairs in the background, and counts the workload's slots that moved while faults lasted."""
+"""Runs reshard and fix in the background, and counts the workload's slots that moved during faults."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from starling.tools.testing.node import Node
 from starling.tools.testing.running import RunningCluster
 
 _KEYS_PER_MIGRATE = "1"
-"""Keeps the slots open for long enough to be hit."""
+"""Moving one key at a time keeps slots open long enough for faults to hit them."""
 _OPEN_S = 20.0
 
 
@@ -27,14 +27,14 @@ class _Reshard:
     target: Node
     target_shard: list[Node]
     slots: list[int]
-    """Those of the workload."""
+    """The slots being moved that hold keys of the workload."""
     pending: set[int] | None = None
-    """The slots that had not arrived when the first fault began."""
+    """The slots that had not reached the target when the first fault began."""
     exposed: set[int] = field(default_factory=set)
-    """Those of them that were open at some time before the faults were undone."""
+    """The pending slots that were open at some time before the faults were undone."""
 
     def progress(self) -> tuple[set[int], set[int]]:
-        """The slots that the target's shard owns, and those that it imports."""
+        """Returns the slots that the target's shard already owns, and those that it is importing."""
         owned: set[int] = set()
         importing: set[int] = set()
         for node in self.target_shard:
@@ -47,32 +47,33 @@ class _Reshard:
 
 
 class Resharding:
-    def __init__(self, cluster: RunningCluster, tell: Callable[[str], None]) -> None:
-        self.tool = Background(cluster.access, tell)
+    def __init__(self, cluster: RunningCluster, log: Callable[[str], None]) -> None:
+        self.tool = Background(cluster.access, log)
         self.moved = 0
         self.moved_during_faults = 0
         self._cluster = cluster
         self._reshards: list[_Reshard] = []
-        """Those of this round."""
+        """The reshards started in the current round."""
         self._has_faults = False
 
     def moving_slots(self) -> list[int]:
         return [slot for reshard in self._reshards for slot in reshard.slots]
 
     def end_of(self, name: str) -> Node:
-        """The node that was the `source` or the `target` when the last reshard began."""
+        """Returns the node that was the "source" or the "target" when the last reshard began."""
         if not self._reshards:
             raise AdminError("no reshard was started since the last heal")
         return self._reshards[-1].source if name == "source" else self._reshards[-1].target
 
     def start(self, count: int, source: Node, target: Node | None, *, by_redis_cli: bool) -> None:
-        """Moves up to `count` slots, by default to the primary with the fewest. Raises AdminError."""
+        """Starts moving up to `count` slots, by default to the primary with the fewest. Raises AdminError."""
         self.tool.require_idle()
-        target = target or self._poorest(source)
-        giver, taker = view(source.admin)[0], view(target.admin)[0]
-        ours = sorted(giver.slots.intersection(MOVING_SLOTS))[:count]
-        # Other slots stay where they are, or they would become some node's lowest.
-        count = len(ours) or count
+        target = target or self._smallest_primary(source)
+        source_view, target_view = view(source.admin)[0], view(target.admin)[0]
+        workload_slots = sorted(source_view.slots.intersection(MOVING_SLOTS))[:count]
+        # Move only the workload's slots. Both tools take a node's lowest slots, which any other moved slot
+        # could become.
+        count = len(workload_slots) or count
         where = show(source.admin.address)
         program = shutil.which("redis-cli") if by_redis_cli else None
         if program:
@@ -81,25 +82,32 @@ class Resharding:
         else:
             name, prefix = "starling reshard", "--"
             command = ["reshard", where]
-        options = {"from": giver.id, "to": taker.id, "slots": str(count), "pipeline": _KEYS_PER_MIGRATE}
+        options = {
+            "from": source_view.id,
+            "to": target_view.id,
+            "slots": str(count),
+            "pipeline": _KEYS_PER_MIGRATE,
+        }
         command += [each for option, value in options.items() for each in (prefix + option, value)]
         shard = self._cluster.shard_of(target)
-        self._cluster.journal.note(f"{name}: {count} slots from {source} to {target}")
+        self._cluster.event_log.note(f"{name}: {count} slots from {source} to {target}")
         self.tool.start(name, [*command, f"{prefix}yes"], program)
-        self._reshards.append(_Reshard(source, target, shard, ours, set(ours) if self._has_faults else None))
+        self._reshards.append(
+            _Reshard(source, target, shard, workload_slots, set(workload_slots) if self._has_faults else None)
+        )
 
-    def _poorest(self, source: Node) -> Node:
+    def _smallest_primary(self, source: Node) -> Node:
         views = {node: view(node.admin)[0] for node in self._cluster.nodes if node.is_running}
-        fit = [node for node, me in views.items() if me.is_primary and not missing(node.admin)]
-        if others := [node for node in fit if node is not source]:
+        writable = [node for node, me in views.items() if me.is_primary and not missing(node.admin)]
+        if others := [node for node in writable if node is not source]:
             return min(others, key=lambda node: len(views[node].slots))
-        raise AdminError("no other primary takes writes")
+        raise AdminError("no other primary accepts writes")
 
     def fix(self) -> None:
         self.tool.start("starling fix", ["fix", show(self._cluster.entry().admin.address)])
 
     def wait_open(self) -> None:
-        """Waits until the last reshard has moved a key. Raises AdminError if it ends without."""
+        """Waits until the last reshard has moved a key. Raises AdminError if it exits without moving one."""
         target, slots = self.end_of("target"), self._reshards[-1].slots
 
         def none_moved() -> str:
@@ -108,7 +116,7 @@ class Resharding:
                 return ""
             if not is_running:
                 raise AdminError("the reshard has ended without moving a key of the workload")
-            return "none has arrived"
+            return "no key has reached the target"
 
         wait_until("the reshard to move a key", none_moved, _OPEN_S)
 
@@ -125,7 +133,9 @@ class Resharding:
             reshard.exposed |= set().union(*reshard.progress()) & (reshard.pending or set())
 
     def round_ends(self) -> None:
-        """Counts the slots that have arrived. The cluster is healthy and no slot is open."""
+        """Counts the slots that reached their target. Call when the cluster is healthy and no slot is
+        open.
+        """
         for reshard in self._reshards:
             owned, _ = reshard.progress()
             self.moved += len(owned)

@@ -26,11 +26,11 @@ class RefusedError(AdminError):
 
 
 class Router:
-    """Follows MOVED and ASK. For one thread."""
+    """Sends commands to the right node, following MOVED and ASK. Not thread-safe."""
 
     def __init__(self, seeds: Callable[[], Sequence[Address]], access: Access, timeout_s: float) -> None:
         self.last: Address = ("", 0)
-        """Where the last command was sent."""
+        """The address that the last command was sent to."""
         self._seeds = seeds
         self._access = access
         self._timeout_s = timeout_s
@@ -39,7 +39,9 @@ class Router:
         self._random = Random()
 
     def call(self, slot: int, *command: Arg) -> Any:
-        """Raises RefusedError, or another AdminError if the outcome is unknown."""
+        """Returns the reply. Raises RefusedError if not executed, or another AdminError if that is
+        unknown.
+        """
         address = self._owners.get(slot) or self._random.choice(self._seeds())
         asking: list[Sequence[Arg]] = []
         for _ in range(_REDIRECTS_MAX):
@@ -59,7 +61,7 @@ class Router:
             asking = [("ASKING",)] if reply.code == "ASK" else []
             if not asking:
                 self._owners[slot] = address
-        raise RefusedError(f"redirected in a circle ({reply})")
+        raise RefusedError(f"too many redirects ({reply})")
 
     def _send(self, address: Address, requests: Sequence[Sequence[Arg]]) -> Any:
         self.last = address

@@ -1,4 +1,4 @@
-"""One run: plays faults while clients write, checks all writes after each healing, and reports."""
+"""Runs rounds of faults while clients write, checks all writes after each round, and builds a report."""
 
 from __future__ import annotations
 
@@ -17,26 +17,26 @@ from starling.tools.testing.writes import Writes
 
 @dataclass
 class Report:
-    """Of a run until now."""
+    """The results of a run so far. The field names are keys in the JSON output."""
 
     faults: list[tuple[str, str]] = field(default_factory=list)
-    """Each with its time of day, as the nodes' logs have it."""
+    """Each executed step with its time of day, to match against the nodes' logs."""
     failovers: list[Failover] = field(default_factory=list)
     acknowledged: int = 0
     unchecked: int = 0
-    """Of these, how many were not read again, since the run was stopped."""
+    """The number of acknowledged writes that were not verified because the run was stopped."""
     lost: list[str] = field(default_factory=list)
     longest_gap_s: float = 0.0
     failure: str = ""
-    """Why the cluster did not heal, or a step could not be played."""
+    """The reason why the cluster did not heal or a step failed."""
     duplicated: list[str] = field(default_factory=list)
     resurrected: list[str] = field(default_factory=list)
     unreachable: list[str] = field(default_factory=list)
     """Keys that a client could not read after the faults were undone, before any fix."""
     slots_moved: int = 0
-    """Slots with keys of the workload that a reshard moved."""
+    """The number of slots with workload keys that a reshard moved."""
     slots_moved_during_faults: int = 0
-    """Those of them that were open between a round's first fault and its heal."""
+    """The number of moved slots that were open between a round's first fault and its heal."""
 
     @property
     def has_anomalies(self) -> bool:
@@ -44,23 +44,23 @@ class Report:
 
     @property
     def is_good(self) -> bool:
-        """Whether nothing was lost and the cluster healed."""
+        """Whether no anomaly was found and the cluster healed."""
         return not self.has_anomalies and not self.failure
 
     def as_json(self) -> dict[str, Any]:
-        """For machines."""
+        """Returns the report in the form that --json prints."""
         faults = [{"at": at, "fault": fault} for at, fault in self.faults]
         return {"ok": self.is_good, **asdict(self), "faults": faults}
 
 
 class Run:
-    """With `is_lenient`, a step that does not work now is told and passed over; else it ends the run.
+    """One chaos run. A failing step ends the run, unless `is_lenient` is set: then it is logged and skipped.
 
-    The mixed workload runs in every round of a lenient run, and else in the rounds that reshard.
+    The mixed workload runs in every round of a lenient run, and otherwise only in rounds that reshard.
     """
 
-    def __init__(self, cluster: RunningCluster, say: Callable[[str], None], *, is_lenient: bool) -> None:
-        self._player = Player(cluster, say, heal_runs_fix=False)
+    def __init__(self, cluster: RunningCluster, output: Callable[[str], None], *, is_lenient: bool) -> None:
+        self._player = Player(cluster, output, heal_runs_fix=False)
         self.report = Report(self._player.faults, self._player.failovers)
         self._cluster = cluster
         self._is_lenient = is_lenient
@@ -70,8 +70,11 @@ class Run:
         """The operations on each key that has an anomaly."""
 
     def play(self, rounds: Iterable[Sequence[Step]]) -> None:
-        """Ends with the first round after which something is lost or not healed: what the nodes have logged
-        last is about it then. Each round ends with `heal`."""
+        """Runs the rounds, each of which ends with `heal`.
+
+        Stops after the first round that loses data or does not heal, so that the end of the nodes' logs shows
+        the cause.
+        """
         try:
             for steps in rounds:
                 self._round(steps)
@@ -82,12 +85,12 @@ class Run:
                 self.report.lost += writes.lost
         except AdminError as error:
             self.report.failure = str(error)
-            self._player.tell(f"failed: {error}")
+            self._player.log(f"failed: {error}")
         finally:
             self._player.close()
 
     def clear(self) -> None:
-        """Deletes what its clients have written."""
+        """Deletes the keys that this run's clients wrote."""
         self._workload.clear()
         for writes in self._written:
             writes.clear()
@@ -115,14 +118,14 @@ class Run:
             report.longest_gap_s = max(report.longest_gap_s, writes.longest_gap_s)
             report.lost += writes.lost
         if writes.lost:
-            self._player.tell(f"{len(writes.lost)} acknowledged writes are lost")
+            self._player.log(f"{len(writes.lost)} acknowledged writes were lost")
 
     def _check_and_repair(self) -> None:
-        """Every key must be right and reachable before fix closes the open slots, and again afterwards."""
+        """Checks that every key is correct and reachable, both before and after fix closes the open slots."""
         was_open = self._cluster.has_open_slots()
         self._check()
         if was_open:
-            self._player.tell("fix closes the slots that are still open")
+            self._player.log("running fix to close the open slots")
         try:
             self._cluster.heal()
         finally:
@@ -139,7 +142,7 @@ class Run:
             getattr(self.report, kind).append(f"{key}: {detail}")
             self.histories[key] = self._workload.history_of(key)
         if found:
-            self._player.tell(f"{len(self.histories)} keys are wrong or unreachable")
+            self._player.log(f"{len(self.histories)} keys are wrong or unreachable")
 
     def _play(self, step: Step, writes: Writes) -> None:
         try:
@@ -147,4 +150,4 @@ class Run:
         except AdminError as error:
             if step.action == HEAL or not self._is_lenient:
                 raise AdminError(f"{step.text}: {error}") from error
-            self._player.tell(f"{step.text} does not work now: {error}")
+            self._player.log(f"{step.text} was skipped: {error}")

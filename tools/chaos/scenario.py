@@ -1,4 +1,4 @@
-"""Scenarios: plain text, a step a line, in the words of starling.testing's methods."""
+"""Parses chaos scenarios: plain text with one step per line, named after starling.testing's methods."""
 
 from __future__ import annotations
 
@@ -13,10 +13,13 @@ from starling.tools.testing.running import RunningCluster
 
 HEAL = "heal"
 SAY = "say"
-"""The verb of a step whose text is only to be read; pages have them."""
+"""The action of a step that only shows text. Markdown pages use it for captions."""
 NODES = ("primary-of", "replica-of", "primary", "node", "migration")
-"""How a node is named: by a key, by its number, counted from 1, among the primaries or all nodes, or as the
-`source` or `target` of the last reshard."""
+"""The ways to select a node.
+
+A node is selected by a key, by its 1-based position among the primaries or among all nodes, or as the
+`source` or `target` of the last reshard.
+"""
 RESHARDS = ("reshard", "redis-cli-reshard")
 _FORMS = {
     "kill": "kill NODE",
@@ -25,7 +28,7 @@ _FORMS = {
     "restart": "restart NODE",
     "partition": "partition NODE ... [| NODE ...]",
     "delay": "delay MILLISECONDS",
-    "drop": "drop PART, from 0 to 1",
+    "drop": "drop FRACTION, from 0 to 1",
     "move-slots": "move-slots COUNT NODE [NODE]",
     "rebalance": "rebalance",
     "add-node": "add-node [NODE]",
@@ -53,17 +56,17 @@ _FORMS = {
     "trim": "trim",
     HEAL: HEAL,
 }
-_NUMBERS = ("MILLISECONDS", "PART", "COUNT", "SECONDS")
+_NUMBERS = ("MILLISECONDS", "FRACTION", "COUNT", "SECONDS")
 
 
 class Target(NamedTuple):
-    """A node, which is looked up when its step is played."""
+    """A node selector, which is resolved when its step runs."""
 
     how: str
     name: str
 
     def find(self, cluster: RunningCluster) -> Node:
-        """Raises AdminError when there is none."""
+        """Returns the selected node. Raises AdminError if there is none."""
         if self.how == "primary-of":
             return cluster.primary_of(self.name)
         if self.how == "replica-of":
@@ -78,7 +81,11 @@ class Target(NamedTuple):
 
 @dataclass(frozen=True)
 class Step:
-    """One line. Steps without a number have 0; `sides` are those of a partition, others have one at most."""
+    """One parsed scenario line.
+
+    `number` is 0 if the step has none. `sides` has the node selectors: one list per side for a partition, and
+    at most one list otherwise.
+    """
 
     text: str
     action: str
@@ -88,40 +95,40 @@ class Step:
 
 
 def read_scenario(lines: Iterable[str]) -> list[Step]:
-    """Skips empty lines and comments (`#`). Raises AdminError with the number of a line that is wrong."""
+    """Parses a scenario, skipping blank lines and `#` comments. Raises AdminError with the line number."""
     found = []
     for number, line in enumerate(lines, 1):
-        if words := line.partition("#")[0].split():
+        if tokens := line.partition("#")[0].split():
             try:
-                found.append(_step(words))
+                found.append(_step(tokens))
             except ValueError as error:
                 raise AdminError(f"line {number}: {error}") from error
     if not found:
-        raise AdminError("there is no step in it")
+        raise AdminError("the scenario has no steps")
     return found
 
 
-def _step(words: Sequence[str]) -> Step:
-    verb, *rest = words
-    if verb not in _FORMS:
-        raise ValueError(f"'{verb}' is none of {', '.join(_FORMS)}")
+def _step(tokens: Sequence[str]) -> Step:
+    action, *rest = tokens
+    if action not in _FORMS:
+        raise ValueError(f"'{action}' is not one of {', '.join(_FORMS)}")
     number = 0.0
     try:
-        form = _FORMS[verb].split()
+        form = _FORMS[action].split()
         if form[1:] and form[1].strip("[],") in _NUMBERS and (rest or "[" not in form[1]):
-            number = _number(verb, rest.pop(0), is_whole=form[1] == "COUNT")
-        settings = _settings(rest.pop(0)) if "NAME=VALUE" in _FORMS[verb] else {}
+            number = _number(action, rest.pop(0), is_whole=form[1] == "COUNT")
+        settings = _settings(rest.pop(0)) if "NAME=VALUE" in _FORMS[action] else {}
         sides = _sides(rest)
         counts = [len(side) for side in sides]
-        if not _fits(verb, counts):
+        if not _fits(action, counts):
             raise ValueError
     except (ValueError, IndexError) as error:
-        reason = f"'{' '.join(words)}' is not {_FORMS[verb]}"
-        if "NODE" in _FORMS[verb]:
+        reason = f"'{' '.join(tokens)}' does not match {_FORMS[action]}"
+        if "NODE" in _FORMS[action]:
             reason += ", where NODE is primary-of KEY, replica-of KEY, primary NUMBER or node NUMBER"
             reason += ", or migration source or migration target"
         raise ValueError(reason) from error
-    return Step(" ".join(words), verb, number, sides, settings)
+    return Step(" ".join(tokens), action, number, sides, settings)
 
 
 def _settings(text: str) -> dict[str, str]:
@@ -131,42 +138,42 @@ def _settings(text: str) -> dict[str, str]:
     return {name: value for name, _, value in pairs}
 
 
-def _number(verb: str, word: str, *, is_whole: bool) -> float:
-    number = float(int(word) if is_whole else float(word))
-    if not 0 <= number < math.inf or (verb == "drop" and number > 1):
+def _number(action: str, token: str, *, is_whole: bool) -> float:
+    number = float(int(token) if is_whole else float(token))
+    if not 0 <= number < math.inf or (action == "drop" and number > 1):
         raise ValueError
     return number
 
 
-def _sides(words: Sequence[str]) -> list[list[Target]]:
-    sides: list[list[Target]] = [[]] if words else []
-    rest = iter(words)
-    for word in rest:
-        if word == "|":
+def _sides(tokens: Sequence[str]) -> list[list[Target]]:
+    sides: list[list[Target]] = [[]] if tokens else []
+    rest = iter(tokens)
+    for token in rest:
+        if token == "|":
             sides.append([])
             continue
         name = next(rest, "")
-        if word not in NODES or not name or (word in ("primary", "node") and int(name) < 1):
+        if token not in NODES or not name or (token in ("primary", "node") and int(name) < 1):
             raise ValueError
-        if word == "migration" and name not in ("source", "target"):
+        if token == "migration" and name not in ("source", "target"):
             raise ValueError
-        sides[-1].append(Target(word, name))
+        sides[-1].append(Target(token, name))
     return sides
 
 
-def _fits(verb: str, counts: Sequence[int]) -> bool:
-    """Whether a step has so many nodes on each side."""
-    if verb == "partition":
+def _fits(action: str, counts: Sequence[int]) -> bool:
+    """Returns whether the action accepts these numbers of nodes per side."""
+    if action == "partition":
         return bool(counts) and all(counts)
-    if verb in ("move-slots", *RESHARDS):
+    if action in ("move-slots", *RESHARDS):
         return counts in ([1], [2])
-    if verb == "add-node":
+    if action == "add-node":
         return counts in ([], [1])
-    return counts == ([1] if "NODE" in _FORMS[verb] else [])
+    return counts == ([1] if "NODE" in _FORMS[action] else [])
 
 
 def rounds_of(steps: Iterable[Step]) -> list[list[Step]]:
-    """Parts that end with `heal`; the last is given one if it has none."""
+    """Splits the steps into rounds that end with `heal`, adding a final `heal` if it is missing."""
     found: list[list[Step]] = [[]]
     for step in steps:
         found[-1].append(step)

@@ -1,4 +1,4 @@
-"""`starling chaos`."""
+"""The `starling chaos` subcommand."""
 
 from __future__ import annotations
 
@@ -37,7 +37,10 @@ _SHOWN_MAX = 10
 
 Where = Annotated[
     str | None,
-    typer.Argument(metavar="[HOST:PORT]", help="Any node of a cluster on this machine; else one is started."),
+    typer.Argument(
+        metavar="[HOST:PORT]",
+        help="Any node of a running cluster on this machine. If omitted, a temporary cluster is started.",
+    ),
 ]
 
 
@@ -45,40 +48,49 @@ Where = Annotated[
 @with_access
 def chaos(
     where: Where = None,
-    is_random: Annotated[bool, typer.Option("--random", help="Make random faults.")] = False,
-    scenario: Annotated[Path | None, typer.Option(help="Play the faults in this file.")] = None,
+    is_random: Annotated[
+        bool, typer.Option("--random", help="Inject random faults (the default for a temporary cluster).")
+    ] = False,
+    scenario: Annotated[
+        Path | None, typer.Option(help="Run the steps in this scenario file or Markdown page.")
+    ] = None,
     minutes: Annotated[
         float | None,
-        typer.Option(min=0, help="Go on for so long: 10 when not given, and a scenario is played once."),
+        typer.Option(
+            min=0, help="Duration in minutes. By default, random faults run for 10 and a scenario runs once."
+        ),
     ] = None,
     seed: Annotated[
-        int | None, typer.Option(help="Of random faults: the same one gives the same in the same order.")
+        int | None, typer.Option(help="Seed for random faults. The same seed repeats the same faults.")
     ] = None,
-    primaries: Annotated[int, typer.Option(min=3)] = 3,
-    replicas: Annotated[int, typer.Option(min=1, help="Of each primary.")] = 2,
+    primaries: Annotated[int, typer.Option(min=3, help="Number of primaries in the temporary cluster.")] = 3,
+    replicas: Annotated[int, typer.Option(min=1, help="Number of replicas per primary.")] = 2,
     write_acks: Annotated[
-        int, typer.Option(min=0, help="cluster-write-acks of Starling's nodes; 0 is Redis's way.")
+        int,
+        typer.Option(min=0, help="The nodes' cluster-write-acks; 0 replicates asynchronously, like Redis."),
     ] = 1,
-    node_timeout_ms: Annotated[int, typer.Option(min=1, help="cluster-node-timeout.")] = 1000,
+    node_timeout_ms: Annotated[
+        int, typer.Option(min=1, help="The nodes' cluster-node-timeout in milliseconds.")
+    ] = 1000,
     server: Annotated[
-        str, typer.Option(help="Run this in place of Starling's nodes, such as redis-server.")
+        str, typer.Option(help="Server program to run instead of Starling, such as redis-server.")
     ] = "",
-    as_json: Annotated[bool, typer.Option("--json", help="Print the report as JSON, and only that.")] = False,
+    as_json: Annotated[bool, typer.Option("--json", help="Print only the final report, as JSON.")] = False,
     *,
     access: Access,
 ) -> None:
-    """Makes faults in a cluster while clients write, and checks that nothing is lost.
+    """Inject faults into a cluster while clients write, and check that no write is lost.
 
-    Exit code 1 if a write was lost, duplicated or resurrected, or if the cluster did not heal.
+    Exits with 1 if a write was lost, duplicated or resurrected, or if the cluster did not heal.
     """
     if find_spec("redis") is None:
         raise AdminError("redis-py is missing: pip install 'PATH-TO-STARLING[testing]'")
     if scenario and seed is not None:
-        raise AdminError("--seed is for random faults, and --scenario says which to make")
+        raise AdminError("--seed is for random faults and cannot be combined with --scenario")
     if (scenario and is_random) or (where and not scenario and not is_random):
-        raise AdminError("say which faults to make: either --scenario FILE or --random")
+        raise AdminError("choose the faults with either --scenario FILE or --random")
     if not where and access != Access(login_of(None, None)):
-        raise AdminError("--user, --password and --tls are for a cluster that runs already: give its address")
+        raise AdminError("--user, --password and --tls require the address of a running cluster")
     options = _options(
         primaries=primaries,
         replicas=replicas,
@@ -87,7 +99,7 @@ def chaos(
         server=server,
     )
     found = _find(where, access, options, is_random=is_random) if where else None
-    tell: Callable[[str], None] = (lambda _: None) if as_json else say
+    log: Callable[[str], None] = (lambda _: None) if as_json else say
     if scenario:
         rounds = _repeated(scenario, once=minutes is None)
     else:
@@ -96,12 +108,12 @@ def chaos(
         size = primaries * (replicas + 1)
         drawn = careful_rounds(Random(seed)) if found else random_rounds(Random(seed), size)
         rounds = (read_scenario(lines) for lines in drawn)
-        tell(f"random faults of --seed {seed}")
+        log(f"random faults with --seed {seed}")
     if minutes is not None:
         rounds = _until(rounds, 60 * minutes)
     folder = Path(tempfile.mkdtemp(prefix="starling-chaos-"))
     cluster = found or Cluster(folder, options)
-    report, is_stopped = _play(folder, cluster, rounds, tell, is_lenient=scenario is None)
+    report, is_stopped = _play(folder, cluster, rounds, log, is_lenient=scenario is None)
     _conclude(report, folder, seed, as_json=as_json, is_stopped=is_stopped)
 
 
@@ -117,40 +129,40 @@ def _conclude(report: Report, folder: Path, seed: int | None, *, as_json: bool, 
         raise typer.Exit(130 if is_stopped else 1)
 
 
-def _options(**given: Any) -> Options:
+def _options(**values: Any) -> Options:
     try:
-        return Options(**given)
+        return Options(**values)
     except ValueError as error:
         name, _, reason = str(error).partition(" ")
         raise AdminError(f"--{name.replace('_', '-')} {reason}") from error
 
 
 def _find(where: str, access: Access, options: Options, *, is_random: bool) -> RunningCluster:
-    """The cluster at an address. Raises AdminError where it can't be harmed as was asked."""
-    # The other verbs need not wait for psutil.
+    """Attaches to the cluster at an address. Raises AdminError if the requested faults cannot be injected."""
+    # Imported here so that the other subcommands do not pay for importing psutil.
     from starling.tools.testing.existing import find_cluster
 
     if options != Options():
-        raise AdminError(f"{where} runs already: options that say how to start a cluster are not for it")
+        raise AdminError(f"{where} is already running, so options for starting a cluster do not apply")
     cluster = find_cluster(parse_address(where), access)
     with closing(cluster):
         cluster.wait_ok()
         if is_random and (
-            alone := [node for node in cluster.primaries() if not in_sync_replicas(node.admin)]
+            unreplicated := [node for node in cluster.primaries() if not in_sync_replicas(node.admin)]
         ):
-            raise AdminError(f"{alone[0]} has no replica: random faults would cost it its data")
+            raise AdminError(f"{unreplicated[0]} has no replica: random faults would destroy its data")
     return cluster
 
 
 @contextmanager
-def _borrowed(cluster: RunningCluster, run: Run, tell: Callable[[str], None]) -> Iterator[None]:
-    """However a run ends, the nodes of somebody else's cluster run again, without the keys of our clients."""
-    tell("Keys that are only in memory are lost where a primary starts again before it has been replaced.")
+def _borrowed(cluster: RunningCluster, run: Run, log: Callable[[str], None]) -> Iterator[None]:
+    """Heals an existing cluster and deletes the test keys, however the run ends."""
+    log("Warning: unsaved keys are lost if a primary restarts before it has been failed over.")
     with closing(cluster):
         try:
             yield
         finally:
-            tell("Healing the cluster. Ctrl-C now leaves its dead nodes dead, and our clients' keys in it.")
+            log("Healing the cluster. Ctrl-C now would leave killed nodes down and test keys in place.")
             cluster.heal()
             run.clear()
 
@@ -166,7 +178,7 @@ def _repeated(path: Path, *, once: bool) -> Iterator[Sequence[Step]]:
 
 
 def _until(rounds: Iterator[Sequence[Step]], seconds: float) -> Iterator[Sequence[Step]]:
-    """Those that begin within this time, and at least one."""
+    """Yields rounds until `seconds` have passed, and always at least one."""
     end_s = time.monotonic() + seconds
     for steps in rounds:
         yield steps
@@ -178,24 +190,24 @@ def _play(
     folder: Path,
     cluster: RunningCluster,
     rounds: Iterator[Sequence[Step]],
-    tell: Callable[[str], None],
+    log: Callable[[str], None],
     *,
     is_lenient: bool,
 ) -> tuple[Report, bool]:
-    """The report, and whether Ctrl-C has ended it early."""
+    """Runs the rounds. Returns the report, and whether Ctrl-C stopped the run early."""
     for number in (signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, signal.default_int_handler)
-    run = Run(cluster, tell, is_lenient=is_lenient)
+    run = Run(cluster, log, is_lenient=is_lenient)
     is_stopped = False
     try:
-        with cluster if isinstance(cluster, Cluster) else _borrowed(cluster, run, tell):
+        with cluster if isinstance(cluster, Cluster) else _borrowed(cluster, run, log):
             run.play(rounds)
     except KeyboardInterrupt:
         is_stopped = True
     except (AdminError, OSError) as error:
         run.report.failure = str(error)
     if not run.report.is_good:
-        (folder / "journal.txt").write_text(cluster.journal.text(sys.maxsize) + "\n")
+        (folder / "journal.txt").write_text(cluster.event_log.text(sys.maxsize) + "\n")
     if run.histories:
         texts = ["\n".join(lines) for lines in run.histories.values()]
         (folder / "histories.txt").write_text("\n\n".join(texts) + "\n")
@@ -226,4 +238,4 @@ def _show(report: Report, kept: str) -> None:
     if report.failure:
         say(f"failed:              {report.failure}")
     if kept:
-        say(f"what happened is in {kept}/journal.txt, with what the nodes have logged")
+        say(f"faults and node logs: {kept}/journal.txt")

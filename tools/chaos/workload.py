@@ -1,7 +1,8 @@
 """Clients that use lists, counters, locks and registers, and record a history for the linearizability check.
 
-An overwritten register hides a lost update; a list, a counter or a lock does not. Each round has new keys,
-which keeps the histories short. The keys of the last rounds stay, move with their slots, and are read again.
+Overwriting a register hides a lost update, but lists, counters and locks expose it. Each round uses new keys,
+which keeps the histories short. The keys of the last few rounds are kept, so they move with their slots and
+are checked again.
 """
 
 from __future__ import annotations
@@ -37,7 +38,7 @@ from starling.tools.sim.linearizability import (
 from starling.tools.testing.running import RunningCluster
 
 MOVING_SLOTS = range(32)
-"""Both reshard tools take a source's lowest slots, so these are the ones that move, whoever owns them."""
+"""The slots that reshards move. Both reshard tools take the source's lowest slots first."""
 _SLOTS = (*MOVING_SLOTS, *range(1024, SLOT_COUNT, 2048))
 _MIXES = {
     "list": (APPEND, APPEND, APPEND, READ_LIST),
@@ -58,16 +59,16 @@ Histories = dict[str, list[Operation]]
 
 @cache
 def tag_of(slot: int) -> str:
-    """A hash tag, with its braces, that maps to the slot."""
+    """Returns a hash tag, including its braces, that maps to the slot."""
     return next(f"{{{number}}}" for number in count() if key_slot(b"%d" % number) == slot)
 
 
 class Workload:
-    """`focus` returns the slots that are moving now: they get half of the operations."""
+    """The mixed workload. `focus` returns the slots being moved, which get half of the operations."""
 
     def __init__(self, cluster: RunningCluster, focus: Callable[[], Sequence[int]]) -> None:
         self.acknowledged = 0
-        """Writes, in all rounds that have ended."""
+        """The number of acknowledged writes in all finished rounds."""
         self._cluster = cluster
         self._focus = focus
         self._rounds: list[Histories] = []
@@ -78,7 +79,7 @@ class Workload:
 
     @contextmanager
     def running(self) -> Iterator[None]:
-        """One round: the clients work for as long as this lasts."""
+        """Runs the clients for one round, until the `with` block exits."""
         self._delete(self._rounds[: 1 - _ROUNDS_KEPT])
         self._prefix = f"starling:chaos:{secrets.token_hex(4)}:"
         self._last_seen.clear()
@@ -112,12 +113,12 @@ class Workload:
         ]
 
     def history_of(self, key: str) -> list[str]:
-        """The operations on a key, with their times in microseconds."""
+        """Returns the operations on a key as text, with their times in microseconds."""
         history = next(each[key] for each in self._rounds if key in each)
         return [str(each) for each in sorted(history, key=lambda each: each.called_us)]
 
     def clear(self) -> None:
-        """Deletes all its keys, where that is possible."""
+        """Deletes the workload's keys, ignoring errors."""
         self._delete(self._rounds)
 
     def _keys(self, slot: int) -> list[str]:
@@ -141,7 +142,9 @@ class Workload:
                     self._perform(router, Operation(number, kind, key, value, self._now_us()), histories[key])
 
     def _perform(self, router: Router, operation: Operation, history: list[Operation]) -> None:
-        """Adds it to the history, unless it is known to have changed nothing. Raises AdminError."""
+        """Runs an operation and adds it to the history, unless it failed without effect. Raises
+        AdminError.
+        """
         kind, key = operation.kind, operation.key
         try:
             reply = router.call(key_slot(key.encode()), *_command(operation))

@@ -1,1 +1,1 @@
-"""For tests of what uses a cluster: real nodes that fail when they are told to."""
+"""Implements `starling.testing`: clusters of real processes with fault injection, for application tests."""

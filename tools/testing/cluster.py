@@ -1,4 +1,4 @@
-"""A cluster of real processes for tests of what uses one: its nodes fail when they are told to."""
+"""Starts and manages a local cluster of real processes for application tests."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from starling.tools.admin.client import Access, AdminError, ServerError, show
 from starling.tools.admin.form import form
 from starling.tools.admin.membership import add_node, del_node
 from starling.tools.admin.plan import assign_roles
-from starling.tools.testing.health import ask, refusal
+from starling.tools.testing.health import fetch_view, refusal
 from starling.tools.testing.network import Network, has_own_addresses, own_address
 from starling.tools.testing.node import MisuseError, Node
 from starling.tools.testing.options import Options
@@ -25,22 +25,26 @@ from starling.tools.up.tls import tls_files
 
 _DEFAULTS = {
     "bind": HOST,
-    # A replica that went to another shard would be missing in the next test.
+    # Replica migration would leave a shard short of replicas in the next test.
     "cluster-allow-replica-migration": "no",
-    "protected-mode": "no",  # of 127.0.0.0/8 it lets in 127.0.0.1 alone
+    # Protected mode accepts only 127.0.0.1, and nodes connect from other loopback addresses.
+    "protected-mode": "no",
     "repl-diskless-sync-delay": "0",
     "save": "",
 }
 
 
 class Cluster(RunningCluster):
-    """Its nodes keep their files in `folder`. A context manager: within it the cluster runs. What it waits
-    for in vain raises AdminError."""
+    """A test cluster whose nodes keep their files in `folder`.
+
+    Use it as a context manager: the nodes run inside the `with` block. Methods that wait raise AdminError on
+    timeout.
+    """
 
     def __init__(self, folder: Path, options: Options | None = None) -> None:
         self.options = options or Options()
         self.tls = tls_files(folder) if self.options.tls else None
-        # Who knows redis.conf says it so.
+        # Users who know redis.conf may set the password as a directive instead.
         self._password = self.options.directives.get("requirepass", self.options.password)
         access = Access((self._password,) if self._password else (), self.tls.context() if self.tls else None)
         super().__init__(access, self.tls.authority if self.tls else None)
@@ -61,7 +65,7 @@ class Cluster(RunningCluster):
             self._command,
             self._directives,
             self._access,
-            self.journal,
+            self.event_log,
         )
 
     def _directives(self, address: str, port: int) -> Mapping[str, str]:
@@ -71,10 +75,10 @@ class Cluster(RunningCluster):
             "cluster-node-timeout": str(options.node_timeout_ms),
         }
         if self.network:
-            self.network.call("carry", address, port)
+            self.network.call("add_node", address, port)
             found |= {
                 "bind-source-addr": address,
-                # Clients are told this one, and go past the network of the nodes.
+                # Clients are redirected to this address, so they bypass the fault-injecting proxy.
                 "cluster-announce-hostname": HOST,
                 "cluster-preferred-endpoint-type": "hostname",
             }
@@ -91,8 +95,8 @@ class Cluster(RunningCluster):
         try:
             if self._has_network:
                 self.network = Network(self._folder)
-            self._begin()
-            self.journal.begin()
+            self._start_and_form()
+            self.event_log.begin()
         except BaseException:
             self.__exit__()
             raise
@@ -105,7 +109,7 @@ class Cluster(RunningCluster):
         if self.network:
             self.network.close()
 
-    def _begin(self) -> None:
+    def _start_and_form(self) -> None:
         for node in self.nodes:
             node.start()
         for node in self.nodes:
@@ -116,8 +120,10 @@ class Cluster(RunningCluster):
         self._empty()
 
     def add_node(self, primary: Node | None = None) -> Node:
-        """Starts an empty node and has it join: as a replica of `primary`, or as a primary without slots.
-        Raises ValueError when that is no primary that runs."""
+        """Starts a node and adds it as a replica of `primary`, or as a primary without slots.
+
+        Raises ValueError if `primary` is not a running primary.
+        """
         if primary:
             self._require_primary(primary)
         node = self.start_node()
@@ -129,7 +135,7 @@ class Cluster(RunningCluster):
         return node
 
     def start_node(self) -> Node:
-        """Starts an empty node. The caller has it join, or ends it."""
+        """Starts an empty node. The caller must either join() it or end() it."""
         node = self._node(free_port())
         try:
             node.start()
@@ -140,22 +146,24 @@ class Cluster(RunningCluster):
         return node
 
     def join(self, node: Node, primary: Node | None) -> None:
-        """Adds an empty node that runs: as a replica of `primary`, or as a primary without slots."""
-        self.journal.note(f"add {node.port}" + (f", a replica of {primary.port}" if primary else ""))
+        """Adds a running, empty node as a replica of `primary`, or as a primary without slots."""
+        self.event_log.note(f"add {node.port}" + (f", a replica of {primary.port}" if primary else ""))
         with self._topology() as cluster:
-            followed = cluster.find(show(primary.admin.address)) if primary else None
-            add_node(cluster, node.admin.address, followed, lambda _: None)
+            primary_member = cluster.find(show(primary.admin.address)) if primary else None
+            add_node(cluster, node.admin.address, primary_member, lambda _: None)
         self.nodes.append(node)
 
     def remove_node(self, node: Node) -> None:
-        """Takes a node out of the cluster, and ends it. A primary's slots go to the others first. Raises
-        ValueError when it is no node that runs."""
+        """Removes a node from the cluster and stops it. A primary's slots are moved to the others first.
+
+        Raises ValueError if the node is not running or is not part of this cluster.
+        """
         self._require(node)
         if not node.is_running:
-            raise MisuseError(f"{node} is not running: it can't be told to leave")
-        self.wait_ok()  # A node that loads its primary's data can't be told to leave.
-        self.journal.note(f"remove {node.port}")
-        if ask(node.admin).me.slots:
+            raise MisuseError(f"{node} is not running, so it cannot be removed")
+        self.wait_ok()  # A node rejects the commands of del-node while it loads its primary's data.
+        self.event_log.note(f"remove {node.port}")
+        if fetch_view(node.admin).me.slots:
             self.rebalance(leaving=node)
         with self._topology() as cluster:
             del_node(cluster, cluster.find(show(node.admin.address)), lambda _: None)
@@ -165,28 +173,31 @@ class Cluster(RunningCluster):
     def _unserved(self, lost: Node, key: str) -> str:
         reason = super()._unserved(lost, key)
         if "NOREPLICAS" in reason and self.options.replicas <= self.options.write_acks:
-            return f"{reason} (to outlive its primary a shard needs more replicas, or write_acks=0)"
+            return f"{reason} (to accept writes after a failover, use more replicas or write_acks=0)"
         return reason
 
     def reset(self) -> None:
-        """Makes the cluster as good as new for the next test: healed, empty, and the slots spread evenly. One
-        that can't be healed is formed anew, at the same ports."""
+        """Prepares the cluster for the next test: heals it, deletes all data and rebalances the slots.
+
+        If it cannot be healed, it is recreated on the same ports.
+        """
         try:
             for node in self.nodes:
                 if node.is_running:
-                    with suppress(AdminError):  # heal() waits for one that is not ready
+                    with suppress(AdminError):  # heal() waits for nodes that are not ready.
                         node.admin.call("CLIENT", "UNPAUSE")
             self.heal()
-            self._require_first_nodes()  # Another primary may have no replica, and can't be emptied then.
+            # An added primary may have no replica, and would then reject FLUSHALL.
+            self._require_first_nodes()
             self._empty()
             self.rebalance()
         except AdminError as error:
-            self.journal.note(f"form the cluster anew, since it can't be healed: {error}")
+            self.event_log.note(f"recreate the cluster, because it cannot be healed: {error}")
             for node in {*self.nodes, *self._first_nodes}:
                 node.end()
                 node.clear()
             self.nodes = list(self._first_nodes)
-            self._begin()
+            self._start_and_form()
 
     def _require_first_nodes(self) -> None:
         if self.nodes != self._first_nodes:
@@ -195,7 +206,7 @@ class Cluster(RunningCluster):
             raise AdminError(f"there are {found} primaries")
 
     def _empty(self) -> None:
-        self._wait("all primaries to take writes, and their replicas", self._flush)
+        self._wait("FLUSHALL to reach all primaries and replicas", self._flush)
 
     def _flush(self) -> str:
         for node in self._primaries():
@@ -204,7 +215,7 @@ class Cluster(RunningCluster):
             except ServerError as error:
                 return refusal(node.admin, error)
             if node.admin.call("WAIT", self.options.replicas, 1000) < self.options.replicas:
-                return f"{node} waits for its replicas"
+                return f"{node} is waiting for its replicas"
         for node in self.nodes:
             node.admin.call("SCRIPT", "FLUSH")
         return ""

@@ -1,4 +1,4 @@
-"""What a failed test's report tells of the cluster: faults and what the nodes say of them, by time."""
+"""Builds the timeline shown for a failed test: the injected faults, merged with the nodes' events."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from starling.tools.admin.timeline import ClusterEvent, EventFormatter, Observat
 
 _LINE = re.compile(r"\d+:[A-Z] (\d\d) (\w{3}) (\d{4}) ([\d:.]{12}) . (.*)")
 _MONTHS = "JanFebMarAprMayJunJulAugSepOctNovDec"
-"""strptime would want them in the language of whoever runs the tests."""
+"""Month names are parsed by hand, because strptime depends on the locale."""
 _ABOUT_THE_CLUSTER = re.compile(
     r"cluster|fail|elect|epoch|slot|vote|quorum|reachable|primary|master|replica|ready to accept",
     re.IGNORECASE,
@@ -19,8 +19,8 @@ _ABOUT_THE_CLUSTER = re.compile(
 _LINES_MAX = 200
 
 
-class Journal:
-    """Of one cluster, since begin() was last called."""
+class EventLog:
+    """Records the faults injected into one cluster, and reads its nodes' logs, since the last begin()."""
 
     def __init__(self) -> None:
         self._faults: list[tuple[datetime, str]] = []
@@ -28,24 +28,26 @@ class Journal:
         self._begun: dict[Path, int] = {}
 
     def begin(self) -> None:
-        """Forgets what was until now."""
+        """Starts a new timeline, discarding everything recorded so far."""
         self._faults.clear()
         self._begun_at = datetime.now()
         self._begun = {log: log.stat().st_size for log in self._begun}
 
-    def follow(self, log: Path) -> None:
-        """A node's log, in a folder that has the node's name."""
+    def add_node_log(self, log: Path) -> None:
+        """Adds a node's log file. The name of its directory is used as the node's name."""
         self._begun.setdefault(log, 0)
 
     def note(self, fault: str) -> None:
-        """What the test did."""
+        """Records an action of the test, such as killing a node."""
         self._faults.append((datetime.now(), f"test: {fault}"))
 
-    def story(self, told: Iterable[Observation], names: Mapping[str, str]) -> str:
-        """The faults and what the nodes tell, the latest lines, as `starling events` prints them. `names` has
-        the nodes' ports by id."""
-        # Of earlier tests too: a node that was restarted tells as news what all others know.
-        events = [(event, describe_event(event, names)) for event in Timeline().add(told)]
+    def format_events(self, reports: Iterable[Observation], names: Mapping[str, str]) -> str:
+        """Formats the most recent faults and cluster events as `starling events` does.
+
+        `names` maps node ids to ports.
+        """
+        # Include events from earlier tests for deduplication: a restarted node reports old events as new.
+        events = [(event, describe_event(event, names)) for event in Timeline().add(reports)]
         faults = [(ClusterEvent({"time": int(at.timestamp() * 1000)}), fault) for at, fault in self._faults]
         begun_ms = int(self._begun_at.timestamp() * 1000)
         found = sorted(faults + events, key=lambda each: each[0].fields["time"])
@@ -54,7 +56,7 @@ class Journal:
         return "\n".join(lines[-_LINES_MAX:])
 
     def text(self, lines_max: int = _LINES_MAX) -> str:
-        """The faults and the nodes' log lines about the cluster, the latest."""
+        """Formats the most recent faults and cluster-related log lines, in time order."""
         faults = [(at.isoformat(" ", "milliseconds"), fault) for at, fault in self._faults]
         found = sorted([*faults, *(line for log in self._begun for line in self._lines(log))])
         return "\n".join(f"{at[11:]} {line}" for at, line in found[-lines_max:])

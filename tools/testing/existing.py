@@ -1,4 +1,7 @@
-"""A cluster that runs on this machine already and may be harmed: each of its processes is known for sure."""
+"""Attaches to a cluster that already runs on this machine, so that faults can be injected into it.
+
+Each node's process is identified with certainty first, so that no other process gets a signal.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +16,7 @@ import psutil
 from starling.tools.admin import topology
 from starling.tools.admin.client import Access, Address, AdminError, show
 from starling.tools.live.processes import Process, process_of
-from starling.tools.testing.event_log import Journal
+from starling.tools.testing.event_log import EventLog
 from starling.tools.testing.node import Node
 from starling.tools.testing.running import RunningCluster
 from starling.tools.up.processes import environment
@@ -21,70 +24,75 @@ from starling.tools.up.processes import environment
 _POLL_S = 0.01
 
 
-class FoundProcess:
-    """A process that is no child of ours, with what Node needs of one."""
+class ExternalProcess:
+    """Wraps a process that is not our child in the part of the Popen interface that Node uses."""
 
     returncode = None
-    """Nobody but its parent is told."""
+    """Always None, because only a process's parent can read its exit code."""
 
     def __init__(self, process: Process) -> None:
         self._process = process
         self.pid = process.pid
 
     def poll(self) -> int | None:
-        """None as long as it runs."""
-        is_there = self._process.is_running() and self._process.status() != psutil.STATUS_ZOMBIE
-        return None if is_there else 0
+        """Returns None while the process is running, and 0 afterwards."""
+        is_alive = self._process.is_running() and self._process.status() != psutil.STATUS_ZOMBIE
+        return None if is_alive else 0
 
     def wait(self) -> int:
-        """Until it has ended. Its parent may take its time to hear of it, which is nothing to us."""
+        """Waits until the process has exited, even if its parent has not reaped it yet."""
         while (code := self.poll()) is None:
             time.sleep(_POLL_S)
         return code
 
     def send_signal(self, sig: int) -> None:
-        """Nothing is sent to another that has got its pid."""
+        """Sends a signal, unless the process has exited: its pid may have been reused."""
         if self.poll() is None:
             self._process.send_signal(sig)
 
 
-class FoundNode(Node):
-    """Is started again as it was: with the same words, in the same folder."""
+class ExistingNode(Node):
+    """A node of an existing cluster. It is restarted with its original command line and directory."""
 
-    def __init__(self, address: Address, process: Process, access: Access, journal: Journal) -> None:
+    def __init__(self, address: Address, process: Process, access: Access, event_log: EventLog) -> None:
         self.host, port = address
         folder = Path(process.cwd())
-        super().__init__(folder, self.host, port, process.cmdline(), lambda *_: {}, access, journal)
-        self._process = FoundProcess(process)
+        super().__init__(folder, self.host, port, process.cmdline(), lambda *_: {}, access, event_log)
+        self._process = ExternalProcess(process)
 
     def start(self) -> None:
-        """Does not wait."""
-        log = self._place.log if self._place.log.exists() else Path("/dev/null")
+        """Starts the process without waiting for it to accept connections."""
+        log = self._dir.log if self._dir.log.exists() else Path("/dev/null")
         with log.open("ab") as output:
             process = subprocess.Popen(
                 self._command,
-                cwd=self._place.folder,
+                cwd=self._dir.folder,
                 env=environment(),
                 stdin=subprocess.DEVNULL,
                 stdout=output,
                 stderr=output,
                 start_new_session=True,
             )
-        process.returncode = 0  # It outlives us; else Popen would warn that it still runs.
-        self._process = FoundProcess(Process(process.pid))
-        if self._place.pidfile.exists():  # `starling down` reads it.
-            self._place.pidfile.write_text(f"{process.pid}\n")
+        # The node outlives this process. Without this, Popen would warn that it is still running.
+        process.returncode = 0
+        self._process = ExternalProcess(Process(process.pid))
+        if self._dir.pidfile.exists():  # `starling down` reads it.
+            self._dir.pidfile.write_text(f"{process.pid}\n")
 
 
-class FoundCluster(RunningCluster):
-    """Its data are somebody's."""
+class ExistingCluster(RunningCluster):
+    """A cluster that was started elsewhere, whose data must be preserved."""
 
     def undo_faults(self) -> None:
-        """A dead primary is started only when it has been replaced, or can't be: with less on disk than it
-        had in memory, it would have its replicas drop the rest."""
+        """Undoes the faults, but restarts a dead primary only after its failover has completed or cannot
+        happen.
+
+        Otherwise it could come back as primary with stale data from disk, and its replicas would discard
+        newer writes.
+        """
         for node in self.nodes:
             if node.is_paused:
-                node.resume()  # Its vote may be needed.
+                node.resume()  # Its vote may be needed for the failover.
             if node.loss and (node.is_running or not node.loss.had_replicas):
                 node.loss = None
         with suppress(AdminError):
@@ -93,27 +101,29 @@ class FoundCluster(RunningCluster):
 
 
 def find_cluster(where: Address, access: Access) -> RunningCluster:
-    """Raises AdminError unless all of its nodes answer and are processes of this machine."""
+    """Attaches to the cluster at `where`. Raises AdminError unless all nodes reply and are local
+    processes.
+    """
     if access.tls is not None:
-        raise AdminError("a running cluster that speaks TLS can't be harmed")
+        raise AdminError("cannot inject faults into a running cluster that uses TLS")
     found = topology.Cluster(where, access)
     try:
         if found.lost:
-            raise AdminError(f"the cluster is not whole: {next(iter(found.lost.values()))}")
-        cluster = FoundCluster(access)
+            raise AdminError(f"a node is unreachable: {next(iter(found.lost.values()))}")
+        cluster = ExistingCluster(access)
         for member in sorted(found.members, key=lambda each: each.address):
             client = found.client(member)
             fields = client.text("INFO", "server").splitlines()
             pid = next((int(line[11:]) for line in fields if line.startswith("process_id:")), 0)
             process = process_of(client, pid)
             if process is None:
-                raise AdminError(f"{show(member.address)} is no process of this machine that may be harmed")
+                raise AdminError(f"{show(member.address)} is not a local process that can be signalled")
             if not shutil.which(process.cmdline()[0]):
                 raise AdminError(
-                    f"{show(member.address)} does not tell how it was started, and could not be started "
-                    "again: only Starling's nodes can be harmed"
+                    f"{show(member.address)} does not expose its command line and could not be restarted: "
+                    "faults can be injected only into Starling nodes"
                 )
-            cluster.nodes.append(FoundNode(member.address, process, access, cluster.journal))
+            cluster.nodes.append(ExistingNode(member.address, process, access, cluster.event_log))
     except psutil.Error as error:
         raise AdminError(f"{show(where)}: {error}") from error
     finally:

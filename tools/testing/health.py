@@ -1,4 +1,4 @@
-"""Whether all nodes of a cluster that run agree that it is well; nodes are named by their ports."""
+"""Checks that all running nodes agree that the cluster is healthy. Messages name nodes by port."""
 
 from __future__ import annotations
 
@@ -14,15 +14,15 @@ from starling.tools.admin.topology import Member, parse_nodes
 _RANGES_MAX = 3
 
 
-class Opinion(NamedTuple):
-    """What one node says of itself and of all. `lacks` is why by its own word it is not well; "" if it is."""
+class NodeView(NamedTuple):
+    """One node's view of the cluster. `problem` says why it reports itself unhealthy, or is empty."""
 
     members: dict[str, Member]
     me: Member
-    lacks: str = ""
+    problem: str = ""
 
     def role(self, node_id: str) -> str:
-        """What a node is, in this one's eyes."""
+        """Describes the role of a node according to this view."""
         member = self.members[node_id]
         if member.primary_id is None:
             return f"a primary with {len(member.slots)} slots"
@@ -30,32 +30,35 @@ class Opinion(NamedTuple):
         return f"a replica of {_port(primary) if primary else 'an unknown node'}"
 
 
-def ask(client: Client) -> Opinion:
-    """Raises ServerError and UnreachableError."""
+def fetch_view(client: Client) -> NodeView:
+    """Fetches a node's view of the cluster. Raises ServerError or UnreachableError."""
     nodes, cluster, replication = client.call_all(
         [("CLUSTER", "NODES"), ("CLUSTER", "INFO"), ("INFO", "replication")]
     )
     members = {member.id: member for member in parse_nodes(nodes.decode(), client.address)}
-    found = Opinion(members, next(iter(members.values())))
+    found = NodeView(members, next(iter(members.values())))
     if b"master_link_status:down" in replication:
-        return found._replace(lacks=f"{found.role(found.me.id)}, but not in step with it")
-    return found if b"cluster_state:ok" in cluster else found._replace(lacks="cluster_state:fail")
+        return found._replace(problem=f"{found.role(found.me.id)}, but not in sync with it")
+    return found if b"cluster_state:ok" in cluster else found._replace(problem="cluster_state:fail")
 
 
 def closed_slots(me: Member) -> set[int]:
-    """The slots that a node owns and is not migrating: in the others it answers ASK for a new key."""
+    """Returns the node's slots that are not migrating. A migrating slot answers ASK for a new key."""
     return me.slots - me.migrating.keys()
 
 
 def write(client: Client, key: str) -> None:
-    """Tries whether a node takes writes; the key is gone afterwards. To delete one that is not there changes
-    nothing, and would succeed without replicas. Raises ServerError and UnreachableError."""
+    """Checks that a node accepts writes by setting and deleting a key. Raises ServerError or
+    UnreachableError.
+
+    DEL alone is not enough: deleting a missing key changes nothing, so it succeeds even without replicas.
+    """
     client.call_all([("SET", key, ""), ("DEL", key)])
 
 
 def unserved(clients: Iterable[Client], key: str) -> str:
-    """Why none of these nodes takes writes to this key, which nobody has; "" when one does."""
-    reason = "nobody else serves it"
+    """Returns why none of these nodes accepts a write to the unused `key`, or "" if one does."""
+    reason = "no other node serves them"
     for client in clients:
         with suppress(UnreachableError):
             try:
@@ -68,44 +71,44 @@ def unserved(clients: Iterable[Client], key: str) -> str:
 
 
 def refusal(client: Client, error: ServerError) -> str:
-    """Why a primary takes no writes, after it has refused one with this error."""
+    """Explains why a primary rejected a write with this error."""
     port = client.address[1]
     if error.code != "NOREPLICAS":
-        return f"{port} takes no writes: {error.reply}"
-    return f"{port} takes no writes (NOREPLICAS): {missing(client) or 'its replicas have just got in step'}"
+        return f"{port} rejects writes: {error.reply}"
+    return f"{port} rejects writes (NOREPLICAS): {missing(client) or 'its replicas have only just synced'}"
 
 
-def ailment(opinions: Sequence[Opinion]) -> str:
-    """What keeps these nodes from being a cluster that is well, and who says so; "" for nothing. There may be
-    others, dead ones, that own no slots any more."""
+def health_problems(views: Sequence[NodeView]) -> str:
+    """Describes each health problem and the nodes that report it, or returns "" if there is none.
+
+    Dead nodes may be absent from `views`, provided that they own no slots.
+    """
     found: dict[str, list[str]] = {}
-    for opinion in opinions:
-        for complaint in _complaints(opinion, opinions):
-            found.setdefault(complaint, []).append(str(_port(opinion.me)))
-    told = [f"{', '.join(ports)}: {complaint}" for complaint, ports in found.items()]
-    served = {slot for opinion in opinions for slot in opinion.me.slots}
+    for view in views:
+        for problem_text in _problems(view, views):
+            found.setdefault(problem_text, []).append(str(_port(view.me)))
+    lines = [f"{', '.join(ports)}: {problem_text}" for problem_text, ports in found.items()]
+    served = {slot for view in views for slot in view.me.slots}
     if len(served) < SLOT_COUNT:
         missing = set(range(SLOT_COUNT)) - served
         some = [slot for first, last in ranges(missing)[:_RANGES_MAX] for slot in range(first, last + 1)]
         more = " and others" if len(some) < len(missing) else ""
-        told.append(f"{len(missing)} slots are served by nobody: {show_ranges(some)}{more}")
-    return "; ".join(told)
+        lines.append(f"{len(missing)} slots are not served: {show_ranges(some)}{more}")
+    return "; ".join(lines)
 
 
-def _complaints(opinion: Opinion, others: Sequence[Opinion]) -> list[str]:
-    """Of one node about itself and the others."""
-    found = [opinion.lacks] if opinion.lacks else []
+def _problems(view: NodeView, others: Sequence[NodeView]) -> list[str]:
+    """Lists a node's own problem, and the points where its view contradicts what other nodes report."""
+    found = [view.problem] if view.problem else []
     for other in others:
-        port, seen = _port(other.me), opinion.members.get(other.me.id)
+        port, seen = _port(other.me), view.members.get(other.me.id)
         if seen is None or seen.flags & {"handshake", "noaddr"}:
             found.append(f"{port} is not known")
         elif seen.flags & {"fail", "fail?"}:
             found.append(f"{port} does not answer")
         elif (seen.primary_id, seen.slots) != (other.me.primary_id, other.me.slots):
-            here, there = opinion.role(other.me.id), other.role(other.me.id)
-            found.append(
-                f"{port} is {here}, and by its own word {there if here != there else 'one with other slots'}"
-            )
+            here, there = view.role(other.me.id), other.role(other.me.id)
+            found.append(f"{port} is {here}, but reports {there if here != there else 'different slots'}")
     return found
 
 

@@ -1,13 +1,13 @@
-"""Leads what nodes say to each other through one process, where it can be cut off, late or lost: no network
-namespaces, no privileges.
+"""A proxy for all traffic between nodes, which can partition, delay and drop it without privileges.
 
-Each node has a loopback address of its own, which it announces to the others and from which it connects. This
-process listens there, passes everything on to the node's ports at 127.0.0.1, and so knows who speaks to whom.
-(A datagram comes from 127.0.0.1 and is known by its port, the sender's bus port.) Clients are told 127.0.0.1
-and go straight to the nodes.
+Each node has its own loopback address, which it announces to its peers and connects from. The proxy listens
+on that address and forwards to the node's real ports on 127.0.0.1, so it knows the sender and the receiver.
+(Datagrams come from 127.0.0.1, so their sender is identified by its bus port.) Clients are given 127.0.0.1
+and bypass the proxy.
 
-Run as a program, it takes a method of Links with its arguments as a line of JSON, and answers with an empty
-line when that is done. It ends with its input. Nodes that still run then are left of tests that were killed.
+When run as a program, it reads lines of JSON, each with the name of a Links method and its arguments, and
+prints an empty line after each call. It exits when its input closes, and kills any nodes left behind by a
+killed test run.
 """
 
 from __future__ import annotations
@@ -30,13 +30,13 @@ from starling.tools.up.ports import BUS_OFFSET
 from starling.tools.up.processes import NodeDir
 
 RESENT_AFTER_S = 0.2
-"""What is lost on a connection arrives so much later: TCP's shortest wait on Linux before it sends again."""
+"""The extra delay of a "lost" TCP segment. This is Linux's minimum retransmission timeout."""
 _HELD_BYTES_MAX = 1 << 20
-"""Behind so much that has not gone out, the sender has to wait."""
+"""The proxy stops reading from a sender once this many of its bytes are queued."""
 
 
 class Bus(asyncio.DatagramProtocol):
-    """Takes a node's datagrams."""
+    """Receives the datagrams addressed to one node and forwards them to it."""
 
     def __init__(self, links: Links, node: str, port: int) -> None:
         self._links, self._node, self.port = links, node, port
@@ -48,13 +48,13 @@ class Bus(asyncio.DatagramProtocol):
     def datagram_received(self, data: bytes, address: tuple[str, int]) -> None:
         sender = self._links.buses.get(address[1], self)
         if not self._links.is_cut(sender._node, self._node) and not self._links.is_lost():
-            # By the sender's socket, so that it comes from the address that the sender has announced.
+            # Forward through the sender's proxy socket, so that the source is the sender's announced address.
             send = partial(sender._transport.sendto, data, (HOST, self.port))
             asyncio.get_running_loop().call_later(self._links.delay_s(sender._node), send)
 
 
 class End(asyncio.Protocol):
-    """One end of a connection; what arrives here goes out at the `other`."""
+    """One socket of a proxied connection. Data received here is sent out through `other`."""
 
     def __init__(self, links: Links, node: str) -> None:
         self.other: End
@@ -85,7 +85,7 @@ class End(asyncio.Protocol):
         self.flush()
 
     def send(self, data: bytes) -> None:
-        """Sends it as soon as the link allows; nothing stands for the connection's end."""
+        """Queues data to be sent after the link's delay. Empty data closes the connection."""
         delay_s = self._links.delay_s(self.source)
         if self.source != HOST and self._links.is_lost():
             delay_s += RESENT_AFTER_S
@@ -94,7 +94,7 @@ class End(asyncio.Protocol):
         self.flush()
 
     def flush(self) -> None:
-        """Sends what is due, in order."""
+        """Sends the queued data that is due, in order."""
         if self._transport is None:
             return
         loop = asyncio.get_running_loop()
@@ -114,7 +114,7 @@ class End(asyncio.Protocol):
         self.other.read(is_wanted=self._held_bytes < _HELD_BYTES_MAX)
 
     def read(self, *, is_wanted: bool) -> None:
-        """Takes more from this end, or lets it wait."""
+        """Resumes or pauses reading from this socket, to apply backpressure."""
         if self._transport is not None and not self._transport.is_closing():
             if is_wanted:
                 self._transport.resume_reading()
@@ -123,7 +123,7 @@ class End(asyncio.Protocol):
 
 
 class Inlet(End):
-    """The end that somebody has opened, to reach a node's port."""
+    """The accepted side of a proxied connection. It opens the other side to the node's real port."""
 
     def __init__(self, links: Links, node: str, port: int) -> None:
         super().__init__(links, node)
@@ -145,7 +145,7 @@ class Inlet(End):
 
 
 class Links:
-    """Those of one cluster. Nodes are named by their addresses."""
+    """The proxy for one cluster, and its current faults. Nodes are identified by their addresses."""
 
     bus: type[Bus] = Bus
     inlet: type[Inlet] = Inlet
@@ -155,10 +155,10 @@ class Links:
         self.buses: dict[int, Bus] = {}
         self._sides: Mapping[str, int] = {}
         self._delay_s = 0.0
-        self._lost = 0.0
+        self._loss = 0.0
 
-    async def carry(self, node: str, port: int) -> None:
-        """Listens in place of a node that has this port for clients."""
+    async def add_node(self, node: str, port: int) -> None:
+        """Starts proxying a node's client port and bus port."""
         bus_port = port + BUS_OFFSET
         if bus_port in self.buses:
             return
@@ -168,30 +168,33 @@ class Links:
         for each in (port, bus_port):
             await loop.create_server(partial(self.inlet, self, node, each), node, each)
 
-    async def harm(self, sides: Mapping[str, int], delay_s: float, lost: float) -> None:
-        """From now on nodes of different sides do not reach each other, everything takes so much longer, and
-        this part of it (0 to 1) is lost."""
-        self._sides, self._delay_s, self._lost = sides, delay_s, lost
+    async def set_faults(self, sides: Mapping[str, int], delay_s: float, loss: float) -> None:
+        """Sets the partition, the added delay, and the fraction (0 to 1) of packets to drop.
+
+        `sides` maps each node's address to the number of its side.
+        """
+        self._sides, self._delay_s, self._loss = sides, delay_s, loss
         for end in list(self.ends):
             end.flush()
 
     def is_cut(self, source: str, target: str) -> bool:
-        """Whether these do not reach each other. Who is no node reaches all."""
+        """Returns whether a partition separates the two addresses. Senders that are not nodes reach every
+        node.
+        """
         here = self._sides.get(source)
         return here is not None and here != self._sides.get(target)
 
     def is_lost(self) -> bool:
-        """Whether the next packet is."""
-        return random.random() < self._lost
+        """Randomly decides whether to drop the next packet."""
+        return random.random() < self._loss
 
     def delay_s(self, source: str) -> float:
-        """How long what a node has sent is on its way; others are not kept waiting."""
+        """Returns the delay for traffic from `source`. Only traffic from nodes is delayed."""
         return 0.0 if source == HOST else self._delay_s
 
 
 async def serve(links: Links) -> None:
-    """Does what the lines of standard input say until they end. Then kills the nodes that still run in the
-    folder that is the program's argument."""
+    """Executes the calls on stdin until it closes, then kills the nodes still running under sys.argv[1]."""
     loop = asyncio.get_running_loop()
     while line := await loop.run_in_executor(None, sys.stdin.readline):
         method, *arguments = json.loads(line)

@@ -1,4 +1,4 @@
-"""The process through which nodes reach each other (links.py), as a cluster for tests drives it."""
+"""Starts and controls the proxy process (links.py) that carries the traffic between test nodes."""
 
 from __future__ import annotations
 
@@ -13,12 +13,15 @@ from starling.tools.up.processes import environment
 
 
 def own_address(number: int) -> str:
-    """A node's address, counted from 0."""
+    """Returns the loopback address of the node with this 0-based index."""
     return f"127.0.{number // 250 + 1}.{number % 250 + 1}"
 
 
 def has_own_addresses() -> bool:
-    """Whether nodes can have them. On Linux all of 127.0.0.0/8 is there, elsewhere what was configured."""
+    """Returns whether each node can have its own loopback address.
+
+    Linux provides all of 127.0.0.0/8. Other systems provide only the configured addresses.
+    """
     with socket.socket() as probe:
         try:
             probe.bind((own_address(0), 0))
@@ -28,7 +31,7 @@ def has_own_addresses() -> bool:
 
 
 class Network:
-    """Runs from now until close(), or until the tests die, and the nodes in `folder` with it."""
+    """The proxy process. It exits on close() or when the tests die, and kills the nodes in `folder`."""
 
     program = "starling.tools.testing.links"
 
@@ -38,21 +41,21 @@ class Network:
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             env=environment(),
-            start_new_session=True,  # Ctrl-C ends the tests first
+            start_new_session=True,  # Ctrl-C must stop the tests before the proxy.
         )
 
     def call(self, method: str, *arguments: object) -> None:
-        """Calls a method of Links, and waits until it has had its effect. Raises AdminError."""
+        """Calls a Links method in the proxy and waits for it to finish. Raises AdminError."""
         assert self._process.stdin is not None
         assert self._process.stdout is not None
         try:
             self._process.stdin.write(json.dumps([method, *arguments]).encode() + b"\n")
             self._process.stdin.flush()
         except BrokenPipeError:
-            pass  # what it printed says why
+            pass  # The proxy has exited, and its stderr says why.
         if not self._process.stdout.readline():
-            raise AdminError("the process that links the nodes has ended")
+            raise AdminError("the proxy process between the nodes has exited")
 
     def close(self) -> None:
-        """Ends the process."""
+        """Stops the proxy and waits for it to exit."""
         self._process.communicate()

@@ -1,4 +1,4 @@
-"""One node of a cluster that is there to be harmed."""
+"""One node of a test cluster, with methods to kill, pause and restart it."""
 
 from __future__ import annotations
 
@@ -15,46 +15,48 @@ from threading import Thread
 from starling.protocol.keyslot import key_slot
 from starling.tools.admin.client import Access, Address, AdminError, Client
 from starling.tools.admin.waiting import wait_until
-from starling.tools.testing.event_log import Journal
-from starling.tools.testing.health import ask, closed_slots, unserved
+from starling.tools.testing.event_log import EventLog
+from starling.tools.testing.health import closed_slots, fetch_view, unserved
 from starling.tools.up.fork_server import Process
 from starling.tools.up.local import HOST
 from starling.tools.up.ports import free_port
 from starling.tools.up.processes import NodeDir, start, wait_until_serving
 
 TIMEOUT_S = 30.0
-"""So long all is waited for here, an answer of a node on a busy machine too."""
+"""The default timeout for all waits, including a node's reply on a busy machine."""
 _WATCH_TIMEOUT_S = 1.0
-"""A node that the test has paused since must not keep the watcher from asking the others."""
+"""A short timeout, so that a paused node does not keep the failover watcher from polling the others."""
 
 
 class MisuseError(AdminError, ValueError):
-    """What was asked for makes no sense, and nothing was done."""
+    """The call's arguments are invalid for the cluster's state. Nothing was changed."""
 
 
 @dataclass(eq=False)
 class Loss:
-    """What a primary took away with it: `key` is in one of its slots."""
+    """Tracks the failover of a lost primary. `key` is a probe key in one of its slots."""
 
     key: str
     had_replicas: bool
     at_s: float = field(default_factory=time.monotonic)
     took_s: float = 0.0
-    """Until others served it; 0 as long as nobody does."""
+    """The time until another node served the slots, or 0 while none does."""
     is_over: bool = False
-    """Whether wait_failover() has told of it."""
+    """Whether wait_failover() has already reported this failover."""
 
     def end(self) -> None:
-        """Others serve it."""
+        """Records that another node now serves the slots."""
         self.took_s = self.took_s or time.monotonic() - self.at_s
 
 
 class Node:
-    """A process on this machine. Clients connect to its `port` at 127.0.0.1, the other nodes to its
-    `address`."""
+    """A node process on this machine.
+
+    Clients connect to its `port` on 127.0.0.1. Other nodes connect to its `address`.
+    """
 
     host = HOST
-    """Where clients connect to its port."""
+    """The address that clients connect to."""
 
     def __init__(
         self,
@@ -64,38 +66,38 @@ class Node:
         command: Sequence[str],
         directives: Callable[[str, int], Mapping[str, str]],
         access: Access,
-        journal: Journal,
+        journal: EventLog,
     ) -> None:
         self.address = address
         self.loss: Loss | None = None
         self.settings: dict[str, str] = {}
-        """Directives for this node alone, from its next start on."""
-        self._place = NodeDir(folder, port)
-        self._first_port = port
+        """Config directives for this node only. They take effect at its next start."""
+        self._dir = NodeDir(folder, port)
+        self._original_port = port
         self._command = command
         self._directives = directives
         self._access = access
-        self._journal = journal
+        self._event_log = journal
         self._process: Process | None = None
         self.is_paused = False
-        """Whether pause() was the last that it heard."""
+        """Whether the process is stopped by pause()."""
         self.admin = Client((address, port), access, timeout_s=TIMEOUT_S)
 
     def __repr__(self) -> str:
         return f"<Node {self.port}>"
 
     def __str__(self) -> str:
-        """As errors and events name it."""
+        """Returns the port, which is how errors and events name a node."""
         return str(self.port)
 
     @property
     def port(self) -> int:
-        """Where clients connect."""
-        return self._place.port
+        """The port that clients connect to."""
+        return self._dir.port
 
     @property
     def is_running(self) -> bool:
-        """Whether its process is there and not paused."""
+        """Whether the process is alive and not paused."""
         return self._is_alive() and not self.is_paused
 
     def _is_alive(self) -> bool:
@@ -103,67 +105,78 @@ class Node:
 
     def _require_alive(self) -> None:
         if not self._is_alive():
-            raise MisuseError(f"{self} is dead: only restart() brings it back")
+            raise MisuseError(f"{self} is dead: call restart() first")
+
+    @property
+    def has_original_port(self) -> bool:
+        """Whether the node still has the port that it was created with."""
+        return self.port == self._original_port
 
     @property
     def is_at_home(self) -> bool:
-        """Whether it has the port that it was first given."""
-        return self.port == self._first_port
+        """An alias of `has_original_port`, kept for compatibility."""
+        return self.has_original_port
 
     def kill(self) -> None:
-        """Ends the process at once, as a crash does: kill -9. A dead one stays dead."""
+        """Kills the process with SIGKILL, like a crash. Does nothing if it is already dead."""
         if self._is_alive():
-            self.note_loss()
-            self._journal.note(f"kill {self.port}")
+            self.record_loss()
+            self._event_log.note(f"kill {self.port}")
             self.end()
 
     def pause(self) -> None:
-        """Stops the process where it is, as a machine that hangs: connections stay open, and nothing
-        answers. Raises ValueError when it is dead."""
+        """Stops the process with SIGSTOP, like a hung machine: connections stay open but get no replies.
+
+        Raises ValueError if the node is dead.
+        """
         self._require_alive()
         if self.is_running:
-            self.note_loss()
-            self._journal.note(f"pause {self.port}")
+            self.record_loss()
+            self._event_log.note(f"pause {self.port}")
             self._send(signal.SIGSTOP)
             self.is_paused = True
 
     def resume(self) -> None:
-        """Lets a paused process go on. For a moment it may still think that it is a primary. Raises
-        ValueError when it is dead."""
+        """Resumes a paused process, which may briefly still act as a primary.
+
+        Raises ValueError if the node is dead.
+        """
         self._require_alive()
         if self.is_paused:
-            self._journal.note(f"resume {self.port}")
+            self._event_log.note(f"resume {self.port}")
             self._send(signal.SIGCONT)
             self.is_paused = False
 
     def restart(self, *, new_port: bool = False) -> None:
-        """Kills the node if it is there, starts it with the data that it has on disk, and waits until it
-        answers. With `new_port` it is at another port then, else at its first. Raises AdminError."""
+        """Kills the node if it is alive, starts it from its files, and waits until it replies.
+
+        It gets a free port if `new_port` is set, and its original port otherwise. Raises AdminError.
+        """
         self.kill()
-        port = free_port() if new_port else self._first_port
-        self._journal.note(f"start {self.port}" + (f", now at port {port}" if port != self.port else ""))
-        self._place = NodeDir(self._place.folder, port)
+        port = free_port() if new_port else self._original_port
+        self._event_log.note(f"start {self.port}" + (f", now at port {port}" if port != self.port else ""))
+        self._dir = NodeDir(self._dir.folder, port)
         self.admin = Client((self.address, port), self._access, timeout_s=TIMEOUT_S)
         self.start()
         self.wait_until_serving()
 
     def start(self) -> None:
-        """Does not wait."""
+        """Starts the process without waiting for it to accept connections."""
         directives = {**self._directives(self.address, self.port), **self.settings}
-        self._process = start(self._place, directives, self._command)
-        self._journal.follow(self._place.log)
+        self._process = start(self._dir, directives, self._command)
+        self._event_log.add_node_log(self._dir.log)
 
     def wait_until_serving(self) -> None:
-        """Raises AdminError, with the node's last words, when it does not come up."""
+        """Waits until the node replies. Raises AdminError, with the end of its log, if it does not start."""
         wait_until_serving(
             self.admin,
-            self._place,
+            self._dir,
             lambda: not self.is_running,
             advice="(tests log in as the default user, with the cluster's option `password`)",
         )
 
     def end(self) -> None:
-        """As kill(), but it is no fault that a test has made."""
+        """Kills the process for cleanup. Unlike kill(), this is not recorded as a fault."""
         self._send(signal.SIGKILL)
         if self._process is not None:
             self._process.wait()
@@ -171,32 +184,38 @@ class Node:
         self.is_paused = False
 
     def clear(self) -> None:
-        """A dead node forgets its data and the cluster; the log stays."""
+        """Deletes a dead node's data and nodes.conf. The log is kept."""
         self.loss = None
         self.delete_data()
-        (self._place.folder / "nodes.conf").unlink(missing_ok=True)
+        (self._dir.folder / "nodes.conf").unlink(missing_ok=True)
 
     def delete_data(self) -> None:
-        """A dead node loses all its files except nodes.conf and the log."""
-        for path in self._place.folder.glob("*"):
+        """Deletes all of a dead node's files except nodes.conf and the log."""
+        for path in self._dir.folder.glob("*"):
             if path.is_dir():
                 shutil.rmtree(path)
-            elif path != self._place.log and path.name != "nodes.conf":
+            elif path != self._dir.log and path.name != "nodes.conf":
                 path.unlink()
 
-    def note_loss(self) -> None:
-        """Remembers what nobody serves until others do, and watches for that."""
+    def record_loss(self) -> None:
+        """If this node owns slots, records that they are about to be lost and starts timing the failover."""
         if self.is_running:
             with suppress(AdminError):
-                members, me, _ = ask(self.admin)
+                members, me, _ = fetch_view(self.admin)
                 if me.slots:
-                    followers = [one for one in members.values() if one.primary_id == me.id]
-                    self.loss = Loss(key_in(closed_slots(me) or me.slots), had_replicas=bool(followers))
+                    replicas = [one for one in members.values() if one.primary_id == me.id]
+                    self.loss = Loss(key_in(closed_slots(me) or me.slots), had_replicas=bool(replicas))
                     others = [one.address for one in members.values() if one is not me]
                     Thread(target=self._watch, args=(self.loss, others), daemon=True).start()
 
+    def note_loss(self) -> None:
+        """An alias of record_loss(), kept for compatibility."""
+        self.record_loss()
+
     def _watch(self, loss: Loss, others: Sequence[Address]) -> None:
-        """Notes when others serve what was lost, whatever the test does meanwhile."""
+        """Polls the other nodes in a background thread, and records when one of them serves the lost
+        slots.
+        """
         clients = [Client(address, self._access, timeout_s=_WATCH_TIMEOUT_S) for address in others]
         with suppress(AdminError):
             wait_until(
@@ -212,7 +231,7 @@ class Node:
 
 
 def key_in(slots: set[int]) -> str:
-    """A key that falls into one of these slots, and that nobody is likely to use."""
+    """Returns a probe key that hashes to one of these slots and is unlikely to be in use."""
     number = 0
     while key_slot(b"starling:probe:%d" % number) not in slots:
         number += 1

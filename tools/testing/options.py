@@ -1,4 +1,4 @@
-"""What a cluster for tests is started with. pytest reads this file at every start, so it imports little."""
+"""The options of a test cluster. pytest imports this module on every start, so it must import little."""
 
 from __future__ import annotations
 
@@ -9,54 +9,56 @@ from dataclasses import Field, dataclass, field, fields
 from typing import Any
 
 
-def _number(default: int, least: int, meaning: str) -> Any:
-    return field(default=default, metadata={"help": meaning, "least": least})
+def _number(default: int, least: int, help_text: str) -> Any:
+    return field(default=default, metadata={"help": help_text, "least": least})
 
 
 @dataclass(frozen=True, kw_only=True)
 class Options:
-    """Each but the last is an option of pytest as well. Raises ValueError, whose first word is the name of
-    one that is wrong."""
+    """The settings of a test cluster. Every field except `directives` is also a pytest option.
 
-    primaries: int = _number(3, 3, "primaries of a cluster, at least 3")
-    replicas: int = _number(2, 0, "replicas of each primary")
-    node_timeout_ms: int = _number(1000, 1, "cluster-node-timeout")
-    tls: bool = field(default=False, metadata={"help": "speak TLS alone"})
-    password: str = field(default="", metadata={"help": "password of all nodes, without spaces"})
-    write_acks: int = _number(1, 0, "cluster-write-acks of Starling's nodes; 0 is Redis's way")
+    An invalid value raises ValueError, whose message starts with the field's name.
+    """
+
+    primaries: int = _number(3, 3, "number of primaries, at least 3")
+    replicas: int = _number(2, 0, "number of replicas per primary")
+    node_timeout_ms: int = _number(1000, 1, "cluster-node-timeout in milliseconds")
+    tls: bool = field(default=False, metadata={"help": "accept only TLS connections"})
+    password: str = field(default="", metadata={"help": "password for all nodes, without spaces"})
+    write_acks: int = _number(1, 0, "cluster-write-acks; 0 replicates asynchronously, like Redis")
     server: str = field(
-        default="", metadata={"help": "run this in place of Starling's nodes, such as redis-server"}
+        default="", metadata={"help": "server program to run instead of Starling, such as redis-server"}
     )
     directives: Mapping[str, str] = field(default_factory=dict)
-    """Others of redis.conf, for every node."""
+    """Additional redis.conf directives for every node."""
 
     def __post_init__(self) -> None:
-        for one in fields(self):
-            if needed := _needed(one, value := getattr(self, one.name)):
-                raise ValueError(f"{one.name} has to be {needed}, not {value!r}")
+        for option in fields(self):
+            if requirement := _requirement(option, value := getattr(self, option.name)):
+                raise ValueError(f"{option.name} must be {requirement}, not {value!r}")
         if 0 < self.replicas < self.write_acks and not self.server:
             raise ValueError(
-                f"write_acks has to be {self.replicas} at most, as a primary has no more replicas"
+                f"write_acks must be at most {self.replicas}, the number of replicas per primary"
             )
 
 
-def _needed(one: Field[Any], value: object) -> str:
-    """What an option has to be, if it is not."""
-    if "least" in one.metadata:
-        is_right = type(value) is int and value >= one.metadata["least"]
-        return "" if is_right else f"a whole number from {one.metadata['least']} on"
-    if isinstance(one.default, bool):
+def _requirement(option: Field[Any], value: object) -> str:
+    """Describes the values that an option accepts, or returns "" if `value` is valid."""
+    if "least" in option.metadata:
+        is_valid = type(value) is int and value >= option.metadata["least"]
+        return "" if is_valid else f"an integer of at least {option.metadata['least']}"
+    if isinstance(option.default, bool):
         return "" if isinstance(value, bool) else "True or False"
-    if not one.metadata:
-        is_right = isinstance(value, Mapping) and all(
+    if not option.metadata:
+        is_valid = isinstance(value, Mapping) and all(
             isinstance(each, str) for each in [*value, *value.values()]
         )
-        return "" if is_right else "a dict of texts, such as {'maxmemory': '100mb'}"
+        return "" if is_valid else "a dict of strings, such as {'maxmemory': '100mb'}"
     if not isinstance(value, str):
-        return "a text"
-    if one.name == "server":
-        return "" if not value or _is_program(value) else "a program that is installed, such as redis-server"
-    return "without spaces" if any(each.isspace() for each in value) else ""
+        return "a string"
+    if option.name == "server":
+        return "" if not value or _is_program(value) else "an installed program, such as redis-server"
+    return "a string without spaces" if any(each.isspace() for each in value) else ""
 
 
 def _is_program(command: str) -> bool:

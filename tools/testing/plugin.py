@@ -1,5 +1,7 @@
-"""The pytest plugin: clusters as fixtures. pytest reads this file in every project where Starling is
-installed, so the clusters themselves are imported only when a test asks for one.
+"""The pytest plugin that provides clusters as fixtures.
+
+pytest imports this module in every project where Starling is installed, so the cluster code is imported only
+when a test needs it.
 """
 
 from __future__ import annotations
@@ -16,43 +18,47 @@ from starling.tools.testing.options import Options
 if TYPE_CHECKING:
     from starling.tools.testing.cluster import Cluster
 
-_OPTIONS = {f"starling_{one.name}": one for one in fields(Options) if one.metadata}
+_OPTIONS = {f"starling_{option.name}": option for option in fields(Options) if option.metadata}
 _MARKER = "starling"
 _SHARED = "starling_cluster"
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    """Each option of a cluster is in the ini file and on the command line."""
-    group = parser.getgroup("starling", "clusters for tests (starling_cluster, fresh_starling_cluster)")
-    for name, one in _OPTIONS.items():
-        meaning = one.metadata["help"] + (f" (default: {one.default})" if one.default else "")
-        is_flag = isinstance(one.default, bool)
+    """Registers each cluster option as both an ini option and a command-line flag."""
+    group = parser.getgroup("starling", "Starling test clusters (starling_cluster, fresh_starling_cluster)")
+    for name, option in _OPTIONS.items():
+        help_text = option.metadata["help"] + (f" (default: {option.default})" if option.default else "")
+        is_flag = isinstance(option.default, bool)
         kind: Literal["bool", "string"] = "bool" if is_flag else "string"
-        parser.addini(name, meaning, type=kind, default=one.default)
-        how: dict[str, Any] = {"action": "store_true"} if is_flag else {"metavar": one.name.upper()}
-        group.addoption(f"--{name.replace('_', '-')}", dest=name, default=None, help=meaning, **how)
+        parser.addini(name, help_text, type=kind, default=option.default)
+        flag_options: dict[str, Any] = (
+            {"action": "store_true"} if is_flag else {"metavar": option.name.upper()}
+        )
+        group.addoption(
+            f"--{name.replace('_', '-')}", dest=name, default=None, help=help_text, **flag_options
+        )
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Wrong options are told before any test, and the marker is known with --strict-markers."""
+    """Validates the options before any test runs, and registers the marker for --strict-markers."""
     _options(config)
     config.addinivalue_line(
-        "markers", f"{_MARKER}(**options): what this test's fresh_starling_cluster is started with"
+        "markers", f"{_MARKER}(**options): options for this test's fresh_starling_cluster"
     )
 
 
 def _options(config: pytest.Config) -> Options:
-    """By the ini file and the command line. Raises UsageError, which pytest prints as one line."""
-    given: dict[str, Any] = {}
+    """Reads the options from the command line and the ini file. Raises UsageError, printed as one line."""
+    values: dict[str, Any] = {}
     try:
-        for name, one in _OPTIONS.items():
+        for name, option in _OPTIONS.items():
             value = config.getoption(name)
-            given[one.name] = _from_ini(config, name) if value is None else value
-            if "least" in one.metadata and str(given[one.name]).isdecimal():
-                given[one.name] = int(given[one.name])
-        return Options(**given)
+            values[option.name] = _from_ini(config, name) if value is None else value
+            if "least" in option.metadata and str(values[option.name]).isdecimal():
+                values[option.name] = int(values[option.name])
+        return Options(**values)
     except ValueError as error:
-        # As the ini file has it; on the command line there are hyphens.
+        # Name the option as in the ini file. The command-line flag has hyphens instead.
         raise pytest.UsageError(f"starling_{error}") from None
 
 
@@ -62,12 +68,12 @@ def _from_ini(config: pytest.Config, name: str) -> Any:
     except (pytest.UsageError, ValueError) as error:
         if not isinstance(_OPTIONS[name].default, bool):
             raise
-        raise pytest.UsageError(f"{name} has to be true or false: {error}") from None
+        raise pytest.UsageError(f"{name} must be true or false: {error}") from None
 
 
 @pytest.fixture(scope="session")
 def starling_options(pytestconfig: pytest.Config) -> Options:
-    """What clusters are started with: by the ini file and the command line, unless a project overrides it."""
+    """The cluster options from the ini file and the command line. Override this fixture to change them."""
     return _options(pytestconfig)
 
 
@@ -80,7 +86,7 @@ def _started(factory: pytest.TempPathFactory, options: Options) -> Iterator[Clus
         try:
             cluster = stack.enter_context(Cluster(factory.mktemp("starling"), options))
         except (AdminError, OSError) as error:
-            raise _failure(f"no cluster could be started: {error}") from None
+            raise _failure(f"could not start the cluster: {error}") from None
         yield cluster
 
 
@@ -88,7 +94,9 @@ def _started(factory: pytest.TempPathFactory, options: Options) -> Iterator[Clus
 def starling_cluster(
     starling_options: Options, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[Cluster]:
-    """A Redis Cluster for all tests, which may harm it: after each it is healed and emptied."""
+    """A Redis Cluster shared by all tests. Tests may inject faults: it is healed and emptied after each
+    one.
+    """
     with _started(tmp_path_factory, starling_options) as cluster:
         yield cluster
 
@@ -97,7 +105,7 @@ def starling_cluster(
 def fresh_starling_cluster(
     request: pytest.FixtureRequest, starling_options: Options, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[Cluster]:
-    """A Redis Cluster for this test alone, with the options of its marker `starling`."""
+    """A new Redis Cluster for this test only, configured by the test's `starling` marker."""
     marker = request.node.get_closest_marker(_MARKER)
     options = _marked(starling_options, marker) if marker else starling_options
     with _started(tmp_path_factory, options) as cluster:
@@ -105,10 +113,10 @@ def fresh_starling_cluster(
 
 
 def _marked(options: Options, marker: pytest.Mark) -> Options:
-    names = [one.name for one in fields(Options)]
-    strange = [*map(repr, marker.args), *(name for name in marker.kwargs if name not in names)]
-    if strange:
-        raise _failure(f"the marker {_MARKER} takes {', '.join(names)}, and not {strange[0]}")
+    names = [option.name for option in fields(Options)]
+    unknown = [*map(repr, marker.args), *(name for name in marker.kwargs if name not in names)]
+    if unknown:
+        raise _failure(f"the marker {_MARKER} takes {', '.join(names)}, not {unknown[0]}")
     try:
         return replace(options, **marker.kwargs)
     except ValueError as error:
@@ -116,31 +124,31 @@ def _marked(options: Options, marker: pytest.Mark) -> Options:
 
 
 def _failure(line: str) -> BaseException:
-    """What pytest reports as this line alone."""
+    """Returns an exception that pytest reports as this one line, without a traceback."""
     return pytest.fail.Exception(line, pytrace=False)
 
 
 def pytest_runtest_setup(item: pytest.Item) -> None:
-    """One test's options can't be those of a cluster that serves all."""
+    """Rejects the marker on tests that use the shared cluster, whose options cannot change per test."""
     if item.get_closest_marker(_MARKER) and _SHARED in getattr(item, "fixturenames", ()):
         raise _failure(f"the marker {_MARKER} is for fresh_{_SHARED}, not {_SHARED}")
 
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_teardown(item: pytest.Item, nextitem: pytest.Item | None) -> Generator[None, None, None]:
-    """Once the test's own fixtures have ended, the shared cluster is made ready for the next test."""
+    """Resets the shared cluster for the next test, after this test's own fixtures have been torn down."""
     shared = getattr(item, "funcargs", {}).get(_SHARED)
     try:
         yield
     finally:
         if shared is not None and nextitem is not None:
             shared.reset()
-            shared.journal.begin()
+            shared.event_log.begin()
 
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestReport, pytest.TestReport]:
-    """A failure tells what happened to the test's clusters."""
+    """Adds the timeline of faults and cluster events to the report of a failed test."""
     report = yield
     if report.failed:
         for name in (_SHARED, f"fresh_{_SHARED}"):

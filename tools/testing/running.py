@@ -1,4 +1,4 @@
-"""What can be done to a cluster whose nodes are processes of this machine, and what is to be seen of it."""
+"""Inspection and fault injection for a cluster whose nodes are processes on this machine."""
 
 from __future__ import annotations
 
@@ -26,8 +26,16 @@ from starling.tools.admin.progress import LineProgress
 from starling.tools.admin.replicas import in_sync_replicas, shortage
 from starling.tools.admin.timeline import Observation
 from starling.tools.admin.waiting import wait_until
-from starling.tools.testing.event_log import Journal
-from starling.tools.testing.health import Opinion, ailment, ask, closed_slots, refusal, unserved, write
+from starling.tools.testing.event_log import EventLog
+from starling.tools.testing.health import (
+    NodeView,
+    closed_slots,
+    fetch_view,
+    health_problems,
+    refusal,
+    unserved,
+    write,
+)
 from starling.tools.testing.network import Network, own_address
 from starling.tools.testing.node import TIMEOUT_S, MisuseError, Node, key_in
 from starling.tools.testing.writes import Writes
@@ -38,7 +46,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True)
 class Faults:
-    """What Links.harm() is told."""
+    """The network faults in effect. The fields are the arguments of Links.set_faults()."""
 
     sides: Mapping[str, int] = field(default_factory=dict)
     delay_s: float = 0.0
@@ -46,42 +54,47 @@ class Faults:
 
 
 class RunningCluster:
-    """What it waits for in vain raises AdminError."""
+    """The operations common to test clusters and existing clusters. Waits raise AdminError on timeout."""
 
-    def __init__(self, access: Access, authority: Path | None = None) -> None:
-        """`authority` is the file of who signs the certificates of nodes that speak TLS."""
+    def __init__(self, access: Access, ca_file: Path | None = None) -> None:
+        """`ca_file` is the certificate of the CA that signed the nodes' certificates, if they use TLS."""
         self.nodes: list[Node] = []
-        self.journal = Journal()
+        self.event_log = EventLog()
         self.network: Network | None = None
         self.faults = Faults()
-        """What the network does to the nodes now."""
+        """The network faults currently in effect."""
         self._access = access
-        self._authority = authority
+        self._ca_file = ca_file
         self._cut_off: set[Node] = set()
-        """Where the majority of the primaries is not."""
+        """The nodes that a partition separates from the majority of the primaries."""
 
     @property
     def access(self) -> Access:
-        """How tools log in to the nodes."""
+        """The credentials and TLS settings for connecting to the nodes."""
         return self._access
 
+    @property
+    def journal(self) -> EventLog:
+        """An alias of `event_log`, kept for compatibility."""
+        return self.event_log
+
     def entry(self) -> Node:
-        """A node that runs and is not cut off."""
+        """Returns a node that is running and is not cut off by a partition."""
         return self._reachable()[0]
 
     @property
     def url(self) -> str:
-        """For redis-py and others: redis://HOST:PORT of a node that can be reached, or rediss:// with TLS."""
+        """The redis:// URL of a reachable node, or rediss:// with TLS, for redis-py and other clients."""
         *user, password = self._access.login or ("",)
         login = f"{quote(''.join(user), safe='')}:{quote(password, safe='')}@" if password else ""
         node = self._reachable()[0]
-        place = f"{login}{node.host}:{node.port}"
-        if self._authority is None:
-            return f"redis://{place}"
-        return f"rediss://{place}?ssl_ca_certs={quote(str(self._authority))}"
+        location = f"{login}{node.host}:{node.port}"
+        if self._ca_file is None:
+            return f"redis://{location}"
+        return f"rediss://{location}?ssl_ca_certs={quote(str(self._ca_file))}"
 
     def client(self, **options: Any) -> RedisCluster:
-        """redis-py's, with these options of its own."""
+        """Returns a redis-py cluster client. `options` are passed to RedisCluster.from_url()."""
         from redis.cluster import RedisCluster
 
         client: RedisCluster = RedisCluster.from_url(self.url, **options)
@@ -95,10 +108,12 @@ class RunningCluster:
     def _reachable(self) -> list[Node]:
         if found := [node for node in self._running() if node not in self._cut_off]:
             return found
-        raise AdminError(f"only nodes that are cut off from most primaries are running; {self._absent()}")
+        raise AdminError(
+            f"only nodes that are cut off from most primaries are running; {self._unavailable()}"
+        )
 
-    def _absent(self) -> str:
-        """Who is missing, and why."""
+    def _unavailable(self) -> str:
+        """Lists the dead, paused and cut-off nodes, for error messages."""
         states = {
             "dead": [node for node in self.nodes if not (node.is_running or node.is_paused)],
             "paused": [node for node in self.nodes if node.is_paused],
@@ -107,44 +122,47 @@ class RunningCluster:
         return "; ".join(f"{state}: {_ports(nodes)}" for state, nodes in states.items() if nodes)
 
     def _wait(self, what: str, missing: Callable[[], str], timeout_s: float = TIMEOUT_S) -> None:
-        """As wait_until(), and the error says who is missing besides."""
+        """Like wait_until(), but the timeout error also lists the unavailable nodes."""
 
-        def told() -> str:
+        def explain() -> str:
             reason = missing()
-            return "; ".join(filter(None, (reason, self._absent()))) if reason else ""
+            return "; ".join(filter(None, (reason, self._unavailable()))) if reason else ""
 
-        wait_until(what, told, timeout_s)
+        wait_until(what, explain, timeout_s)
 
     def _primaries(self) -> list[Node]:
         return [node for node in self._running() if node.admin.call("ROLE")[0] == b"master"]
 
     def primary_of(self, key: str | bytes) -> Node:
-        """The node that serves this key now."""
+        """Returns the primary that currently serves this key."""
         slot = key_slot(key.encode() if isinstance(key, str) else key)
         if found := [node for node, slots in self._served() if slot in slots]:
             return found[0]
         raise AdminError(f"no running node serves slot {slot}, that of the key {key!r}")
 
     def primaries(self) -> list[Node]:
-        """Those that run and serve slots, in the order of `nodes`."""
+        """Returns the running primaries that serve slots, in the order of `nodes`."""
         serving = {node for node, _ in self._served()}
         return [node for node in self.nodes if node in serving]
 
     def replicas_of(self, key: str | bytes) -> list[Node]:
-        """The replicas that run of the node that serves this key now."""
-        primary_id = ask(self.primary_of(key).admin).me.id
-        return [node for node in self._running() if ask(node.admin).me.primary_id == primary_id]
+        """Returns the running replicas of the primary that currently serves this key."""
+        primary_id = fetch_view(self.primary_of(key).admin).me.id
+        return [node for node in self._running() if fetch_view(node.admin).me.primary_id == primary_id]
 
     def shard_of(self, node: Node) -> list[Node]:
-        """The primary and the replicas of a node's shard, running or not, as that node knows them."""
+        """Returns all nodes of a node's shard, running or not, according to that node."""
         members = view(node.admin)
         primary_id = members[0].primary_id or members[0].id
         ports = {member.address[1] for member in members if primary_id in (member.id, member.primary_id)}
         return [other for other in self.nodes if other.port in ports]
 
     def _served(self) -> list[tuple[Node, set[int]]]:
-        """The primaries that run with their slots. Who has been replaced may not know it yet."""
-        claims = [(ask(node.admin).me, node) for node in self._running()]
+        """Returns each running primary with its slots.
+
+        The highest config epoch wins, because a primary may not know yet that it was failed over.
+        """
+        claims = [(fetch_view(node.admin).me, node) for node in self._running()]
         taken: set[int] = set()
         found = []
         for me, node in sorted(claims, key=lambda claim: claim[0].epoch, reverse=True):
@@ -154,9 +172,11 @@ class RunningCluster:
         return found
 
     def move_slots(self, count: int, source: Node, target: Node) -> None:
-        """Moves so many slots from one primary to another while clients go on, those with most keys first.
-        Raises ValueError when these can't be moved so, or the target lacks the replicas that it needs to take
-        writes."""
+        """Moves `count` slots from one primary to another under live traffic, those with the most keys first.
+
+        Raises ValueError if the arguments are invalid, or if the target has too few replicas to accept
+        writes.
+        """
         if source is target:
             raise MisuseError(f"cannot move slots from {source} to itself")
         slots = self._require_primary(source)
@@ -164,32 +184,35 @@ class RunningCluster:
         if not 0 < count <= len(slots):
             raise MisuseError(f"cannot move {count} slots: {source} has {len(slots)}")
         self._require_replicas(target)
-        self.journal.note(f"move {count} slots from {source.port} to {target.port}")
+        self.event_log.note(f"move {count} slots from {source.port} to {target.port}")
         with self._topology() as cluster:
-            giver, taker = (cluster.find(show(node.admin.address)) for node in (source, target))
-            requests = [("CLUSTER", "COUNTKEYSINSLOT", slot) for slot in giver.slots]
-            keys = dict(zip(giver.slots, source.admin.call_all(requests), strict=True))
-            fullest = sorted(giver.slots, key=lambda slot: (-keys[slot], slot))[:count]
-            move_slots(cluster, [Move(slot, giver.id, taker.id) for slot in fullest], _silent())
+            source_member, receiver = (cluster.find(show(node.admin.address)) for node in (source, target))
+            requests = [("CLUSTER", "COUNTKEYSINSLOT", slot) for slot in source_member.slots]
+            keys = dict(zip(source_member.slots, source.admin.call_all(requests), strict=True))
+            fullest = sorted(source_member.slots, key=lambda slot: (-keys[slot], slot))[:count]
+            move_slots(cluster, [Move(slot, source_member.id, receiver.id) for slot in fullest], _silent())
 
     def wait_ok(self, timeout_s: float = TIMEOUT_S) -> None:
-        """Waits until the nodes serve all slots, agree about it, and replicas are in step. Dead and paused
-        nodes may be missing, and those that a partition keeps from the majority of the primaries.
+        """Waits until all slots are served, the nodes agree on their owners, and the replicas are in sync.
+
+        Nodes that are dead, paused or cut off from the majority of the primaries are ignored.
         """
-        self._wait("the cluster to be well", self._ailment, timeout_s)
+        self._wait("the cluster to become healthy", self._health_problems, timeout_s)
 
     def wait_agreed(self) -> None:
-        """As wait_ok(), but a primary may still lack the replicas that it needs to take writes."""
-        self._wait("the nodes to agree", partial(self._ailment, with_writes=False), TIMEOUT_S)
+        """Like wait_ok(), but a primary may still have too few replicas to accept writes."""
+        self._wait("the nodes to agree", partial(self._health_problems, with_writes=False), TIMEOUT_S)
 
-    def _ailment(self, *, with_writes: bool = True) -> str:
+    def _health_problems(self, *, with_writes: bool = True) -> str:
         try:
-            return ailment(self._opinions()) or (self._refusal() if with_writes else "")
+            return health_problems(self._views()) or (self._write_rejection() if with_writes else "")
         except UnreachableError as error:
             return str(error)
 
-    def _refusal(self) -> str:
-        """With write_acks, a new primary takes no writes before it has a replica that is in step."""
+    def _write_rejection(self) -> str:
+        """Returns why a primary rejects writes, or "". With write_acks, a new one needs an in-sync
+        replica.
+        """
         for node, slots in self._served():
             try:
                 if closed := slots & closed_slots(view(node.admin)[0]):
@@ -198,16 +221,18 @@ class RunningCluster:
                 return refusal(node.admin, error)
         return ""
 
-    def _opinions(self) -> list[Opinion]:
-        return [ask(node.admin) for node in self._reachable()]
+    def _views(self) -> list[NodeView]:
+        return [fetch_view(node.admin) for node in self._reachable()]
 
     def wait_failover(self, timeout_s: float = TIMEOUT_S) -> float:
-        """Waits until others serve what was served by the primaries that were lost since the last call:
-        killed, paused or cut off. Returns how many seconds nobody did, for the slowest of them: what the test
-        did meanwhile does not count. Raises ValueError when there is no replica that could take over."""
+        """Waits for the failover of every primary that was killed, paused or cut off since the last call.
+
+        Returns the longest time in seconds for which a primary's slots were not served, regardless of when
+        this method is called. Raises ValueError if a lost primary had no replica.
+        """
         losses = [(node, node.loss) for node in self.pending_failovers() if node.loss]
-        if alone := [node for node, loss in losses if not loss.had_replicas]:
-            raise MisuseError(f"nobody can take over from {alone[0]}: it had no replica")
+        if unreplicated := [node for node, loss in losses if not loss.had_replicas]:
+            raise MisuseError(f"cannot fail over {unreplicated[0]}: it had no replica")
 
         def missing() -> str:
             for node, loss in losses:
@@ -223,19 +248,25 @@ class RunningCluster:
         return max(loss.took_s for _, loss in losses)
 
     def pending_failovers(self) -> list[Node]:
-        """The primaries for whose slots wait_failover() would wait. Raises AdminError when there is none."""
+        """Returns the primaries that wait_failover() would wait for. Raises AdminError if there are none."""
         if found := [node for node in self.nodes if node.loss and not node.loss.is_over]:
             return found
         raise AdminError(
             "there is no failover to wait for: no primary was killed, paused or cut off since the last one"
         )
 
+    def awaited(self) -> list[Node]:
+        """An alias of pending_failovers(), kept for compatibility."""
+        return self.pending_failovers()
+
     def replaced(self) -> list[Node]:
-        """The primaries that were lost since the last heal(), and whose slots others serve now."""
+        """Returns the primaries that were lost since the last heal() and whose slots another node now
+        serves.
+        """
         return [node for node in self.nodes if node.loss and not self._unserved(node, node.loss.key)]
 
     def wait_replicas(self, count: int, primary: Node) -> None:
-        """Waits until a primary has so many replicas that are in step with it."""
+        """Waits until a primary has exactly `count` replicas in sync."""
         self._require(primary)
 
         def missing() -> str:
@@ -245,25 +276,29 @@ class RunningCluster:
         self._wait(f"{count} replicas", missing)
 
     def _unserved(self, lost: Node, key: str) -> str:
-        """Why no other node takes writes to this key, which nobody has; "" when one does."""
+        """Returns why no other node accepts a write to the unused `key`, or "" if one does."""
         reason = unserved((node.admin for node in self._reachable() if node is not lost), key)
-        return f"what {lost} served: {reason}" if reason else ""
+        return f"slots of {lost}: {reason}" if reason else ""
 
     def partition(self, *sides: Sequence[Node]) -> None:
-        """From now on only nodes of the same side reach each other; clients reach all. Nodes that are not
-        named are on the last side, or opposite a single one. Links that are cut stand still, and go on after
-        heal(). Raises ValueError when a side has no node, or a node has two."""
+        """Partitions the network so that only nodes on the same side reach each other. Clients reach all
+        nodes.
+
+        Nodes that are not listed join the last side, or form the second side if only one is given.
+        Connections across the partition stall, and continue after heal(). Raises ValueError if a side is
+        empty or a node is listed twice.
+        """
         self._require_sides(sides)
-        self.journal.note(f"partition {' | '.join(str([node.port for node in side]) for side in sides)}")
+        self.event_log.note(f"partition {' | '.join(str([node.port for node in side]) for side in sides)}")
         last = max(len(sides) - 1, 1)
         chosen = {node: number for number, side in enumerate(sides) for node in side}
         sides_of = {node: chosen.get(node, last) for node in self.nodes}
         primaries = [node for node, _ in self._served()]
-        self._harm(sides={node.address: side for node, side in sides_of.items()})
+        self._set_faults(sides={node.address: side for node, side in sides_of.items()})
         majority = mode(sides_of[node] for node in primaries or self.nodes)
         self._cut_off = {node for node, side in sides_of.items() if side != majority}
         for node in self._cut_off.intersection(primaries):
-            node.note_loss()
+            node.record_loss()
 
     def _require_sides(self, sides: Sequence[Sequence[Node]]) -> None:
         if not sides or any(isinstance(side, Node) or not side for side in sides):
@@ -271,81 +306,91 @@ class RunningCluster:
         named = [node for side in sides for node in side]
         self._require(*named)
         if twice := [node for node in self.nodes if named.count(node) > 1]:
-            raise MisuseError(f"{twice[0]} can be on one side of a partition only, and is named twice")
+            raise MisuseError(f"{twice[0]} is listed twice, but can be on only one side of a partition")
         if len(sides) == 1 and len(named) == len(self.nodes):
             raise MisuseError("all nodes are on the same side of this partition")
 
     def _require(self, *nodes: Node) -> None:
-        """Raises MisuseError unless they belong to this cluster."""
-        if strangers := [node for node in nodes if node not in self.nodes]:
-            raise MisuseError(f"{strangers[0]} is no node of this cluster: {_ports(self.nodes)}")
+        """Raises MisuseError unless all these nodes belong to this cluster."""
+        if unknown := [node for node in nodes if node not in self.nodes]:
+            raise MisuseError(f"{unknown[0]} is not a node of this cluster: {_ports(self.nodes)}")
 
     def _require_primary(self, node: Node) -> set[int]:
-        """Its slots. Raises MisuseError unless it is a primary of this cluster that runs."""
+        """Returns the node's slots. Raises MisuseError unless it is a running primary of this cluster."""
         self._require(node)
         if not node.is_running:
             raise MisuseError(f"{node} is not running")
-        if not (me := ask(node.admin).me).is_primary:
-            raise MisuseError(f"{node} is a replica, and this is for primaries")
+        if not (me := fetch_view(node.admin).me).is_primary:
+            raise MisuseError(f"{node} is a replica, not a primary")
         return me.slots
 
-    def _require_replicas(self, taker: Node) -> None:
-        """Raises MisuseError when this primary has fewer than it needs to take writes: with slots it would
-        keep clients waiting until it gets them."""
-        members, me, _ = ask(taker.admin)
+    def _require_replicas(self, receiver: Node) -> None:
+        """Raises MisuseError if this primary has too few replicas to accept writes.
+
+        Giving it slots would block their clients until it gets more replicas.
+        """
+        members, me, _ = fetch_view(receiver.admin)
         replicas = [one for one in members.values() if one.primary_id == me.id and "fail" not in one.flags]
-        if reason := shortage(taker.admin, len(replicas)):
-            raise MisuseError(f"cannot give slots to {taker}: {reason}")
+        if reason := shortage(receiver.admin, len(replicas)):
+            raise MisuseError(f"cannot give slots to {receiver}: {reason}")
 
     def delay(self, delay_ms: float) -> None:
-        """From now on all that nodes send to each other arrives so much later. Raises ValueError for less
-        than 0."""
+        """Delays all traffic between nodes by `delay_ms`. Raises ValueError if the delay is negative."""
         if not 0 <= delay_ms < math.inf:
-            raise MisuseError(f"a delay can't be {delay_ms} ms: 0 and more are possible")
-        self.journal.note(f"delay {delay_ms} ms")
-        self._harm(delay_s=delay_ms / 1000)
+            raise MisuseError(f"invalid delay {delay_ms} ms: it must be finite and at least 0")
+        self.event_log.note(f"delay {delay_ms} ms")
+        self._set_faults(delay_s=delay_ms / 1000)
 
     def drop(self, part: float) -> None:
-        """From now on this part (0 to 1) of what nodes send to each other is lost. On connections it arrives
-        0.2 s later, since TCP sends it again. Raises ValueError for other parts."""
-        if not 0 <= part <= 1:
-            raise MisuseError(f"{part} is no part from 0 to 1: 0.05 drops 5%")
-        self.journal.note(f"drop {part:.0%}")
-        self._harm(loss=part)
+        """Drops the fraction `part` (0 to 1) of the traffic between nodes. Raises ValueError for other
+        values.
 
-    def _harm(self, **faults: Any) -> None:
+        On TCP connections, dropped data arrives 0.2 s late instead, as if it were retransmitted.
+        """
+        if not 0 <= part <= 1:
+            raise MisuseError(f"{part} is not a fraction from 0 to 1: 0.05 drops 5%")
+        self.event_log.note(f"drop {part:.0%}")
+        self._set_faults(loss=part)
+
+    def _set_faults(self, **faults: Any) -> None:
         if self.network is None:
             raise AdminError(
-                "the network can be harmed only in a cluster that was started for this, where "
-                f"the nodes need addresses of their own, {own_address(0)} and following"
+                "network faults work only in a cluster that was started for this run, and "
+                f"require a loopback address for each node, starting at {own_address(0)}"
             )
         self.faults = replace(self.faults, **faults)
-        self.network.call("harm", *astuple(self.faults))
+        self.network.call("set_faults", *astuple(self.faults))
 
     def events(self) -> str:
-        """What was done to the cluster since the test began, and what its nodes tell of it: by CLUSTER EVENTS
-        or, where the server has no such command, in their logs."""
-        told: list[Observation] = []
+        """Returns a timeline of the faults and cluster events since the test began.
+
+        The events come from CLUSTER EVENTS, or from the nodes' logs if the server lacks that command.
+        """
+        reports: list[Observation] = []
         names: dict[str, str] = {}
         for node in self.nodes:
             if node.is_running:
                 with suppress(AdminError):
-                    # All that it knows: a dead one can't be asked who it was.
+                    # Take the ids from every node's view, because a dead node cannot be asked for its id.
                     for member in view(node.admin):
                         names.setdefault(member.id, str(member.address[1]))
                     names[node.admin.text("CLUSTER", "MYID")] = str(node.port)
-                    told += read_observations(node.admin, 0)
-        return self.journal.story(told, names) if told else self.journal.text()
+                    reports += read_observations(node.admin, 0)
+        return self.event_log.format_events(reports, names) if reports else self.event_log.text()
 
     def writes(self, interval_s: float = 0.0) -> Writes:
-        """A context manager: clients write as long as it lasts, and it then tells what was lost. Each writes
-        as often as it can, or once an interval."""
+        """Returns a context manager that writes to every shard, and on exit checks for lost writes.
+
+        Each client writes once per `interval_s`, or as fast as it can if that is 0.
+        """
         shards = [slots for _, slots in self._served()]
         return Writes(partial(self.client, socket_timeout=1.0), shards, self.wait_ok, interval_s)
 
     def heal(self) -> None:
-        """Undoes what was done to the cluster, and waits until it is well: paused nodes go on, dead ones are
-        started, all have their first ports, and moves of slots that were interrupted are finished.
+        """Undoes all faults and waits until the cluster is healthy.
+
+        Paused nodes are resumed, dead nodes are restarted, all nodes get their original ports back, and
+        interrupted slot migrations are completed.
         """
         self.undo_faults()
         self.wait_ok()
@@ -357,40 +402,42 @@ class RunningCluster:
             node.loss = None
 
     def has_open_slots(self) -> bool:
-        """Whether a node that can be reached migrates or imports a slot."""
-        return any(opinion.me.migrating or opinion.me.importing for opinion in self._opinions())
+        """Returns whether any reachable node is migrating or importing a slot."""
+        return any(node_view.me.migrating or node_view.me.importing for node_view in self._views())
 
     def undo_faults(self) -> None:
-        """The first part of heal(): restores the network and the nodes. It neither waits nor runs fix."""
+        """Restores the network and the nodes like heal(), without waiting for health or running fix."""
         if self.faults != Faults():
-            self._harm(**asdict(Faults()))
+            self._set_faults(**asdict(Faults()))
             self._cut_off.clear()
         for node in self.nodes:
             if node.is_paused:
                 node.resume()
         for node in self.nodes:
-            if not (node.is_running and node.is_at_home):
+            if not (node.is_running and node.has_original_port):
                 node.restart()
 
     def rebalance(self, leaving: Node | None = None) -> None:
-        """Spreads the slots evenly over the primaries, while clients go on; `leaving` gets none. Raises
-        ValueError when one that is to get some lacks the replicas that it needs to take writes."""
-        if not (views := {node: ask(node.admin).me for node in self._primaries()}):
-            raise AdminError(f"no primary is running; {self._absent()}")
+        """Spreads the slots evenly over the primaries under live traffic. `leaving` gets no slots.
+
+        Raises ValueError if a primary that would receive slots has too few replicas to accept writes.
+        """
+        if not (views := {node: fetch_view(node.admin).me for node in self._primaries()}):
+            raise AdminError(f"no primary is running; {self._unavailable()}")
         owned = {me.id: me.slots for me in views.values()}
         sizes = [len(slots) for slots in owned.values()]
         if leaving or max(sizes) - min(sizes) > 1:
             moves = balance(owned, {me.id: float(node is not leaving) for node, me in views.items()})
-            takers = {move.target_id for move in moves}
+            receivers = {move.target_id for move in moves}
             for node, me in views.items():
-                if me.id in takers:
+                if me.id in receivers:
                     self._require_replicas(node)
-            self.journal.note(f"move {len(moves)} slots, so that all primaries have as many")
+            self.event_log.note(f"move {len(moves)} slots to rebalance the cluster")
             with self._topology() as cluster:
                 move_slots(cluster, moves, _silent())
 
     def close(self) -> None:
-        """Drops the connections to the nodes, which go on."""
+        """Closes the admin connections. The nodes keep running."""
         for node in self.nodes:
             node.admin.close()
 

@@ -1,4 +1,4 @@
-"""Whether a cluster keeps its word while it is harmed: writes that are checked afterwards."""
+"""A background write load that checks afterwards whether any acknowledged write was lost."""
 
 from __future__ import annotations
 
@@ -21,54 +21,63 @@ if TYPE_CHECKING:
 KEYS = 16
 LATE_S = 1.0
 _PAUSE_S = 0.001
-_PATIENCE_S = 30.0
+_TIMEOUT_S = 30.0
 _BEAT_S = 0.05
 _STANDSTILL_S = 0.3
 _NUMBERS = count(1)
-"""One for each Writes: what an earlier one has written would hide a loss."""
+"""Gives each Writes its own keys, because values left by an earlier one would hide a loss."""
 
 
 @dataclass
 class _Shard:
-    """What one client writes: the numbers from 0 on, each into one of the sets in turn. One that fails is
-    tried again before the next, so that `acknowledged` counts all that were."""
+    """The state of the client that writes to one shard.
+
+    The client adds the numbers 0, 1, 2, ... to the sets in `keys`, round-robin. A failed write is retried
+    before the next, so exactly the numbers below `acknowledged` were acknowledged.
+    """
 
     keys: Sequence[str]
     acknowledged: int = 0
     late: int = 0
     gap_s: float = 0.0
     refusal: str = ""
-    """Why the last write failed, if it did."""
+    """The error of the last write, or "" if it succeeded."""
 
     def key(self, number: int) -> str:
         return self.keys[number % len(self.keys)]
 
 
-class OwnTime:
-    """Seconds that do not count while this process stands still, as on a machine that was paused: that holds
-    up the clients, and is no fault of the cluster. To be asked at least once a _BEAT_S."""
+class ActiveClock:
+    """A monotonic clock that excludes the time during which this process was suspended.
+
+    A suspended machine delays the clients, which is not the cluster's fault. Call now_s() at least every
+    _BEAT_S.
+    """
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
-        self._asked_s = time.monotonic()
-        self._lost_s = 0.0
+        self._last_call_s = time.monotonic()
+        self._suspended_s = 0.0
 
     def now_s(self) -> float:
-        """Never goes back."""
+        """Returns the current time in seconds. It never decreases."""
         with self._lock:
             now_s = time.monotonic()
-            if now_s - self._asked_s > _STANDSTILL_S:
-                self._lost_s += now_s - self._asked_s - _BEAT_S
-            self._asked_s = now_s
-            return now_s - self._lost_s
+            if now_s - self._last_call_s > _STANDSTILL_S:
+                self._suspended_s += now_s - self._last_call_s - _BEAT_S
+            self._last_call_s = now_s
+            return now_s - self._suspended_s
 
 
 class Writes:
-    """A context manager, within which a client for each primary's slots writes all the time. At its end it
-    waits for the cluster to be well, and reads everything again.
+    """A context manager that runs one writing client per shard.
 
-    With `interval_s` a client has a write to make so often, as users do who know nothing of faults. What is
-    held up is made up for afterwards, and late. With 0 it writes again as soon as it can."""
+    On exit, it waits for the cluster to become healthy, reads everything back, and fills in `lost`.
+
+    With `interval_s`, each client has a write due at that interval regardless of faults, like real users.
+    Delayed writes are made up afterwards and can count as `late`. With 0, each client writes as fast as it
+    can.
+    """
 
     def __init__(
         self,
@@ -78,34 +87,34 @@ class Writes:
         interval_s: float = 0.0,
     ) -> None:
         self.lost: list[str] = []
-        """What was acknowledged and is gone, as KEY: MEMBER of a set."""
+        """The acknowledged writes that are missing, each as "KEY: MEMBER" of a set."""
         self._connect = connect
         self._wait_ok = wait_ok
         self._interval_s = interval_s
         name = f"starling:writes:{next(_NUMBERS)}"
         self._shards = [_Shard(_keys_in(slots, name)) for slots in shards]
-        self._time = OwnTime()
+        self._time = ActiveClock()
         self._ending = threading.Event()
         self._threads: list[threading.Thread] = []
 
     @property
     def acknowledged(self) -> int:
-        """How many writes were, until now."""
+        """The number of writes acknowledged so far."""
         return sum(shard.acknowledged for shard in self._shards)
 
     @property
     def late(self) -> int:
-        """How many of these came more than LATE_S after they were due."""
+        """The number of writes that were acknowledged more than LATE_S after they were due."""
         return sum(shard.late for shard in self._shards)
 
     @property
     def refusal(self) -> str:
-        """Why a client gets no write through now; "" when none has failed since its last success."""
+        """The error of a client whose last write failed, or "" if there is no such client."""
         return next((shard.refusal for shard in self._shards if shard.refusal), "")
 
     @property
     def longest_gap_s(self) -> float:
-        """For how long a client got no write through, at worst."""
+        """The longest time that any client went without a successful write."""
         return max(shard.gap_s for shard in self._shards)
 
     def __enter__(self) -> Self:
@@ -113,20 +122,20 @@ class Writes:
         return self
 
     def begin(self) -> None:
-        """Returns when each client has got a write through. Raises AdminError."""
+        """Starts the clients and waits until each has had a write acknowledged. Raises AdminError."""
         from redis.exceptions import RedisClusterException, RedisError
 
         try:
             clients = [self._connect() for _ in self._shards]
         except (RedisError, RedisClusterException) as error:
-            raise AdminError(f"no client gets to the cluster: {error}") from error
+            raise AdminError(f"cannot connect to the cluster: {error}") from error
         self._threads.append(threading.Thread(target=self._beat, daemon=True))
         self._threads[-1].start()
         for shard, client in zip(self._shards, clients, strict=True):
             self._threads.append(threading.Thread(target=self._write, args=(shard, client), daemon=True))
             self._threads[-1].start()
         try:
-            wait_until("writes to all primaries", self._idle, _PATIENCE_S)
+            wait_until("writes to all primaries", self._idle, _TIMEOUT_S)
         except BaseException:
             self.end()
             raise
@@ -137,7 +146,7 @@ class Writes:
 
     def _idle(self) -> str:
         idle = next((shard for shard in self._shards if not shard.acknowledged), None)
-        return f"none to {idle.keys[0]}: {idle.refusal or 'no answer yet'}" if idle else ""
+        return f"cannot write {idle.keys[0]}: {idle.refusal or 'no reply yet'}" if idle else ""
 
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
@@ -147,11 +156,11 @@ class Writes:
             self.check()
 
     def check(self) -> None:
-        """Waits for the cluster to be well, and finds out again what is lost."""
+        """Waits for the cluster to become healthy, then reads all writes back and updates `lost`."""
         self._wait_ok()
-        wait_until("what was written to be read again", self._read_again, _PATIENCE_S)
+        wait_until("the written keys to be readable", self._read_back, _TIMEOUT_S)
 
-    def _read_again(self) -> str:
+    def _read_back(self) -> str:
         from redis.exceptions import RedisClusterException, RedisError
 
         try:
@@ -162,7 +171,7 @@ class Writes:
         return ""
 
     def clear(self) -> None:
-        """Deletes what was written, where that is possible."""
+        """Deletes the written keys, ignoring errors."""
         from redis.exceptions import RedisClusterException, RedisError
 
         keys = [key for shard in self._shards for key in shard.keys]
@@ -174,7 +183,7 @@ class Writes:
                 client.delete(key)
 
     def end(self) -> None:
-        """Nothing more is written."""
+        """Stops the clients and waits for their threads."""
         self._ending.set()
         for thread in self._threads:
             thread.join()
@@ -184,18 +193,18 @@ class Writes:
 
         due_s = last_s = self._time.now_s()
         while not self._ending.wait(max(_PAUSE_S, due_s - self._time.now_s())):
-            is_taken = False
+            is_acknowledged = False
             try:
                 client.sadd(shard.key(shard.acknowledged), shard.acknowledged)
-                is_taken = True
+                is_acknowledged = True
                 shard.refusal = ""
-            # What is raised when no node answers is no RedisError. And redis-py 8.2 does not find a node that
-            # has no slots yet, when it is sent there by ASK: AttributeError.
+            # redis-py raises RedisClusterException, not RedisError, when no node replies. Version 8.2 raises
+            # AttributeError when ASK redirects it to a node that has no slots yet.
             except (RedisError, RedisClusterException, OSError, AttributeError) as error:
                 shard.refusal = str(error) or type(error).__name__
             now_s = self._time.now_s()
             shard.gap_s = max(shard.gap_s, now_s - last_s)
-            if is_taken:
+            if is_acknowledged:
                 shard.acknowledged += 1
                 shard.late += now_s - due_s > LATE_S
                 due_s = due_s + self._interval_s if self._interval_s else now_s

@@ -17,7 +17,7 @@ def failing_with(*replies):
     return call
 
 
-def test_only_loading_is_waited_for():
+def test_only_loading_errors_are_retried():
     assert _when_loaded(failing_with("LOADING Redis is loading the dataset in memory")) == "OK"
     with pytest.raises(ServerError, match="ERR"):
         _when_loaded(failing_with("ERR other"))

@@ -1,4 +1,4 @@
-"""The mixed workload and the operator's steps, on real nodes."""
+"""Tests the mixed workload and the admin steps of scenarios on real nodes."""
 
 from __future__ import annotations
 
@@ -11,20 +11,20 @@ from starling.tools.chaos import workload
 from starling.tools.chaos.player import Player
 from starling.tools.chaos.run import Run
 from starling.tools.chaos.scenario import read_scenario
-from starling.tools.testing.existing import FoundCluster
+from starling.tools.testing.existing import ExistingCluster
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("testing")]
 
 
 def play(cluster, *rounds):
-    said = []
-    run = Run(cluster, said.append, is_lenient=False)
+    output = []
+    run = Run(cluster, output.append, is_lenient=False)
     run.play([read_scenario([*lines, "heal"]) for lines in rounds])
-    assert run.report.is_good, (run.report, said)
-    return run.report, "\n".join(said)
+    assert run.report.is_good, (run.report, output)
+    return run.report, "\n".join(output)
 
 
-def test_the_workload_notices_lost_and_unreachable_keys(starling_cluster, monkeypatch):
+def test_workload_detects_lost_and_unreachable_keys(starling_cluster, monkeypatch):
     owner = starling_cluster.primary_of("{06S}")
     other = next(node for node in starling_cluster.primaries() if node is not owner)
     clients = workload.Workload(starling_cluster, lambda: [0])
@@ -39,7 +39,7 @@ def test_the_workload_notices_lost_and_unreachable_keys(starling_cluster, monkey
     key = lists()[0]
     owner.admin.call("LPOP", key)
     assert {(kind, name) for kind, name, _ in clients.check()} == {("lost", key.decode())}
-    # The target does not import the slot, so it sends clients back.
+    # The target is not importing the slot, so it redirects clients back to the source.
     monkeypatch.setattr(workload, "_REACHABLE_S", 0)
     owner.admin.call("DEL", key)
     owner.admin.call("CLUSTER", "SETSLOT", 0, "MIGRATING", view(other.admin)[0].id)
@@ -47,12 +47,12 @@ def test_the_workload_notices_lost_and_unreachable_keys(starling_cluster, monkey
 
 
 def test_slots_that_move_during_a_fault_are_counted(fresh_starling_cluster):
-    report, said = play(
+    report, output = play(
         fresh_starling_cluster,
         ["redis-cli-reshard 2 primary-of {06S}"],
         ["restart replica-of {06S}", "wait-ok", "reshard 2 primary-of {06S}", "wait-open", "interrupt"],
     )
-    assert "reshard finished" in said
+    assert "reshard finished" in output
     assert report.slots_moved == 2 + report.slots_moved_during_faults
     assert report.slots_moved_during_faults > 0
 
@@ -61,14 +61,14 @@ def test_nodes_join_leave_and_lose_their_files(fresh_starling_cluster):
     cluster = fresh_starling_cluster
     replica = cluster.replicas_of("a")[0]
     old_id = view(replica.admin)[0].id
-    _, said = play(
+    _, output = play(
         cluster,
         ["join primary-of a"],
         ["leave"],
         ["lose-folder replica-of a", "restart-with appendonly=yes replica-of b"],
     )
-    assert "add-node finished" in said
-    assert "del-node finished" in said
+    assert "add-node finished" in output
+    assert "del-node finished" in output
     members = view(replica.admin)
     assert len(members) == len(cluster.nodes) == 9
     assert old_id not in {member.id for member in members}
@@ -80,8 +80,8 @@ def test_nodes_join_leave_and_lose_their_files(fresh_starling_cluster):
     "line",
     ["lose-data node 1", "lose-folder node 1", "restart-with dir=x node 1", "join node 1", "leave", "trim"],
 )
-def test_files_and_members_of_another_cluster_are_left_alone(starling_cluster, line):
-    borrowed = FoundCluster(NO_AUTH)
+def test_destructive_steps_are_rejected_on_an_existing_cluster(starling_cluster, line):
+    borrowed = ExistingCluster(NO_AUTH)
     borrowed.nodes = list(starling_cluster.nodes)
     with pytest.raises(AdminError, match="only in a cluster that was started for this"):
         Player(borrowed, print).play(read_scenario([line])[0], None)
@@ -89,6 +89,6 @@ def test_files_and_members_of_another_cluster_are_left_alone(starling_cluster, l
 
 
 @pytest.mark.starling(replicas=1, write_acks=1)
-def test_the_only_replica_of_a_shard_with_write_acks_may_lose_its_folder(fresh_starling_cluster):
+def test_only_replica_of_a_shard_can_be_wiped_with_write_acks(fresh_starling_cluster):
     play(fresh_starling_cluster, ["lose-folder replica-of a"])
     assert len(fresh_starling_cluster.replicas_of("a")) == 1

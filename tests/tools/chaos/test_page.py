@@ -31,14 +31,14 @@ Because `so`.
 """
 
 
-def read(folder: Path, text: str) -> Path:
+def write_page(folder: Path, text: str) -> Path:
     path = folder / "page.md"
     path.write_text(text)
     return path
 
 
-def test_a_page_is_read_part_by_part(tmp_path: Path) -> None:
-    page = read_page(read(tmp_path, PAGE))
+def test_page_is_parsed_into_captioned_parts(tmp_path: Path) -> None:
+    page = read_page(write_page(tmp_path, PAGE))
     assert (page.name, page.title) == ("page", "Title")
     assert [part.caption for part in page.parts] == ["What is about to happen.", "Then it heals."]
     assert [step.text for step in page.parts[0].steps] == ["wait 1", "kill node 1"]
@@ -46,8 +46,8 @@ def test_a_page_is_read_part_by_part(tmp_path: Path) -> None:
     assert [step.action for step in page.steps] == ["say", "wait", "kill", "say", "heal"]
 
 
-def test_an_error_names_the_caption(tmp_path: Path) -> None:
-    with pytest.raises(AdminError, match=r"below 'Then it heals\..*line 1: 'hail' is none of"):
-        read_page(read(tmp_path, PAGE.replace("heal\n", "hail\n")))
+def test_parse_error_names_the_caption(tmp_path: Path) -> None:
+    with pytest.raises(AdminError, match=r"below 'Then it heals\..*line 1: 'hail' is not one of"):
+        read_page(write_page(tmp_path, PAGE.replace("heal\n", "hail\n")))
     with pytest.raises(AdminError, match="no step"):
-        read_page(read(tmp_path, "# Title\n\nText.\n"))
+        read_page(write_page(tmp_path, "# Title\n\nText.\n"))

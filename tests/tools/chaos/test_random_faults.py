@@ -22,21 +22,21 @@ def test_a_seed_gives_the_same_faults_in_the_same_order() -> None:
     assert rounds(7) != rounds(8)
 
 
-def test_every_round_is_a_scenario_that_kills_one_node_at_most() -> None:
+def test_every_round_is_valid_and_kills_at_most_one_node() -> None:
     seen = set()
     for lines in rounds(7):
-        verbs = [step.action for step in read_scenario(lines)]
-        assert verbs[-1] == "heal"
-        assert sum(verb in FATAL for verb in verbs) <= 1
-        reshard = next(at for at, verb in enumerate(verbs) if verb.endswith("reshard"))
+        actions = [step.action for step in read_scenario(lines)]
+        assert actions[-1] == "heal"
+        assert sum(action in FATAL for action in actions) <= 1
+        reshard = next(at for at, action in enumerate(actions) if action.endswith("reshard"))
         assert not any("migration" in line for line in lines[:reshard])
-        seen.update(verbs)
+        seen.update(actions)
     assert seen >= {*FATAL, *OPERATIONS, "pause", "partition", "delay", "drop", "trim"}
 
 
-def test_every_operation_meets_every_fault() -> None:
-    met = set()
+def test_every_operation_is_combined_with_every_fault() -> None:
+    combined = set()
     for lines in islice(random_rounds(Random(7)), 2000):
-        verbs = {line.split()[0] for line in lines}
-        met.update(product(verbs, verbs))
-    assert met >= set(product(OPERATIONS, (*FATAL, "pause", "partition")))
+        actions = {line.split()[0] for line in lines}
+        combined.update(product(actions, actions))
+    assert combined >= set(product(OPERATIONS, (*FATAL, "pause", "partition")))

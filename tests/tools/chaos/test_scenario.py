@@ -16,19 +16,19 @@ drop 0.1
 """
 
 
-def test_a_scenario_is_read_line_by_line() -> None:
+def test_scenario_is_parsed_into_one_step_per_line() -> None:
     cut, wait, heal, move, drop = read_scenario(TEXT.splitlines())
     assert cut.sides == [
         [Target("primary-of", "order:1"), Target("replica-of", "order:1")],
         [Target("node", "2")],
     ]
-    assert (wait.text, wait.verb, wait.number) == ("wait 1.5", "wait", 1.5)
-    assert (heal.verb, heal.sides) == ("heal", [])
+    assert (wait.text, wait.action, wait.number) == ("wait 1.5", "wait", 1.5)
+    assert (heal.action, heal.sides) == ("heal", [])
     assert (move.number, move.sides) == (20, [[Target("primary-of", "a")]])
     assert drop.number == 0.1
 
 
-def test_what_may_be_left_out() -> None:
+def test_optional_arguments_can_be_omitted() -> None:
     lines = ["wait-failover", "wait-failover 3", "add-node", "add-node primary 2"]
     steps = read_scenario(lines)
     assert [step.number for step in steps] == [0, 3, 0, 0]
@@ -47,33 +47,33 @@ def test_rounds_end_with_heal() -> None:
 @pytest.mark.parametrize(
     ("line", "reason"),
     [
-        ("explode node 1", "'explode' is none of kill, pause, "),
-        ("kill", "'kill' is not kill NODE, where NODE is primary-of KEY, replica-of KEY, primary"),
-        ("kill node 0", "'kill node 0' is not kill NODE"),
-        ("kill node 1 node 2", "'kill node 1 node 2' is not kill NODE"),
-        ("kill primary-of", "'kill primary-of' is not kill NODE"),
-        ("partition node 1 |", "is not partition NODE"),
-        ("move-slots 1.5 node 1", "is not move-slots COUNT NODE"),
-        ("move-slots 1 node 1 | node 2", "is not move-slots COUNT NODE"),
-        ("kill migration both", "is not kill NODE"),
-        ("config-set appendonly node 1", "is not config-set NAME=VALUE"),
-        ("wait", "'wait' is not wait SECONDS"),
-        ("wait -1", "'wait -1' is not wait SECONDS"),
-        ("wait nan", "'wait nan' is not wait SECONDS"),
-        ("drop 5", "'drop 5' is not drop PART, from 0 to 1"),
-        ("heal node 1", "'heal node 1' is not heal"),
-        ("add-node node 1 node 2", "is not add-node [NODE]"),
-        ("wait-failover soon", "is not wait-failover [SECONDS]"),
-        ("wait-replicas node 1", "is not wait-replicas COUNT NODE"),
+        ("explode node 1", "'explode' is not one of kill, pause, "),
+        ("kill", "'kill' does not match kill NODE, where NODE is primary-of KEY, replica-of KEY, primary"),
+        ("kill node 0", "'kill node 0' does not match kill NODE"),
+        ("kill node 1 node 2", "'kill node 1 node 2' does not match kill NODE"),
+        ("kill primary-of", "'kill primary-of' does not match kill NODE"),
+        ("partition node 1 |", "does not match partition NODE"),
+        ("move-slots 1.5 node 1", "does not match move-slots COUNT NODE"),
+        ("move-slots 1 node 1 | node 2", "does not match move-slots COUNT NODE"),
+        ("kill migration both", "does not match kill NODE"),
+        ("config-set appendonly node 1", "does not match config-set NAME=VALUE"),
+        ("wait", "'wait' does not match wait SECONDS"),
+        ("wait -1", "'wait -1' does not match wait SECONDS"),
+        ("wait nan", "'wait nan' does not match wait SECONDS"),
+        ("drop 5", "'drop 5' does not match drop FRACTION, from 0 to 1"),
+        ("heal node 1", "'heal node 1' does not match heal"),
+        ("add-node node 1 node 2", "does not match add-node [NODE]"),
+        ("wait-failover soon", "does not match wait-failover [SECONDS]"),
+        ("wait-replicas node 1", "does not match wait-replicas COUNT NODE"),
     ],
 )
-def test_an_error_names_the_line(line: str, reason: str) -> None:
+def test_parse_error_names_the_line(line: str, reason: str) -> None:
     with pytest.raises(AdminError) as raised:
         read_scenario(["# first", "", line])
     assert str(raised.value).startswith("line 3: ")
     assert reason in str(raised.value)
 
 
-def test_a_scenario_without_steps_is_a_mistake() -> None:
+def test_scenario_without_steps_is_rejected() -> None:
     with pytest.raises(AdminError, match="no step"):
         read_scenario(["# nothing"])

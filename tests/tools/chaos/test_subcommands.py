@@ -14,7 +14,7 @@ SHIPPED = sorted((Path(__file__).parents[3] / "docs/chaos").iterdir())
 
 
 @pytest.mark.e2e
-def test_a_scenario_in_a_cluster_of_its_own(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_scenario_runs_in_a_temporary_cluster(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     file = tmp_path / "scenario.txt"
     file.write_text(SCENARIO)
     code = main(["chaos", "--scenario", str(file), "--json"])
@@ -33,34 +33,34 @@ def test_a_scenario_in_a_cluster_of_its_own(tmp_path: Path, capsys: pytest.Captu
     assert report["logs"] == ""
 
 
-def test_a_cluster_that_does_not_start(capsys: pytest.CaptureFixture[str]) -> None:
+def test_cluster_that_fails_to_start_is_reported(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["chaos", "--server", "false", "--seed", "1"]) == 1
     text = capsys.readouterr().out
-    assert "random faults of --seed 1" in text
+    assert "random faults with --seed 1" in text
     assert "did not start" in text
-    journal = Path(text.split("what happened is in ")[1].split(",")[0])
-    assert journal.exists()
-    shutil.rmtree(journal.parent)
+    timeline_file = Path(text.split("faults and node logs: ")[1].strip())
+    assert timeline_file.exists()
+    shutil.rmtree(timeline_file.parent)
 
 
-def test_mistakes_are_told_before_a_cluster_starts(
+def test_invalid_input_is_rejected_before_a_cluster_starts(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     file = tmp_path / "scenario.txt"
     file.write_text("heal\nkil node 1\n")
     assert main(["chaos", "--scenario", str(file)]) == 1
-    assert f"{file}: line 2: 'kil' is none of kill" in capsys.readouterr().err
+    assert f"{file}: line 2: 'kil' is not one of kill" in capsys.readouterr().err
     assert main(["chaos", "--scenario", str(file), "--seed", "1"]) == 1
     assert "--seed is for random faults" in capsys.readouterr().err
-    for words in (["--password", "secret"], ["--tls"]):
-        assert main(["chaos", *words]) == 1
-        assert "are for a cluster that runs already" in capsys.readouterr().err
+    for args in (["--password", "secret"], ["--tls"]):
+        assert main(["chaos", *args]) == 1
+        assert "require the address of a running cluster" in capsys.readouterr().err
     assert main(["chaos", "--server", "nope"]) == 1
-    assert "--server has to be a program that is installed, such as redis-server" in capsys.readouterr().err
+    assert "--server must be an installed program, such as redis-server" in capsys.readouterr().err
     assert main(["chaos", "--write-acks", "3"]) == 1
-    assert "--write-acks has to be 2 at most" in capsys.readouterr().err
+    assert "--write-acks must be at most 2" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize("path", SHIPPED, ids=lambda path: path.name)
-def test_scenarios_that_come_with_starling_can_be_read(path: Path) -> None:
+def test_bundled_scenarios_parse(path: Path) -> None:
     assert read_scenario(path.read_text().splitlines())

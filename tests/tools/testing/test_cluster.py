@@ -12,16 +12,16 @@ import pytest
 from starling.testing import Cluster, Node, Options
 from starling.tools.admin.client import AdminError
 from starling.tools.admin.waiting import wait_until
-from starling.tools.testing.health import ask
+from starling.tools.testing.health import fetch_view
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("testing")]
 
 
 def slots(*nodes: Node) -> list[int]:
-    return [len(ask(node.admin).me.slots) for node in nodes]
+    return [len(fetch_view(node.admin).me.slots) for node in nodes]
 
 
-def test_slots_move_with_their_keys_and_back_for_the_next_test(starling_cluster: Cluster) -> None:
+def test_move_slots_moves_keys_and_reset_rebalances(starling_cluster: Cluster) -> None:
     source, target = (starling_cluster.primary_of(key) for key in ("a", "b"))
     before = slots(source, target)
     with starling_cluster.client() as client:
@@ -37,20 +37,20 @@ def test_slots_move_with_their_keys_and_back_for_the_next_test(starling_cluster:
     assert not any(node.admin.call("DBSIZE") for node in starling_cluster.nodes)
 
 
-def test_a_cluster_that_cannot_be_healed_is_formed_anew(
+def test_reset_recreates_a_cluster_that_cannot_be_healed(
     starling_cluster: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    ids = {ask(node.admin).me.id for node in starling_cluster.nodes}
+    ids = {fetch_view(node.admin).me.id for node in starling_cluster.nodes}
     for node in starling_cluster.nodes:
         node.kill()
     with pytest.raises(AdminError, match="no node of this cluster is running"):
         starling_cluster.wait_ok()
     monkeypatch.setattr(starling_cluster, "heal", starling_cluster.wait_ok)
     starling_cluster.reset()
-    assert ids.isdisjoint(ask(node.admin).me.id for node in starling_cluster.nodes)
+    assert ids.isdisjoint(fetch_view(node.admin).me.id for node in starling_cluster.nodes)
 
 
-def test_a_failover_that_nobody_caused(starling_cluster: Cluster) -> None:
+def test_wait_failover_raises_when_no_primary_is_lost(starling_cluster: Cluster) -> None:
     starling_cluster.partition([starling_cluster.primary_of("a")])
     starling_cluster.heal()
     with pytest.raises(AdminError, match="no primary was killed, paused or cut off"):
@@ -58,7 +58,7 @@ def test_a_failover_that_nobody_caused(starling_cluster: Cluster) -> None:
 
 
 @pytest.mark.parametrize("server", ["", "redis-server"])
-def test_a_failover_takes_as_long_however_late_one_asks(tmp_path: Path, server: str) -> None:
+def test_failover_time_does_not_depend_on_when_it_is_awaited(tmp_path: Path, server: str) -> None:
     if server and shutil.which(server) is None:
         pytest.skip("no redis-server is installed here")
     with Cluster(tmp_path, Options(server=server, replicas=1, write_acks=0)) as cluster:
@@ -67,19 +67,19 @@ def test_a_failover_takes_as_long_however_late_one_asks(tmp_path: Path, server: 
         assert 0.5 < cluster.wait_failover() < 5
 
 
-def test_a_failover_that_cannot_happen(tmp_path: Path) -> None:
+def test_wait_failover_raises_when_the_primary_had_no_replica(tmp_path: Path) -> None:
     with Cluster(tmp_path, Options(replicas=0, write_acks=0)) as cluster:
         dead = cluster.primary_of("a")
         dead.kill()
-        with pytest.raises(ValueError, match=f"nobody can take over from {dead.port}: it had no replica"):
+        with pytest.raises(ValueError, match=f"cannot fail over {dead.port}: it had no replica"):
             cluster.wait_failover()
 
 
-def test_a_replica_that_took_over_but_may_not_write_alone(starling_cluster: Cluster) -> None:
+def test_wait_failover_reports_a_new_primary_without_replicas(starling_cluster: Cluster) -> None:
     primary = starling_cluster.primary_of("a")
-    views = [(ask(node.admin).me, node) for node in starling_cluster.nodes]
-    followed = next(me.id for me, node in views if node is primary)
-    next(node for me, node in views if me.primary_id == followed).kill()
+    views = [(fetch_view(node.admin).me, node) for node in starling_cluster.nodes]
+    primary_id = next(me.id for me, node in views if node is primary)
+    next(node for me, node in views if me.primary_id == primary_id).kill()
     primary.kill()
 
     def other_reason() -> str:
@@ -87,20 +87,20 @@ def test_a_replica_that_took_over_but_may_not_write_alone(starling_cluster: Clus
             starling_cluster.wait_failover(0)
         return "" if "NOREPLICAS" in str(raised.value) else str(raised.value)
 
-    wait_until("the new primary to say why it serves nobody", other_reason, 30)
+    wait_until("the new primary to report NOREPLICAS", other_reason, 30)
 
 
-def test_a_dead_node_is_told_of_by_its_port(starling_cluster: Cluster) -> None:
+def test_events_name_a_dead_node_by_its_port(starling_cluster: Cluster) -> None:
     dead = starling_cluster.primary_of("a")
-    id_ = ask(dead.admin).me.id
+    id_ = fetch_view(dead.admin).me.id
     dead.kill()
     starling_cluster.wait_failover()
-    told = starling_cluster.events()
-    assert id_[:8] not in told
-    assert f"{dead.port} is FAIL" in told
+    events = starling_cluster.events()
+    assert id_[:8] not in events
+    assert f"{dead.port} is FAIL" in events
 
 
-def test_who_was_replaced_is_known_after_the_failover_too(starling_cluster: Cluster) -> None:
+def test_replaced_lists_failed_over_primaries_until_heal(starling_cluster: Cluster) -> None:
     assert starling_cluster.replaced() == []
     dead = starling_cluster.primary_of("a")
     dead.kill()
@@ -112,68 +112,76 @@ def test_who_was_replaced_is_known_after_the_failover_too(starling_cluster: Clus
     assert starling_cluster.replaced() == []
 
 
-def test_what_keeps_a_cluster_from_being_well_is_named(starling_cluster: Cluster) -> None:
+def test_wait_ok_error_names_the_health_problems(starling_cluster: Cluster) -> None:
     primary, other = (starling_cluster.primary_of(key) for key in ("a", "b"))
     for replica in starling_cluster.replicas_of("a"):
         replica.kill()
     dead = [node.port for node in starling_cluster.nodes if not node.is_running]
     reason = "(NOREPLICAS): cluster-write-acks is 1, and in sync with it: no replica"
 
-    def untold(text: str) -> str:
+    def error_without(text: str) -> str:
         try:
             starling_cluster.wait_ok(0)
         except AdminError as error:
             return "" if text in str(error) else str(error)
-        return "all is well yet"
+        return "the cluster is still healthy"
 
-    refused = f"{primary.port} takes no writes {reason}; dead: {dead[0]}, {dead[1]}"
-    wait_until("the refused writes", lambda: untold(refused), 30)
+    refused = f"{primary.port} rejects writes {reason}; dead: {dead[0]}, {dead[1]}"
+    wait_until("the refused writes", lambda: error_without(refused), 30)
     other.pause()
     primary.kill()
-    wait_until("the uncovered slots", lambda: untold("slots are served by nobody: ["), 30)
-    assert not untold(f"; paused: {other.port}")
+    wait_until("the uncovered slots", lambda: error_without("slots are not served: ["), 30)
+    assert not error_without(f"; paused: {other.port}")
 
 
-def test_what_nobody_can_mean_is_refused(starling_cluster: Cluster) -> None:
+def test_old_names_remain_as_aliases(starling_cluster: Cluster) -> None:
+    assert starling_cluster.journal is starling_cluster.event_log
+    primary = starling_cluster.primary_of("a")
+    assert primary.is_at_home
+    primary.note_loss()
+    assert starling_cluster.awaited() == starling_cluster.pending_failovers() == [primary]
+
+
+def test_invalid_arguments_raise_value_error_and_change_nothing(starling_cluster: Cluster) -> None:
     cluster = starling_cluster
     source, target = (cluster.primary_of(key) for key in ("a", "b"))
     replica = cluster.replicas_of("a")[0]
-    stranger = copy.copy(replica)
-    before = cluster.journal.text()
+    outsider = copy.copy(replica)
+    before = cluster.event_log.text()
     refused: list[tuple[str, Callable[[], object]]] = [
         ("0.05 drops 5%", lambda: cluster.drop(5)),
-        ("a delay can't be -1 ms", lambda: cluster.delay(-1)),
-        ("a delay can't be nan ms", lambda: cluster.delay(math.nan)),
+        ("invalid delay -1 ms", lambda: cluster.delay(-1)),
+        ("invalid delay nan ms", lambda: cluster.delay(math.nan)),
         ("each side of a partition is a list", lambda: cluster.partition()),
         ("each side of a partition is a list", lambda: cluster.partition([source], [])),
         ("each side of a partition is a list", lambda: cluster.partition(source)),  # type: ignore[arg-type]
-        ("is named twice", lambda: cluster.partition([source], [target, source])),
+        ("is listed twice", lambda: cluster.partition([source], [target, source])),
         ("all nodes are on the same side", lambda: cluster.partition(cluster.nodes)),
-        ("is no node of this cluster", lambda: cluster.partition([stranger])),
-        ("is no node of this cluster", lambda: cluster.move_slots(1, source, stranger)),
-        ("is no node of this cluster", lambda: cluster.add_node(stranger)),
-        ("is no node of this cluster", lambda: cluster.remove_node(stranger)),
-        ("is no node of this cluster", lambda: cluster.wait_replicas(1, stranger)),
+        ("is not a node of this cluster", lambda: cluster.partition([outsider])),
+        ("is not a node of this cluster", lambda: cluster.move_slots(1, source, outsider)),
+        ("is not a node of this cluster", lambda: cluster.add_node(outsider)),
+        ("is not a node of this cluster", lambda: cluster.remove_node(outsider)),
+        ("is not a node of this cluster", lambda: cluster.wait_replicas(1, outsider)),
         (f"cannot move 9999 slots: {source.port} has ", lambda: cluster.move_slots(9999, source, target)),
         ("cannot move -1 slots: ", lambda: cluster.move_slots(-1, source, target)),
         ("to itself", lambda: cluster.move_slots(1, source, source)),
         ("is a replica", lambda: cluster.move_slots(1, source, replica)),
         (f"^{replica.port} is a replica", lambda: cluster.add_node(replica)),
     ]
-    for text, ask_for in refused:
+    for text, call in refused:
         with pytest.raises(ValueError, match=text):
-            ask_for()
-    assert cluster.journal.text() == before
+            call()
+    assert cluster.event_log.text() == before
     replica.kill()
-    for harm in (replica.pause, replica.resume, lambda: cluster.remove_node(replica)):
-        with pytest.raises(ValueError, match=r"is dead: only restart|is not running"):
-            harm()
+    for action in (replica.pause, replica.resume, lambda: cluster.remove_node(replica)):
+        with pytest.raises(ValueError, match=r"is dead: call restart|is not running"):
+            action()
 
 
-def test_neither_a_pause_nor_a_script_is_left_for_the_next_test(starling_cluster: Cluster) -> None:
+def test_reset_clears_client_pause_and_scripts(starling_cluster: Cluster) -> None:
     admin = starling_cluster.primary_of("a").admin
     node_id, digest = admin.call("CLUSTER", "MYID"), admin.call("SCRIPT", "LOAD", "return 1")
     admin.call("CLIENT", "PAUSE", 600_000, "WRITE")
     starling_cluster.reset()
     assert admin.call("SCRIPT", "EXISTS", digest) == [0]
-    assert admin.call("CLUSTER", "MYID") == node_id, "it was not formed anew"
+    assert admin.call("CLUSTER", "MYID") == node_id, "reset() must not recreate the cluster"

@@ -27,9 +27,9 @@ def local(tmp_path: Path) -> Iterator[LocalCluster]:
     cluster.down()
 
 
-def test_a_cluster_is_played_with_and_left_as_it_was(local: LocalCluster) -> None:
+def test_existing_cluster_is_restored_after_faults_from_the_dashboard(local: LocalCluster) -> None:
     where = HOST, local.layout.port
-    pids = [place.pid() for place in local.node_dirs]
+    pids = [node_dir.pid() for node_dir in local.node_dirs]
     cluster = find_cluster(where, NO_AUTH)
     with ClusterPlay(cluster, []) as play:
         assert {"kill", "move-slots"} <= {action["name"] for action in play.describe()["actions"]}
@@ -40,29 +40,31 @@ def test_a_cluster_is_played_with_and_left_as_it_was(local: LocalCluster) -> Non
         assert play.state()["faults"] == [f"{where[1]} is dead", f"{where[1] + 1} is paused"]
         assert "resume" in play.state()["offers"][f"{HOST}:{where[1] + 1}"]
         assert local.node_dirs[0].pid() is None
-    assert [place.pid() for place in local.node_dirs][1:] == pids[1:]
+    assert [node_dir.pid() for node_dir in local.node_dirs][1:] == pids[1:]
     assert local.node_dirs[0].pid() not in (None, pids[0])
     assert [node.admin.call("DBSIZE") for node in cluster.nodes] == [0] * 6
     cluster.close()
     local.down()
 
 
-def test_clusters_that_could_not_be_healed(local: LocalCluster, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_clusters_that_could_not_be_restored_are_rejected(
+    local: LocalCluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
     where = HOST, local.layout.port
     with monkeypatch.context() as patched:
         patched.setattr(
             "shutil.which", lambda _: None
-        )  # redis-server has another title than its command line
-        with pytest.raises(AdminError, match="could not be started again"):
+        )  # redis-server overwrites its command line with a process title.
+        with pytest.raises(AdminError, match="could not be restarted"):
             find_cluster(where, NO_AUTH)
     cluster = find_cluster(where, NO_AUTH)
     cluster.nodes[5].kill()
     cluster.close()
-    with pytest.raises(AdminError, match="the cluster is not whole: "):
+    with pytest.raises(AdminError, match="a node is unreachable: "):
         find_cluster(where, NO_AUTH)
 
 
-def test_chaos_leaves_a_cluster_whole_with_its_own_keys_and_no_others(
+def test_chaos_heals_an_existing_cluster_and_leaves_only_its_original_keys(
     local: LocalCluster, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     where, keys = f"{HOST}:{local.layout.port}", {b"a", b"b", b"c"}
@@ -80,6 +82,6 @@ def test_chaos_leaves_a_cluster_whole_with_its_own_keys_and_no_others(
     report = json.loads(capsys.readouterr().out)
     shutil.rmtree(report["logs"])
     assert "only in a cluster that was started for this" in report["failure"]
-    assert all(place.pid() for place in local.node_dirs)
+    assert all(node_dir.pid() for node_dir in local.node_dirs)
     with RedisCluster(HOST, local.layout.port) as client:
         assert set(client.scan_iter()) == keys

@@ -1,6 +1,4 @@
-"""One failover after the other on one cluster, as the tests of a service have them: 3 in `make test`, 50 in
-`make failovers`.
-"""
+"""Runs consecutive failovers on one shared cluster: 3 in `make test` and 50 in `make failovers`."""
 
 from __future__ import annotations
 
@@ -28,14 +26,14 @@ def pause(cluster: Cluster, node: Node) -> None:
 
 
 @pytest.mark.parametrize("number", range(COUNT))
-def test_nothing_acknowledged_is_lost(starling_cluster: Cluster, number: int) -> None:
-    harm = (kill, pause, cut_off)[number % 3]
+def test_no_acknowledged_write_is_lost(starling_cluster: Cluster, number: int) -> None:
+    inject_fault = (kill, pause, cut_off)[number % 3]
     key = f"order:{number}"
     primary = starling_cluster.primary_of(key)
     with starling_cluster.client(socket_timeout=1) as client:
         client.set(key, "taken")
         with starling_cluster.writes() as writes:
-            harm(starling_cluster, primary)
+            inject_fault(starling_cluster, primary)
             starling_cluster.wait_failover()
             assert starling_cluster.primary_of(key) is not primary
             assert client.get(key) == b"taken"

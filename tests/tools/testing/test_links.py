@@ -1,4 +1,4 @@
-"""Two nodes that are nothing but sockets."""
+"""Tests the fault-injecting proxy, with plain sockets in place of two nodes."""
 
 from __future__ import annotations
 
@@ -17,17 +17,17 @@ from starling.tools.up.local import HOST
 from starling.tools.up.ports import BUS_OFFSET, free_port
 
 FIRST, SECOND = own_address(0), own_address(1)
-PARTED = {FIRST: 0, SECOND: 1}
-PATIENCE_S = 20.0
+PARTITIONED = {FIRST: 0, SECOND: 1}
+TIMEOUT_S = 20.0
 SOON_S = 0.1
-"""Within which all would have arrived."""
+"""Any data that is going to arrive does so within this time."""
 
 
 class Pair(NamedTuple):
     network: Network
     near: socket.socket
     far: socket.socket
-    """The ends of a connection that the first node has opened to the second."""
+    """`near` and `far` are the two ends of a connection from the first node to the second."""
     buses: tuple[socket.socket, socket.socket]
     second_bus: tuple[str, int]
 
@@ -40,7 +40,7 @@ def pair(tmp_path: Path) -> Iterator[Pair]:
         port = free_port(2)
         buses = tuple(stack.enter_context(socket.socket(type=socket.SOCK_DGRAM)) for _ in range(2))
         for number, (node, bus) in enumerate(zip((FIRST, SECOND), buses, strict=True)):
-            network.call("carry", node, port + number)
+            network.call("add_node", node, port + number)
             bus.bind((HOST, port + number + BUS_OFFSET))
         with socket.create_server((HOST, port + 1)) as listener:
             near = stack.enter_context(socket.create_connection((SECOND, port + 1), None, (FIRST, 0)))
@@ -48,7 +48,7 @@ def pair(tmp_path: Path) -> Iterator[Pair]:
             stack.enter_context(far)
         assert opener == FIRST
         for each in (near, far, *buses):
-            each.settimeout(PATIENCE_S)
+            each.settimeout(TIMEOUT_S)
         yield Pair(network, near, far, (buses[0], buses[1]), (SECOND, port + 1 + BUS_OFFSET))
 
 
@@ -59,56 +59,56 @@ def arrives_after_s(sender: socket.socket, receiver: socket.socket) -> float:
     return time.monotonic() - began_s
 
 
-def test_what_is_cut_stands_still_and_goes_on_later(pair: Pair) -> None:
+def test_partition_stalls_a_connection_until_it_heals(pair: Pair) -> None:
     arrives_after_s(pair.near, pair.far)
-    pair.network.call("harm", PARTED, 0, 0)
+    pair.network.call("set_faults", PARTITIONED, 0, 0)
     pair.near.sendall(b"from the first")
     pair.far.sendall(b"from the second")
     for end in (pair.near, pair.far):
         end.settimeout(SOON_S)
         with pytest.raises(TimeoutError):
             end.recv(100)
-        end.settimeout(PATIENCE_S)
-    pair.network.call("harm", {}, 0, 0)
+        end.settimeout(TIMEOUT_S)
+    pair.network.call("set_faults", {}, 0, 0)
     assert pair.far.recv(100) == b"from the first"
     assert pair.near.recv(100) == b"from the second"
     pair.near.close()
     assert pair.far.recv(100) == b""
 
 
-def test_datagrams_come_from_the_address_that_their_sender_has_announced(pair: Pair) -> None:
+def test_datagrams_come_from_the_senders_announced_address(pair: Pair) -> None:
     first, second = pair.buses
     first.sendto(b"ping", pair.second_bus)
     assert second.recvfrom(100) == (b"ping", (FIRST, first.getsockname()[1]))
     second.settimeout(SOON_S)
-    for faults in ((PARTED, 0, 0), ({}, 0, 1)):
-        pair.network.call("harm", *faults)
+    for faults in ((PARTITIONED, 0, 0), ({}, 0, 1)):
+        pair.network.call("set_faults", *faults)
         first.sendto(b"ping", pair.second_bus)
         with pytest.raises(TimeoutError):
             second.recv(100)
 
 
-def test_a_slow_network(pair: Pair) -> None:
-    pair.network.call("harm", {}, 0.1, 0)
+def test_delay_applies_in_both_directions(pair: Pair) -> None:
+    pair.network.call("set_faults", {}, 0.1, 0)
     # The loop's timers count in milliseconds, and may be one early.
     assert arrives_after_s(pair.near, pair.far) > 0.098
     assert arrives_after_s(pair.far, pair.near) > 0.098
 
 
-def test_what_is_lost_on_a_connection_is_sent_again(pair: Pair) -> None:
-    pair.network.call("harm", {}, 0, 1)
+def test_dropped_tcp_data_arrives_after_a_retransmission_delay(pair: Pair) -> None:
+    pair.network.call("set_faults", {}, 0, 1)
     assert arrives_after_s(pair.near, pair.far) >= RESENT_AFTER_S
 
 
-def test_more_than_fits_into_all_buffers(pair: Pair) -> None:
+def test_backpressure_during_a_partition_loses_no_data(pair: Pair) -> None:
     data = bytes(range(256)) * 100_000
-    pair.network.call("harm", PARTED, 0, 0)
+    pair.network.call("set_faults", PARTITIONED, 0, 0)
     pair.near.settimeout(SOON_S)
     sent = 0
     with pytest.raises(TimeoutError):
         while sent < len(data):
             sent += pair.near.send(data[sent:])
-    pair.network.call("harm", {}, 0, 0)
+    pair.network.call("set_faults", {}, 0, 0)
     received = b""
     while len(received) < sent:
         received += pair.far.recv(1 << 20)

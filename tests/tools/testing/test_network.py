@@ -13,20 +13,20 @@ from starling.tools.testing.network import Network, own_address
 from starling.tools.up.local import HOST
 
 
-def test_each_node_has_an_address_of_its_own() -> None:
+def test_each_node_gets_a_distinct_address() -> None:
     assert own_address(0) == "127.0.1.1"
     assert len({own_address(number) for number in range(1000)}) == 1000
 
 
-def test_a_program_that_has_ended(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_call_raises_when_the_proxy_has_exited(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setattr(Network, "program", "keyword")
     network = Network(tmp_path)
-    with pytest.raises(AdminError, match="has ended"):
-        network.call("harm", {}, 0, 0)
+    with pytest.raises(AdminError, match="has exited"):
+        network.call("set_faults", {}, 0, 0)
     network.close()
 
 
-def test_nodes_end_when_their_tests_are_killed(tmp_path: Path) -> None:
+def test_proxy_kills_leftover_nodes_on_exit(tmp_path: Path) -> None:
     folder = tmp_path / "7000"
     folder.mkdir()
     network = Network(tmp_path)
@@ -36,11 +36,11 @@ def test_nodes_end_when_their_tests_are_killed(tmp_path: Path) -> None:
         assert node.wait(20) == -signal.SIGKILL
 
 
-def test_where_there_is_one_loopback_address_nodes_share_it(
+def test_nodes_share_the_only_loopback_address_and_network_faults_are_rejected(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     monkeypatch.setattr(module, "has_own_addresses", lambda: False)
     cluster = Cluster(tmp_path)
     assert {node.address for node in cluster.nodes} == {HOST}
-    with pytest.raises(AdminError, match=r"need addresses of their own, 127\.0\.1\.1 and following"):
+    with pytest.raises(AdminError, match=r"address for each node, starting at 127\.0\.1\.1"):
         cluster.delay(10)

@@ -9,7 +9,7 @@ from starling.tools.testing.node import key_in
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("testing")]
 
 
-def test_a_node_that_hangs_is_replaced_and_comes_back_as_a_replica(starling_cluster: Cluster) -> None:
+def test_paused_primary_is_failed_over_and_resumes_as_a_replica(starling_cluster: Cluster) -> None:
     node = starling_cluster.primary_of("a")
     node.pause()
     assert not node.is_running
@@ -20,7 +20,7 @@ def test_a_node_that_hangs_is_replaced_and_comes_back_as_a_replica(starling_clus
     assert node.admin.call("ROLE")[0] == b"slave"
 
 
-def test_a_node_at_another_port_is_found_again(starling_cluster: Cluster) -> None:
+def test_node_restarted_on_a_new_port_rejoins(starling_cluster: Cluster) -> None:
     node = starling_cluster.nodes[0]
     first = node.port
     node.restart(new_port=True)
@@ -33,5 +33,5 @@ def test_a_node_at_another_port_is_found_again(starling_cluster: Cluster) -> Non
     assert node.port == first
 
 
-def test_a_key_in_some_slots() -> None:
+def test_probe_key_hashes_to_one_of_the_given_slots() -> None:
     assert key_slot(key_in({7, 8}).encode()) in {7, 8}

@@ -1,4 +1,4 @@
-"""The fixtures as a user's project has them."""
+"""Tests the pytest plugin from a separate project, as users would run it."""
 
 from __future__ import annotations
 
@@ -14,10 +14,10 @@ from starling.tools.testing.running import RunningCluster
 pytest_plugins = ["pytester"]
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("testing")]
 
-FOR_THE_CLUSTER = {"start", "wait_until_serving", "end", "clear", "note_loss", "awaited", "close"}
-FOR_THE_CLUSTER |= {"entry", "shard_of", "has_open_slots", "undo_faults", "start_node", "join", "delete_data"}
-FOR_THE_CLUSTER |= {"wait_agreed"}
-"""Methods that tests need not know."""
+UNDOCUMENTED = {"start", "wait_until_serving", "end", "clear", "note_loss", "awaited", "close"}
+UNDOCUMENTED |= {"entry", "shard_of", "has_open_slots", "undo_faults", "start_node", "join", "delete_data"}
+UNDOCUMENTED |= {"wait_agreed", "record_loss", "pending_failovers"}
+"""Methods that docs/testing.md need not mention: helpers of the cluster itself, and aliases."""
 
 TESTS = """
 import pytest
@@ -63,7 +63,7 @@ def test_options_that_come_too_late(starling_cluster):
 
 
 @pytest.mark.parametrize("server", ["", "redis-server"])
-def test_a_project_that_harms_its_clusters(pytester: pytest.Pytester, server: str) -> None:
+def test_fixtures_work_in_a_user_project(pytester: pytest.Pytester, server: str) -> None:
     if server and shutil.which(server) is None:
         pytest.skip("no redis-server is installed here")
     pytester.makeini(f"[pytest]\nstarling_server = {server}\naddopts = --strict-markers -W error")
@@ -83,27 +83,27 @@ def test_a_project_that_harms_its_clusters(pytester: pytest.Pytester, server: st
 
 
 @pytest.mark.parametrize(
-    ("words", "reason"),
+    ("args", "reason"),
     [
-        ("--starling-primaries 1", "starling_primaries has to be a whole number from 3 on, not 1"),
-        ("--starling-replicas=-1", "starling_replicas has to be a whole number from 0 on, not '-1'"),
+        ("--starling-primaries 1", "starling_primaries must be an integer of at least 3, not 1"),
+        ("--starling-replicas=-1", "starling_replicas must be an integer of at least 0, not '-1'"),
         (
             "--starling-node-timeout-ms soon",
-            "starling_node_timeout_ms has to be a whole number from 1 on, not 'soon'",
+            "starling_node_timeout_ms must be an integer of at least 1, not 'soon'",
         ),
         (
             "--starling-write-acks 3",
-            "starling_write_acks has to be 2 at most, as a primary has no more replicas",
+            "starling_write_acks must be at most 2, the number of replicas per primary",
         ),
         (
             "--starling-server nope",
-            "starling_server has to be a program that is installed, such as redis-server, not 'nope'",
+            "starling_server must be an installed program, such as redis-server, not 'nope'",
         ),
-        ("-o starling_tls=maybe", "starling_tls has to be true or false: invalid truth value 'maybe'"),
+        ("-o starling_tls=maybe", "starling_tls must be true or false: invalid truth value 'maybe'"),
     ],
 )
-def test_wrong_options_are_told_in_one_line(pytester: pytest.Pytester, words: str, reason: str) -> None:
-    result = pytester.runpytest_subprocess(*words.split())
+def test_invalid_options_are_reported_in_one_line(pytester: pytest.Pytester, args: str, reason: str) -> None:
+    result = pytester.runpytest_subprocess(*args.split())
     assert result.ret == pytest.ExitCode.USAGE_ERROR
     assert result.stderr.str().split() == f"ERROR: {reason}".split()
 
@@ -118,20 +118,22 @@ def test_it(fresh_starling_cluster):
 
 
 @pytest.mark.parametrize(
-    ("given", "reason"),
+    ("marker_args", "reason"),
     [
-        ("replica=1", "the marker starling takes primaries, replicas, *, directives, and not replica"),
-        ("1", "the marker starling takes primaries, replicas, *, directives, and not 1"),
-        ("replicas='1'", "the marker starling: replicas has to be a whole number from 0 on, not '1'"),
-        ("tls=1", "the marker starling: tls has to be True or False, not 1"),
-        ("password='a b'", "the marker starling: password has to be without spaces, not 'a b'"),
-        ("directives={'maxclients': 9}", "the marker starling: directives has to be a dict of texts, *"),
-        ("directives={'user': 'default off'}", "no cluster could be started: *NOAUTH * option `password`)"),
-        ("directives={'max': '9'}", "no cluster could be started: the node at port * did not start: *'max*"),
+        ("replica=1", "the marker starling takes primaries, replicas, *, directives, not replica"),
+        ("1", "the marker starling takes primaries, replicas, *, directives, not 1"),
+        ("replicas='1'", "the marker starling: replicas must be an integer of at least 0, not '1'"),
+        ("tls=1", "the marker starling: tls must be True or False, not 1"),
+        ("password='a b'", "the marker starling: password must be a string without spaces, not 'a b'"),
+        ("directives={'maxclients': 9}", "the marker starling: directives must be a dict of strings, *"),
+        ("directives={'user': 'default off'}", "could not start the cluster: *NOAUTH * option `password`)"),
+        ("directives={'max': '9'}", "could not start the cluster: the node at port * did not start: *'max*"),
     ],
 )
-def test_wrong_markers_are_told_in_one_line(pytester: pytest.Pytester, given: str, reason: str) -> None:
-    pytester.makepyfile(MARKED.format(given))
+def test_invalid_markers_are_reported_in_one_line(
+    pytester: pytest.Pytester, marker_args: str, reason: str
+) -> None:
+    pytester.makepyfile(MARKED.format(marker_args))
     result = pytester.runpytest_subprocess()
     result.assert_outcomes(errors=1)
     result.stdout.fnmatch_lines(
@@ -139,7 +141,7 @@ def test_wrong_markers_are_told_in_one_line(pytester: pytest.Pytester, given: st
     )
 
 
-def test_the_page_tells_of_all_that_there_is() -> None:
+def test_docs_cover_every_option_and_public_method() -> None:
     page = (Path(__file__).parents[3] / "docs" / "testing.md").read_text()
     assert TESTS.split("\n\n")[1] in page
     for one in fields(Options):
@@ -147,5 +149,5 @@ def test_the_page_tells_of_all_that_there_is() -> None:
         assert f"--starling-{one.name.replace('_', '-')}`" in page or not one.metadata
     for kind in (RunningCluster, Cluster, Node):
         for name, value in vars(kind).items():
-            if callable(value) and not name.startswith("_") and name not in FOR_THE_CLUSTER:
+            if callable(value) and not name.startswith("_") and name not in UNDOCUMENTED:
                 assert f"`{name}(" in page, name

@@ -15,7 +15,7 @@ from starling.testing import AdminError, Cluster, Writes
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("testing")]
 
 
-def test_what_is_gone_is_named(starling_cluster: Cluster) -> None:
+def test_lost_write_is_reported_with_its_key_and_member(starling_cluster: Cluster) -> None:
     with starling_cluster.writes() as earlier:
         pass
     with starling_cluster.client() as client:
@@ -40,8 +40,8 @@ print(writes.acknowledged > 10, writes.late, writes.longest_gap_s < 1)
 """
 
 
-def test_writes_are_not_late_because_their_clients_stood_still() -> None:
-    """As on a laptop that was closed."""
+def test_writes_are_not_late_when_the_client_process_was_suspended() -> None:
+    """SIGSTOP stands in for a laptop that goes to sleep."""
     with subprocess.Popen(
         [sys.executable, "-u", "-c", STOPPED], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
     ) as clients:
@@ -55,16 +55,16 @@ def test_writes_are_not_late_because_their_clients_stood_still() -> None:
         assert clients.communicate("\n")[0] == "True 0 True\n"
 
 
-def test_a_cluster_that_takes_no_writes(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("starling.tools.testing.writes._PATIENCE_S", 0.1)
+def test_begin_raises_when_the_cluster_rejects_writes(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("starling.tools.testing.writes._TIMEOUT_S", 0.1)
     client = Mock(**{"sadd.side_effect": RedisClusterException("slots are missing")})
-    with pytest.raises(AdminError, match=r"none to starling:writes:\S+: slots are missing"):
+    with pytest.raises(AdminError, match=r"cannot write starling:writes:\S+: slots are missing"):
         Writes(lambda: client, [{1}], lambda: None).begin()
 
 
-def test_a_cluster_that_nobody_reaches() -> None:
+def test_begin_raises_when_the_cluster_is_unreachable() -> None:
     def connect() -> RedisCluster:
         raise RedisClusterException("nobody is there")
 
-    with pytest.raises(AdminError, match="no client gets to the cluster: nobody is there"):
+    with pytest.raises(AdminError, match="cannot connect to the cluster: nobody is there"):
         Writes(connect, [{1}], lambda: None).begin()
