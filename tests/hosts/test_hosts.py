@@ -9,7 +9,7 @@ import pytest
 
 from tests.hosts.network import PORT, STARLING, Host, Network
 
-README = Path(__file__).parents[2] / "README.md"
+PAGE = Path(__file__).parents[2] / "docs" / "operations.md"
 
 
 def three(network: Network, *, named: bool = False) -> None:
@@ -25,7 +25,7 @@ def three(network: Network, *, named: bool = False) -> None:
 
 def test_the_documented_commands_form_a_cluster_across_hosts(network: Network) -> None:
     start, create = re.findall(
-        r"^starling (.*--protected-mode no|create 10\..*?) +#.*$", README.read_text(), re.M
+        r"^starling (.*--protected-mode no|create 10\..*?) +#.*$", PAGE.read_text(), re.M
     )
     for address in re.findall(r"([0-9.]+):7000", create):
         network.host(address, f"{address}/24").spawn(*STARLING, *start.split())
