@@ -35,7 +35,9 @@ cdef class Stream:
     cpdef append(self, Id id_, tuple items, object limits)
     @cython.locals(at=cython.Py_ssize_t)
     cdef _insert(self, StreamNode node)
-    @cython.locals(node=StreamNode, deleted=cython.longlong, whole_nodes=cython.longlong, live_count=cython.longlong)
+    @cython.locals(
+        node=StreamNode, deleted=cython.longlong, whole_nodes=cython.longlong, live_count=cython.longlong
+    )
     cpdef trim(self, Trim trim)
     cdef bint _can_remove_node(self, StreamNode node, Trim trim, long long removed) except -1
     @cython.locals(deleted=cython.Py_ssize_t)

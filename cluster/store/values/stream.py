@@ -110,7 +110,7 @@ class Stream:
             yield from found
             limit -= len(found) if limit > 0 else 0
 
-    def reply(self, low: int, high: int, limit: int = -1, reverse: bool = False) -> list[Reply]:
+    def range_reply(self, low: int, high: int, limit: int = -1, reverse: bool = False) -> list[Reply]:
         """Returns the same entries as range(), formatted as an XRANGE reply."""
         reply: list[Reply] = []
         for index in self._node_indexes(low, high, reverse):
@@ -118,7 +118,7 @@ class Stream:
             if not remaining:
                 break
             node = self._nodes[index]
-            reply += node.reply(low, high, remaining, reverse)
+            reply += node.range_reply(low, high, remaining, reverse)
         return reply
 
     def _node_indexes(self, low: int, high: int, reverse: bool) -> Sequence[int]:
