@@ -89,6 +89,6 @@ def test_ioredis_over_tls(tmp_path: Path) -> None:
     tls = running.local.tls
     assert tls is not None
     try:
-        run_javascript("tls.cjs", str(running.port), tls.authority, tls.certificate, tls.key)
+        run_javascript("tls.cjs", str(running.port), tls.ca_file, tls.certificate, tls.key)
     finally:
         running.stop()

@@ -109,7 +109,7 @@ class RunningCluster:
         options.
         """
         program = [str(REDIS_CLI)] if tool == "redis-cli" else [sys.executable, "-m", "starling.tools.cli"]
-        return [*program, *first, *(self.local.tls.words() if self.local.tls else [])]
+        return [*program, *first, *(self.local.tls.cli_args() if self.local.tls else [])]
 
     def node_dir(self, port: int) -> NodeDir:
         """Returns the directory of the node at this port."""

@@ -45,14 +45,14 @@ def for_redis_py(tls: TlsFiles | None) -> dict[str, Any]:
     """Returns the TLS keyword arguments for redis-py."""
     if tls is None:
         return {}
-    files = {"ssl_ca_certs": tls.authority, "ssl_certfile": tls.certificate, "ssl_keyfile": tls.key}
+    files = {"ssl_ca_certs": tls.ca_file, "ssl_certfile": tls.certificate, "ssl_keyfile": tls.key}
     return {"ssl": True} | {option: str(path) for option, path in files.items()}
 
 
 def for_tools() -> list[str]:
     """Returns the TLS command-line arguments for redis-cli and `starling`."""
     tls = certificates()
-    return [] if tls is None else tls.words()
+    return [] if tls is None else tls.cli_args()
 
 
 def dial(port: int) -> socket.socket:

@@ -47,7 +47,7 @@ class Cluster(RunningCluster):
         # Users who know redis.conf may set the password as a directive instead.
         self._password = self.options.directives.get("requirepass", self.options.password)
         access = Access((self._password,) if self._password else (), self.tls.context() if self.tls else None)
-        super().__init__(access, self.tls.authority if self.tls else None)
+        super().__init__(access, self.tls.ca_file if self.tls else None)
         self._folder = folder
         self._command: Sequence[str] = shlex.split(self.options.server) or NODE_COMMAND
         self._numbers = count()
