@@ -350,10 +350,10 @@ class SimWorld:
         produce: Callable[[], Iterable[bytes]],
         chunk: Callable[[bytes], None],
         done: Callable[[str], None],
-        account: ProgressCounter | None = None,
+        progress: ProgressCounter | None = None,
     ) -> SimChild:
         self.errors.check("fork_stream")
-        data = _produced(produce, account)
+        data = _produced(produce, progress)
         chunks = [data[at : at + _CHUNK_BYTES] for at in range(0, len(data), _CHUNK_BYTES)]
         return SimChild(self, chunks, chunk, done)
 
@@ -362,10 +362,10 @@ class SimWorld:
         name: str,
         produce: Callable[[], Iterable[bytes]],
         done: Callable[[str], None],
-        account: ProgressCounter | None = None,
+        progress: ProgressCounter | None = None,
     ) -> SimChild:
         self.errors.check("fork_save")
-        data = _produced(produce, account)
+        data = _produced(produce, progress)
         return SimChild(
             self, [data], lambda chunk: self.files.write_atomically(name, chunk), done, writes_file=True
         )
@@ -416,9 +416,9 @@ class SimWorld:
         raise ProcessEnded
 
 
-def _produced(produce: Callable[[], Iterable[bytes]], account: ProgressCounter | None) -> bytes:
+def _produced(produce: Callable[[], Iterable[bytes]], progress: ProgressCounter | None) -> bytes:
     """Computes a child's whole output at once, and reports zero copy-on-write bytes."""
     data = b"".join(produce())
-    if account is not None:
-        account.record_report(account.keys_done, 0)
+    if progress is not None:
+        progress.record_report(progress.keys_done, 0)
     return data
