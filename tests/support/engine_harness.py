@@ -109,7 +109,7 @@ class RecordingHost:
     def migrate(self, session: Session, request: Migration) -> None:
         raise AssertionError("no transfer is expected here")
 
-    def follow(self, primary: tuple[str, int] | None) -> None:
+    def replicate_from(self, primary: tuple[str, int] | None) -> None:
         raise AssertionError("no change of role is expected here")
 
     def begin_failover(self, target: tuple[str, int] | None, *, timeout_ms: int, forces: bool) -> None:

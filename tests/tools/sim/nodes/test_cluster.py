@@ -51,11 +51,11 @@ def test_replica_that_was_only_briefly_in_sync_takes_over() -> None:
     cluster = SimCluster(5, 6, cluster_node_timeout="1000")
     cluster.form(primaries=3)
     first, successor = cluster.hosts[0], cluster.hosts[3]
-    successor.node.follow(None)
+    successor.node.replicate_from(None)
     core = successor.node.core
     assert core is not None
     core.synced = False
-    successor.node.follow(("10.0.0.1", 7000))
+    successor.node.replicate_from(("10.0.0.1", 7000))
     cluster.until(lambda: successor.node.replication.link_up, 10_000)
     first.crash()
     cluster.until(lambda: not successor.node.replication.link_up, 10_000)
