@@ -65,10 +65,10 @@ def test_each_subcommand_that_redis_lists_is_here(oracle: Oracle) -> None:
     ],
 )  # fmt: skip
 def test_replies_of_fault_and_introspection_subcommands(oracle: Oracle, request_: str) -> None:
-    served = EngineHarness()
-    served.options.enable_debug_command = "yes"
+    harness = EngineHarness()
+    harness.options.enable_debug_command = "yes"
     replies = []
-    for raw in (served.client.raw, oracle.raw):
+    for raw in (harness.client.raw, oracle.raw):
         for filling in ("FLUSHALL", "SET n 12", "SET s text", "RPUSH l 1 two"):
             raw(*filling.split())
         replies.append(raw("DEBUG", *request_.split()))

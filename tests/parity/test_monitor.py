@@ -41,12 +41,12 @@ def comparable(shown: bytes) -> bytes:
 def test_monitor_output(oracle: Oracle) -> None:
     watching, asking = Connection(oracle.port), Connection(oracle.port)
     assert watching.raw("MONITOR") == b"+OK\r\n"
-    served = EngineHarness()
-    monitor = Client(served)
+    harness = EngineHarness()
+    monitor = Client(harness)
     assert monitor.raw("MONITOR") == b"+OK\r\n"
     for request in REQUESTS:
         asking.raw(*request)
-        served.client.raw(*request)
+        harness.client.raw(*request)
     theirs = b""
     while b"SUBSCRIBE" not in theirs:
         theirs += watching.next_reply()
@@ -54,7 +54,7 @@ def test_monitor_output(oracle: Oracle) -> None:
     for argv in (("GET", "k"), ("SET", "k", "v"), ("MONITOR",), ("RESET",), ("GET", "none")):
         if argv != ("MONITOR",):
             assert monitor.raw(*argv) == watching.raw(*argv)
-    assert not served.server.monitors.sessions
+    assert not harness.server.monitors.sessions
     watching.close()
     asking.close()
 

@@ -22,7 +22,7 @@ class Certificates:
         self.folder = folder
         now = datetime.now(UTC)
         ca = CertificateAuthority(folder, now)
-        self.authority = ca.file
+        self.ca_file = ca.file
         self.node = ca.issue("node", HOSTS)
         self.encrypted = ca.issue("encrypted", HOSTS, password=PASSWORD.encode())
         self.expired = ca.issue("expired", HOSTS, lifetime=timedelta(hours=-1))
@@ -36,5 +36,5 @@ class Certificates:
         return {
             "tls-cert-file": str(self.node.certificate),
             "tls-key-file": str(self.node.key),
-            "tls-ca-cert-file": str(self.authority),
+            "tls-ca-cert-file": str(self.ca_file),
         }

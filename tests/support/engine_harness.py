@@ -174,8 +174,8 @@ class Stopwatch:
 class Client:
     """One client session. Its push messages and deferred replies are collected in `got`."""
 
-    def __init__(self, served: EngineHarness) -> None:
-        self.engine = served.engine
+    def __init__(self, harness: EngineHarness) -> None:
+        self.engine = harness.engine
         self.got: list[Reply] = []
         self.closed = False
         self.session = self.engine.open("127.0.0.1:5000", "127.0.0.1:6379", self.got.append, self._close)

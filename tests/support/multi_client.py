@@ -41,9 +41,9 @@ class Step:
 class StarlingClients:
     """The clients of an in-process Starling."""
 
-    def __init__(self, clients: int, protocol: int, served: EngineHarness | None = None) -> None:
-        self.served = served or EngineHarness()
-        self.clients = [self.served.client, *(Client(self.served) for _ in range(clients - 1))]
+    def __init__(self, clients: int, protocol: int, harness: EngineHarness | None = None) -> None:
+        self.harness = harness or EngineHarness()
+        self.clients = [self.harness.client, *(Client(self.harness) for _ in range(clients - 1))]
         for client in self.clients:
             if protocol == 3:
                 client.raw("HELLO", 3)
@@ -56,18 +56,18 @@ class StarlingClients:
 
     def play(self, client: int, argv: list[bytes]) -> list[bytes]:
         """Sends one request and returns the bytes that each client receives as a result."""
-        self.served.clock.now_ms = time.time_ns() // 1_000_000
+        self.harness.clock.now_ms = time.time_ns() // 1_000_000
         mine = self.clients[client]
         reply = mine.call(*argv)
         if reply is not LATER and reply is not NO_REPLY:
             mine.got.append(reply)
-        self.served.server.tracking.flush_invalidations()
+        self.harness.server.tracking.flush_invalidations()
         return self._take()
 
     def run_out(self) -> list[bytes]:
         """Advances the clock past all blocking timeouts and returns the bytes that each client receives."""
-        self.served.clock.now_ms += LONGER_THAN_ANY_TIMEOUT_MS
-        self.served.engine.tick()
+        self.harness.clock.now_ms += LONGER_THAN_ANY_TIMEOUT_MS
+        self.harness.engine.tick()
         return self._take()
 
     def _take(self) -> list[bytes]:
@@ -166,7 +166,7 @@ def compare_with_redis(
     clients: int = 3,
     protocol: int = 2,
     runs_out: bool = False,
-    served: EngineHarness | None = None,
+    harness: EngineHarness | None = None,
     before_step: Callable[[Step], bool] = lambda _step: False,
 ) -> list[tuple[list[bytes], bytes]]:
     """Runs the steps on both servers, starting empty, and returns each request with its reply.
@@ -175,7 +175,7 @@ def compare_with_redis(
     skipped, as are steps for which `before_step` returns True. With `runs_out`, the clients still blocked at
     the end must have short timeouts, and their timeout replies are compared too.
     """
-    ours, theirs = StarlingClients(clients, protocol, served), RedisClients(oracle, clients, protocol)
+    ours, theirs = StarlingClients(clients, protocol, harness), RedisClients(oracle, clients, protocol)
     transcript: list[str] = []
     played: list[tuple[list[bytes], bytes]] = []
     try:

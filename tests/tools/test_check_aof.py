@@ -16,9 +16,9 @@ EXEC = encode_command([b"EXEC"])
 
 @pytest.fixture
 def folder(tmp_path: Path) -> Path:
-    served = EngineHarness()
-    served.call("SET", "a", "1")
-    base = b"".join(snapshot(served.server.databases, {}))
+    harness = EngineHarness()
+    harness.call("SET", "a", "1")
+    base = b"".join(snapshot(harness.server.databases, {}))
     (tmp_path / "a.1.base.rdb").write_bytes(base)
     (tmp_path / "a.1.incr.aof").write_bytes(GET + MULTI + GET + EXEC)
     (tmp_path / "a.2.incr.aof").write_bytes(b"#TS:100\r\n" + GET + b"#TS:200\r\n" + GET)

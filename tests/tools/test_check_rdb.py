@@ -11,12 +11,12 @@ from tests.support.engine_harness import NOW_MS, EngineHarness
 
 @pytest.fixture
 def file(tmp_path: Path) -> Path:
-    served = EngineHarness()
-    served.call("SET", "a", "1", "PX", 1000)
-    served.call("SET", "b", "1", "PX", 10_000_000)
-    served.call("RPUSH", "l", *range(1000))
+    harness = EngineHarness()
+    harness.call("SET", "a", "1", "PX", 1000)
+    harness.call("SET", "b", "1", "PX", 10_000_000)
+    harness.call("RPUSH", "l", *range(1000))
     path = tmp_path / "dump.rdb"
-    path.write_bytes(b"".join(snapshot(served.server.databases, {b"redis-ver": b"7.0.15"})))
+    path.write_bytes(b"".join(snapshot(harness.server.databases, {b"redis-ver": b"7.0.15"})))
     return path
 
 

@@ -18,7 +18,7 @@ class BusyLoop(Exception):
 
 
 @dataclass(slots=True)
-class Event:
+class ScheduledEvent:
     """A scheduled callback. `node` and `what` describe it in the trace."""
 
     node: str
@@ -42,7 +42,7 @@ class Simulation:
         self.now_us = START_US
         self.events = 0
         self.trace: list[str] | None = None
-        self._heap: list[tuple[int, int, Event]] = []
+        self._heap: list[tuple[int, int, ScheduledEvent]] = []
         """Ordered by time, then by `_number`, so simultaneous events run in the order they were scheduled."""
         self._number = 0
         self._hash = hashlib.sha256()
@@ -53,10 +53,10 @@ class Simulation:
         """The virtual Unix time in milliseconds."""
         return self.now_us // 1000
 
-    def at(self, when_us: int, node: str, what: str, action: Callable[[], None]) -> Event:
+    def at(self, when_us: int, node: str, what: str, action: Callable[[], None]) -> ScheduledEvent:
         """Schedules an event. A time in the past is treated as now."""
         self._number += 1
-        event = Event(node, what, action)
+        event = ScheduledEvent(node, what, action)
         heapq.heappush(self._heap, (max(when_us, self.now_us), self._number, event))
         return event
 

@@ -40,19 +40,19 @@ def test_milliseconds() -> None:
 
 
 def test_nothing_waits_in_a_transaction() -> None:
-    served = EngineHarness()
-    served.call("MULTI")
-    served.call("BLPOP", "k", 0)
-    served.call("BLMOVE", "k", "d", "LEFT", "RIGHT", 0)
-    assert served.call("EXEC") == [NULL_ARRAY, None]
-    assert not served.server.waiters
+    harness = EngineHarness()
+    harness.call("MULTI")
+    harness.call("BLPOP", "k", 0)
+    harness.call("BLMOVE", "k", "d", "LEFT", "RIGHT", 0)
+    assert harness.call("EXEC") == [NULL_ARRAY, None]
+    assert not harness.server.waiters
 
 
 def test_info_and_client_list_tell_who_waits() -> None:
-    served = EngineHarness()
-    waiting = Client(served)
+    harness = EngineHarness()
+    waiting = Client(harness)
     assert waiting.call("BZPOPMIN", "k", 0) is LATER
-    assert b"blocked_clients:1\r\n" in served.client.raw("INFO", "clients")
-    line = served.client.raw("CLIENT", "LIST", "ID", waiting.session.id)
+    assert b"blocked_clients:1\r\n" in harness.client.raw("INFO", "clients")
+    line = harness.client.raw("CLIENT", "LIST", "ID", waiting.session.id)
     assert b" flags=b " in line
     assert b" cmd=bzpopmin " in line

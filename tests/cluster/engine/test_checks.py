@@ -42,99 +42,101 @@ FOREIGN = next(f"{{k{number}}}" for number in range(100000) if key_slot(b"k%d" %
 
 
 def test_a_served_slot_skips_routing() -> None:
-    served, core = clustered()
-    served.call("SET", "foo", "v")
+    harness, core = clustered()
+    harness.call("SET", "foo", "v")
     core.routed.clear()
-    assert served.call("SET", "foo", "v") == OK
+    assert harness.call("SET", "foo", "v") == OK
     assert core.routed == []
 
 
 def test_a_foreign_slot_is_redirected() -> None:
-    served, core = clustered()
-    assert served.call("SET", FOREIGN, "v") == b"MOVED 5 127.0.0.1:7001"
+    harness, core = clustered()
+    assert harness.call("SET", FOREIGN, "v") == b"MOVED 5 127.0.0.1:7001"
     assert core.routed[-1]["writes"] is True
-    assert served.server.statistics.errors == {"MOVED": 1}
-    assert served.server.statistics.of("set").rejected_calls == 1
+    assert harness.server.statistics.errors == {"MOVED": 1}
+    assert harness.server.statistics.of("set").rejected_calls == 1
 
 
 def test_keys_in_two_slots_get_crossslot() -> None:
-    served, _ = clustered()
-    assert served.call("MSET", "a", "1", "b", "2") == b"CROSSSLOT Keys in request don't hash to the same slot"
-    assert served.call("MSET", "{t}a", "1", "{t}b", "2") == OK
+    harness, _ = clustered()
+    assert (
+        harness.call("MSET", "a", "1", "b", "2") == b"CROSSSLOT Keys in request don't hash to the same slot"
+    )
+    assert harness.call("MSET", "{t}a", "1", "{t}b", "2") == OK
 
 
 def test_a_migrating_slot_counts_missing_keys_once_each() -> None:
-    served, core = clustered()
-    served.call("SET", "{t}a", "1")
+    harness, core = clustered()
+    harness.call("SET", "{t}a", "1")
     slot = key_slot(b"t")
     core.serving[slot] = 0
     core.migrating[slot] = "x" * 40
     core.answer = "TRYAGAIN Multiple keys request during rehashing of slot"
-    assert isinstance(served.call("MGET", "{t}a", "{t}b", "{t}b"), ErrorReply)
+    assert isinstance(harness.call("MGET", "{t}a", "{t}b", "{t}b"), ErrorReply)
     assert (core.routed[-1]["keys"], core.routed[-1]["missing"]) == (2, 1)
 
 
 def test_asking_applies_to_one_request() -> None:
-    served, core = clustered()
-    served.client.session.asking = True
-    served.client.session.refresh()
-    served.call("GET", FOREIGN)
-    served.call("GET", FOREIGN)
+    harness, core = clustered()
+    harness.client.session.asking = True
+    harness.client.session.refresh()
+    harness.call("GET", FOREIGN)
+    harness.call("GET", FOREIGN)
     assert [facts["asking"] for facts in core.routed] == [True, False]
 
 
 def test_asking_applies_to_one_transaction() -> None:
-    served, core = clustered()
+    harness, core = clustered()
     core.answer = None
     for request in (("ASKING",), ("MULTI",), ("GET", FOREIGN), ("EXEC",), ("GET", FOREIGN)):
-        served.call(*request)
+        harness.call(*request)
     assert [facts["asking"] for facts in core.routed] == [True, True, False]
 
 
 def test_restore_asking_into_an_importing_slot_skips_routing() -> None:
-    served, core = clustered()
-    served.call("SET", "foo", "v")
-    payload = cast(bytes, served.call("DUMP", "foo"))
+    harness, core = clustered()
+    harness.call("SET", "foo", "v")
+    payload = cast(bytes, harness.call("DUMP", "foo"))
     restore = ("RESTORE-ASKING", FOREIGN, "0", payload, "REPLACE")
-    served.call(*restore)
+    harness.call(*restore)
     core.routed.clear()
-    assert served.call(*restore) == b"MOVED 5 127.0.0.1:7001"
+    assert harness.call(*restore) == b"MOVED 5 127.0.0.1:7001"
     assert len(core.routed) == 1
     core.importing[key_slot(FOREIGN.encode())] = "x" * 40
-    assert served.call(*restore) == OK
+    assert harness.call(*restore) == OK
     assert len(core.routed) == 1
     core.answer = None
-    served.call("GET", FOREIGN)
+    harness.call("GET", FOREIGN)
     assert len(core.routed) == 2
 
 
 def test_routing_knows_when_the_command_is_migrate() -> None:
-    served, core = clustered()
+    harness, core = clustered()
     core.answer = None
-    served.call("MIGRATE", "127.0.0.1", "1", FOREIGN, "0", "1")
-    served.call("DUMP", FOREIGN)
+    harness.call("MIGRATE", "127.0.0.1", "1", FOREIGN, "0", "1")
+    harness.call("DUMP", FOREIGN)
     assert [facts["migrate"] for facts in core.routed] == [True, False]
 
 
 def test_a_redirected_exec_ends_the_transaction() -> None:
-    served, core = clustered()
+    harness, core = clustered()
     for answer in ([OK, b"v"], b"MOVED 5 127.0.0.1:7001"):
-        served.call("MULTI")
-        served.call("SET", "foo", "v")
-        served.call("GET", "foo")
+        harness.call("MULTI")
+        harness.call("SET", "foo", "v")
+        harness.call("GET", "foo")
         if answer != [OK, b"v"]:
             core.serving[key_slot(b"foo")] = 0
-        assert served.call("EXEC") == answer
-        assert served.call("EXEC") == b"ERR EXEC without MULTI"
+        assert harness.call("EXEC") == answer
+        assert harness.call("EXEC") == b"ERR EXEC without MULTI"
 
 
 def test_a_transactions_keys_must_share_one_slot() -> None:
-    served, _ = clustered()
+    harness, _ = clustered()
     for key in ("foo", "{foo}other", "here"):
-        served.call("MULTI")
+        harness.call("MULTI")
         for request in (("PING",), ("SET", "foo", "v"), ("INCR", key)):
-            assert served.call(*request) == b"QUEUED"
-        reply = served.call("EXEC")
+            assert harness.call(*request) == b"QUEUED"
+        reply = harness.call("EXEC")
         if key == "here":
             assert reply == b"CROSSSLOT Keys in request don't hash to the same slot"
         else:
@@ -143,95 +145,97 @@ def test_a_transactions_keys_must_share_one_slot() -> None:
 
 def test_an_exec_that_will_fail_anyway_is_not_routed() -> None:
     """Clients that use WATCH retry on a null reply, so they must get that instead of CROSSSLOT."""
-    served, _ = clustered()
+    harness, _ = clustered()
     for spoiler, reply in (
         ("SET", NULL_ARRAY),
         ("NOSUCH", b"EXECABORT Transaction discarded because of previous errors."),
     ):
-        served.call("WATCH", "foo")
+        harness.call("WATCH", "foo")
         if spoiler == "SET":
-            served.call("SET", "foo", "v")
-        served.call("MULTI")
-        served.call("GET", "foo")
-        served.call("NOSUCH" if spoiler == "NOSUCH" else "PING")
-        served.call("GET", "here")
-        assert served.call("EXEC") == reply
+            harness.call("SET", "foo", "v")
+        harness.call("MULTI")
+        harness.call("GET", "foo")
+        harness.call("NOSUCH" if spoiler == "NOSUCH" else "PING")
+        harness.call("GET", "here")
+        assert harness.call("EXEC") == reply
 
 
 def test_a_redirect_inside_multi_fails_the_exec() -> None:
-    served, _ = clustered()
-    served.call("MULTI")
-    assert served.call("SET", FOREIGN, "v") == b"MOVED 5 127.0.0.1:7001"
-    assert served.call("EXEC") == b"EXECABORT Transaction discarded because of previous errors."
+    harness, _ = clustered()
+    harness.call("MULTI")
+    assert harness.call("SET", FOREIGN, "v") == b"MOVED 5 127.0.0.1:7001"
+    assert harness.call("EXEC") == b"EXECABORT Transaction discarded because of previous errors."
 
 
 def test_a_replica_serves_reads_and_refuses_writes() -> None:
-    served = EngineHarness()
-    served.replication.replicate_from("127.0.0.1", 7000, 0)
-    served.engine.role_changed()
-    assert served.call("SET", "k", "v") == b"READONLY You can't write against a read only replica."
-    assert served.call("GET", "k") is None
-    served.options.replica_serve_stale_data = False
-    assert served.call("GET", "k") == (
+    harness = EngineHarness()
+    harness.replication.replicate_from("127.0.0.1", 7000, 0)
+    harness.engine.role_changed()
+    assert harness.call("SET", "k", "v") == b"READONLY You can't write against a read only replica."
+    assert harness.call("GET", "k") is None
+    harness.options.replica_serve_stale_data = False
+    assert harness.call("GET", "k") == (
         b"MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'."
     )
-    assert not isinstance(served.call("INFO"), ErrorReply)
+    assert not isinstance(harness.call("INFO"), ErrorReply)
 
 
 def test_execabort_includes_the_readonly_error() -> None:
-    served = EngineHarness()
-    served.call("MULTI")
-    served.call("SET", "k", "v")
-    served.replication.replicate_from("127.0.0.1", 7000, 0)
-    assert served.call("EXEC") == (
+    harness = EngineHarness()
+    harness.call("MULTI")
+    harness.call("SET", "k", "v")
+    harness.replication.replicate_from("127.0.0.1", 7000, 0)
+    assert harness.call("EXEC") == (
         b"EXECABORT Transaction discarded because of: READONLY You can't write against a read only replica."
     )
 
 
 def test_min_replicas_to_write_rejects_writes_only() -> None:
-    served = EngineHarness()
-    served.call("CONFIG", "SET", "min-replicas-to-write", "1")
-    assert served.call("SET", "k", "v") == b"NOREPLICAS Not enough good replicas to write."
-    assert served.call("GET", "k") is None
+    harness = EngineHarness()
+    harness.call("CONFIG", "SET", "min-replicas-to-write", "1")
+    assert harness.call("SET", "k", "v") == b"NOREPLICAS Not enough good replicas to write."
+    assert harness.call("GET", "k") is None
 
 
 def test_oom_rejects_commands_that_add_data() -> None:
-    served = EngineHarness()
-    served.call("SET", "k", "v")
-    served.call("CONFIG", "SET", "maxmemory", "1mb")
-    served.host.rss_bytes += 2 << 20
-    assert served.call("SET", "k", "w") == b"OOM command not allowed when used memory > 'maxmemory'."
-    assert served.call("DEL", "k") == 1
-    served.call("CONFIG", "SET", "maxmemory", "0")
-    served.engine.tick()
-    assert served.call("SET", "k", "w") == OK
+    harness = EngineHarness()
+    harness.call("SET", "k", "v")
+    harness.call("CONFIG", "SET", "maxmemory", "1mb")
+    harness.host.rss_bytes += 2 << 20
+    assert harness.call("SET", "k", "w") == b"OOM command not allowed when used memory > 'maxmemory'."
+    assert harness.call("DEL", "k") == 1
+    harness.call("CONFIG", "SET", "maxmemory", "0")
+    harness.engine.tick()
+    assert harness.call("SET", "k", "w") == OK
 
 
 def test_a_failed_snapshot_stops_writes_until_one_succeeds() -> None:
-    served = EngineHarness()
-    served.host.last_save = "err"
-    served.engine.tick()
+    harness = EngineHarness()
+    harness.host.last_save = "err"
+    harness.engine.tick()
     for argv in (("SET", "k", "v"), ("PING",)):
-        assert served.client.raw(*argv).startswith(b"-MISCONF Redis is configured to save RDB snapshots, but")
-    assert served.call("GET", "k") is None
-    served.host.last_save = "ok"
-    served.engine.tick()
-    assert served.call("SET", "k", "v") == OK
+        assert harness.client.raw(*argv).startswith(
+            b"-MISCONF Redis is configured to save RDB snapshots, but"
+        )
+    assert harness.call("GET", "k") is None
+    harness.host.last_save = "ok"
+    harness.engine.tick()
+    assert harness.call("SET", "k", "v") == OK
 
 
 def test_most_commands_are_rejected_while_loading() -> None:
-    served = EngineHarness()
-    served.server.loading = True
-    assert served.call("GET", "k") == b"LOADING Redis is loading the dataset in memory"
-    assert served.call("SELECT", "0") == OK
-    served.server.loading = False
-    assert served.call("GET", "k") is None
+    harness = EngineHarness()
+    harness.server.loading = True
+    assert harness.call("GET", "k") == b"LOADING Redis is loading the dataset in memory"
+    assert harness.call("SELECT", "0") == OK
+    harness.server.loading = False
+    assert harness.call("GET", "k") is None
 
 
 @pytest.mark.parametrize(("protocol", "allowed"), [(2, False), (3, True)])
 def test_a_subscriber_may_run_other_commands_only_in_resp3(protocol: int, allowed: bool) -> None:
-    served = EngineHarness()
-    client = Client(served)
+    harness = EngineHarness()
+    client = Client(harness)
     client.call("HELLO", protocol)
     client.call("SUBSCRIBE", "c")
     reply = client.call("GET", "k")
@@ -244,10 +248,10 @@ def test_a_subscriber_may_run_other_commands_only_in_resp3(protocol: int, allowe
 
 
 def test_debug_requires_enable_debug_command() -> None:
-    served = EngineHarness()
-    assert isinstance(served.call("DEBUG", "JMAP"), ErrorReply)
-    served.options.enable_debug_command = "local"
-    assert served.call("DEBUG", "JMAP") == OK
+    harness = EngineHarness()
+    assert isinstance(harness.call("DEBUG", "JMAP"), ErrorReply)
+    harness.options.enable_debug_command = "local"
+    assert harness.call("DEBUG", "JMAP") == OK
 
 
 def _lookup(*argv: bytes) -> tuple[CommandEntry, list[bytes]]:

@@ -60,10 +60,10 @@ class Pair:
         return commands
 
 
-def content(served):
+def content(harness):
     return {
         (database.index, key): (database.peek(key).expire_ms, elements(database.peek(key).value))
-        for database in served.server.databases
+        for database in harness.server.databases
         for key in database.keys()  # noqa: SIM118
     }
 

@@ -15,59 +15,59 @@ def stream(*commands: str) -> bytes:
 
 
 def test_a_scripts_effects_are_replicated_instead_of_the_script() -> None:
-    served = EngineHarness(Options())
-    served.feeds()
-    served.call(
+    harness = EngineHarness(Options())
+    harness.feeds()
+    harness.call(
         "EVAL", "redis.call('set', 'a', 1) redis.call('spop', 'none') return redis.call('incr', 'a')", 0
     )
-    assert served.feeds() == stream("SELECT 0", "MULTI", "set a 1", "incr a", "EXEC")
-    served.call("EVAL", "return redis.call('incr', 'a')", 0)
-    served.call("EVAL", "return redis.call('get', 'a')", 0)
-    assert served.feeds() == stream("incr a")
+    assert harness.feeds() == stream("SELECT 0", "MULTI", "set a 1", "incr a", "EXEC")
+    harness.call("EVAL", "return redis.call('incr', 'a')", 0)
+    harness.call("EVAL", "return redis.call('get', 'a')", 0)
+    assert harness.feeds() == stream("incr a")
 
 
 def test_set_repl_excludes_writes_from_replicas_or_the_aof() -> None:
-    served = EngineHarness(Options())
-    served.server.aof_buffer.is_open = True
-    served.feeds()
+    harness = EngineHarness(Options())
+    harness.server.aof_buffer.is_open = True
+    harness.feeds()
     script = """
     redis.set_repl(redis.REPL_AOF) redis.call('set', 'aof', 1)
     redis.set_repl(redis.REPL_REPLICA) redis.call('set', 'replica', 1)
     redis.set_repl(redis.REPL_NONE) redis.call('set', 'none', 1)
     """
-    served.call("EVAL", script, 0)
-    assert served.feeds() == stream("SELECT 0", "MULTI", "set replica 1", "EXEC")
-    assert bytes(served.server.aof_buffer.pending) == stream("SELECT 0", "MULTI", "set aof 1", "EXEC")
-    served.call("SET", "b", 1)
-    assert served.feeds() == stream("SET b 1")
+    harness.call("EVAL", script, 0)
+    assert harness.feeds() == stream("SELECT 0", "MULTI", "set replica 1", "EXEC")
+    assert bytes(harness.server.aof_buffer.pending) == stream("SELECT 0", "MULTI", "set aof 1", "EXEC")
+    harness.call("SET", "b", 1)
+    assert harness.feeds() == stream("SET b 1")
 
 
 def test_a_scripts_writes_trigger_watch_and_client_tracking() -> None:
-    served = EngineHarness()
-    other = Client(served)
+    harness = EngineHarness()
+    other = Client(harness)
     other.call("HELLO", 3)
     other.call("CLIENT", "TRACKING", "ON")
     other.call("EVAL", "return redis.call('get', KEYS[1])", 1, "read")
     other.call("WATCH", "read")
-    served.call("EVAL", "return redis.call('set', 'read', 1)", 0)
+    harness.call("EVAL", "return redis.call('set', 'read', 1)", 0)
     assert other.got == [Push([b"invalidate", [b"read"]])]
     other.call("MULTI")
     assert other.raw("EXEC").endswith(b"_\r\n")
 
 
 def test_blocked_clients_are_served_after_the_whole_script() -> None:
-    served = EngineHarness()
-    waiting = Client(served)
+    harness = EngineHarness()
+    waiting = Client(harness)
     waiting.call("BLPOP", "q", 0)
-    assert served.call("EVAL", "redis.call('rpush', 'q', 1, 2) return redis.call('llen', 'q')", 0) == 2
+    assert harness.call("EVAL", "redis.call('rpush', 'q', 1, 2) return redis.call('llen', 'q')", 0) == 2
     assert waiting.got == [[b"q", b"1"]]
 
 
 def test_an_error_is_counted_once() -> None:
-    served = EngineHarness()
+    harness = EngineHarness()
     for script in ("return redis.call('nosuch')", "return redis.pcall('get')", "error('x')"):
-        served.call("EVAL", script, 0)
-    statistics = served.server.statistics
+        harness.call("EVAL", script, 0)
+    statistics = harness.server.statistics
     assert statistics.errors == {"ERR": 3}
     assert statistics.of("get").rejected_calls == 1
     assert statistics.of("eval").failed_calls == 3

@@ -15,85 +15,85 @@ MISSING = b"CLUSTERDOWN Hash slot not served"
 
 
 def test_blocked_clients_are_served_in_arrival_order() -> None:
-    served = EngineHarness()
-    first, second = Client(served), Client(served)
+    harness = EngineHarness()
+    first, second = Client(harness), Client(harness)
     assert first.call("BLPOP", "k", 0) is LATER
     assert second.call("BLPOP", "k", 0) is LATER
-    assert served.call("RPUSH", "k", "1", "2", "3") == 3
+    assert harness.call("RPUSH", "k", "1", "2", "3") == 3
     assert first.got == [[b"k", b"1"]]
     assert second.got == [[b"k", b"2"]]
-    assert served.call("LRANGE", "k", 0, -1) == [b"3"]
+    assert harness.call("LRANGE", "k", 0, -1) == [b"3"]
     assert first.session.waiting is None
 
 
 def test_blocked_clients_are_served_only_after_exec_finishes() -> None:
-    served = EngineHarness()
-    waiting = Client(served)
+    harness = EngineHarness()
+    waiting = Client(harness)
     waiting.call("BLPOP", "a", "b", 0)
     for argv in (["MULTI"], ["RPUSH", "b", "1"], ["RPUSH", "a", "2"], ["DEL", "b"], ["EXEC"]):
-        served.call(*argv)
+        harness.call(*argv)
     assert waiting.got == [[b"a", b"2"]]
 
 
 def test_a_woken_command_is_propagated_after_the_write_that_woke_it() -> None:
-    served = EngineHarness()
-    served.feeds()
-    popping, moving = Client(served), Client(served)
+    harness = EngineHarness()
+    harness.feeds()
+    popping, moving = Client(harness), Client(harness)
     popping.call("BLPOP", "k", 0)
     moving.call("BLMOVE", "k", "d", "left", "right", 0)
-    served.call("RPUSH", "k", "1", "2")
-    stream = served.feeds()
+    harness.call("RPUSH", "k", "1", "2")
+    stream = harness.feeds()
     names = [b"RPUSH", b"LPOP", b"LMOVE"]
     assert [stream.index(name) for name in names] == sorted(stream.index(name) for name in names)
     assert b"LEFT" in stream
     assert b"RIGHT" in stream
     assert b"MULTI" not in stream
-    assert popping.session.write_offset < moving.session.write_offset == served.replication.offset
+    assert popping.session.write_offset < moving.session.write_offset == harness.replication.offset
 
 
 def test_a_blocked_client_times_out_but_never_early() -> None:
-    served = EngineHarness()
-    waiting = Client(served)
+    harness = EngineHarness()
+    waiting = Client(harness)
     waiting.call("BLPOP", "k", "0.5")
-    served.clock.now_ms = NOW_MS + 499
-    served.engine.tick()
+    harness.clock.now_ms = NOW_MS + 499
+    harness.engine.tick()
     assert waiting.got == []
-    served.clock.now_ms = NOW_MS + 500
-    served.engine.tick()
+    harness.clock.now_ms = NOW_MS + 500
+    harness.engine.tick()
     assert waiting.got == [NULL_ARRAY]
-    served.call("RPUSH", "k", "1")
-    assert served.call("LLEN", "k") == 1
+    harness.call("RPUSH", "k", "1")
+    assert harness.call("LLEN", "k") == 1
 
 
 def test_a_disconnected_client_consumes_nothing() -> None:
-    served = EngineHarness()
-    gone = Client(served)
+    harness = EngineHarness()
+    gone = Client(harness)
     gone.call("BLPOP", "k", 0)
     gone.session.close()
-    assert served.call("RPUSH", "k", "1") == 1
-    assert served.call("LLEN", "k") == 1
+    assert harness.call("RPUSH", "k", "1") == 1
+    assert harness.call("LLEN", "k") == 1
 
 
 def test_client_unblock_ends_the_wait() -> None:
-    served = EngineHarness()
-    waiting = Client(served)
+    harness = EngineHarness()
+    waiting = Client(harness)
     number = waiting.session.id
     waiting.call("BLPOP", "k", 0)
-    assert served.call("CLIENT", "UNBLOCK", number) == 1
+    assert harness.call("CLIENT", "UNBLOCK", number) == 1
     waiting.call("BLPOP", "k", 0)
-    assert served.call("CLIENT", "UNBLOCK", number, "error") == 1
+    assert harness.call("CLIENT", "UNBLOCK", number, "error") == 1
     assert waiting.got == [NULL_ARRAY, b"UNBLOCKED client unblocked via CLIENT UNBLOCK"]
-    assert served.call("CLIENT", "UNBLOCK", number) == 0
-    assert served.server.statistics.of("blpop").failed_calls == 2
-    assert served.server.statistics.errors == {"UNBLOCKED": 1}
+    assert harness.call("CLIENT", "UNBLOCK", number) == 0
+    assert harness.server.statistics.of("blpop").failed_calls == 2
+    assert harness.server.statistics.errors == {"UNBLOCKED": 1}
 
 
 def test_becoming_a_replica_unblocks_and_disconnects_clients() -> None:
-    served = EngineHarness()
-    waiting = Client(served)
+    harness = EngineHarness()
+    waiting = Client(harness)
     waiting.call("BLPOP", "k", 0)
-    served.replication.replicate_from("127.0.0.1", 7000, 0)
-    served.engine.role_changed()
+    harness.replication.replicate_from("127.0.0.1", 7000, 0)
+    harness.engine.role_changed()
     assert waiting.got == [
         b"UNBLOCKED force unblock from blocking operation, instance state changed (master -> replica?)"
     ]
@@ -101,24 +101,24 @@ def test_becoming_a_replica_unblocks_and_disconnects_clients() -> None:
 
 
 def test_client_reply_skip_applies_to_a_blocked_command() -> None:
-    served = EngineHarness()
-    waiting = Client(served)
+    harness = EngineHarness()
+    waiting = Client(harness)
     waiting.call("CLIENT", "REPLY", "SKIP")
     waiting.call("BLPOP", "k", 0)
-    served.call("RPUSH", "k", "1", "2")
+    harness.call("RPUSH", "k", "1", "2")
     assert waiting.got == [NO_REPLY]
     assert waiting.call("BLPOP", "k", 0) == [b"k", b"2"]
 
 
 def test_a_woken_command_that_fails_consumes_nothing() -> None:
-    served = EngineHarness()
-    waiting = Client(served)
+    harness = EngineHarness()
+    waiting = Client(harness)
     waiting.call("BLMOVE", "k", "d", "LEFT", "LEFT", 0)
-    served.call("SET", "d", "no list")
-    served.call("RPUSH", "k", "1")
+    harness.call("SET", "d", "no list")
+    harness.call("RPUSH", "k", "1")
     assert waiting.got == [b"WRONGTYPE Operation against a key holding the wrong kind of value"]
-    assert served.call("LLEN", "k") == 1
-    assert served.server.statistics.of("blmove").failed_calls == 1
+    assert harness.call("LLEN", "k") == 1
+    assert harness.server.statistics.of("blmove").failed_calls == 1
 
 
 class FakeCore:
@@ -142,19 +142,19 @@ class FakeCore:
 
 def test_blocked_clients_are_redirected_when_their_slot_is_no_longer_served() -> None:
     core = FakeCore()
-    served = EngineHarness(core=cast(Core, core))
-    waiting = Client(served)
+    harness = EngineHarness(core=cast(Core, core))
+    waiting = Client(harness)
     assert waiting.call("BLPOP", "foo", 0) is LATER
-    served.engine.tick()
+    harness.engine.tick()
     assert waiting.got == []
     assert core.routed[-1] == key_slot(b"foo")
     core.refusal = "MOVED 12182 127.0.0.1:7001"
-    served.engine.tick()
+    harness.engine.tick()
     assert waiting.got == [b"MOVED 12182 127.0.0.1:7001"]
     core.refusal = None
     waiting.call("BLPOP", "foo", 0)
     core.is_ok = False
-    served.engine.tick()
+    harness.engine.tick()
     assert waiting.got[1:] == [b"CLUSTERDOWN The cluster is down"]
 
 

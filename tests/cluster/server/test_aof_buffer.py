@@ -44,28 +44,28 @@ def test_timestamps_are_written_at_most_once_a_second() -> None:
 
 
 def test_writes_are_rejected_after_an_aof_write_error() -> None:
-    served = EngineHarness()
-    served.server.aof_buffer.error = "No space left on device"
-    served.server.refresh()
+    harness = EngineHarness()
+    harness.server.aof_buffer.error = "No space left on device"
+    harness.server.refresh()
     expected = b"-MISCONF Errors writing to the AOF file: No space left on device\r\n"
-    assert served.client.raw("SET", "a", "1") == expected
-    assert served.client.raw("PING") == expected
-    assert served.client.raw("GET", "a") == b"$-1\r\n"
-    served.server.aof_buffer.error = ""
-    served.server.refresh()
-    assert served.client.raw("SET", "a", "1") == b"+OK\r\n"
+    assert harness.client.raw("SET", "a", "1") == expected
+    assert harness.client.raw("PING") == expected
+    assert harness.client.raw("GET", "a") == b"$-1\r\n"
+    harness.server.aof_buffer.error = ""
+    harness.server.refresh()
+    assert harness.client.raw("SET", "a", "1") == b"+OK\r\n"
 
 
 def test_transactions_are_wrapped_and_replayed_commands_are_not_appended_again() -> None:
-    served = EngineHarness()
-    aof_buffer = served.server.aof_buffer
+    harness = EngineHarness()
+    aof_buffer = harness.server.aof_buffer
     aof_buffer.is_open = True
     for argv in (["MULTI"], ["SET", "a", "1"], ["GET", "a"], ["SET", "b", "2"], ["EXEC"]):
-        served.call(*argv)
+        harness.call(*argv)
     commands = [[b"MULTI"], [b"SET", b"a", b"1"], [b"SET", b"b", b"2"], [b"EXEC"]]
     assert aof_buffer.pending == SELECT[0] + b"".join(map(encode_command, commands))
     aof_buffer.pending.clear()
-    served.engine.replay([b"SET", b"c", b"3"])
+    harness.engine.replay([b"SET", b"c", b"3"])
     assert not aof_buffer.pending
-    served.engine.apply([b"SET", b"d", b"4"])
+    harness.engine.apply([b"SET", b"d", b"4"])
     assert aof_buffer.pending == encode_command([b"SET", b"d", b"4"])

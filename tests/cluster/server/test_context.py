@@ -10,13 +10,13 @@ from tests.support.engine_harness import NOW_MS, EngineHarness
 
 
 @pytest.fixture
-def served() -> EngineHarness:
+def harness() -> EngineHarness:
     return EngineHarness()
 
 
 @pytest.fixture
-def context(served: EngineHarness) -> Context:
-    context = served.client.session.context
+def context(harness: EngineHarness) -> Context:
+    context = harness.client.session.context
     assert isinstance(context, Context)
     return context
 
@@ -43,42 +43,42 @@ def test_instead_is_an_alias_of_rewritten(context: Context) -> None:
     assert context.rewritten is None
 
 
-def test_changed_increments_dirty_and_breaks_watch(served: EngineHarness, context: Context) -> None:
-    served.call("WATCH", "k")
+def test_changed_increments_dirty_and_breaks_watch(harness: EngineHarness, context: Context) -> None:
+    harness.call("WATCH", "k")
     context.changed(b"other", b"set", 3)
-    assert (served.server.dirty, served.client.session.watch_broken) == (3, False)
+    assert (harness.server.dirty, harness.client.session.watch_broken) == (3, False)
     context.changed(b"k", b"set")
-    assert (served.server.dirty, served.client.session.watch_broken) == (4, True)
+    assert (harness.server.dirty, harness.client.session.watch_broken) == (4, True)
 
 
-def test_flushed_counts_every_key_and_breaks_watch(served: EngineHarness, context: Context) -> None:
+def test_flushed_counts_every_key_and_breaks_watch(harness: EngineHarness, context: Context) -> None:
     context.flushed(context.db, 0)
-    assert served.server.dirty == 0
-    served.call("SET", "k", "v")
-    served.call("WATCH", "k")
+    assert harness.server.dirty == 0
+    harness.call("SET", "k", "v")
+    harness.call("WATCH", "k")
     context.flushed(context.db, 5)
-    assert (served.server.dirty, served.client.session.watch_broken) == (6, True)
+    assert (harness.server.dirty, harness.client.session.watch_broken) == (6, True)
 
 
-def test_database_replaced_breaks_watch(served: EngineHarness, context: Context) -> None:
-    served.call("SET", "k", "v")
-    served.call("WATCH", "k")
+def test_database_replaced_breaks_watch(harness: EngineHarness, context: Context) -> None:
+    harness.call("SET", "k", "v")
+    harness.call("WATCH", "k")
     context.database_replaced(context.db)
-    assert (served.server.dirty, served.client.session.watch_broken) == (1, True)
+    assert (harness.server.dirty, harness.client.session.watch_broken) == (1, True)
 
 
 def test_select_switches_the_database_and_rejects_a_bad_index(
-    served: EngineHarness, context: Context
+    harness: EngineHarness, context: Context
 ) -> None:
     context.select(2)
-    assert (context.db.index, served.client.session.database) == (2, 2)
+    assert (context.db.index, harness.client.session.database) == (2, 2)
     with pytest.raises(IndexError):
         context.select(99)
     assert context.db.index == 2
 
 
-def test_pauses_are_independent_and_expire(served: EngineHarness) -> None:
-    server = served.server
+def test_pauses_are_independent_and_expire(harness: EngineHarness) -> None:
+    server = harness.server
     server.pause("client", NOW_MS + 100, everything=True)
     server.pause("failover", NOW_MS + 200, everything=False)
     assert (server.paused(writes=False), server.paused(writes=True), server.fast_path_allowed) == (
@@ -89,21 +89,21 @@ def test_pauses_are_independent_and_expire(served: EngineHarness) -> None:
     server.unpause("client")
     assert (server.paused(writes=False), server.paused(writes=True)) == (False, True)
     assert server.replication.offset_frozen
-    served.clock.now_ms += 200
+    harness.clock.now_ms += 200
     server.refresh()
     assert (server.paused(writes=True), server.fast_path_allowed) == (False, True)
 
 
-def test_expired_keys_are_not_deleted_while_writes_are_paused(served: EngineHarness) -> None:
-    server = served.server
+def test_expired_keys_are_not_deleted_while_writes_are_paused(harness: EngineHarness) -> None:
+    server = harness.server
     server.pause("failover", NOW_MS + 100, everything=False)
     assert not server.databases[0].deletes_expired
     server.unpause("failover")
     assert server.databases[0].deletes_expired
 
 
-def test_loading_disables_the_fast_path(served: EngineHarness) -> None:
-    served.server.loading = True
-    assert not served.server.fast_path_allowed
-    served.server.loading = False
-    assert served.server.fast_path_allowed
+def test_loading_disables_the_fast_path(harness: EngineHarness) -> None:
+    harness.server.loading = True
+    assert not harness.server.fast_path_allowed
+    harness.server.loading = False
+    assert harness.server.fast_path_allowed

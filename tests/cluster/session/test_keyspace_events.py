@@ -17,12 +17,12 @@ from tests.support.engine_harness import Client, EngineHarness
 
 
 def listening(classes: str) -> tuple[EngineHarness, Client]:
-    served = EngineHarness()
-    listener = Client(served)
+    harness = EngineHarness()
+    listener = Client(harness)
     listener.call("PSUBSCRIBE", "__key*")
-    served.call("CONFIG", "SET", "notify-keyspace-events", classes)
+    harness.call("CONFIG", "SET", "notify-keyspace-events", classes)
     listener.got.clear()
-    return served, listener
+    return harness, listener
 
 
 def received(listener: Client) -> list[tuple[bytes, bytes]]:
@@ -33,39 +33,39 @@ def received(listener: Client) -> list[tuple[bytes, bytes]]:
 
 
 def test_an_event_is_published_on_keyspace_and_keyevent_channels() -> None:
-    served, listener = listening("KEA")
-    served.call("SELECT", 1)
-    served.call("SET", "k", "v")
+    harness, listener = listening("KEA")
+    harness.call("SELECT", 1)
+    harness.call("SET", "k", "v")
     assert received(listener) == [(b"__keyspace@1__:k", b"set"), (b"__keyevent@1__:set", b"k")]
 
 
 @pytest.mark.parametrize("classes", ["", "A", "K", "El", "KEh$"])
 def test_only_enabled_classes_are_published(classes: str) -> None:
-    served, listener = listening(classes)
-    served.call("SADD", "k", "m")
-    served.call("XGROUP", "CREATE", "x", "g", "$", "MKSTREAM")
+    harness, listener = listening(classes)
+    harness.call("SADD", "k", "m")
+    harness.call("XGROUP", "CREATE", "x", "g", "$", "MKSTREAM")
     assert received(listener) == []
 
 
 def test_new_keymiss_and_expired_events() -> None:
-    served, listener = listening("Exnm")
-    served.call("GET", "k")
-    served.call("OBJECT", "ENCODING", "k")
-    served.call("PSETEX", "k", 5, "v")
-    served.call("SET", "k", "w", "KEEPTTL")
-    served.clock.now_ms += 6
-    served.engine.tick()
+    harness, listener = listening("Exnm")
+    harness.call("GET", "k")
+    harness.call("OBJECT", "ENCODING", "k")
+    harness.call("PSETEX", "k", 5, "v")
+    harness.call("SET", "k", "w", "KEEPTTL")
+    harness.clock.now_ms += 6
+    harness.engine.tick()
     expected = [(b"keymiss", b"k"), (b"new", b"k"), (b"expired", b"k")]
     assert received(listener) == [(b"__keyevent@0__:" + event, key) for event, key in expected]
-    served.call("CONFIG", "SET", "notify-keyspace-events", "")
-    served.call("GET", "k")
-    served.call("SET", "k", "v")
+    harness.call("CONFIG", "SET", "notify-keyspace-events", "")
+    harness.call("GET", "k")
+    harness.call("SET", "k", "v")
     assert received(listener) == []
 
 
 def test_commands_from_the_primary_publish_events() -> None:
-    served, listener = listening("E$")
-    served.engine.apply([b"SET", b"k", b"v"])
+    harness, listener = listening("E$")
+    harness.engine.apply([b"SET", b"k", b"v"])
     assert received(listener) == [(b"__keyevent@0__:set", b"k")]
 
 

@@ -6,8 +6,8 @@ from starling.protocol.resp.types import Push, Reply
 from tests.support.engine_harness import Client, EngineHarness
 
 
-def tracking(served: EngineHarness, *options: str) -> Client:
-    client = Client(served)
+def tracking(harness: EngineHarness, *options: str) -> Client:
+    client = Client(harness)
     client.raw("HELLO", 3)
     client.call("CLIENT", "TRACKING", "ON", *options)
     return client
@@ -21,32 +21,32 @@ def invalidations(client: Client) -> list[Reply]:
 
 
 def test_a_key_that_was_read_is_invalidated_once() -> None:
-    served = EngineHarness()
-    reader = tracking(served)
+    harness = EngineHarness()
+    reader = tracking(harness)
     reader.call("GET", "k")
-    served.call("SET", "other", "v")
-    served.call("SET", "k", "v")
-    served.call("SET", "k", "w")
+    harness.call("SET", "other", "v")
+    harness.call("SET", "k", "v")
+    harness.call("SET", "k", "w")
     assert invalidations(reader) == [[b"k"]]
-    assert (served.server.tracking.key_count, served.server.tracking.item_count) == (0, 0)
+    assert (harness.server.tracking.key_count, harness.server.tracking.item_count) == (0, 0)
 
 
 def test_expiry_and_flushall_send_invalidations() -> None:
-    served = EngineHarness()
-    reader = tracking(served)
-    served.call("PSETEX", "k", 5, "v")
+    harness = EngineHarness()
+    reader = tracking(harness)
+    harness.call("PSETEX", "k", 5, "v")
     reader.call("GET", "k")
-    served.clock.now_ms += 6
-    served.engine.tick()
+    harness.clock.now_ms += 6
+    harness.engine.tick()
     assert invalidations(reader) == [[b"k"]]
     reader.call("GET", "k")
-    served.call("FLUSHALL")
+    harness.call("FLUSHALL")
     assert invalidations(reader) == [None]
 
 
 def test_a_clients_own_write_invalidates_after_the_reply_unless_noloop() -> None:
-    served = EngineHarness()
-    one, quiet = tracking(served), tracking(served, "NOLOOP")
+    harness = EngineHarness()
+    one, quiet = tracking(harness), tracking(harness, "NOLOOP")
     for client in (one, quiet):
         client.call("GET", "k")
         client.call("SET", "k", "v")
@@ -56,114 +56,114 @@ def test_a_clients_own_write_invalidates_after_the_reply_unless_noloop() -> None
 
 
 def test_broadcasts_by_prefix() -> None:
-    served = EngineHarness()
-    listener = tracking(served, "BCAST", "PREFIX", "a", "PREFIX", "b")
+    harness = EngineHarness()
+    listener = tracking(harness, "BCAST", "PREFIX", "a", "PREFIX", "b")
     for key in ("b1", "a2", "c", "a1", "a2"):
-        served.call("SET", key, "v")
+        harness.call("SET", key, "v")
     assert listener.got == []
     assert invalidations(listener) == [[b"a1", b"a2"], [b"b1"]]
-    assert served.server.tracking.prefix_count == 2
+    assert harness.server.tracking.prefix_count == 2
 
 
 def test_client_caching_yes_applies_to_one_request() -> None:
-    served = EngineHarness()
-    reader = tracking(served, "OPTIN")
+    harness = EngineHarness()
+    reader = tracking(harness, "OPTIN")
     reader.call("GET", "a")
     reader.call("CLIENT", "CACHING", "YES")
     reader.call("GET", "b")
     reader.call("GET", "c")
     for key in "abc":
-        served.call("SET", key, "v")
+        harness.call("SET", key, "v")
     assert invalidations(reader) == [[b"b"]]
 
 
 def test_client_caching_survives_a_repeated_tracking_on() -> None:
-    served = EngineHarness()
-    reader = tracking(served, "OPTOUT")
+    harness = EngineHarness()
+    reader = tracking(harness, "OPTOUT")
     reader.call("CLIENT", "CACHING", "NO")
     reader.call("CLIENT", "TRACKING", "ON", "OPTOUT")
     reader.call("GET", "a")
     reader.call("GET", "b")
     for key in "ab":
-        served.call("SET", key, "v")
+        harness.call("SET", key, "v")
     assert invalidations(reader) == [[b"b"]]
 
 
 def test_the_table_is_bounded() -> None:
-    served = EngineHarness()
-    served.options.tracking_table_max_keys = 2
-    reader = tracking(served)
+    harness = EngineHarness()
+    harness.options.tracking_table_max_keys = 2
+    reader = tracking(harness)
     reader.call("MGET", "a", "b", "c")
     assert invalidations(reader) == []
     reader.call("PING")
     assert invalidations(reader) == [[b"a"]]
-    assert served.server.tracking.key_count == 2
+    assert harness.server.tracking.key_count == 2
 
 
 def test_a_lowered_table_limit_is_reached_gradually() -> None:
-    served = EngineHarness()
-    reader = tracking(served)
+    harness = EngineHarness()
+    reader = tracking(harness)
     reader.call("MGET", *range(2000))
-    served.call("CONFIG", "SET", "tracking-table-max-keys", "5")
-    served.engine.tick()
-    assert 1000 < served.server.tracking.key_count < 2000
+    harness.call("CONFIG", "SET", "tracking-table-max-keys", "5")
+    harness.engine.tick()
+    assert 1000 < harness.server.tracking.key_count < 2000
     for _ in range(10):
-        served.engine.tick()
-    assert served.server.tracking.key_count == 5
+        harness.engine.tick()
+    assert harness.server.tracking.key_count == 5
     assert len(invalidations(reader)) == 1995
 
 
 def test_a_broken_redirect_is_reported_and_shown_in_client_list() -> None:
-    served = EngineHarness()
-    gone = Client(served)
-    reader = tracking(served, "REDIRECT", str(gone.session.id))
+    harness = EngineHarness()
+    gone = Client(harness)
+    reader = tracking(harness, "REDIRECT", str(gone.session.id))
     reader.call("GET", "k")
     gone.session.close()
-    served.call("SET", "k", "v")
+    harness.call("SET", "k", "v")
     assert reader.got == [Push([b"tracking-redir-broken", gone.session.id])]
-    assert b" flags=tR " in served.client.raw("CLIENT", "LIST", "ID", reader.session.id)
+    assert b" flags=tR " in harness.client.raw("CLIENT", "LIST", "ID", reader.session.id)
 
 
 def test_a_disconnected_client_stops_tracking() -> None:
-    served = EngineHarness()
-    reader = tracking(served)
+    harness = EngineHarness()
+    reader = tracking(harness)
     reader.call("GET", "k")
     reader.session.close()
-    served.call("SET", "k", "v")
-    assert not served.server.tracking.clients
-    assert b"tracking_clients:0\r\n" in served.client.raw("INFO", "clients")
+    harness.call("SET", "k", "v")
+    assert not harness.server.tracking.clients
+    assert b"tracking_clients:0\r\n" in harness.client.raw("INFO", "clients")
 
 
 def test_changes_before_a_prefix_was_registered_are_not_broadcast() -> None:
-    served = EngineHarness()
-    tracking(served, "BCAST", "PREFIX", "b")
-    late = Client(served)
+    harness = EngineHarness()
+    tracking(harness, "BCAST", "PREFIX", "b")
+    late = Client(harness)
     late.call("HELLO", "3")
-    served.call("SET", "a1", "v")
+    harness.call("SET", "a1", "v")
     late.call("CLIENT", "TRACKING", "ON", "BCAST", "PREFIX", "a")
-    served.call("SET", "a2", "v")
+    harness.call("SET", "a2", "v")
     assert invalidations(late) == [[b"a2"]]
     late.session.close()
-    assert served.server.tracking.prefix_count == 1
+    assert harness.server.tracking.prefix_count == 1
 
 
 def test_a_key_changed_while_no_client_tracks_leaves_the_table() -> None:
-    served = EngineHarness()
-    reader = tracking(served)
+    harness = EngineHarness()
+    reader = tracking(harness)
     reader.call("MGET", "a", "b")
     reader.call("CLIENT", "TRACKING", "OFF")
-    served.call("SET", "a", "v")
+    harness.call("SET", "a", "v")
     reader.call("CLIENT", "TRACKING", "ON")
-    served.call("SET", "a", "v")
-    served.call("SET", "b", "v")
+    harness.call("SET", "a", "v")
+    harness.call("SET", "b", "v")
     assert invalidations(reader) == [[b"b"]]
 
 
 def test_deferred_invalidations_are_sent_after_tracking_is_turned_off() -> None:
-    served = EngineHarness()
-    other = Client(served)
+    harness = EngineHarness()
+    other = Client(harness)
     other.raw("HELLO", 3)
-    own = tracking(served, "REDIRECT", str(other.session.id))
+    own = tracking(harness, "REDIRECT", str(other.session.id))
     for request in (["MULTI"], ["FLUSHALL"], ["CLIENT", "TRACKING", "OFF"], ["EXEC"]):
         own.call(*request)
     assert invalidations(other) == [None]
@@ -171,10 +171,10 @@ def test_deferred_invalidations_are_sent_after_tracking_is_turned_off() -> None:
 
 
 def test_deferred_invalidations_go_to_the_latest_redirect_target() -> None:
-    served = EngineHarness()
-    other = Client(served)
+    harness = EngineHarness()
+    other = Client(harness)
     other.raw("HELLO", 3)
-    own = tracking(served, "REDIRECT", str(other.session.id))
+    own = tracking(harness, "REDIRECT", str(other.session.id))
     requests = [["FLUSHALL"], ["CLIENT", "TRACKING", "ON"], ["CLIENT", "TRACKING", "OFF"]]
     for request in [["MULTI"], *requests, ["EXEC"]]:
         own.call(*request)

@@ -6,9 +6,9 @@ from starling.protocol.aof import AofReader
 from tests.support.engine_harness import EngineHarness
 
 
-def commands_of(served: EngineHarness) -> list[list[bytes]]:
+def commands_of(harness: EngineHarness) -> list[list[bytes]]:
     reader = AofReader()
-    reader.feed(b"".join(rewrite(served.server.databases)))
+    reader.feed(b"".join(rewrite(harness.server.databases)))
     found = []
     while (record := reader.next()) is not None:
         assert isinstance(record, list)
@@ -17,22 +17,22 @@ def commands_of(served: EngineHarness) -> list[list[bytes]]:
 
 
 def test_the_commands_make_the_same_data() -> None:
-    served = EngineHarness()
+    harness = EngineHarness()
     many = range(3 * ITEMS_PER_COMMAND + 1)
-    served.call("SET", "s", "v", "PX", 5000)
-    served.call("RPUSH", "l", *many)
-    served.call("SADD", "set", *many, "word")
-    served.call("ZADD", "z", *(word for each in many for word in (f"{each}.5", f"m{each}")), "inf", "top")
-    served.call("HSET", "h", *(word for each in many for word in (f"f{each}", each)))
-    served.call("XADD", "x", "1-1", "field", "value")
-    served.call("XGROUP", "CREATE", "x", "group", "0")
-    served.call("SELECT", 3)
-    served.call("SET", "other", b"\x00\xff\r\n")
+    harness.call("SET", "s", "v", "PX", 5000)
+    harness.call("RPUSH", "l", *many)
+    harness.call("SADD", "set", *many, "word")
+    harness.call("ZADD", "z", *(word for each in many for word in (f"{each}.5", f"m{each}")), "inf", "top")
+    harness.call("HSET", "h", *(word for each in many for word in (f"f{each}", each)))
+    harness.call("XADD", "x", "1-1", "field", "value")
+    harness.call("XGROUP", "CREATE", "x", "group", "0")
+    harness.call("SELECT", 3)
+    harness.call("SET", "other", b"\x00\xff\r\n")
     other = EngineHarness()
-    found = commands_of(served)
+    found = commands_of(harness)
     for argv in found:
         other.engine.replay(argv)
-    for ours, theirs in zip(served.server.databases, other.server.databases, strict=True):
+    for ours, theirs in zip(harness.server.databases, other.server.databases, strict=True):
         assert len(ours) == len(theirs)
         for slot, same in zip(ours.slots, theirs.slots, strict=True):
             assert {key: (dump(each.value), each.expire_ms) for key, each in slot.items()} == {

@@ -21,9 +21,9 @@ def test_password_defaults_to_rediscli_auth(monkeypatch: pytest.MonkeyPatch) -> 
 
 def test_certificate_options_require_tls(certificates: Certificates) -> None:
     assert access().tls is None
-    assert access(tls=True, cacert=certificates.authority).tls is not None
+    assert access(tls=True, cacert=certificates.ca_file).tls is not None
     with pytest.raises(AdminError, match="require --tls"):
-        access(cacert=certificates.authority)
+        access(cacert=certificates.ca_file)
     with pytest.raises(AdminError, match="cannot load the TLS certificates"):
         tls_context(certificates.folder / "nowhere", None, None)
 

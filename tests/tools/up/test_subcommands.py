@@ -178,7 +178,7 @@ def test_replaced_certificates_and_passwords_survive_a_restart(
     port = free_port(3)
     args = ["--detach", "--dir", str(tmp_path)]
     old = Access(("old",), tls_files(tmp_path).context())
-    files = TlsFiles(certificates.authority, certificates.node.certificate, certificates.node.key)
+    files = TlsFiles(certificates.ca_file, certificates.node.certificate, certificates.node.key)
     try:
         assert not starling("up", *args, "--port", str(port), "--replicas", "0", "--tls", "-a", "old")
         for each in range(port, port + 3):

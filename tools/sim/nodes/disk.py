@@ -7,11 +7,11 @@ import random
 import zlib
 from collections.abc import Callable, Iterable, Iterator
 
-from starling.tools.sim.clock import Event, Simulation
+from starling.tools.sim.clock import ScheduledEvent, Simulation
 from starling.tools.sim.nodes.injection import ErrorInjector
 
 _SYNC_US = 20_000
-Later = Callable[[int, str, Callable[[], None]], Event]
+Later = Callable[[int, str, Callable[[], None]], ScheduledEvent]
 
 
 class SimDisk:

@@ -86,15 +86,15 @@ class Network:
         def arrive() -> None:
             found = self.datagrams.get(target)
             if found is not None:
-                place, received = found
-                place.run(lambda: received(data, *source))
+                owner, received = found
+                owner.run(lambda: received(data, *source))
 
         what = f"datagram from {source[0]}:{source[1]} {len(data)} {zlib.crc32(data):08x}"
         self.simulation.at(self.simulation.now_us + self.delay_us(), target[0], what, arrive)
 
     def connect(
         self,
-        place: SocketOwner,
+        owner: SocketOwner,
         target: tuple[str, int],
         endpoint: Endpoint,
         timeout_ms: int,
@@ -102,15 +102,15 @@ class Network:
     ) -> None:
         """Opens a stream. The endpoint later gets connected(), or closed() if the attempt fails."""
         self._next_port += 1
-        source = (place.host, self._next_port)
+        source = (owner.host, self._next_port)
         simulation = self.simulation
 
         def fail(reason: str, delay_us: int) -> None:
             simulation.at(
                 simulation.now_us + delay_us,
-                place.host,
+                owner.host,
                 f"connect to {target[0]}:{target[1]} failed",
-                lambda: place.run(lambda: endpoint.closed(reason)),
+                lambda: owner.run(lambda: endpoint.closed(reason)),
             )
 
         def arrive(left_us: int = timeout_ms * 1000) -> None:
@@ -124,26 +124,26 @@ class Network:
                 fail("Connection refused", self.delay_us())
             else:
                 listener, accept = self.streams[target]
-                join(self, (place, source, endpoint), (listener, target, accept()), stall_ms)
+                join(self, (owner, source, endpoint), (listener, target, accept()), stall_ms)
 
         what = f"connect from {source[0]}:{source[1]} to port {target[1]}"
         simulation.at(simulation.now_us + self.delay_us(), target[0], what, arrive)
 
-    def bind_stream(self, place: SocketOwner, host: str, port: int, accept: Accept) -> Callable[[], None]:
+    def bind_stream(self, owner: SocketOwner, host: str, port: int, accept: Accept) -> Callable[[], None]:
         """Listens for streams and returns a function that stops listening. Raises OSError."""
-        return _bind(self.streams, (host, port), (place, accept))
+        return _bind(self.streams, (host, port), (owner, accept))
 
     def bind_datagrams(
-        self, place: SocketOwner, host: str, port: int, received: Received
+        self, owner: SocketOwner, host: str, port: int, received: Received
     ) -> Callable[[], None]:
         """Binds a datagram port and returns a function that unbinds it. Raises OSError."""
-        return _bind(self.datagrams, (host, port), (place, received))
+        return _bind(self.datagrams, (host, port), (owner, received))
 
-    def drop_process(self, place: SocketOwner) -> None:
+    def drop_process(self, owner: SocketOwner) -> None:
         """Releases the ports of a process that has exited."""
-        for key in [key for key, (bound, _) in self.streams.items() if bound is place]:
+        for key in [key for key, (bound, _) in self.streams.items() if bound is owner]:
             del self.streams[key]
-        for key in [key for key, (bound, _) in self.datagrams.items() if bound is place]:
+        for key in [key for key, (bound, _) in self.datagrams.items() if bound is owner]:
             del self.datagrams[key]
 
 
@@ -169,7 +169,7 @@ def join(network: Network, one: End, two: End, stall_ms: int = 0) -> None:
     second = SimLink(network, two, one[1])
     first.peer, second.peer = second, first
     for link in (second, first):
-        link.place.run(link.start)
+        link.owner.run(link.start)
 
 
 class SimLink:
@@ -178,7 +178,7 @@ class SimLink:
     peer: SimLink
 
     def __init__(self, network: Network, end: End, peer_address: tuple[str, int], stall_ms: int = 0) -> None:
-        self.place, self.local_address, self._endpoint = end
+        self.owner, self.local_address, self._endpoint = end
         self.peer_address = peer_address
         self._network = network
         self._leaving: deque[tuple[int, bytes | None]] = deque()
@@ -188,7 +188,7 @@ class SimLink:
         self._closed = False
         self._unsent = 0
         self._stall_us = stall_ms * 1000
-        self.place.links.append(self)
+        self.owner.links.append(self)
 
     def start(self) -> None:
         """Notifies the endpoint that the connection is established."""
@@ -219,9 +219,9 @@ class SimLink:
             self._paused = False
             self._network.simulation.at(
                 self._network.simulation.now_us,
-                self.place.host,
+                self.owner.host,
                 "resume",
-                lambda: self.place.run(self._read),
+                lambda: self.owner.run(self._read),
             )
 
     def unsent_bytes(self) -> int:
@@ -238,10 +238,10 @@ class SimLink:
         data = self._leaving[0][1]
         summary = "end" if data is None else f"{len(data)} {zlib.crc32(data):08x}"
         what = f"stream from {self.local_address[0]}:{self.local_address[1]} {summary}"
-        self._network.simulation.at(when_us, self.peer.place.host, what, self._deliver)
+        self._network.simulation.at(when_us, self.peer.owner.host, what, self._deliver)
 
     def _deliver(self) -> None:
-        if self._network.is_cut(self.place.host, self.peer.place.host):
+        if self._network.is_cut(self.owner.host, self.peer.owner.host):
             # Retransmit until the partition heals or the stall timeout expires.
             now_us = self._network.simulation.now_us
             if self._stall_us and now_us - self._leaving[0][0] >= self._stall_us:
@@ -253,7 +253,7 @@ class SimLink:
         _, data = self._leaving.popleft()
         self._unsent -= len(data or b"")
         self.peer._arriving.append(data)
-        self.peer.place.run(self.peer._read)
+        self.peer.owner.run(self.peer._read)
         if self._leaving:
             self._schedule_delivery(self._leaving[0][0])
 
@@ -270,15 +270,15 @@ class SimLink:
         simulation = self._network.simulation
         simulation.at(
             simulation.now_us,
-            self.place.host,
+            self.owner.host,
             "closed",
-            lambda: self.place.run(lambda: self._end(reason)),
+            lambda: self.owner.run(lambda: self._end(reason)),
         )
 
     def _end(self, reason: str) -> None:
         if not self._closed:
             self._closed = True
-            self.place.links.remove(self)
+            self.owner.links.remove(self)
             self._endpoint.closed(reason)
 
     def owner_died(self) -> None:

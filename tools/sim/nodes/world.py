@@ -13,7 +13,7 @@ from starling.cluster.node.world import STOPPED, Endpoint, Link, PortKind, Progr
 from starling.cluster.server.host import Usage
 from starling.cluster.server.memory_accounting import Allocated
 from starling.cluster.spec.options import Options
-from starling.tools.sim.clock import Event, Simulation
+from starling.tools.sim.clock import ScheduledEvent, Simulation
 from starling.tools.sim.nodes.disk import SimAppendFile, SimDisk, SimFiles
 from starling.tools.sim.nodes.injection import is_injected
 from starling.tools.sim.nodes.network import Network, SimLink
@@ -234,7 +234,7 @@ class SimWorld:
         except Exception as error:
             self.report_error("a callback", error)
 
-    def later(self, delay_us: int, what: str, action: Callable[[], None]) -> Event:
+    def later(self, delay_us: int, what: str, action: Callable[[], None]) -> ScheduledEvent:
         """Schedules a callback of this process after `delay_us`."""
         return self.simulation.at(
             self.simulation.now_us + delay_us, self.host, what, lambda: self.run(action)
@@ -274,7 +274,7 @@ class SimWorld:
     def secret(self, size_bytes: int) -> bytes:
         return self.random.randbytes(size_bytes)
 
-    def call_at(self, when_ms: int, callback: Callable[[], None]) -> Event:
+    def call_at(self, when_ms: int, callback: Callable[[], None]) -> ScheduledEvent:
         return self.later(max(0, when_ms * 1000 - self.simulation.now_us), "timer", callback)
 
     def use_tls(self, options: Options) -> None:

@@ -9,39 +9,39 @@ from tests.support.engine_harness import Client, EngineHarness
 
 
 @pytest.fixture
-def served() -> EngineHarness:
+def harness() -> EngineHarness:
     return EngineHarness()
 
 
-def _fields(served: EngineHarness) -> dict[str, str]:
-    reply = served.call("CLIENT", "INFO")
+def _fields(harness: EngineHarness) -> dict[str, str]:
+    reply = harness.call("CLIENT", "INFO")
     assert isinstance(reply, Verbatim)
     return dict(word.split("=", 1) for word in reply.text.decode().split())
 
 
-def test_names(served: EngineHarness) -> None:
-    assert served.call("CLIENT", "GETNAME") is None
-    assert served.call("CLIENT", "SETNAME", "me") == OK
-    assert (served.call("CLIENT", "GETNAME"), _fields(served)["name"]) == (b"me", "me")
-    refusal = served.call("CLIENT", "SETNAME", "a b")
+def test_names(harness: EngineHarness) -> None:
+    assert harness.call("CLIENT", "GETNAME") is None
+    assert harness.call("CLIENT", "SETNAME", "me") == OK
+    assert (harness.call("CLIENT", "GETNAME"), _fields(harness)["name"]) == (b"me", "me")
+    refusal = harness.call("CLIENT", "SETNAME", "a b")
     assert refusal == b"ERR Client names cannot contain spaces, newlines or special characters."
-    assert served.call("CLIENT", "GETNAME") == b"me"
+    assert harness.call("CLIENT", "GETNAME") == b"me"
 
 
-def test_a_library_is_shown_once_it_has_told(served: EngineHarness) -> None:
-    assert "lib-name" not in _fields(served)
-    assert served.call("CLIENT", "SETINFO", "lib-name", "redis-py") == OK
-    assert (_fields(served)["lib-name"], _fields(served)["lib-ver"]) == ("redis-py", "")
-    assert isinstance(served.call("CLIENT", "SETINFO", "nosuch", "x"), ErrorReply)
+def test_a_library_is_shown_once_it_has_told(harness: EngineHarness) -> None:
+    assert "lib-name" not in _fields(harness)
+    assert harness.call("CLIENT", "SETINFO", "lib-name", "redis-py") == OK
+    assert (_fields(harness)["lib-name"], _fields(harness)["lib-ver"]) == ("redis-py", "")
+    assert isinstance(harness.call("CLIENT", "SETINFO", "nosuch", "x"), ErrorReply)
 
 
-def test_the_line_follows_the_client(served: EngineHarness) -> None:
-    fields = _fields(served)
+def test_the_line_follows_the_client(harness: EngineHarness) -> None:
+    fields = _fields(harness)
     assert (fields["flags"], fields["db"], fields["multi"], fields["cmd"]) == ("N", "0", "-1", "client|info")
-    served.call("SELECT", "2")
-    served.call("CLIENT", "NO-EVICT", "on")
-    served.clock.now_ms += 5000
-    fields = _fields(served)
+    harness.call("SELECT", "2")
+    harness.call("CLIENT", "NO-EVICT", "on")
+    harness.clock.now_ms += 5000
+    fields = _fields(harness)
     assert (fields["flags"], fields["db"], fields["age"], fields["idle"]) == ("e", "2", "5", "0")
 
 
@@ -60,21 +60,21 @@ def test_the_line_follows_the_client(served: EngineHarness) -> None:
         (("REPLY", "maybe"), b"ERR syntax error"),
     ],
 )
-def test_refusals(served: EngineHarness, words: tuple[str, ...], error: bytes) -> None:
-    refusal = served.call("CLIENT", *words)
+def test_refusals(harness: EngineHarness, words: tuple[str, ...], error: bytes) -> None:
+    refusal = harness.call("CLIENT", *words)
     assert isinstance(refusal, ErrorReply)
     assert refusal == error
 
 
-def test_filters_of_kill_must_all_hold(served: EngineHarness) -> None:
-    other = Client(served)
-    own, id_ = str(served.client.session.id), str(other.session.id)
-    assert served.call("CLIENT", "KILL", "ID", id_, "TYPE", "pubsub") == 0
-    assert served.call("CLIENT", "KILL", "ID", own) == 0, "nobody kills himself unless he says so"
-    assert served.call("CLIENT", "KILL", "ID", id_, "TYPE", "normal") == 1
-    assert (other.closed, served.client.closed) == (True, False)
+def test_filters_of_kill_must_all_hold(harness: EngineHarness) -> None:
+    other = Client(harness)
+    own, id_ = str(harness.client.session.id), str(other.session.id)
+    assert harness.call("CLIENT", "KILL", "ID", id_, "TYPE", "pubsub") == 0
+    assert harness.call("CLIENT", "KILL", "ID", own) == 0, "nobody kills himself unless he says so"
+    assert harness.call("CLIENT", "KILL", "ID", id_, "TYPE", "normal") == 1
+    assert (other.closed, harness.client.closed) == (True, False)
 
 
-def test_unblocking_who_does_not_wait(served: EngineHarness) -> None:
-    assert served.call("CLIENT", "UNBLOCK", str(served.client.session.id)) == 0
-    assert served.call("CLIENT", "UNBLOCK", "99") == 0
+def test_unblocking_who_does_not_wait(harness: EngineHarness) -> None:
+    assert harness.call("CLIENT", "UNBLOCK", str(harness.client.session.id)) == 0
+    assert harness.call("CLIENT", "UNBLOCK", "99") == 0

@@ -14,43 +14,43 @@ from tests.support.local import _owner_of_every_slot
 
 
 def test_a_message_reaches_who_listens_and_nobody_else() -> None:
-    served = EngineHarness()
-    listener, other = Client(served), Client(served)
+    harness = EngineHarness()
+    listener, other = Client(harness), Client(harness)
     listener.call("SSUBSCRIBE", "a", "b")
     other.call("SUBSCRIBE", "a")
     assert listener.got == [Push([b"ssubscribe", b"a", 1]), Push([b"ssubscribe", b"b", 2])]
     listener.got.clear()
-    assert served.call("SPUBLISH", "a", "hi") == 1
+    assert harness.call("SPUBLISH", "a", "hi") == 1
     assert listener.got == [Push([b"smessage", b"a", b"hi"])]
-    assert served.call("PUBSUB", "SHARDCHANNELS", "a*") == [b"a"]
-    assert served.call("PUBSUB", "SHARDNUMSUB", "a", "c") == [b"a", 1, b"c", 0]
-    assert served.call("PUBSUB", "NUMSUB", "a") == [b"a", 1]
-    assert b" ssub=2 " in served.client.raw("CLIENT", "LIST", "ID", listener.session.id)
+    assert harness.call("PUBSUB", "SHARDCHANNELS", "a*") == [b"a"]
+    assert harness.call("PUBSUB", "SHARDNUMSUB", "a", "c") == [b"a", 1, b"c", 0]
+    assert harness.call("PUBSUB", "NUMSUB", "a") == [b"a", 1]
+    assert b" ssub=2 " in harness.client.raw("CLIENT", "LIST", "ID", listener.session.id)
 
 
 def test_without_a_cluster_replicas_hear_of_it_by_the_stream() -> None:
-    served = EngineHarness()
-    served.feeds()
-    served.call("SPUBLISH", "a", "hi")
-    assert b"SPUBLISH" in served.feeds()
+    harness = EngineHarness()
+    harness.feeds()
+    harness.call("SPUBLISH", "a", "hi")
+    assert b"SPUBLISH" in harness.feeds()
 
 
 def test_who_listens_in_a_slot_that_leaves_is_told() -> None:
     core = _owner_of_every_slot(NOW_MS)
-    served = EngineHarness(core=core)
-    listener = Client(served)
+    harness = EngineHarness(core=core)
+    listener = Client(harness)
     listener.call("SSUBSCRIBE", "foo", "{foo}bar")
     listener.call("SSUBSCRIBE", "bar")
     listener.got.clear()
     core.execute(NOW_MS + 10_000, DelSlots((key_slot(b"foo"),)))
-    served.engine.serving_changed()
+    harness.engine.serving_changed()
     assert listener.got == [Push([b"sunsubscribe", b"foo", 2]), Push([b"sunsubscribe", b"{foo}bar", 1])]
-    assert list(served.server.pubsub.shard_channels) == [b"bar"]
+    assert list(harness.server.pubsub.shard_channels) == [b"bar"]
 
 
 def test_shard_channels_are_routed_by_their_slot() -> None:
-    served = EngineHarness(core=_owner_of_every_slot(NOW_MS))
-    assert served.call("SSUBSCRIBE", "a", "b") == b"CROSSSLOT Keys in request don't hash to the same slot"
+    harness = EngineHarness(core=_owner_of_every_slot(NOW_MS))
+    assert harness.call("SSUBSCRIBE", "a", "b") == b"CROSSSLOT Keys in request don't hash to the same slot"
     fresh = Core(Settings(), random.Random(1), NOW_MS, host="127.0.0.1", port=7000, bus_port=17000)
     reply = EngineHarness(core=fresh).call("SPUBLISH", "a", "b")
     assert reply == b"CLUSTERDOWN Hash slot not served"

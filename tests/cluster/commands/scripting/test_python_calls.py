@@ -11,7 +11,7 @@ from tests.support.engine_harness import EngineHarness
 
 
 @pytest.fixture
-def served() -> Iterator[EngineHarness]:
+def harness() -> Iterator[EngineHarness]:
     @function()
     def increase(redis: Redis, keys: list[bytes], args: list[bytes]) -> Reply:
         for word in args:
@@ -30,27 +30,27 @@ def served() -> Iterator[EngineHarness]:
     PYTHON_LIBRARIES.pop("test_python_calls")
 
 
-def test_a_function_calls_commands(served: EngineHarness) -> None:
-    assert served.call("FCALL", "increase", 1, "k", 2, 3) == b"5"
-    assert served.call("FCALL_RO", "look", 1, "k") == (
+def test_a_function_calls_commands(harness: EngineHarness) -> None:
+    assert harness.call("FCALL", "increase", 1, "k", 2, 3) == b"5"
+    assert harness.call("FCALL_RO", "look", 1, "k") == (
         b"refused: ERR Write commands are not allowed from read-only scripts."
     )
-    assert isinstance(served.call("FCALL_RO", "increase", 1, "k", 1), ErrorReply)
+    assert isinstance(harness.call("FCALL_RO", "increase", 1, "k", 1), ErrorReply)
 
 
-def test_an_error_counts_once_and_leaves_what_was_written(served: EngineHarness) -> None:
-    refused = served.call("FCALL", "increase", 1, "k", 2, "x", 3)
+def test_an_error_counts_once_and_leaves_what_was_written(harness: EngineHarness) -> None:
+    refused = harness.call("FCALL", "increase", 1, "k", 2, "x", 3)
     assert refused == b"ERR value is not an integer or out of range"
-    assert served.server.statistics.errors == {"ERR": 1}
-    assert served.call("GET", "k") == b"2"
+    assert harness.server.statistics.errors == {"ERR": 1}
+    assert harness.call("GET", "k") == b"2"
 
 
-def test_a_library_of_clients_cannot_take_the_name(served: EngineHarness) -> None:
+def test_a_library_of_clients_cannot_take_the_name(harness: EngineHarness) -> None:
     code = "#!lua name=mine\nredis.register_function('increase', function() return 1 end)"
-    assert served.call("FUNCTION", "LOAD", code) == b"ERR Function increase already exists"
+    assert harness.call("FUNCTION", "LOAD", code) == b"ERR Function increase already exists"
     code = "#!lua name=test_python_calls\nredis.register_function('f', function() end)"
     for options in ([], ["REPLACE"]):
-        refused = served.call("FUNCTION", "LOAD", *options, code)
+        refused = harness.call("FUNCTION", "LOAD", *options, code)
         assert refused == b"ERR Library 'test_python_calls' already exists"
-    assert served.call("FUNCTION", "FLUSH") == b"OK"
-    assert served.call("FCALL", "increase", 1, "k", 1) == b"1"
+    assert harness.call("FUNCTION", "FLUSH") == b"OK"
+    assert harness.call("FCALL", "increase", 1, "k", 1) == b"1"

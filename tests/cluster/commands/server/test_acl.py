@@ -10,9 +10,9 @@ from tests.support.oracle import Oracle
 @pytest.mark.parametrize("protocol", [2, 3])
 @pytest.mark.parametrize("password", ["", "secret"])
 def test_the_default_user_is_told_of_as_by_redis(oracle: Oracle, protocol: int, password: str) -> None:
-    served = EngineHarness()
+    harness = EngineHarness()
     if protocol == 3:
-        served.client.raw("HELLO", 3)
+        harness.client.raw("HELLO", 3)
     requests = [
         ("CONFIG", "SET", "requirepass", password),
         *(
@@ -24,7 +24,7 @@ def test_the_default_user_is_told_of_as_by_redis(oracle: Oracle, protocol: int, 
         ("CONFIG", "SET", "requirepass", ""),
     ]
     for request in requests:
-        assert served.client.raw(*request) == oracle.raw(*request, protocol=protocol), request
+        assert harness.client.raw(*request) == oracle.raw(*request, protocol=protocol), request
 
 
 @pytest.mark.parity

@@ -9,29 +9,29 @@ from tests.support.engine_harness import EngineHarness
 
 
 @pytest.fixture
-def served() -> EngineHarness:
+def harness() -> EngineHarness:
     return EngineHarness()
 
 
-def test_patterns_add_up_and_case_does_not_matter(served: EngineHarness) -> None:
-    found = served.call("CONFIG", "GET", "MAXMEM*-policy", "port", "PORT", "nosuch")
+def test_patterns_add_up_and_case_does_not_matter(harness: EngineHarness) -> None:
+    found = harness.call("CONFIG", "GET", "MAXMEM*-policy", "port", "PORT", "nosuch")
     assert found == {b"maxmemory-policy": b"noeviction", b"port": b"6379"}
 
 
-def test_a_value_is_shown_in_redis_way_whatever_way_it_was_given_in(served: EngineHarness) -> None:
-    assert served.call("CONFIG", "SET", "maxmemory", "1kb", "appendfsync", "ALWAYS") == OK
-    found = served.call("CONFIG", "GET", "maxmemory", "appendfsync")
+def test_a_value_is_shown_in_redis_way_whatever_way_it_was_given_in(harness: EngineHarness) -> None:
+    assert harness.call("CONFIG", "SET", "maxmemory", "1kb", "appendfsync", "ALWAYS") == OK
+    found = harness.call("CONFIG", "GET", "maxmemory", "appendfsync")
     assert found == {b"maxmemory": b"1024", b"appendfsync": b"always"}
 
 
-def test_what_is_for_tests_is_shown_by_its_very_name_only(served: EngineHarness) -> None:
-    assert served.call("CONFIG", "GET", "*-key-save-delay") == {}
-    assert served.call("CONFIG", "GET", "RDB-key-save-delay") == {b"rdb-key-save-delay": b"0"}
+def test_what_is_for_tests_is_shown_by_its_very_name_only(harness: EngineHarness) -> None:
+    assert harness.call("CONFIG", "GET", "*-key-save-delay") == {}
+    assert harness.call("CONFIG", "GET", "RDB-key-save-delay") == {b"rdb-key-save-delay": b"0"}
 
 
-def test_an_older_name_means_the_same(served: EngineHarness) -> None:
-    assert served.call("CONFIG", "SET", "slave-priority", "7") == OK
-    assert served.call("CONFIG", "GET", "replica-priority") == {b"replica-priority": b"7"}
+def test_an_older_name_means_the_same(harness: EngineHarness) -> None:
+    assert harness.call("CONFIG", "SET", "slave-priority", "7") == OK
+    assert harness.call("CONFIG", "GET", "replica-priority") == {b"replica-priority": b"7"}
 
 
 @pytest.mark.parametrize(
@@ -50,28 +50,28 @@ def test_an_older_name_means_the_same(served: EngineHarness) -> None:
         ),
     ],
 )
-def test_a_refusal_changes_nothing(served: EngineHarness, words: tuple[str, ...], error: str) -> None:
-    before = served.call("CONFIG", "GET", "*")
-    refusal = served.call("CONFIG", "SET", *words)
+def test_a_refusal_changes_nothing(harness: EngineHarness, words: tuple[str, ...], error: str) -> None:
+    before = harness.call("CONFIG", "GET", "*")
+    refusal = harness.call("CONFIG", "SET", *words)
     assert isinstance(refusal, ErrorReply)
     assert refusal == error.encode()
-    assert served.call("CONFIG", "GET", "*") == before
+    assert harness.call("CONFIG", "GET", "*") == before
 
 
-def test_what_the_process_cannot_do_is_taken_back(served: EngineHarness) -> None:
-    served.host.refuses = "Unable to listen on this port"
-    assert isinstance(served.call("CONFIG", "SET", "port", "7001"), ErrorReply)
-    assert served.call("CONFIG", "GET", "port") == {b"port": b"6379"}
+def test_what_the_process_cannot_do_is_taken_back(harness: EngineHarness) -> None:
+    harness.host.refuses = "Unable to listen on this port"
+    assert isinstance(harness.call("CONFIG", "SET", "port", "7001"), ErrorReply)
+    assert harness.call("CONFIG", "GET", "port") == {b"port": b"6379"}
 
 
-def test_what_concerns_the_data_on_disk_is_not_changed_while_that_is_loaded(served: EngineHarness) -> None:
-    served.server.loading = True
+def test_what_concerns_the_data_on_disk_is_not_changed_while_that_is_loaded(harness: EngineHarness) -> None:
+    harness.server.loading = True
     error = ErrorReply(b"LOADING Redis is loading the dataset in memory")
     for name, value in (("appendonly", "yes"), ("dir", "/tmp"), ("repl-diskless-load", "swapdb")):
-        assert served.call("CONFIG", "SET", "maxmemory", "1kb", name, value) == error
-    assert served.host.changed == []
-    assert served.call("CONFIG", "GET", "appendonly", "maxmemory") == {
+        assert harness.call("CONFIG", "SET", "maxmemory", "1kb", name, value) == error
+    assert harness.host.changed == []
+    assert harness.call("CONFIG", "GET", "appendonly", "maxmemory") == {
         b"appendonly": b"no",
         b"maxmemory": b"0",
     }
-    assert served.call("CONFIG", "SET", "save", "60 1") == OK
+    assert harness.call("CONFIG", "SET", "save", "60 1") == OK

@@ -58,30 +58,30 @@ def test_what_is_not_there(local: Local) -> None:
 
 
 def test_reload_and_loadaof_load_all_data_anew() -> None:
-    served = EngineHarness()
-    served.options.enable_debug_command = "yes"
-    other = Client(served)
+    harness = EngineHarness()
+    harness.options.enable_debug_command = "yes"
+    other = Client(harness)
     for command in (("RELOAD",), ("RELOAD", "MERGE", "NOFLUSH", "NOSAVE"), ("LOADAOF",)):
         other.call("SET", "key", "value")
         other.call("WATCH", "key")
-        assert served.call("DEBUG", *command) == OK
+        assert harness.call("DEBUG", *command) == OK
         other.call("MULTI")
         assert other.call("EXEC") is NULL_ARRAY
-    assert b"only supports" in served.client.raw("DEBUG", "RELOAD", "NOW")
-    served.host.refuses = "corrupt"
-    assert served.client.raw("DEBUG", "RELOAD") == b"-ERR Error trying to load the RDB dump\r\n"
-    assert b"check server logs" in served.client.raw("DEBUG", "LOADAOF")
+    assert b"only supports" in harness.client.raw("DEBUG", "RELOAD", "NOW")
+    harness.host.refuses = "corrupt"
+    assert harness.client.raw("DEBUG", "RELOAD") == b"-ERR Error trying to load the RDB dump\r\n"
+    assert b"check server logs" in harness.client.raw("DEBUG", "LOADAOF")
 
 
 def test_asleep_the_whole_process_stands_still() -> None:
-    served = EngineHarness()
-    served.options.enable_debug_command = "yes"
-    now_ms = served.clock.now_ms
-    assert served.call("DEBUG", "SLEEP", "1.5") == OK
-    assert served.clock.now_ms == now_ms + 1500
+    harness = EngineHarness()
+    harness.options.enable_debug_command = "yes"
+    now_ms = harness.clock.now_ms
+    assert harness.call("DEBUG", "SLEEP", "1.5") == OK
+    assert harness.clock.now_ms == now_ms + 1500
     for nonsense in ("-1", "inf", "soon", "0"):
-        assert served.call("DEBUG", "SLEEP", nonsense) == OK
-    assert served.clock.now_ms == now_ms + 1500
+        assert harness.call("DEBUG", "SLEEP", nonsense) == OK
+    assert harness.clock.now_ms == now_ms + 1500
 
 
 def test_active_expiry_can_be_stopped(local: Local) -> None:
@@ -92,10 +92,10 @@ def test_active_expiry_can_be_stopped(local: Local) -> None:
 
 
 def test_a_push_comes_before_the_reply() -> None:
-    served = EngineHarness()
-    served.options.enable_debug_command = "yes"
-    served.client.call("HELLO", 3)
-    assert served.client.raw("DEBUG", "PROTOCOL", "push") == (
+    harness = EngineHarness()
+    harness.options.enable_debug_command = "yes"
+    harness.client.call("HELLO", 3)
+    assert harness.client.raw("DEBUG", "PROTOCOL", "push") == (
         b">2\r\n$16\r\nserver-cpu-usage\r\n:42\r\n$40\r\nSome real reply following the push reply\r\n"
     )
 

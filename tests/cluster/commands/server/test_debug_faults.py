@@ -10,7 +10,7 @@ from tests.support.engine_harness import EngineHarness
 
 
 @pytest.fixture
-def served() -> EngineHarness:
+def harness() -> EngineHarness:
     made = EngineHarness()
     made.options.enable_debug_command = "yes"
     return made
@@ -19,23 +19,23 @@ def served() -> EngineHarness:
 @pytest.mark.parametrize(
     ("name", "exit_code"), [("PANIC", -6), ("ASSERT", -6), ("OOM", -6), ("SEGFAULT", -11)]
 )
-def test_crashes(served: EngineHarness, name: str, exit_code: int) -> None:
-    served.call("DEBUG", name)
-    served.options.use_exit_on_panic = True
-    served.call("DEBUG", name)
-    assert served.host.changed == [f"crashed with {exit_code}", "crashed with 1"]
+def test_crashes(harness: EngineHarness, name: str, exit_code: int) -> None:
+    harness.call("DEBUG", name)
+    harness.options.use_exit_on_panic = True
+    harness.call("DEBUG", name)
+    assert harness.host.changed == [f"crashed with {exit_code}", "crashed with 1"]
 
 
-def test_restarts(served: EngineHarness) -> None:
-    assert served.call("DEBUG", "RESTART", "5") == OK
-    served.host.refuses = "no"
+def test_restarts(harness: EngineHarness) -> None:
+    assert harness.call("DEBUG", "RESTART", "5") == OK
+    harness.host.refuses = "no"
     refusal = ErrorReply(b"ERR failed to restart the server. Check server logs.")
-    assert served.call("DEBUG", "CRASH-AND-RECOVER") == refusal
-    assert served.host.changed == ["restarted after 5 ms gracefully", "restarted after 0 ms"]
+    assert harness.call("DEBUG", "CRASH-AND-RECOVER") == refusal
+    assert harness.host.changed == ["restarted after 5 ms gracefully", "restarted after 0 ms"]
 
 
-def test_what_only_replicas_are_told(served: EngineHarness) -> None:
-    served.feeds()
-    served.call("DEBUG", "REPLICATE", "SET", "k", "v")
-    assert served.feeds().endswith(encode_command([b"SET", b"k", b"v"]))
-    assert served.call("EXISTS", "k") == 0
+def test_what_only_replicas_are_told(harness: EngineHarness) -> None:
+    harness.feeds()
+    harness.call("DEBUG", "REPLICATE", "SET", "k", "v")
+    assert harness.feeds().endswith(encode_command([b"SET", b"k", b"v"]))
+    assert harness.call("EXISTS", "k") == 0

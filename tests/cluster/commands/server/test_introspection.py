@@ -7,13 +7,13 @@ from tests.support.engine_harness import EngineHarness
 
 
 def test_every_command_describes_itself() -> None:
-    served = EngineHarness()
-    assert served.call("COMMAND", "COUNT") == len(COMMANDS)
+    harness = EngineHarness()
+    assert harness.call("COMMAND", "COUNT") == len(COMMANDS)
     for name in ("COMMAND", "COMMAND INFO", "COMMAND DOCS"):
-        reply = served.call(*name.split())
+        reply = harness.call(*name.split())
         assert isinstance(reply, (list, dict))
         assert len(reply) == len(COMMANDS)
-    names = served.call("COMMAND", "LIST")
+    names = harness.call("COMMAND", "LIST")
     assert isinstance(names, list)
     assert {b"config", b"config|get"} < set(names)
 
@@ -57,13 +57,13 @@ def test_getkeysandflags() -> None:
 
 
 def test_list_filters() -> None:
-    served = EngineHarness()
-    assert served.call("COMMAND", "LIST", "FILTERBY", "PATTERN", "getex*") == [b"getex"]
-    assert served.call("COMMAND", "LIST", "FILTERBY", "MODULE", "x") == []
-    found = served.call("COMMAND", "LIST", "FILTERBY", "ACLCAT", "transaction")
+    harness = EngineHarness()
+    assert harness.call("COMMAND", "LIST", "FILTERBY", "PATTERN", "getex*") == [b"getex"]
+    assert harness.call("COMMAND", "LIST", "FILTERBY", "MODULE", "x") == []
+    found = harness.call("COMMAND", "LIST", "FILTERBY", "ACLCAT", "transaction")
     assert isinstance(found, list)
     assert set(found) == {b"multi", b"exec", b"discard", b"watch", b"unwatch"}
-    assert served.call("COMMAND", "LIST", "FILTERBY", "X", "y") == b"ERR syntax error"
+    assert harness.call("COMMAND", "LIST", "FILTERBY", "X", "y") == b"ERR syntax error"
 
 
 def test_a_subcommand_and_an_unknown_one() -> None:

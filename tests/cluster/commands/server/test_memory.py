@@ -9,22 +9,22 @@ from tests.support.engine_harness import EngineHarness
 
 
 def test_usage() -> None:
-    served = EngineHarness()
-    served.call("SET", "small", "x")
-    served.call("SET", "large", "x" * 10_000)
-    small, large = (served.call("MEMORY", "USAGE", key) for key in ("small", "large"))
+    harness = EngineHarness()
+    harness.call("SET", "small", "x")
+    harness.call("SET", "large", "x" * 10_000)
+    small, large = (harness.call("MEMORY", "USAGE", key) for key in ("small", "large"))
     assert isinstance(small, int)
     assert isinstance(large, int)
     assert 50 < small < 300
     assert 10_000 < large < 10_400
-    assert served.call("MEMORY", "USAGE", "absent") is None
+    assert harness.call("MEMORY", "USAGE", "absent") is None
 
 
 def test_usage_looks_at_as_many_members_as_it_is_told() -> None:
-    served = EngineHarness()
-    served.call("SADD", "set", *range(5), *[f"{number:01000}" for number in range(200)])
-    sampled = served.call("MEMORY", "USAGE", "set")
-    whole = served.call("MEMORY", "USAGE", "set", "SAMPLES", "0")
+    harness = EngineHarness()
+    harness.call("SADD", "set", *range(5), *[f"{number:01000}" for number in range(200)])
+    sampled = harness.call("MEMORY", "USAGE", "set")
+    whole = harness.call("MEMORY", "USAGE", "set", "SAMPLES", "0")
     assert isinstance(sampled, int)
     assert isinstance(whole, int)
     assert sampled < 20_000 < 100_000 < whole
@@ -45,29 +45,29 @@ def test_usage_refuses(words: tuple[str, ...], error: bytes) -> None:
 
 
 def test_stats() -> None:
-    served = EngineHarness()
-    served.call("SET", "k", "v", "EX", "100")
-    served.host.rss_bytes += 1 << 20
-    stats = served.call("MEMORY", "STATS")
+    harness = EngineHarness()
+    harness.call("SET", "k", "v", "EX", "100")
+    harness.host.rss_bytes += 1 << 20
+    stats = harness.call("MEMORY", "STATS")
     assert isinstance(stats, dict)
-    assert stats[b"total.allocated"] == (1 << 20) - served.server.databases[0].fixed_bytes()
+    assert stats[b"total.allocated"] == (1 << 20) - harness.server.databases[0].fixed_bytes()
     assert stats[b"keys.count"] == 1
     assert b"overhead.hashtable.main" in stats[b"db.0"]  # type: ignore[operator]
 
 
 def test_doctor() -> None:
-    served = EngineHarness()
-    assert b"too little" in served.client.raw("MEMORY", "DOCTOR")
-    served.host.rss_bytes += 100 << 20
-    assert b"Nothing wrong" in served.client.raw("MEMORY", "DOCTOR")
-    served.host.rss_bytes -= 60 << 20
-    served.call("CONFIG", "SET", "maxmemory", "1mb")
-    found = served.client.raw("MEMORY", "DOCTOR")
+    harness = EngineHarness()
+    assert b"too little" in harness.client.raw("MEMORY", "DOCTOR")
+    harness.host.rss_bytes += 100 << 20
+    assert b"Nothing wrong" in harness.client.raw("MEMORY", "DOCTOR")
+    harness.host.rss_bytes -= 60 << 20
+    harness.call("CONFIG", "SET", "maxmemory", "1mb")
+    found = harness.client.raw("MEMORY", "DOCTOR")
     assert b"Peak" in found
     assert b"Limit" in found
 
 
 def test_the_rest() -> None:
-    served = EngineHarness()
-    assert served.call("MEMORY", "PURGE") == OK
-    assert b"c_library_bytes" in served.client.raw("MEMORY", "MALLOC-STATS")
+    harness = EngineHarness()
+    assert harness.call("MEMORY", "PURGE") == OK
+    assert b"c_library_bytes" in harness.client.raw("MEMORY", "MALLOC-STATS")

@@ -25,6 +25,6 @@ def test_there_are_none_and_none_may_be_loaded(oracle: Oracle, request_: str) ->
 
 @pytest.mark.parametrize("request_", ["MODULE LOAD x", "MODULE LOADEX x CONFIG a 1", "MODULE UNLOAD x"])
 def test_none_can_be_loaded_where_that_is_allowed(request_: str) -> None:
-    served = EngineHarness()
-    served.options.enable_module_command = "yes"
-    assert served.client.raw(*request_.split()).startswith((b"-ERR Error loading", b"-ERR Error unloading"))
+    harness = EngineHarness()
+    harness.options.enable_module_command = "yes"
+    assert harness.client.raw(*request_.split()).startswith((b"-ERR Error loading", b"-ERR Error unloading"))

@@ -30,30 +30,30 @@ def test_info_has_the_fields_of_redis_in_their_order(oracle: Oracle) -> None:
 
 
 def test_info_tells_what_has_happened() -> None:
-    served = EngineHarness()
+    harness = EngineHarness()
     for argv in (("SET", "k", "v"), ("SET", "j", "v", "EX", "9"), ("GET", "k"), ("GET", "no"), ("NOSUCH",)):
-        served.call(*argv)
-    told = fields(served.call("INFO", "everything"))
+        harness.call(*argv)
+    told = fields(harness.call("INFO", "everything"))
     assert told["db0"] == "keys=2,expires=1,avg_ttl=0"
     assert (told["keyspace_hits"], told["keyspace_misses"]) == ("1", "1")
     assert told["errorstat_ERR"] == "count=1"
     assert told["cmdstat_set"].startswith("calls=2,")
     assert (told["redis_mode"], told["cluster_enabled"], told["role"]) == ("standalone", "0", "master")
-    assert "cmdstat_set" not in fields(served.call("INFO"))
-    assert list(fields(served.call("INFO", "cluster"))) == ["cluster_enabled"]
-    assert fields(served.call("INFO", "nosuch")) == {}
+    assert "cmdstat_set" not in fields(harness.call("INFO"))
+    assert list(fields(harness.call("INFO", "cluster"))) == ["cluster_enabled"]
+    assert fields(harness.call("INFO", "nosuch")) == {}
 
 
 def test_config_set_tells_the_process_and_is_all_or_nothing() -> None:
-    served = EngineHarness()
-    assert served.call("CONFIG", "SET", "maxclients", "10", "hz", "20") == OK
-    assert served.host.changed == ["maxclients", "hz"]
-    served.host.refuses = "Address already in use"
-    assert served.call("CONFIG", "SET", "port", "7000") == (
+    harness = EngineHarness()
+    assert harness.call("CONFIG", "SET", "maxclients", "10", "hz", "20") == OK
+    assert harness.host.changed == ["maxclients", "hz"]
+    harness.host.refuses = "Address already in use"
+    assert harness.call("CONFIG", "SET", "port", "7000") == (
         b"ERR CONFIG SET failed (possibly related to argument 'port') - Address already in use"
     )
-    assert served.options.port == 6379
-    assert served.call("CONFIG", "GET", "MAXCL*", "port") == {b"port": b"6379", b"maxclients": b"10"}
+    assert harness.options.port == 6379
+    assert harness.call("CONFIG", "GET", "MAXCL*", "port") == {b"port": b"6379", b"maxclients": b"10"}
 
 
 @pytest.mark.parametrize(
@@ -78,29 +78,29 @@ def test_config_set_refuses(words: tuple[str, ...], reply: bytes) -> None:
 
 
 def test_config_resetstat() -> None:
-    served = EngineHarness()
-    served.call("GET", "k")
-    served.call("NOSUCH")
-    served.call("CONFIG", "RESETSTAT")
-    told = fields(served.call("INFO", "everything"))
+    harness = EngineHarness()
+    harness.call("GET", "k")
+    harness.call("NOSUCH")
+    harness.call("CONFIG", "RESETSTAT")
+    told = fields(harness.call("INFO", "everything"))
     assert (told["keyspace_misses"], told["total_error_replies"]) == ("0", "0")
     assert "cmdstat_get" not in told
 
 
 def test_config_rewrite() -> None:
-    served = EngineHarness()
-    assert served.call("CONFIG", "REWRITE") == OK
-    served.host.refuses = "The server is running without a config file"
-    assert served.call("CONFIG", "REWRITE") == b"ERR The server is running without a config file"
+    harness = EngineHarness()
+    assert harness.call("CONFIG", "REWRITE") == OK
+    harness.host.refuses = "The server is running without a config file"
+    assert harness.call("CONFIG", "REWRITE") == b"ERR The server is running without a config file"
 
 
 def test_time_and_saves() -> None:
-    served = EngineHarness()
-    assert served.call("TIME") == [b"%d" % (NOW_MS // 1000), b"7"]
-    assert served.call("LASTSAVE") == 1234
-    assert (served.call("SAVE"), served.call("BGSAVE")) == (OK, b"Background saving started")
-    served.host.refuses = "Background save already in progress"
-    assert served.call("BGSAVE") == b"ERR Background save already in progress"
+    harness = EngineHarness()
+    assert harness.call("TIME") == [b"%d" % (NOW_MS // 1000), b"7"]
+    assert harness.call("LASTSAVE") == 1234
+    assert (harness.call("SAVE"), harness.call("BGSAVE")) == (OK, b"Background saving started")
+    harness.host.refuses = "Background save already in progress"
+    assert harness.call("BGSAVE") == b"ERR Background save already in progress"
 
 
 @pytest.mark.parametrize(
@@ -113,30 +113,30 @@ def test_time_and_saves() -> None:
     ],
 )
 def test_shutdown(words: tuple[str, ...], asked: tuple[bool | None, bool, bool, bool]) -> None:
-    served = EngineHarness()
-    assert served.call("SHUTDOWN", *words) is NO_REPLY
-    assert served.host.shutdowns == [asked]
+    harness = EngineHarness()
+    assert harness.call("SHUTDOWN", *words) is NO_REPLY
+    assert harness.host.shutdowns == [asked]
 
 
 @pytest.mark.parametrize(
     "words", [("X",), ("SAVE", "NOSAVE"), ("ABORT", "NOW"), ("ABORT",), ("FAILOVER", "ABORT"), ("FAILOVER",)]
 )
 def test_a_shutdown_that_is_none(words: tuple[str, ...]) -> None:
-    served = EngineHarness()
-    assert isinstance(served.call("SHUTDOWN", *words), ErrorReply)
-    assert served.host.shutdowns == []
+    harness = EngineHarness()
+    assert isinstance(harness.call("SHUTDOWN", *words), ErrorReply)
+    assert harness.host.shutdowns == []
 
 
 def test_slowlog_and_latency() -> None:
-    served = EngineHarness()
-    served.call("CONFIG", "SET", "slowlog-log-slower-than", "1000", "latency-monitor-threshold", "5")
-    served.stopwatch.step_usec = 6000
-    served.call("SET", "k", "v")
-    served.stopwatch.step_usec = 0
-    entries = served.call("SLOWLOG", "GET")
+    harness = EngineHarness()
+    harness.call("CONFIG", "SET", "slowlog-log-slower-than", "1000", "latency-monitor-threshold", "5")
+    harness.stopwatch.step_usec = 6000
+    harness.call("SET", "k", "v")
+    harness.stopwatch.step_usec = 0
+    entries = harness.call("SLOWLOG", "GET")
     assert entries == [[0, NOW_MS // 1000, 6000, [b"SET", b"k", b"v"], b"127.0.0.1:5000", b""]]
-    assert served.call("SLOWLOG", "LEN") == 1
-    assert served.call("LATENCY", "LATEST") == [[b"command", NOW_MS // 1000, 6, 6]]
-    assert served.call("LATENCY", "HISTORY", "command") == [[NOW_MS // 1000, 6]]
-    assert (served.call("LATENCY", "RESET"), served.call("LATENCY", "LATEST")) == (1, [])
-    assert (served.call("SLOWLOG", "RESET"), served.call("SLOWLOG", "LEN")) == (OK, 0)
+    assert harness.call("SLOWLOG", "LEN") == 1
+    assert harness.call("LATENCY", "LATEST") == [[b"command", NOW_MS // 1000, 6, 6]]
+    assert harness.call("LATENCY", "HISTORY", "command") == [[NOW_MS // 1000, 6]]
+    assert (harness.call("LATENCY", "RESET"), harness.call("LATENCY", "LATEST")) == (1, [])
+    assert (harness.call("SLOWLOG", "RESET"), harness.call("SLOWLOG", "LEN")) == (OK, 0)

@@ -61,29 +61,29 @@ def test_the_history_has_nothing_to_do_with_it() -> None:
 
 
 def test_who_waits_is_given_what_has_been_idle_for_long_enough_meanwhile() -> None:
-    served = EngineHarness()
-    waiting = Client(served)
-    served.call("XADD", "s", "1-1", "f", "v")
-    served.call("XGROUP", "CREATE", "s", "g", 0)
-    served.call("XREADGROUP", "GROUP", "g", "ann", "STREAMS", "s", ">")
+    harness = EngineHarness()
+    waiting = Client(harness)
+    harness.call("XADD", "s", "1-1", "f", "v")
+    harness.call("XGROUP", "CREATE", "s", "g", 0)
+    harness.call("XREADGROUP", "GROUP", "g", "ann", "STREAMS", "s", ">")
     assert waiting.call(*WAITS.split()) is LATER
-    served.clock.now_ms += 999
-    served.engine.tick()
-    served.call("XCLAIM", "s", "g", "eve", 0, "1-1")
-    served.clock.now_ms += 999
-    served.engine.tick()
+    harness.clock.now_ms += 999
+    harness.engine.tick()
+    harness.call("XCLAIM", "s", "g", "eve", 0, "1-1")
+    harness.clock.now_ms += 999
+    harness.engine.tick()
     assert waiting.got == []
-    served.clock.now_ms += 1
-    served.engine.tick()
+    harness.clock.now_ms += 1
+    harness.engine.tick()
     assert waiting.got == [[[b"s", [[b"1-1", CONTENT, 1000, 2]]]]]
 
 
 def test_a_new_entry_ends_the_wait_too() -> None:
-    served = EngineHarness()
-    waiting = Client(served)
-    served.call("XGROUP", "CREATE", "s", "g", 0, "MKSTREAM")
+    harness = EngineHarness()
+    waiting = Client(harness)
+    harness.call("XGROUP", "CREATE", "s", "g", 0, "MKSTREAM")
     assert waiting.call(*WAITS.split()) is LATER
-    served.call("XADD", "s", "1-1", "f", "v")
+    harness.call("XADD", "s", "1-1", "f", "v")
     assert waiting.got == [[[b"s", [[b"1-1", CONTENT, 0, 0]]]]]
 
 

@@ -46,24 +46,24 @@ def test_acknowledging_is_propagated_and_tells_of_no_event() -> None:
 
 
 def test_watchers_of_a_stream_do_not_mind_its_groups() -> None:
-    served = EngineHarness()
-    other = Client(served)
-    served.call("XADD", "s", "1-1", "f", "v")
-    served.call("WATCH", "s")
+    harness = EngineHarness()
+    other = Client(harness)
+    harness.call("XADD", "s", "1-1", "f", "v")
+    harness.call("WATCH", "s")
     other.call("XGROUP", "CREATE", "s", "g", 0)
-    served.call("MULTI")
-    served.call("PING")
-    assert isinstance(served.call("EXEC"), list)
+    harness.call("MULTI")
+    harness.call("PING")
+    assert isinstance(harness.call("EXEC"), list)
 
 
 def test_who_waits_for_a_group_is_told_that_it_is_gone() -> None:
-    served = EngineHarness()
-    waiting = Client(served)
-    served.call("XGROUP", "CREATE", "s", "g", "$", "MKSTREAM")
+    harness = EngineHarness()
+    waiting = Client(harness)
+    harness.call("XGROUP", "CREATE", "s", "g", "$", "MKSTREAM")
     assert waiting.call("XREADGROUP", "GROUP", "g", "ann", "BLOCK", 0, "STREAMS", "s", ">") is LATER
-    served.call("XGROUP", "CREATE", "s", "h", "$")
+    harness.call("XGROUP", "CREATE", "s", "h", "$")
     assert waiting.got == []
-    served.call("XGROUP", "DESTROY", "s", "g")
+    harness.call("XGROUP", "DESTROY", "s", "g")
     [reply] = waiting.got
     assert isinstance(reply, ErrorReply) and reply.startswith(b"NOGROUP the consumer group this client")
 

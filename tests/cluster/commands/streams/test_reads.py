@@ -17,77 +17,77 @@ GROUP_WAITS = "XREADGROUP GROUP g ann BLOCK 0 STREAMS s >"
 
 def waiting(request: str) -> tuple[EngineHarness, Client]:
     """A client that waits for a stream, which has 1-1 and a group that has read it."""
-    served = EngineHarness()
-    client = Client(served)
-    served.call("XADD", "s", "1-1", "f", "v")
-    served.call("XGROUP", "CREATE", "s", "g", "$")
+    harness = EngineHarness()
+    client = Client(harness)
+    harness.call("XADD", "s", "1-1", "f", "v")
+    harness.call("XGROUP", "CREATE", "s", "g", "$")
     assert client.call(*request.split()) is LATER
-    return served, client
+    return harness, client
 
 
 @pytest.mark.parametrize("request_", [WAITS, GROUP_WAITS])
 def test_a_new_entry_ends_the_wait(request_: str) -> None:
-    served, client = waiting(request_)
-    served.call("XDEL", "s", "1-1")
+    harness, client = waiting(request_)
+    harness.call("XDEL", "s", "1-1")
     assert client.got == []
-    served.call("XADD", "s", "2-1", "f", "v")
+    harness.call("XADD", "s", "2-1", "f", "v")
     assert client.got == [[[b"s", [ENTRY]]]]
 
 
 def test_consumers_get_an_entry_each() -> None:
-    served, client = waiting(GROUP_WAITS)
-    second = Client(served)
+    harness, client = waiting(GROUP_WAITS)
+    second = Client(harness)
     second.call(*GROUP_WAITS.replace("ann", "bob").split())
-    served.call("XADD", "s", "2-1", "f", "v")
+    harness.call("XADD", "s", "2-1", "f", "v")
     assert (len(client.got), second.got) == (1, [])
-    served.call("XADD", "s", "3-1", "f", "v")
+    harness.call("XADD", "s", "3-1", "f", "v")
     assert second.got == [[[b"s", [[b"3-1", [b"f", b"v"]]]]]]
 
 
 def test_readers_all_get_an_entry() -> None:
-    served, client = waiting(WAITS)
-    second = Client(served)
+    harness, client = waiting(WAITS)
+    second = Client(harness)
     second.call(*WAITS.split())
-    served.call("XADD", "s", "2-1", "f", "v")
+    harness.call("XADD", "s", "2-1", "f", "v")
     assert client.got == second.got == [[[b"s", [ENTRY]]]]
 
 
 @pytest.mark.parametrize("request_", ["DEL s", "SET s x", "RENAME s t", "FLUSHALL"])
 def test_a_group_whose_stream_is_gone_is_not_waited_for(request_: str) -> None:
-    served, client = waiting(GROUP_WAITS)
-    served.call(*request_.split())
+    harness, client = waiting(GROUP_WAITS)
+    harness.call(*request_.split())
     [reply] = client.got
     assert isinstance(reply, ErrorReply) and reply == b"UNBLOCKED the stream key no longer exists"
 
 
 def test_a_reader_waits_for_the_stream_to_come_back() -> None:
-    served, client = waiting(WAITS)
-    served.call("DEL", "s")
-    served.call("XADD", "s", "1-1", "f", "v")
+    harness, client = waiting(WAITS)
+    harness.call("DEL", "s")
+    harness.call("XADD", "s", "1-1", "f", "v")
     assert client.got == []
-    served.call("XADD", "s", "2-1", "f", "v")
+    harness.call("XADD", "s", "2-1", "f", "v")
     assert client.got == [[[b"s", [ENTRY]]]]
 
 
 def test_a_wait_is_over_in_time() -> None:
-    served, client = waiting("XREAD BLOCK 100 STREAMS s none $ $")
-    served.clock.now_ms += 101
-    served.engine.tick()
+    harness, client = waiting("XREAD BLOCK 100 STREAMS s none $ $")
+    harness.clock.now_ms += 101
+    harness.engine.tick()
     assert client.got == [NULL_ARRAY]
 
 
 def test_nothing_waits_inside_a_transaction() -> None:
-    served = EngineHarness()
-    served.call("MULTI")
-    served.call("XREAD", "BLOCK", 0, "STREAMS", "s", "$")
-    assert served.call("EXEC") == [NULL_ARRAY]
+    harness = EngineHarness()
+    harness.call("MULTI")
+    harness.call("XREAD", "BLOCK", 0, "STREAMS", "s", "$")
+    assert harness.call("EXEC") == [NULL_ARRAY]
 
 
 def test_a_served_wait_is_propagated_as_a_claim() -> None:
-    served, _client = waiting(GROUP_WAITS)
-    served.feeds()
-    served.call("XADD", "s", "2-1", "f", "v")
-    fed = served.feeds()
+    harness, _client = waiting(GROUP_WAITS)
+    harness.feeds()
+    harness.call("XADD", "s", "2-1", "f", "v")
+    fed = harness.feeds()
     assert b"XADD" in fed and b"XCLAIM" in fed and b"XREADGROUP" not in fed
 
 

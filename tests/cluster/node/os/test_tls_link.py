@@ -84,7 +84,7 @@ def test_a_client_with_a_bad_certificate_receives_the_tls_alert(
     listener = world.listen("127.0.0.1", 0, Recorder, tls="clients")
     identity = getattr(certificates, name, None)
     context = tls_context(
-        certificates.authority, *((identity.certificate, identity.key) if identity else (None, None))
+        certificates.ca_file, *((identity.certificate, identity.key) if identity else (None, None))
     )
 
     def ping() -> str:

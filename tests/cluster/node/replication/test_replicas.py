@@ -62,7 +62,7 @@ def test_a_write_is_sent_to_replicas_before_any_reply(monkeypatch: pytest.Monkey
     write = SimLink.write
 
     def note(link: SimLink, data: bytes | bytearray) -> None:
-        if link.place.host == one.host:
+        if link.owner.host == one.host:
             sent.append(bytes(data))
         write(link, data)
 

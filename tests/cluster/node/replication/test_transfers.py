@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.types import ErrorReply, Reply
-from starling.tools.sim.clock import Event
+from starling.tools.sim.clock import ScheduledEvent
 from starling.tools.sim.nodes.cluster import PORT, SimCluster, SimHost
 from starling.tools.sim.nodes.world import SimDisk, SimWorld
 from tests.cluster.node.single import PORT as SINGLE_PORT
@@ -126,7 +126,7 @@ def test_all_transfers_share_a_timer() -> None:
     set_timers: list[int] = []
     call_at = one.world.call_at
 
-    def counted(when_ms: int, callback: Callable[[], None]) -> Event:
+    def counted(when_ms: int, callback: Callable[[], None]) -> ScheduledEvent:
         if when_ms > one.world.now_ms() + 900:
             set_timers.append(when_ms)
         return call_at(when_ms, callback)
