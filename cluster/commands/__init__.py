@@ -1,4 +1,4 @@
-"""A folder for each family of commands. Importing the package imports them all: so the table is filled."""
+"""The built-in commands, one subpackage per family. Importing this package registers them all."""
 
 from importlib import import_module
 from pkgutil import walk_packages
@@ -9,4 +9,4 @@ for module in walk_packages(__path__, f"{__name__}."):
     import_module(module.name)
 
 BUILT_IN = frozenset(spec for top in COMMANDS.values() for spec in (top, *top.subcommands.values()))
-"""Commands that are declared later come from library files."""
+"""The built-in commands and subcommands. Any command registered later comes from a Python library file."""

@@ -1,8 +1,7 @@
-"""Numbers and ranges as clients write them: read as strictly as Redis reads them, and written as it does.
+"""Parsers for the numbers, ranges and SCAN options in command arguments, exactly as strict as Redis.
 
-Redis reads integers by its own strict rules (no sign but a minus, no leading zeros, no spaces) and doubles by
-C's strtod. Both are kept here exactly, so that a value that one server takes is taken, printed and replicated
-alike by the other.
+Redis parses integers by its own rules (no plus sign, leading zeros or spaces) and doubles with C's strtod.
+This module reproduces both, so that Starling and Redis accept, print and replicate the same values.
 """
 
 from __future__ import annotations
@@ -30,7 +29,7 @@ _LONGEST_INTEGER = 20
 
 
 def integer(text: bytes, message: str = NOT_AN_INTEGER) -> int:
-    """A signed 64-bit integer. Raises CommandError(message)."""
+    """Parses a signed 64-bit integer. Raises CommandError(message) if the text is not one."""
     try:
         return parse_integer(text)
     except ValueError:
@@ -38,7 +37,7 @@ def integer(text: bytes, message: str = NOT_AN_INTEGER) -> int:
 
 
 def integer_between(text: bytes, low: int, high: int, message: str) -> int:
-    """An integer within bounds, both included; the same error for one that is none."""
+    """Parses an integer from `low` to `high` inclusive. Raises CommandError(message) for any other text."""
     value = integer(text, message)
     if not low <= value <= high:
         raise CommandError(message)
@@ -46,7 +45,7 @@ def integer_between(text: bytes, low: int, high: int, message: str) -> int:
 
 
 def positive(text: bytes, message: str = NOT_POSITIVE) -> int:
-    """An integer that is not negative (Redis's word for it is positive)."""
+    """Parses an integer >= 0, which Redis's error messages call "positive"."""
     return integer_between(text, 0, INT64_MAX, message)
 
 
@@ -64,9 +63,9 @@ INFINITE = re.compile(rb"([+-]?)inf(?:inity)?\Z", re.IGNORECASE)
 
 
 def strtod(text: bytes) -> float:
-    """What C's strtod makes of the whole text: decimal, hexadecimal or an infinity. Raises ValueError.
+    """Parses the whole text like C's strtod: decimal, hexadecimal or infinity. Raises ValueError.
 
-    A number too great for a double is an infinity, as in C. NaN is refused here, as no caller takes it.
+    As in C, overflow gives infinity. NaN is rejected because no caller accepts it.
     """
     try:
         return parse_decimal(text)
@@ -84,7 +83,7 @@ def _hexadecimal_double(text: bytes) -> float:
 
 
 def parse_double(text: bytes) -> float:
-    """A double or an infinity. Raises ValueError, also where a finite one falls to 0 or beyond all."""
+    """Parses a double or infinity. Raises ValueError for invalid text, overflow or underflow to 0."""
     value = strtod(text)
     if (value - value != 0 and INFINITE.match(text) is None) or (
         value == 0 and text != b"0" and _is_not_zero(text)
@@ -99,7 +98,7 @@ def _is_not_zero(text: bytes) -> bool:
 
 
 def double(text: bytes, message: str = NOT_A_FLOAT) -> float:
-    """A double. Raises CommandError(message)."""
+    """Parses a double. Raises CommandError(message) if the text is not one."""
     try:
         return parse_double(text)
     except ValueError:
@@ -107,20 +106,20 @@ def double(text: bytes, message: str = NOT_A_FLOAT) -> float:
 
 
 def format_double(value: float) -> bytes:
-    """A double as Redis 7.0 prints it: 17 significant digits, "inf", "-inf"."""
+    """Formats a double as Redis 7.0 does: 17 significant digits, "inf" or "-inf"."""
     return b"%.17g" % value
 
 
-# Ranges of sorted sets
+# Sorted set ranges
 
 
 def score_range(low: bytes, high: bytes) -> ScoreRange:
-    """A range as ZRANGEBYSCORE takes it: "1", "(1", "-inf". Raises CommandError."""
+    """Parses ZRANGEBYSCORE bounds such as "1", "(1" and "-inf". Raises CommandError."""
     return ScoreRange(_score_bound(low), _score_bound(high), low.startswith(b"("), high.startswith(b"("))
 
 
 def _score_bound(text: bytes) -> float:
-    """Read by strtod alone, as Redis does here: leading spaces pass, and so does an empty text, as 0."""
+    """Parses a score bound with plain strtod, like Redis: leading spaces are allowed and "" means 0."""
     number = text[1:] if text.startswith(b"(") else text
     if 0 in number:
         number = number.partition(b"\0")[0]
@@ -133,7 +132,7 @@ def _score_bound(text: bytes) -> float:
 
 
 def lex_range(low: bytes, high: bytes) -> LexRange:
-    """A range as ZRANGEBYLEX takes it: "-", "[a", "(a", "+". Raises CommandError."""
+    """Parses ZRANGEBYLEX bounds such as "-", "[a", "(a" and "+". Raises CommandError."""
     low_side, low_member, low_exclusive = _lex_bound(low)
     high_side, high_member, high_exclusive = _lex_bound(high)
     empty = low_side > 0 or high_side < 0
@@ -141,7 +140,7 @@ def lex_range(low: bytes, high: bytes) -> LexRange:
 
 
 def _lex_bound(text: bytes) -> tuple[int, bytes | None, bool]:
-    """(-1, 0 or 1 for "-", a member or "+"; the member; whether it is excluded)."""
+    """Returns (side, member, is exclusive). The side is -1 for "-", 1 for "+" and 0 for a member."""
     if text in (b"-", b"+"):
         return (-1 if text == b"-" else 1), None, False
     if text[:1] in (b"[", b"("):
@@ -149,13 +148,13 @@ def _lex_bound(text: bytes) -> tuple[int, bytes | None, bool]:
     raise CommandError("ERR min or max not valid string range item")
 
 
-# SCAN and its kin
+# The SCAN family
 
 _CURSOR = re.compile(rb"([+-]?)(\d*)\Z")
 
 
 def scan_cursor(text: bytes) -> int:
-    """A cursor, read as C's strtoul reads it. Raises CommandError."""
+    """Parses a SCAN cursor like C's strtoul. Raises CommandError."""
     match = _CURSOR.match(text.partition(b"\0")[0])
     value = int(match[2][-_LONGEST_INTEGER - 1 :] or 0) if match else UINT64_MAX + 1
     if match is None or value > UINT64_MAX or (match[1] and not match[2]):
@@ -165,34 +164,34 @@ def scan_cursor(text: bytes) -> int:
 
 @dataclass(frozen=True, slots=True)
 class ScanOptions:
-    """`pattern` is None when every member matches; `kind` is what SCAN's TYPE asks for."""
+    """Parsed SCAN options. `pattern` is None if everything matches; `kind` is the TYPE filter."""
 
     count: int = 10
     pattern: bytes | None = None
     kind: bytes | None = None
 
 
-def scan_options(words: Sequence[bytes], *, takes_type: bool = False) -> ScanOptions:
-    """[MATCH pattern] [COUNT count], and TYPE for SCAN itself. Raises CommandError."""
+def scan_options(args: Sequence[bytes], *, takes_type: bool = False) -> ScanOptions:
+    """Parses [MATCH pattern] [COUNT count], and [TYPE type] if `takes_type`. Raises CommandError."""
     count, pattern, kind = 10, None, None
-    for at in range(0, len(words), 2):
-        if at + 1 == len(words):
+    for pos in range(0, len(args), 2):
+        if pos + 1 == len(args):
             raise CommandError(SYNTAX)
-        word, value = words[at].lower(), words[at + 1]
-        if word == b"count":
+        arg, value = args[pos].lower(), args[pos + 1]
+        if arg == b"count":
             count = integer(value)
             if count < 1:
                 raise CommandError(SYNTAX)
-        elif word == b"match":
+        elif arg == b"match":
             pattern = None if value == b"*" else value
-        elif word == b"type" and takes_type:
+        elif arg == b"type" and takes_type:
             kind = value.lower()
         else:
             raise CommandError(SYNTAX)
     return ScanOptions(count, pattern, kind)
 
 
-def check_flush_mode(words: tuple[bytes, ...], wrong: str) -> None:
-    """Of what removes a lot: [ASYNC | SYNC]. Raises CommandError."""
-    if len(words) > 1 or any(word.upper() not in (b"SYNC", b"ASYNC") for word in words):
-        raise CommandError(wrong)
+def check_flush_mode(args: tuple[bytes, ...], message: str) -> None:
+    """Validates the [ASYNC | SYNC] option of a flush command. Raises CommandError(message)."""
+    if len(args) > 1 or any(arg.upper() not in (b"SYNC", b"ASYNC") for arg in args):
+        raise CommandError(message)

@@ -1,24 +1,26 @@
-"""How a command waits: its timeout, and the one call that makes it wait.
+"""Helpers for blocking commands: timeout parsing and wait_for(), which blocks the client.
 
     def attempt(key: bytes) -> Reply:
-        return ...  # what the command replies now that `key` may have what it wants; LATER: go on waiting
+        return ...  # the reply now that `key` has changed, or LATER to stay blocked
 
     @command("BLPOP", ...)
-    def blpop(ctx: Context, *words: bytes) -> Reply:
-        deadline_ms = timeout_s(ctx, words[-1])
-        ...  # look for what is there already, and reply with it
+    def blpop(ctx: Context, *args: bytes) -> Reply:
+        deadline_ms = timeout_s(ctx, args[-1])
+        ...  # reply immediately if an element is available
         return wait_for(ctx, keys, attempt, kind=List, deadline_ms=deadline_ms)
 
-`attempt(key)` runs later, as a part of no request: on the same ctx, behind the request (the whole EXEC or
-script) that changed the key, once for each such change, in order of arrival among the clients that wait for
-the key. With `kind` it runs only while the key holds a value of that class, so it need not ask; with None it
-runs at every change, also when the key has gone or holds another type: that is for XREADGROUP, which must
-tell its client so. It may raise CommandError: the client gets the error and waits no more. It propagates what
-it does with ctx.propagate_instead() (BLPOP's is LPOP), as ctx.changed() alone would repeat the whole blocking
-command.
+`attempt(key)` runs outside any request, on the same ctx, after the request (or the whole EXEC or script) that
+changed the key. It runs once per change, and clients blocked on a key are tried in arrival order.
 
-Every ctx.changed() on a key makes it ready; nothing else needs to be called. Inside EXEC or a script, and in
-a primary's stream, nothing can wait: wait_for() then gives `in_exec` at once.
+- If `kind` is a class, `attempt` runs only while the key holds that type, so it needs no type check.
+- If `kind` is None, it runs on every change, including deletion and a change of type. XREADGROUP needs this
+  to report those cases to its client.
+- If it raises CommandError, the client gets the error and is unblocked.
+- It must propagate its effect with ctx.propagate_instead() (BLPOP propagates LPOP). With ctx.changed() alone,
+  the blocking command itself would be propagated.
+
+Every ctx.changed() marks the key as ready, so writers need no extra call. Commands cannot block inside EXEC,
+a script or the replication stream; there wait_for() returns `in_exec` immediately.
 """
 
 from __future__ import annotations
@@ -44,22 +46,23 @@ _V = TypeVar("_V", List, SortedSet)
 
 
 def timeout_s(ctx: Context, text: bytes) -> int:
-    """The deadline (unix milliseconds, 0 for never) that a timeout in seconds means. Raises CommandError.
+    """Converts a timeout in seconds to a deadline in Unix milliseconds (0: never). Raises CommandError.
 
-    Redis 7.0 also calls a timeout negative that is infinite or has more milliseconds than 64 bits.
+    Like Redis 7.0, this reports a timeout as negative if it is infinite or overflows 64-bit milliseconds.
     """
     number = long_double(text, NOT_A_FLOAT_TIMEOUT)
     if number is None:
         raise CommandError(NEGATIVE_TIMEOUT)
     mantissa, scale = number
-    # Rounded up: never early.
+    # Round up, so that the timeout never fires early.
     left_ms = -(-1000 * mantissa >> scale) if scale > 0 else 1000 * mantissa << -scale
     return _deadline(ctx, left_ms)
 
 
 def timeout_ms(ctx: Context, text: bytes) -> int:
-    """The deadline (unix milliseconds, 0 for never) that a timeout in milliseconds means. Raises
-    CommandError."""
+    """Converts a timeout in milliseconds to a deadline in Unix milliseconds (0: never). Raises
+    CommandError.
+    """
     return _deadline(ctx, integer(text, NOT_AN_INTEGER_TIMEOUT))
 
 
@@ -79,10 +82,10 @@ def wait_for(
     in_exec: Reply = NULL_ARRAY,
     grows: bool = False,
 ) -> Reply:
-    """Makes the client wait for one of the keys: LATER, or `in_exec` where nothing can wait.
+    """Blocks the client on `keys` and returns LATER, or returns `in_exec` if blocking is not allowed.
 
-    When the deadline has passed the client gets a null array. With `grows` a list that is there already may
-    come to have what the client wants. See the top of this file for the rest.
+    On timeout the client gets a null array. Set `grows` if pushes to an existing list can satisfy the client,
+    and not only the creation of the key. The module docstring describes `attempt` and `kind`.
     """
     server = ctx.server
     if server.runner.is_nested():
@@ -99,11 +102,13 @@ def _null_array() -> Reply:
     return NULL_ARRAY
 
 
-def first_or_wait(
+def pop_or_block(
     ctx: Context, keys: Sequence[bytes], kind: type[_V], pop: Callable[[bytes, _V], Reply], deadline_ms: int
 ) -> Reply:
-    """Pops from the first of the keys that has a collection of this kind, or from the first that will have
-    one. Raises CommandError where a key before it has another type."""
+    """Pops from the first of `keys` that holds a `kind` collection, or blocks until one does.
+
+    Raises CommandError if an earlier key holds another type.
+    """
     for key in keys:
         value = ctx.db.typed_for_write(key, kind)
         if value is not None:

@@ -1,4 +1,4 @@
-"""What the commands of hashes, lists, sets and sorted sets have in common."""
+"""Helpers shared by the hash, list, set and sorted set commands."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from starling.protocol.glob import matcher
 from starling.protocol.resp.types import Reply
 
 REPEATS_MAX: Final = 1 << 22
-"""How many random members one request may draw, repeats among them. Redis has no bound but its memory."""
+"""The most random members that one request may draw with repeats. Redis is limited only by memory."""
 
 NO_KEYS: Final = "ERR numkeys should be greater than 0"
 
@@ -25,39 +25,42 @@ _S = TypeVar("_S", Hash, Set, SortedSet)
 
 
 def removed(ctx: Context, key: bytes, event: bytes, count: int, value: Sized) -> None:
-    """Says that so many members have gone from a key's value, and removes the key when they were the last."""
+    """Reports that `count` members were removed from a collection, and deletes the key if it is now empty."""
     ctx.changed(key, event, count)
     if not len(value) and ctx.db.delete(key):
         ctx.changed(key, b"del", 0)
 
 
 def wrong_arity(name: str) -> CommandError:
-    """For what a declared arity alone cannot tell."""
+    """Returns the arity error, for argument counts that the declared arity cannot check."""
     return CommandError(f"ERR wrong number of arguments for '{name}' command")
 
 
-def store_result(ctx: Context, key: bytes, event: bytes, made: Set | SortedSet, changes: int = 1) -> int:
-    """What SINTERSTORE and its kin do with a result: an empty one removes the key, also one that is over but
-    still there, as in Redis. The reply is its size; it counts as so many changes."""
-    if len(made):
-        ctx.db.put(key, made)
+def store_result(ctx: Context, key: bytes, event: bytes, result: Set | SortedSet, changes: int = 1) -> int:
+    """Stores the result of a command such as SINTERSTORE, and returns its size.
+
+    An empty result deletes the destination, even one that has already expired, as in Redis. `changes` is
+    added to the dirty counter.
+    """
+    if len(result):
+        ctx.db.put(key, result)
         ctx.changed(key, event, changes)
     elif ctx.db.discard(key):
         ctx.changed(key, b"del")
-    return len(made)
+    return len(result)
 
 
-def first_of_several(
-    numkeys: bytes, words: Sequence[bytes], sides: tuple[bytes, bytes]
+def parse_mpop_args(
+    numkeys: bytes, args: Sequence[bytes], sides: tuple[bytes, bytes]
 ) -> tuple[Sequence[bytes], bool, int]:
-    """What LMPOP and ZMPOP are asked for: the keys, whether to pop at the first of `sides`, and how many.
+    """Parses the arguments of LMPOP or ZMPOP into (keys, whether the side is `sides[0]`, count).
 
     Raises CommandError.
     """
     size = integer_between(numkeys, 1, INT64_MAX, NO_KEYS)
-    if size >= len(words):
+    if size >= len(args):
         raise CommandError(SYNTAX)
-    side, options = words[size].lower(), words[size + 1 :]
+    side, options = args[size].lower(), args[size + 1 :]
     if side not in sides:
         raise CommandError(SYNTAX)
     count = 1
@@ -67,13 +70,13 @@ def first_of_several(
         count = integer_between(options[1], 1, INT64_MAX, "ERR count should be greater than 0")
         if len(options) > 2:
             raise CommandError(SYNTAX)
-    return words[:size], side == sides[0], count
+    return args[:size], side == sides[0], count
 
 
 def random_count(text: bytes, *, doubled: bool = False) -> int:
-    """How many random members a client wants, negative when repeats are welcome. Raises CommandError.
+    """Parses the count of SRANDMEMBER, HRANDFIELD or ZRANDMEMBER. Raises CommandError.
 
-    `doubled` is for replies that hold two elements a member.
+    A negative count allows repeats. Set `doubled` if the reply has two elements per member.
     """
     count = integer(text)
     if count < -INT64_MAX:
@@ -83,8 +86,8 @@ def random_count(text: bytes, *, doubled: bool = False) -> int:
     return count
 
 
-def random_places(source: Random, size: int, count: int) -> Sequence[int]:
-    """Places below `size`: `count` distinct ones (at most all), or with repeats when `count` is negative."""
+def random_indexes(source: Random, size: int, count: int) -> Sequence[int]:
+    """Returns up to `count` distinct random indexes below `size`. A negative count allows repeats."""
     if count >= size:
         return range(size)
     if count >= 0:
@@ -93,7 +96,7 @@ def random_places(source: Random, size: int, count: int) -> Sequence[int]:
 
 
 def pairs(ctx: Context, items: Iterable[tuple[bytes, Reply]]) -> list[Reply]:
-    """Members with what belongs to them: a flat array in RESP2, an array of pairs in RESP3."""
+    """Formats (member, value) pairs as a flat array in RESP2 and as an array of pairs in RESP3."""
     if ctx.session.protocol == 3:
         return [[member, rest] for member, rest in items]
     return [part for item in items for part in item]
@@ -102,7 +105,7 @@ def pairs(ctx: Context, items: Iterable[tuple[bytes, Reply]]) -> list[Reply]:
 def scan(
     ctx: Context, key: bytes, kind: type[_S], cursor_text: bytes, options: Sequence[bytes]
 ) -> tuple[_S | None, int, list[bytes]]:
-    """What HSCAN, SSCAN and ZSCAN share: the value, the cursor to go on with and the members of this piece.
+    """Runs one step of HSCAN, SSCAN or ZSCAN and returns (value, next cursor, members).
 
     Raises CommandError.
     """
@@ -110,17 +113,20 @@ def scan(
     value = ctx.db.typed(key, kind)
     if value is None:
         return None, 0, []
-    wanted = scan_options(options)
-    following, members = value.scan(cursor, wanted.count)
-    if wanted.pattern is not None:
-        matches = matcher(wanted.pattern)
+    scan_args = scan_options(options)
+    next_cursor, members = value.scan(cursor, scan_args.count)
+    if scan_args.pattern is not None:
+        matches = matcher(scan_args.pattern)
         members = [member for member in members if matches(member)]
-    return value, following, members
+    return value, next_cursor, members
 
 
-def without(members: Collection[bytes], others: Iterable[Collection[bytes]]) -> Iterator[bytes]:
-    """The members that none of `others` has, in order. Each of those costs the smaller of its own size and
-    that of `members`: a lookup in each for every member would be quadratic with many small ones."""
+def difference(members: Collection[bytes], others: Iterable[Collection[bytes]]) -> Iterator[bytes]:
+    """Yields, in order, the members that are in none of `others`.
+
+    Each of `others` costs the smaller of its own size and the size of `members`. Looking up every member in
+    every collection would be quadratic when there are many small collections.
+    """
     small: set[bytes] = set()
     excluded: list[Collection[bytes]] = [small]
     for other in others:

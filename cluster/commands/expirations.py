@@ -1,4 +1,4 @@
-"""When a key is to expire, as the options of SET and GETEX and the commands of the EXPIRE family say it."""
+"""Parses expiry times and the options of SET, GETEX and the EXPIRE family."""
 
 from __future__ import annotations
 
@@ -19,17 +19,20 @@ TIME_UNITS: Final = {
     b"EXAT": (SECOND_MS, False),
     b"PXAT": (1, False),
 }
-"""For each option that takes a time: its unit in milliseconds, and whether it counts from now."""
+"""Maps each expiry option to (its unit in milliseconds, whether it is relative to now)."""
 
 
 COMPARISONS: Final = (b"IFEQ", b"IFNE", b"IFDEQ", b"IFDNE")
-"""The conditions on a value: equal to another, or not; its digest equal to another, or not."""
+"""Accepts that compare the current value (IFEQ, IFNE) or its digest (IFDEQ, IFDNE) with an argument."""
 
 
 @dataclass(slots=True)
 class StringOptions:
-    """What SET and GETEX may say. `unit` is EX, PX, EXAT, PXAT or empty, `time` its argument; `compared` is
-    the argument of a condition on the value."""
+    """The parsed options of SET or GETEX.
+
+    `unit` is EX, PX, EXAT, PXAT or empty, and `time` is its argument. `compared` is the argument of IFEQ,
+    IFNE, IFDEQ or IFDNE.
+    """
 
     unit: bytes = b""
     time: bytes = b""
@@ -40,64 +43,64 @@ class StringOptions:
     persist: bool = False
 
     def expire_ms(self, ctx: Context, command: str) -> int:
-        """The expiry, 0 where none is asked for. Raises CommandError."""
+        """Returns the expiry in Unix milliseconds, or 0 if none was given. Raises CommandError."""
         if not self.unit:
             return 0
         unit_ms, relative = TIME_UNITS[self.unit]
-        return expiry_of_value(ctx, self.time, command, unit_ms=unit_ms, relative=relative)
+        return parse_set_expiry(ctx, self.time, command, unit_ms=unit_ms, relative=relative)
 
 
-def set_options(words: Sequence[bytes]) -> StringOptions:
-    """SET's options. Raises CommandError."""
+def set_options(args: Sequence[bytes]) -> StringOptions:
+    """Parses SET's options. Raises CommandError."""
     options = StringOptions()
-    rest = iter(words)
-    for word in rest:
-        name = word.upper()
+    rest = iter(args)
+    for arg in rest:
+        name = arg.upper()
         if name in (b"NX", b"XX") and options.condition in (b"", name):
             options.condition = name
         elif name in COMPARISONS and not options.condition:
-            options.condition, options.compared = name, _argument(rest)
+            options.condition, options.compared = name, _next_argument(rest)
         elif name == b"GET":
             options.get = True
         elif name == b"KEEPTTL" and not options.unit:
             options.keep = True
         elif not options.keep:
-            _take_time(options, name, rest)
+            _parse_time_option(options, name, rest)
         else:
             raise CommandError(SYNTAX)
     return options
 
 
-def getex_options(words: Sequence[bytes]) -> StringOptions:
-    """GETEX's options. Raises CommandError."""
+def getex_options(args: Sequence[bytes]) -> StringOptions:
+    """Parses GETEX's options. Raises CommandError."""
     options = StringOptions()
-    rest = iter(words)
-    for word in rest:
-        name = word.upper()
+    rest = iter(args)
+    for arg in rest:
+        name = arg.upper()
         if name == b"PERSIST" and not options.unit:
             options.persist = True
         elif not options.persist:
-            _take_time(options, name, rest)
+            _parse_time_option(options, name, rest)
         else:
             raise CommandError(SYNTAX)
     return options
 
 
-def _take_time(options: StringOptions, name: bytes, rest: Iterator[bytes]) -> None:
+def _parse_time_option(options: StringOptions, name: bytes, rest: Iterator[bytes]) -> None:
     if name not in TIME_UNITS or options.unit not in (b"", name):
         raise CommandError(SYNTAX)
-    options.unit, options.time = name, _argument(rest)
+    options.unit, options.time = name, _next_argument(rest)
 
 
-def _argument(rest: Iterator[bytes]) -> bytes:
-    word = next(rest, None)
-    if word is None:
+def _next_argument(rest: Iterator[bytes]) -> bytes:
+    arg = next(rest, None)
+    if arg is None:
         raise CommandError(SYNTAX)
-    return word
+    return arg
 
 
-def expiry_of_value(ctx: Context, text: bytes, command: str, *, unit_ms: int, relative: bool) -> int:
-    """The expiry (unix ms) that is given together with a value: it must be positive. Raises CommandError."""
+def parse_set_expiry(ctx: Context, text: bytes, command: str, *, unit_ms: int, relative: bool) -> int:
+    """Parses a SET-style expiry, which must be positive, into Unix milliseconds. Raises CommandError."""
     time = integer(text)
     at_ms = time * unit_ms + (ctx.now_ms if relative else 0)
     if time <= 0 or at_ms > INT64_MAX:
@@ -105,8 +108,10 @@ def expiry_of_value(ctx: Context, text: bytes, command: str, *, unit_ms: int, re
     return at_ms
 
 
-def expiry_of_key(ctx: Context, text: bytes, command: str, *, unit_ms: int, relative: bool) -> int:
-    """The expiry (unix ms) that EXPIRE and its kin set: it may well be over. Raises CommandError."""
+def parse_expire_time(ctx: Context, text: bytes, command: str, *, unit_ms: int, relative: bool) -> int:
+    """Parses an EXPIRE-style expiry, which may be in the past, into Unix milliseconds. Raises
+    CommandError.
+    """
     time_ms = integer(text) * unit_ms
     at_ms = time_ms + (ctx.now_ms if relative else 0)
     if time_ms < INT64_MIN or at_ms > INT64_MAX:
@@ -114,9 +119,11 @@ def expiry_of_key(ctx: Context, text: bytes, command: str, *, unit_ms: int, rela
     return at_ms
 
 
-def is_over(ctx: Context, at_ms: int) -> bool:
-    """Whether a key that is to expire then can be removed at once: a replica waits for its primary's word,
-    and whoever loads a file for its end."""
+def expires_now(ctx: Context, at_ms: int) -> bool:
+    """Whether a key that is given the expiry `at_ms` should be deleted immediately.
+
+    This is never true on a replica, which waits for its primary's DEL, or while data is being loaded.
+    """
     return at_ms <= ctx.now_ms and ctx.db.deletes_expired
 
 

@@ -1,4 +1,4 @@
-"""HELP of a command with subcommands, made from their declarations."""
+"""Builds the HELP reply of a container command from its subcommands' declarations."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from starling.protocol.resp.types import Reply, Status
 
 
 def wrong_subcommand(ctx: Context) -> CommandError:
-    """For a subcommand that is not there, or has more words than it can have."""
+    """Returns the error for an unknown subcommand or one with the wrong number of arguments."""
     name, subcommand = ctx.argv[0].upper(), c_string(ctx.argv[1], QUOTED_BYTES_MAX)
     return CommandError(
         b"ERR unknown subcommand or wrong number of arguments for '%b'. Try %b HELP." % (subcommand, name)
@@ -18,23 +18,23 @@ def wrong_subcommand(ctx: Context) -> CommandError:
 
 
 def help_of(name: str) -> Reply:
-    """What `CONFIG HELP` and the like answer."""
+    """Builds the HELP reply for the container command `name`, such as CONFIG."""
     lines = [f"{name.upper()} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:"]
     for child, spec in COMMANDS[name.lower().encode()].subcommands.items():
-        words = [child.decode().upper(), *(usage(argument) for argument in spec.arguments)]
-        lines += [" ".join(words), f"    {spec.summary}."]
+        parts = [child.decode().upper(), *(usage(argument) for argument in spec.arguments)]
+        lines += [" ".join(parts), f"    {spec.summary}."]
     return [Status(line.encode()) for line in lines]
 
 
 def usage(argument: Argument) -> str:
-    """One argument as a manual shows it: `[EX <seconds> | KEEPTTL]`."""
+    """Formats one argument in the style of the Redis docs, such as `[EX <seconds> | KEEPTTL]`."""
     parts = [usage(child) for child in argument.children]
     inner = (" | " if argument.kind == "oneof" else " ").join(parts)
     if not argument.children and argument.kind != "pure-token":
         inner = f"<{argument.name}>"
-    words = " ".join(word for word in (argument.token or "", inner) if word)
+    text = " ".join(part for part in (argument.token or "", inner) if part)
     if argument.multiple:
-        words = f"{words} [{words} ...]"
+        text = f"{text} [{text} ...]"
     if argument.optional:
-        return f"[{words}]"
-    return f"({words})" if argument.kind == "oneof" else words
+        return f"[{text}]"
+    return f"({text})" if argument.kind == "oneof" else text

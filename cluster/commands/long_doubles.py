@@ -1,6 +1,6 @@
-"""The operands of INCRBYFLOAT and HINCRBYFLOAT, which Redis keeps as x86's 80-bit long doubles.
+"""Emulates the x86 80-bit long double that Redis uses for INCRBYFLOAT and HINCRBYFLOAT.
 
-Rounded and printed as that processor does it, so that a sum is the same on every machine.
+Values are rounded and printed as on x86, so a sum is the same on every machine.
 """
 
 from __future__ import annotations
@@ -19,11 +19,11 @@ _PART_DIGITS = 4000
 _PART = 10**_PART_DIGITS
 _EXPONENT_DIGITS_MAX = 6
 _TEXT_EXPONENT_MAX = {10: 20_000, 16: 100_000}
-"""Beyond this, no mantissa that fits a text brings the number back to what a long double can hold."""
+"""The largest exponent accepted, by base. No mantissa within the length limit can offset a larger one."""
 
 
 class LongDouble(NamedTuple):
-    """An x86 long double: mantissa / 2**scale, the mantissa of 64 bits at most."""
+    """An x86 long double with the value mantissa / 2**scale. The mantissa has at most 64 bits."""
 
     mantissa: int
     scale: int
@@ -33,7 +33,7 @@ LONG_ZERO: Final = LongDouble(0, 0)
 
 
 def long_double(text: bytes, message: str = NOT_A_FLOAT) -> LongDouble | None:
-    """The long double nearest to a number; None is an infinity. Raises CommandError(message)."""
+    """Parses text to the nearest long double, or to None for infinity. Raises CommandError(message)."""
     if not text or len(text) >= _LONGEST_DOUBLE:
         raise CommandError(message)
     if INFINITE.match(text):
@@ -48,7 +48,7 @@ def long_double(text: bytes, message: str = NOT_A_FLOAT) -> LongDouble | None:
 
 
 def add_long_doubles(left: LongDouble | None, right: LongDouble | None) -> LongDouble | None:
-    """Their sum, rounded as the processor rounds it; None where that is an infinity or not a number."""
+    """Adds two long doubles with x86 rounding. Returns None if the sum is infinite or NaN."""
     if left is None or right is None:
         return None
     scale = max(left.scale, right.scale, 0)
@@ -57,7 +57,7 @@ def add_long_doubles(left: LongDouble | None, right: LongDouble | None) -> LongD
 
 
 def format_long_double(value: LongDouble) -> bytes:
-    """The value with at most 17 decimals, none of them a trailing zero, and never an exponent."""
+    """Formats a long double with at most 17 decimals, no trailing zeros and no exponent."""
     mantissa, scale = value
     scaled = abs(mantissa) * 10**_HUMAN_DECIMALS
     units = _quotient(scaled, 1 << scale) if scale > 0 else scaled << -scale
@@ -67,7 +67,7 @@ def format_long_double(value: LongDouble) -> bytes:
 
 
 def _digits(whole: int) -> bytes:
-    """Decimal digits of an integer of any size; Python's own conversion stops at 4300 digits."""
+    """Formats an integer of any size in decimal. Python's own conversion is limited to 4300 digits."""
     parts = []
     while whole >= _PART:
         whole, part = divmod(whole, _PART)
@@ -77,15 +77,15 @@ def _digits(whole: int) -> bytes:
 
 
 def _ratio(text: bytes) -> tuple[int, int] | None:
-    """The number that text stands for, as a fraction; None when it is none, or far too great or small."""
+    """Parses text into (numerator, denominator). Returns None if it is invalid or far out of range."""
     match, base, power = DECIMAL.match(text), 10, 10
     if match is None:
         match, base, power = HEXADECIMAL.match(text), 16, 2
     if match is None:
         return None
-    sign, whole, after_whole, alone, exponent_text = match.groups(b"")
-    decimals = after_whole or alone
-    mantissa = _whole_number(whole + decimals, base)
+    sign, whole, after_whole, fraction_only, exponent_text = match.groups(b"")
+    decimals = after_whole or fraction_only
+    mantissa = _parse_digits(whole + decimals, base)
     if mantissa == 0:
         return 0, 1
     exponent_digits = exponent_text.lstrip(b"+-0")
@@ -99,7 +99,7 @@ def _ratio(text: bytes) -> tuple[int, int] | None:
     return numerator * power**exponent, denominator
 
 
-def _whole_number(digits: bytes, base: int) -> int:
+def _parse_digits(digits: bytes, base: int) -> int:
     if base == 16:
         return int(digits, 16)
     value = 0
@@ -110,7 +110,7 @@ def _whole_number(digits: bytes, base: int) -> int:
 
 
 def nearest_long_double(numerator: int, denominator: int) -> LongDouble | None:
-    """A fraction rounded to 64 bits of mantissa; None when it is too great for a long double."""
+    """Rounds a fraction to a 64-bit mantissa. Returns None if it overflows a long double."""
     size = abs(numerator)
     scale = min(_MANTISSA_BITS - size.bit_length() + denominator.bit_length(), _SCALE_MAX)
     mantissa = _scaled_quotient(size, denominator, scale)
@@ -127,7 +127,7 @@ def _scaled_quotient(size: int, denominator: int, scale: int) -> int:
 
 
 def _quotient(numerator: int, denominator: int) -> int:
-    """Rounded to the nearest, half to even. Neither is negative."""
+    """Divides two non-negative integers, rounding to nearest with ties to even."""
     quotient, rest = divmod(numerator, denominator)
     twice = 2 * rest
     return quotient + (twice > denominator or (twice == denominator and quotient & 1))

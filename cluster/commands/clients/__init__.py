@@ -1,1 +1,1 @@
-"""What belongs to a client's connection: its state, transactions, publish and subscribe, tracking."""
+"""Per-connection commands: connection state, transactions, pub/sub and client-side caching."""

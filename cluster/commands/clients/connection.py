@@ -1,11 +1,11 @@
-"""A connection's own state: protocol, password, database; PING and ECHO."""
+"""Connection commands: PING, ECHO, SELECT, AUTH, HELLO, QUIT and RESET."""
 
 from __future__ import annotations
 
 from typing import Final
 
 from starling.cluster.commands.arguments import integer
-from starling.cluster.commands.clients.management import shown
+from starling.cluster.commands.clients.management import validate_printable
 from starling.cluster.commands.keys.generic import database, database_index
 from starling.cluster.server.acl_errors import log_denial
 from starling.cluster.server.context import Context
@@ -16,7 +16,7 @@ from starling.cluster.spec.version import REDIS_VERSION
 from starling.protocol.resp.types import OK, PONG, Reply, Status
 
 _SUBSCRIBED: Final = Kind.PUBSUB
-"""An enumeration looks its members up each time, which takes as long as the rest of a PING."""
+"""Cached because looking up an enum member takes as long as the rest of a PING."""
 WRONG_PASSWORD = "WRONGPASS invalid username-password pair or user is disabled."
 
 
@@ -29,7 +29,7 @@ WRONG_PASSWORD = "WRONGPASS invalid username-password pair or user is disabled."
     tips=("request_policy:all_shards", "response_policy:all_succeeded"),
 )
 def ping(ctx: Context, *message: bytes) -> Reply:
-    """Answers, to show that the connection and the server are alive."""
+    """Replies with PONG, or with the message if one is given."""
     if len(message) > 1:
         raise CommandError("ERR wrong number of arguments for 'ping' command")
     if ctx.session.kind is _SUBSCRIBED and ctx.session.protocol == 2:
@@ -39,13 +39,13 @@ def ping(ctx: Context, *message: bytes) -> Reply:
 
 @command("ECHO", "message", group="connection", since="1.0.0", flags="LOADING STALE FAST")
 def echo(_ctx: Context, message: bytes) -> Reply:
-    """Gives back what it is given."""
+    """Replies with the given message."""
     return message
 
 
 @command("SELECT", "index:integer", group="connection", since="1.0.0", flags="LOADING STALE FAST")
 def select(ctx: Context, index: bytes) -> Reply:
-    """Changes the connection's database."""
+    """Switches the connection to another database."""
     number = database_index(index)
     if ctx.server.core is not None and number != 0:
         raise CommandError("ERR SELECT is not allowed in cluster mode")
@@ -61,23 +61,23 @@ def select(ctx: Context, index: bytes) -> Reply:
     since="1.0.0",
     flags="NOSCRIPT LOADING STALE FAST NO_AUTH ALLOW_BUSY",
     complexity="O(N) where N is the number of the user's passwords.",
-    history=(("6.0.0", "Takes a username as well."),),
+    history=(("6.0.0", "Accepts a username."),),
 )
-def auth(ctx: Context, *words: bytes) -> Reply:
+def auth(ctx: Context, *args: bytes) -> Reply:
     """Authenticates the connection."""
-    if len(words) > 2:
+    if len(args) > 2:
         raise CommandError(SYNTAX)
-    if len(words) == 1 and not ctx.server.users.default.needs_password:
+    if len(args) == 1 and not ctx.server.users.default.needs_password:
         raise CommandError(
             "ERR AUTH <password> called without any password configured for the default user. Are you sure "
             "your configuration is correct?"
         )
-    authenticate(ctx, words[0] if len(words) == 2 else b"default", words[-1])
+    authenticate(ctx, args[0] if len(args) == 2 else b"default", args[-1])
     return OK
 
 
 def authenticate(ctx: Context, username: bytes, password: bytes) -> None:
-    """Lets the client in. Raises CommandError(WRONG_PASSWORD)."""
+    """Logs the client in as `username`. Raises CommandError(WRONG_PASSWORD) on failure."""
     user = ctx.server.users.get(username)
     if user is None or not user.accepts_password(password):
         name = username.decode(errors="surrogateescape")
@@ -92,12 +92,12 @@ def authenticate(ctx: Context, username: bytes, password: bytes) -> None:
     group="connection",
     since="6.0.0",
     flags="NOSCRIPT LOADING STALE FAST NO_AUTH ALLOW_BUSY",
-    history=(("6.2.0", "Without arguments it only tells of the connection."),),
+    history=(("6.2.0", "The protocol version became optional."),),
 )
-def hello(ctx: Context, *words: bytes) -> Reply:
-    """Agrees on a protocol, and tells of server and connection."""
-    protocol = _hello_protocol(words[0]) if words else 0
-    login, name = _hello_options(list(words[1:]))
+def hello(ctx: Context, *args: bytes) -> Reply:
+    """Selects the RESP version and returns server and connection details."""
+    protocol = _hello_protocol(args[0]) if args else 0
+    login, name = _hello_options(list(args[1:]))
     if login is not None:
         authenticate(ctx, *login)
     session = ctx.session
@@ -122,22 +122,22 @@ def hello(ctx: Context, *words: bytes) -> Reply:
     }
 
 
-def _hello_protocol(word: bytes) -> int:
-    number = integer(word, "ERR Protocol version is not an integer or out of range")
+def _hello_protocol(arg: bytes) -> int:
+    number = integer(arg, "ERR Protocol version is not an integer or out of range")
     if number not in (2, 3):
         raise CommandError("NOPROTO unsupported protocol version")
     return number
 
 
-def _hello_options(words: list[bytes]) -> tuple[tuple[bytes, bytes] | None, bytes | None]:
-    """User and password where AUTH gives them, and the name that SETNAME gives."""
+def _hello_options(args: list[bytes]) -> tuple[tuple[bytes, bytes] | None, bytes | None]:
+    """Parses HELLO's options into AUTH's (user, password) and SETNAME's name, each None if absent."""
     login = name = None
-    while words:
-        option = words.pop(0)
-        if option.upper() == b"AUTH" and len(words) >= 2:
-            login = words.pop(0), words.pop(0)
-        elif option.upper() == b"SETNAME" and words:
-            name = shown(words.pop(0), "Client names")
+    while args:
+        option = args.pop(0)
+        if option.upper() == b"AUTH" and len(args) >= 2:
+            login = args.pop(0), args.pop(0)
+        elif option.upper() == b"SETNAME" and args:
+            name = validate_printable(args.pop(0), "Client names")
         else:
             raise CommandError(f"ERR Syntax error in HELLO option '{option.decode(errors='replace')}'")
     return login, name
@@ -150,7 +150,7 @@ def _hello_options(words: list[bytes]) -> tuple[tuple[bytes, bytes] | None, byte
     arity=-1,
     flags="NOSCRIPT LOADING STALE FAST NO_AUTH ALLOW_BUSY",
 )
-def quit_(ctx: Context, *_words: bytes) -> Reply:
+def quit_(ctx: Context, *_args: bytes) -> Reply:
     """Closes the connection."""
     ctx.session.close_after_reply = True
     return OK
@@ -158,7 +158,7 @@ def quit_(ctx: Context, *_words: bytes) -> Reply:
 
 @command("RESET", group="connection", since="6.2.0", flags="NOSCRIPT LOADING STALE FAST NO_AUTH ALLOW_BUSY")
 def reset(ctx: Context) -> Reply:
-    """Brings the connection back to how it began."""
+    """Restores the connection to its initial state."""
     session, server = ctx.session, ctx.server
     if session.kind is Kind.REPLICA:
         raise CommandError("ERR can only reset normal client connections")
@@ -167,12 +167,12 @@ def reset(ctx: Context) -> Reply:
     server.monitors.forget(session)
     server.tracking.stop(session)
     ctx.select(0)
-    _make_new(session)
+    _reset_session(session)
     server.authenticate_as_default(session)
     return Status(b"RESET")
 
 
-def _make_new(session: Session) -> None:
+def _reset_session(session: Session) -> None:
     session.queue = None
     session.queued_bytes = 0
     session.queue_failed = False

@@ -1,4 +1,4 @@
-"""CLIENT: what is known of the clients, and what can be done to them."""
+"""CLIENT subcommands that inspect, configure, pause and close client connections."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from starling.cluster.spec.errors import SYNTAX, CommandError
 from starling.protocol.resp.types import NO_REPLY, OK, ErrorReply, Reply, Verbatim
 
 UNBLOCKED = ErrorReply(b"UNBLOCKED client unblocked via CLIENT UNBLOCK")
-OWN = "NOSCRIPT LOADING STALE"
+NON_ADMIN = "NOSCRIPT LOADING STALE"
 ADMIN = "ADMIN NOSCRIPT LOADING STALE"
 EVERY_CLIENT = "O(N) where N is the number of clients."
 
@@ -26,7 +26,7 @@ KINDS = {
     b"pubsub": Kind.PUBSUB,
 }
 
-container("CLIENT", "A container for commands about clients", group="connection", since="2.4.0")
+container("CLIENT", "Inspects and manages client connections", group="connection", since="2.4.0")
 
 
 @command("CLIENT HELP", group="connection", since="5.0.0", flags="LOADING STALE")
@@ -35,32 +35,32 @@ def client_help(_ctx: Context) -> Reply:
     return help_of("CLIENT")
 
 
-# Oneself
+# The calling connection
 
 
-@command("CLIENT ID", group="connection", since="5.0.0", flags=OWN)
+@command("CLIENT ID", group="connection", since="5.0.0", flags=NON_ADMIN)
 def client_id(ctx: Context) -> Reply:
-    """Tells the connection's id."""
+    """Returns this connection's client ID."""
     return ctx.session.id
 
 
-@command("CLIENT GETNAME", group="connection", since="2.6.9", flags=OWN)
+@command("CLIENT GETNAME", group="connection", since="2.6.9", flags=NON_ADMIN)
 def client_getname(ctx: Context) -> Reply:
-    """Tells the connection's name."""
+    """Returns this connection's name."""
     return ctx.session.name or None
 
 
-@command("CLIENT SETNAME", "connection-name", group="connection", since="2.6.9", flags=OWN)
+@command("CLIENT SETNAME", "connection-name", group="connection", since="2.6.9", flags=NON_ADMIN)
 def client_setname(ctx: Context, name: bytes) -> Reply:
-    """Gives the connection a name."""
-    ctx.session.name = shown(name, "Client names")
+    """Assigns a name to this connection."""
+    ctx.session.name = validate_printable(name, "Client names")
     return OK
 
 
-def shown(text: bytes, what: str) -> bytes:
-    """A text that CLIENT LIST can show. Raises CommandError for any other."""
+def validate_printable(text: bytes, label: str) -> bytes:
+    """Returns `text` if it is printable ASCII without spaces, as CLIENT LIST needs. Raises CommandError."""
     if any(not 33 <= byte <= 126 for byte in text):
-        raise CommandError(f"ERR {what} cannot contain spaces, newlines or special characters.")
+        raise CommandError(f"ERR {label} cannot contain spaces, newlines or special characters.")
     return text
 
 
@@ -69,28 +69,28 @@ def shown(text: bytes, what: str) -> bytes:
     "attr={LIB-NAME libname | LIB-VER libver}",
     group="connection",
     since="7.2.0",
-    flags=OWN,
+    flags=NON_ADMIN,
 )
 def client_setinfo(ctx: Context, attribute: bytes, value: bytes) -> Reply:
-    """Notes the name or version of the client's library."""
+    """Records the name or version of the client library."""
     lowered = attribute.lower()
     if lowered == b"lib-name":
-        ctx.session.lib_name = shown(value, "lib-name")
+        ctx.session.lib_name = validate_printable(value, "lib-name")
     elif lowered == b"lib-ver":
-        ctx.session.lib_version = shown(value, "lib-ver")
+        ctx.session.lib_version = validate_printable(value, "lib-ver")
     else:
         raise CommandError(f"ERR Unrecognized option '{attribute.decode(errors='replace')}'")
     return OK
 
 
-@command("CLIENT REPLY", "on_off_skip={ON | OFF | SKIP}", group="connection", since="3.2.0", flags=OWN)
+@command("CLIENT REPLY", "on_off_skip={ON | OFF | SKIP}", group="connection", since="3.2.0", flags=NON_ADMIN)
 def client_reply(ctx: Context, mode: bytes) -> Reply:
     """Switches replies on or off, or skips the next one."""
     session, mode = ctx.session, mode.upper()
     if mode not in (b"ON", b"OFF", b"SKIP"):
         raise CommandError(SYNTAX)
     if mode == b"SKIP":
-        # While replies are off there is none to skip.
+        # SKIP has no effect while replies are off.
         session.skips_next |= session.replies_on
     else:
         session.replies_on = mode == b"ON"
@@ -101,14 +101,14 @@ def client_reply(ctx: Context, mode: bytes) -> Reply:
 
 @command("CLIENT NO-EVICT", "enabled={ON | OFF}", group="connection", since="7.0.0", flags=ADMIN)
 def client_no_evict(ctx: Context, mode: bytes) -> Reply:
-    """Exempts the connection from being closed when clients take too much memory."""
+    """Exempts this connection from client eviction, or ends the exemption."""
     ctx.session.no_evict = _on_or_off(mode)
     return OK
 
 
-@command("CLIENT NO-TOUCH", "enabled={ON | OFF}", group="connection", since="7.2.0", flags=OWN)
+@command("CLIENT NO-TOUCH", "enabled={ON | OFF}", group="connection", since="7.2.0", flags=NON_ADMIN)
 def client_no_touch(ctx: Context, mode: bytes) -> Reply:
-    """Has the connection's requests not count as use of the keys."""
+    """Stops or resumes LRU and LFU updates for the keys that this connection accesses."""
     ctx.session.no_touch = _on_or_off(mode)
     ctx.session.refresh()
     return OK
@@ -120,12 +120,12 @@ def _on_or_off(mode: bytes) -> bool:
     return mode.upper() == b"ON"
 
 
-# All clients
+# All connections
 
 
-@command("CLIENT INFO", group="connection", since="6.2.0", flags=OWN, tips=("nondeterministic_output",))
+@command("CLIENT INFO", group="connection", since="6.2.0", flags=NON_ADMIN, tips=("nondeterministic_output",))
 def client_info(ctx: Context) -> Reply:
-    """Describes the connection."""
+    """Returns this connection's CLIENT LIST line."""
     return Verbatim(describe(ctx, ctx.session))
 
 
@@ -138,36 +138,36 @@ def client_info(ctx: Context) -> Reply:
     tips=("nondeterministic_output",),
     complexity=EVERY_CLIENT,
     history=(
-        ("2.8.12", "The field id."),
-        ("5.0.0", "The option TYPE."),
-        ("6.0.0", "The field user."),
-        ("6.2.0", "The fields argv-mem, tot-mem, laddr and redir, and the option ID."),
-        ("7.0.0", "The fields resp, multi-mem, rbs and rbp."),
-        ("7.0.3", "The field ssub."),
+        ("2.8.12", "Adds the field id."),
+        ("5.0.0", "Accepts TYPE."),
+        ("6.0.0", "Adds the field user."),
+        ("6.2.0", "Adds the fields argv-mem, tot-mem, laddr and redir, and the option ID."),
+        ("7.0.0", "Adds the fields resp, multi-mem, rbs and rbp."),
+        ("7.0.3", "Adds the field ssub."),
     ),
 )
-def client_list(ctx: Context, *words: bytes) -> Reply:
-    """Describes the clients, a line for each."""
+def client_list(ctx: Context, *args: bytes) -> Reply:
+    """Lists the client connections, one per line."""
     sessions = list(ctx.server.sessions.values())
-    if len(words) == 2 and words[0].upper() == b"TYPE":
-        kind = _kind(words[1])
+    if len(args) == 2 and args[0].upper() == b"TYPE":
+        kind = _kind(args[1])
         sessions = [session for session in sessions if session.kind is kind]
-    elif len(words) >= 2 and words[0].upper() == b"ID":
-        wanted = [integer(word, "ERR Invalid client ID") for word in words[1:]]
-        sessions = [ctx.server.sessions[number] for number in wanted if number in ctx.server.sessions]
-    elif words:
+    elif len(args) >= 2 and args[0].upper() == b"ID":
+        ids = [integer(arg, "ERR Invalid client ID") for arg in args[1:]]
+        sessions = [ctx.server.sessions[number] for number in ids if number in ctx.server.sessions]
+    elif args:
         raise CommandError(SYNTAX)
     return Verbatim(b"".join(describe(ctx, session) for session in sessions))
 
 
-def _kind(word: bytes) -> Kind:
-    kind = KINDS.get(word.lower())
+def _kind(arg: bytes) -> Kind:
+    kind = KINDS.get(arg.lower())
     if kind is None:
-        raise CommandError(f"ERR Unknown client type '{word.decode(errors='replace')}'")
+        raise CommandError(f"ERR Unknown client type '{arg.decode(errors='replace')}'")
     return kind
 
 
-Test = Callable[[Session], bool]
+Predicate = Callable[[Session], bool]
 
 
 @command(
@@ -181,49 +181,49 @@ Test = Callable[[Session], bool]
     flags=ADMIN,
     complexity=EVERY_CLIENT,
     history=(
-        ("2.8.12", "Filters."),
-        ("2.8.12", "The filter ID."),
-        ("3.2.0", "The type MASTER."),
-        ("5.0.0", "The type REPLICA, which SLAVE still means as well."),
-        ("6.2.0", "The filter LADDR."),
+        ("2.8.12", "Accepts filters."),
+        ("2.8.12", "Accepts the filter ID."),
+        ("3.2.0", "Accepts the type MASTER."),
+        ("5.0.0", "Accepts the type REPLICA; SLAVE remains an alias."),
+        ("6.2.0", "Accepts the filter LADDR."),
     ),
 )
-def client_kill(ctx: Context, *words: bytes) -> Reply:
-    """Closes clients: one address, or all that pass the filters."""
-    if len(words) == 1:
-        tests: list[Test] = [lambda session: session.address.encode() == words[0]]
+def client_kill(ctx: Context, *args: bytes) -> Reply:
+    """Closes the connection with a given address, or all connections that match the filters."""
+    if len(args) == 1:
+        predicates: list[Predicate] = [lambda session: session.address.encode() == args[0]]
         skips_me = False
-    elif len(words) % 2:
+    elif len(args) % 2:
         raise CommandError(SYNTAX)
     else:
-        tests = []
+        predicates = []
         skips_me = True
-        for option, value in zip(words[::2], words[1::2], strict=True):
+        for option, value in zip(args[::2], args[1::2], strict=True):
             if option.upper() == b"SKIPME":
                 skips_me = _yes_or_no(value)
             else:
-                tests.append(_filter(ctx, option.upper(), value))
+                predicates.append(_filter(ctx, option.upper(), value))
     killed = 0
     for session in list(ctx.server.sessions.values()):
-        if (session is ctx.session and skips_me) or not all(test(session) for test in tests):
+        if (session is ctx.session and skips_me) or not all(predicate(session) for predicate in predicates):
             continue
         ctx.server.runner.close_client(session)
         killed += 1
-    if len(words) > 1:
+    if len(args) > 1:
         return killed
     if not killed:
         raise CommandError("ERR No such client")
     return OK
 
 
-def _yes_or_no(word: bytes) -> bool:
-    if word.lower() not in (b"yes", b"no"):
+def _yes_or_no(arg: bytes) -> bool:
+    if arg.lower() not in (b"yes", b"no"):
         raise CommandError(SYNTAX)
-    return word.lower() == b"yes"
+    return arg.lower() == b"yes"
 
 
-def _filter(ctx: Context, option: bytes, value: bytes) -> Test:
-    """One of CLIENT KILL's filters. Raises CommandError."""
+def _filter(ctx: Context, option: bytes, value: bytes) -> Predicate:
+    """Returns the predicate for one CLIENT KILL filter. Raises CommandError."""
     if option == b"ID":
         number = integer(value, "ERR client-id should be greater than 0")
         if number < 1:
@@ -249,17 +249,17 @@ def _filter(ctx: Context, option: bytes, value: bytes) -> Test:
     group="connection",
     since="2.9.50",
     flags=ADMIN,
-    history=(("6.2.0", "The option WRITE."),),
+    history=(("6.2.0", "Accepts WRITE."),),
 )
 def client_pause(ctx: Context, timeout: bytes, *mode: bytes) -> Reply:
-    """Holds all requests, or those that write, for some milliseconds."""
-    word = mode[0].upper() if len(mode) == 1 else b"ALL"
-    if len(mode) > 1 or word not in (b"WRITE", b"ALL"):
+    """Suspends all commands, or only writes, for a number of milliseconds."""
+    arg = mode[0].upper() if len(mode) == 1 else b"ALL"
+    if len(mode) > 1 or arg not in (b"WRITE", b"ALL"):
         raise CommandError("ERR CLIENT PAUSE mode must be WRITE or ALL")
     timeout_ms = integer(timeout, "ERR timeout is not an integer or out of range")
     if timeout_ms < 0:
         raise CommandError("ERR timeout is negative")
-    ctx.server.extend_pause("client", ctx.now_ms + timeout_ms, everything=word == b"ALL")
+    ctx.server.extend_pause("client", ctx.now_ms + timeout_ms, everything=arg == b"ALL")
     return OK
 
 
@@ -268,10 +268,10 @@ def client_pause(ctx: Context, timeout: bytes, *mode: bytes) -> Reply:
     group="connection",
     since="6.2.0",
     flags=ADMIN,
-    complexity="O(N) where N is the number of requests that are held.",
+    complexity="O(N) where N is the number of paused requests.",
 )
 def client_unpause(ctx: Context) -> Reply:
-    """Ends CLIENT PAUSE."""
+    """Resumes the commands suspended by CLIENT PAUSE."""
     ctx.server.unpause("client")
     ctx.server.runner.retry_soon()
     return OK
@@ -285,11 +285,11 @@ def client_unpause(ctx: Context) -> Reply:
     flags=ADMIN,
 )
 def client_unblock(ctx: Context, client: bytes, *reason: bytes) -> Reply:
-    """Ends a client's wait in a blocking command, as if its time were over or with an error."""
-    word = reason[0].upper() if len(reason) == 1 else b"TIMEOUT"
-    if len(reason) > 1 or word not in (b"TIMEOUT", b"ERROR"):
+    """Unblocks a blocked client, with a timeout reply or an error."""
+    arg = reason[0].upper() if len(reason) == 1 else b"TIMEOUT"
+    if len(reason) > 1 or arg not in (b"TIMEOUT", b"ERROR"):
         raise CommandError("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR")
     session = ctx.server.sessions.get(integer(client))
     if session is None:
         return 0
-    return int(ctx.server.runner.unblock(session, UNBLOCKED if word == b"ERROR" else None))
+    return int(ctx.server.runner.unblock(session, UNBLOCKED if arg == b"ERROR" else None))

@@ -1,4 +1,4 @@
-"""MONITOR."""
+"""The MONITOR command."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from starling.protocol.resp.types import NO_REPLY, OK, Reply
 
 @command("MONITOR", group="server", since="1.0.0", flags="ADMIN NOSCRIPT LOADING STALE", complexity="")
 def monitor(ctx: Context) -> Reply:
-    """Shows each request that the server serves, as it comes."""
+    """Streams every command that the server executes to this connection."""
     if ctx.server.runner.is_nested():
         raise CommandError("ERR MONITOR isn't allowed for DENY BLOCKING client")
     if ctx.session.monitors:

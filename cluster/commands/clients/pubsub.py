@@ -1,4 +1,4 @@
-"""Publish and subscribe. Shard channels are in shard_pubsub.py."""
+"""Pub/sub commands for channels and patterns. Sharded pub/sub is in shard_pubsub.py."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from starling.protocol.glob import matcher
 from starling.protocol.resp.types import NO_REPLY, Push, Reply
 
 FLAGS = "PUBSUB NOSCRIPT LOADING STALE"
-LOOK = "PUBSUB LOADING STALE"
+INSPECT_FLAGS = "PUBSUB LOADING STALE"
 
 
 @command(
@@ -25,8 +25,8 @@ LOOK = "PUBSUB LOADING STALE"
     complexity="O(N) where N is the number of channels.",
 )
 def subscribe(ctx: Context, *channels: bytes) -> Reply:
-    """Listens to channels."""
-    return _each(ctx, b"subscribe", channels, ctx.server.pubsub.subscribe)
+    """Subscribes the client to channels."""
+    return _apply_and_confirm(ctx, b"subscribe", channels, ctx.server.pubsub.subscribe)
 
 
 @command(
@@ -38,8 +38,8 @@ def subscribe(ctx: Context, *channels: bytes) -> Reply:
     complexity="O(N) where N is the number of the client's patterns.",
 )
 def psubscribe(ctx: Context, *patterns: bytes) -> Reply:
-    """Listens to the channels that match patterns."""
-    return _each(ctx, b"psubscribe", patterns, ctx.server.pubsub.subscribe_pattern)
+    """Subscribes the client to all channels that match the patterns."""
+    return _apply_and_confirm(ctx, b"psubscribe", patterns, ctx.server.pubsub.subscribe_pattern)
 
 
 @command(
@@ -51,9 +51,9 @@ def psubscribe(ctx: Context, *patterns: bytes) -> Reply:
     complexity="O(N) where N is the number of the client's channels.",
 )
 def unsubscribe(ctx: Context, *channels: bytes) -> Reply:
-    """Listens no more to channels, or to any."""
+    """Unsubscribes the client from the given channels, or from all channels."""
     names = channels or tuple(ctx.session.channels)
-    return _each(ctx, b"unsubscribe", names, ctx.server.pubsub.unsubscribe)
+    return _apply_and_confirm(ctx, b"unsubscribe", names, ctx.server.pubsub.unsubscribe)
 
 
 @command(
@@ -62,18 +62,18 @@ def unsubscribe(ctx: Context, *channels: bytes) -> Reply:
     group="pubsub",
     since="2.0.0",
     flags=FLAGS,
-    complexity="O(N + M) where N is the number of the client's patterns and M that of all patterns.",
+    complexity="O(N + M) where N is the number of the client's patterns and M the total number of patterns.",
 )
 def punsubscribe(ctx: Context, *patterns: bytes) -> Reply:
-    """Listens no more to patterns, or to any."""
+    """Unsubscribes the client from the given patterns, or from all patterns."""
     names = patterns or tuple(ctx.session.patterns)
-    return _each(ctx, b"punsubscribe", names, ctx.server.pubsub.unsubscribe_pattern)
+    return _apply_and_confirm(ctx, b"punsubscribe", names, ctx.server.pubsub.unsubscribe_pattern)
 
 
-def _each(
+def _apply_and_confirm(
     ctx: Context, kind: bytes, names: tuple[bytes, ...], act: Callable[[Session, bytes], None]
 ) -> Reply:
-    """One confirmation for each name; one without a name where there was nothing to unsubscribe from."""
+    """Applies `act` to each name and sends a confirmation. With no names, sends one with a null name."""
     session = ctx.session
     for name in names:
         act(session, name)
@@ -89,10 +89,10 @@ def _each(
     group="pubsub",
     since="2.0.0",
     flags="PUBSUB LOADING STALE FAST MAY_REPLICATE",
-    complexity="O(N + M) where N is the number of the channel's clients and M that of all patterns.",
+    complexity="O(N + M) where N is the number of subscribers and M the total number of patterns.",
 )
 def publish(ctx: Context, channel: bytes, message: bytes) -> Reply:
-    """Sends a message to everyone who listens to a channel."""
+    """Sends a message to all subscribers of a channel."""
     receivers = ctx.server.pubsub.publish(channel, message)
     core = ctx.server.core
     if core is None:
@@ -102,11 +102,11 @@ def publish(ctx: Context, channel: bytes, message: bytes) -> Reply:
     return receivers
 
 
-container("PUBSUB", "A container for commands about channels and patterns", group="pubsub", since="2.8.0")
+container("PUBSUB", "Inspects pub/sub channels and patterns", group="pubsub", since="2.8.0")
 
 
-def wanted_channels(ctx: Context, pattern: tuple[bytes, ...]) -> Callable[[bytes], bool] | None:
-    """The test of a channel's name, None for all. Raises CommandError."""
+def channel_filter(ctx: Context, pattern: tuple[bytes, ...]) -> Callable[[bytes], bool] | None:
+    """Returns a predicate for the optional channel pattern, or None without one. Raises CommandError."""
     if len(pattern) > 1:
         raise wrong_subcommand(ctx)
     return matcher(pattern[0]) if pattern else None
@@ -117,12 +117,12 @@ def wanted_channels(ctx: Context, pattern: tuple[bytes, ...]) -> Callable[[bytes
     "[pattern:pattern]",
     group="pubsub",
     since="2.8.0",
-    flags=LOOK,
+    flags=INSPECT_FLAGS,
     complexity="O(N) where N is the number of channels.",
 )
 def pubsub_channels(ctx: Context, *pattern: bytes) -> Reply:
-    """Lists the channels that someone listens to."""
-    matches = wanted_channels(ctx, pattern)
+    """Lists the channels that have subscribers."""
+    matches = channel_filter(ctx, pattern)
     return [channel for channel in ctx.server.pubsub.channels if matches is None or matches(channel)]
 
 
@@ -131,20 +131,20 @@ def pubsub_channels(ctx: Context, *pattern: bytes) -> Reply:
     "[channel+]",
     group="pubsub",
     since="2.8.0",
-    flags=LOOK,
-    complexity="O(N) where N is the number of channels asked for.",
+    flags=INSPECT_FLAGS,
+    complexity="O(N) where N is the number of channels given.",
 )
 def pubsub_numsub(ctx: Context, *channels: bytes) -> Reply:
-    """Counts the clients of channels, not those that come by a pattern."""
+    """Counts the subscribers of each channel, excluding pattern subscribers."""
     reply: list[Reply] = []
     for channel in channels:
         reply += [channel, ctx.server.pubsub.listeners(channel)]
     return reply
 
 
-@command("PUBSUB NUMPAT", group="pubsub", since="2.8.0", flags=LOOK)
+@command("PUBSUB NUMPAT", group="pubsub", since="2.8.0", flags=INSPECT_FLAGS)
 def pubsub_numpat(ctx: Context) -> Reply:
-    """Counts the patterns that someone listens to."""
+    """Counts the patterns that have subscribers."""
     return ctx.server.pubsub.pattern_count
 
 

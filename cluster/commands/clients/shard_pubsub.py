@@ -1,11 +1,11 @@
-"""Shard channels: publish and subscribe on the nodes of one hash slot's shard.
+"""Sharded pub/sub: a message stays within the shard that owns the channel's hash slot.
 
 Source: https://redis.io/docs/latest/develop/interact/pubsub/ (sharded pub/sub)
 """
 
 from __future__ import annotations
 
-from starling.cluster.commands.clients.pubsub import FLAGS, LOOK, wanted_channels
+from starling.cluster.commands.clients.pubsub import FLAGS, INSPECT_FLAGS, channel_filter
 from starling.cluster.core.admin_commands import Publish
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import command
@@ -17,7 +17,7 @@ from starling.protocol.resp.types import NO_REPLY, Push, Reply
          keys="not_key @ index:1 range:-1,1,0",
          complexity="O(N) where N is the number of shard channels.")  # fmt: skip
 def ssubscribe(ctx: Context, *channels: bytes) -> Reply:
-    """Listens to shard channels."""
+    """Subscribes the client to shard channels."""
     if ctx.server.runner.is_nested():
         raise CommandError("ERR SSUBSCRIBE isn't allowed for a DENY BLOCKING client")
     for channel in channels:
@@ -30,7 +30,7 @@ def ssubscribe(ctx: Context, *channels: bytes) -> Reply:
          keys="not_key @ index:1 range:-1,1,0",
          complexity="O(N) where N is the number of the client's shard channels.")  # fmt: skip
 def sunsubscribe(ctx: Context, *channels: bytes) -> Reply:
-    """Listens no more to shard channels, or to any."""
+    """Unsubscribes the client from the given shard channels, or from all shard channels."""
     names = channels or tuple(ctx.session.shard_channels)
     for channel in names:
         ctx.server.pubsub.unsubscribe_shard(ctx.session, channel)
@@ -46,9 +46,9 @@ def _confirm(ctx: Context, kind: bytes, channel: bytes | None) -> None:
 
 @command("SPUBLISH", "shardchannel message", group="pubsub", since="7.0.0",
          flags="PUBSUB LOADING STALE FAST MAY_REPLICATE", keys="not_key @ index:1 range:0,1,0",
-         complexity="O(N) where N is the number of the shard channel's clients.")  # fmt: skip
+         complexity="O(N) where N is the number of the shard channel's subscribers.")  # fmt: skip
 def spublish(ctx: Context, channel: bytes, message: bytes) -> Reply:
-    """Sends a message to everyone who listens to a shard channel."""
+    """Sends a message to all subscribers of a shard channel."""
     receivers = ctx.server.pubsub.publish_to_shard(channel, message)
     core = ctx.server.core
     if core is None:
@@ -58,18 +58,18 @@ def spublish(ctx: Context, channel: bytes, message: bytes) -> Reply:
     return receivers
 
 
-@command("PUBSUB SHARDCHANNELS", "[pattern:pattern]", group="pubsub", since="7.0.0", flags=LOOK,
+@command("PUBSUB SHARDCHANNELS", "[pattern:pattern]", group="pubsub", since="7.0.0", flags=INSPECT_FLAGS,
          complexity="O(N) where N is the number of shard channels.")  # fmt: skip
 def pubsub_shardchannels(ctx: Context, *pattern: bytes) -> Reply:
-    """Lists the shard channels that someone listens to."""
-    matches = wanted_channels(ctx, pattern)
+    """Lists the shard channels that have subscribers."""
+    matches = channel_filter(ctx, pattern)
     return [name for name in ctx.server.pubsub.shard_channels if matches is None or matches(name)]
 
 
-@command("PUBSUB SHARDNUMSUB", "[shardchannel+]", group="pubsub", since="7.0.0", flags=LOOK,
-         complexity="O(N) where N is the number of shard channels asked for.")  # fmt: skip
+@command("PUBSUB SHARDNUMSUB", "[shardchannel+]", group="pubsub", since="7.0.0", flags=INSPECT_FLAGS,
+         complexity="O(N) where N is the number of shard channels given.")  # fmt: skip
 def pubsub_shardnumsub(ctx: Context, *channels: bytes) -> Reply:
-    """Counts the clients of shard channels."""
+    """Counts the subscribers of each shard channel."""
     reply: list[Reply] = []
     for channel in channels:
         reply += [channel, ctx.server.pubsub.shard_listeners(channel)]

@@ -1,4 +1,4 @@
-"""CLIENT TRACKING and what belongs to it: client-side caching.
+"""Client-side caching: CLIENT TRACKING, CACHING, GETREDIR and TRACKINGINFO.
 
 Source: https://redis.io/docs/latest/commands/client-tracking/
 """
@@ -8,7 +8,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 from starling.cluster.commands.arguments import integer
-from starling.cluster.commands.clients.management import OWN
+from starling.cluster.commands.clients.management import NON_ADMIN
 from starling.cluster.server.context import Context
 from starling.cluster.session.session import TrackingMode
 from starling.cluster.spec.command import command
@@ -31,38 +31,38 @@ class _Options:
     group="connection",
     since="6.0.0",
     arity=-3,
-    flags=OWN,
+    flags=NON_ADMIN,
     complexity="O(1). Some options may introduce additional complexity.",
 )
-def client_tracking(ctx: Context, status: bytes, *words: bytes) -> Reply:
-    """Switches on or off that the client is told when keys change that it may have cached."""
-    options = _options(ctx, words)
-    word = status.upper()
-    if word == b"ON":
+def client_tracking(ctx: Context, status: bytes, *args: bytes) -> Reply:
+    """Turns invalidation messages for client-side caching on or off."""
+    options = _options(ctx, args)
+    arg = status.upper()
+    if arg == b"ON":
         _start(ctx, options)
-    elif word == b"OFF":
+    elif arg == b"OFF":
         ctx.server.tracking.stop(ctx.session)
     else:
         raise CommandError(SYNTAX)
     return OK
 
 
-def _options(ctx: Context, words: tuple[bytes, ...]) -> _Options:
+def _options(ctx: Context, args: tuple[bytes, ...]) -> _Options:
     options = _Options()
-    at = 0
-    while at < len(words):
-        word = words[at].upper()
-        if word in (b"REDIRECT", b"PREFIX") and at + 1 < len(words):
-            at += 1
-            if word == b"PREFIX":
-                options.prefixes.append(words[at])
+    pos = 0
+    while pos < len(args):
+        arg = args[pos].upper()
+        if arg in (b"REDIRECT", b"PREFIX") and pos + 1 < len(args):
+            pos += 1
+            if arg == b"PREFIX":
+                options.prefixes.append(args[pos])
             else:
-                options.redirect = _redirect(ctx, options, words[at])
-        elif word in (b"BCAST", b"OPTIN", b"OPTOUT", b"NOLOOP"):
-            options.flags.add(word)
+                options.redirect = _redirect(ctx, options, args[pos])
+        elif arg in (b"BCAST", b"OPTIN", b"OPTOUT", b"NOLOOP"):
+            options.flags.add(arg)
         else:
             raise CommandError(SYNTAX)
-        at += 1
+        pos += 1
     return options
 
 
@@ -76,7 +76,7 @@ def _redirect(ctx: Context, options: _Options, text: bytes) -> int:
 
 
 def _start(ctx: Context, options: _Options) -> None:
-    broadcasts, optin, optout = (word in options.flags for word in (b"BCAST", b"OPTIN", b"OPTOUT"))
+    broadcasts, optin, optout = (arg in options.flags for arg in (b"BCAST", b"OPTIN", b"OPTOUT"))
     old = ctx.session.tracking
     if options.prefixes and not broadcasts:
         raise CommandError("ERR PREFIX option requires BCAST mode to be enabled")
@@ -88,10 +88,10 @@ def _start(ctx: Context, options: _Options) -> None:
         raise CommandError("ERR You can't specify both OPTIN mode and OPTOUT mode")
     if old is not None and ((optin and old.opts == "out") or (optout and old.opts == "in")):
         raise CommandError(f"ERR You can't switch OPTIN/OPTOUT mode {SWITCH_FIRST}")
-    earlier = old.prefixes if old is not None else ()
-    _check_prefixes(sorted(earlier), options.prefixes)
-    every_key = broadcasts and not options.prefixes and b"" not in earlier
-    prefixes = (*earlier, *options.prefixes, *((b"",) if every_key else ()))
+    existing = old.prefixes if old is not None else ()
+    _check_prefixes(sorted(existing), options.prefixes)
+    every_key = broadcasts and not options.prefixes and b"" not in existing
+    prefixes = (*existing, *options.prefixes, *((b"",) if every_key else ()))
     mode = TrackingMode(
         redirect=options.redirect,
         broadcasts=broadcasts,
@@ -102,10 +102,10 @@ def _start(ctx: Context, options: _Options) -> None:
     ctx.server.tracking.start(ctx.session, mode)
 
 
-def _check_prefixes(earlier: list[bytes], given: list[bytes]) -> None:
-    """A key must not be told of twice. Raises CommandError."""
-    for at, prefix in enumerate(given):
-        for others, what in ((earlier, "an existing"), (given[at + 1 :], "another provided")):
+def _check_prefixes(existing: list[bytes], added: list[bytes]) -> None:
+    """Raises CommandError if two prefixes overlap, because a key would then be invalidated twice."""
+    for pos, prefix in enumerate(added):
+        for others, what in ((existing, "an existing"), (added[pos + 1 :], "another provided")):
             for other in others:
                 if prefix.startswith(other) or other.startswith(prefix):
                     raise CommandError(
@@ -114,37 +114,37 @@ def _check_prefixes(earlier: list[bytes], given: list[bytes]) -> None:
                     )
 
 
-@command("CLIENT CACHING", "mode={YES | NO}", group="connection", since="6.0.0", flags=OWN)
+@command("CLIENT CACHING", "mode={YES | NO}", group="connection", since="6.0.0", flags=NON_ADMIN)
 def client_caching(ctx: Context, mode: bytes) -> Reply:
-    """Says whether the keys of the next request are tracked, in the modes OPTIN and OPTOUT."""
+    """Decides whether the next command's keys are tracked, in OPTIN or OPTOUT mode."""
     tracking = ctx.session.tracking
     if tracking is None:
         raise CommandError(
             "ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT "
             "mode enabled"
         )
-    word = mode.upper()
-    if word not in (b"YES", b"NO"):
+    arg = mode.upper()
+    if arg not in (b"YES", b"NO"):
         raise CommandError(SYNTAX)
-    needed = "in" if word == b"YES" else "out"
+    needed = "in" if arg == b"YES" else "out"
     if tracking.opts != needed:
         raise CommandError(
-            f"ERR CLIENT CACHING {word.decode()} is only valid when tracking is enabled in "
+            f"ERR CLIENT CACHING {arg.decode()} is only valid when tracking is enabled in "
             f"OPT{needed.upper()} mode."
         )
     tracking.caching_override = True
     return OK
 
 
-@command("CLIENT GETREDIR", group="connection", since="6.0.0", flags=OWN)
+@command("CLIENT GETREDIR", group="connection", since="6.0.0", flags=NON_ADMIN)
 def client_getredir(ctx: Context) -> Reply:
-    """Tells to which client tracking's messages are sent: 0 for none but the own, -1 without tracking."""
+    """Returns the client ID that invalidations are redirected to: 0 if none, -1 if tracking is off."""
     return -1 if ctx.session.tracking is None else ctx.session.tracking.redirect
 
 
-@command("CLIENT TRACKINGINFO", group="connection", since="6.2.0", flags=OWN)
+@command("CLIENT TRACKINGINFO", group="connection", since="6.2.0", flags=NON_ADMIN)
 def client_trackinginfo(ctx: Context) -> Reply:
-    """Tells the state of tracking."""
+    """Returns this connection's tracking flags, redirect target and prefixes."""
     mode = ctx.session.tracking
     if mode is None:
         return {b"flags": SetReply([b"off"]), b"redirect": -1, b"prefixes": []}

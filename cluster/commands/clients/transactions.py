@@ -1,4 +1,4 @@
-"""MULTI, EXEC and the optimistic lock of WATCH."""
+"""Transactions: MULTI, EXEC, DISCARD, and optimistic locking with WATCH."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from starling.protocol.resp.types import NULL_ARRAY, OK, Batch, Reply
 
 @command("MULTI", group="transactions", since="1.2.0", flags="NOSCRIPT LOADING STALE FAST ALLOW_BUSY")
 def multi(ctx: Context) -> Reply:
-    """Begins a transaction: what follows is queued until EXEC."""
+    """Begins a transaction; later commands are queued until EXEC."""
     if ctx.session.queue is not None:
         raise CommandError("ERR MULTI calls can not be nested")
     ctx.session.queue = []
@@ -24,15 +24,15 @@ def multi(ctx: Context) -> Reply:
     group="transactions",
     since="1.2.0",
     flags="NOSCRIPT LOADING STALE SKIP_SLOWLOG",
-    complexity="That of the queued commands.",
+    complexity="Depends on the queued commands.",
 )
 def exec_(ctx: Context) -> Reply:
-    """Runs what is queued, with nothing in between."""
+    """Runs the queued commands atomically."""
     session, server = ctx.session, ctx.server
     queue = session.queue
     if queue is None:
         raise CommandError("ERR EXEC without MULTI")
-    failed, broken = session.queue_failed, _is_broken(server, session)
+    failed, broken = session.queue_failed, _watched_key_changed(server, session)
     server.watches.forget(session)
     try:
         if failed:
@@ -62,10 +62,10 @@ def _run(server: Server, session: Session, queue: list[list[bytes]]) -> Reply:
     complexity="O(N) where N is the number of queued commands.",
 )
 def discard(ctx: Context) -> Reply:
-    """Forgets what is queued."""
+    """Aborts the transaction and drops its queued commands."""
     if ctx.session.queue is None:
         raise CommandError("ERR DISCARD without MULTI")
-    _leave(ctx)
+    _end_transaction(ctx)
     return OK
 
 
@@ -79,7 +79,7 @@ def discard(ctx: Context) -> Reply:
     complexity="O(1) for each key.",
 )
 def watch(ctx: Context, *keys: bytes) -> Reply:
-    """Lets the next EXEC run only if these keys have not changed until then."""
+    """Makes the next EXEC fail if any of these keys changes first."""
     if ctx.session.queue is not None:
         raise CommandError("ERR WATCH inside MULTI is not allowed")
     for key in keys:
@@ -89,18 +89,18 @@ def watch(ctx: Context, *keys: bytes) -> Reply:
 
 @command("UNWATCH", group="transactions", since="2.2.0", flags="NOSCRIPT LOADING STALE FAST ALLOW_BUSY")
 def unwatch(ctx: Context) -> Reply:
-    """Forgets the watched keys."""
+    """Stops watching all keys."""
     ctx.server.watches.forget(ctx.session)
     return OK
 
 
-def _leave(ctx: Context) -> None:
+def _end_transaction(ctx: Context) -> None:
     ctx.server.watches.forget(ctx.session)
     ctx.session.forget_transaction()
 
 
-def _is_broken(server: Server, session: Session) -> bool:
-    """A watched key that has expired has changed, whether or not anyone has removed it yet."""
+def _watched_key_changed(server: Server, session: Session) -> bool:
+    """Whether a watched key has changed. Expiry counts as a change even before the key is deleted."""
     if session.watch_broken:
         return True
     return any(

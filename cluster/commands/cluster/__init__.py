@@ -1,1 +1,1 @@
-"""CLUSTER, and who replicates whom."""
+"""The CLUSTER subcommands, CLUSTERSCAN and the replication commands."""

@@ -1,14 +1,14 @@
-"""CLUSTER EVENTS: what has happened to the cluster, as this node saw it.
+"""CLUSTER EVENTS: this node's log of cluster events, such as failures, elections and slot moves.
 
-Redis does not have it. So it is there since a version of Starling, as a module's commands in Redis are since
-one of the module.
+Redis has no such command, so `since` is a Starling version, just as a Redis module's commands use the
+module's version.
 """
 
 from __future__ import annotations
 
 from starling.cluster.commands.arguments import integer, integer_between
 from starling.cluster.commands.cluster.members import core_of
-from starling.cluster.commands.cluster.nodes import CHANGING
+from starling.cluster.commands.cluster.nodes import NONDETERMINISTIC
 from starling.cluster.server.cluster_events import EVENTS_KEPT, EventRecord
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import command
@@ -24,25 +24,25 @@ from starling.protocol.resp.types import Reply
     group="cluster",
     since="0.1.0",
     flags="LOADING STALE",
-    complexity="O(N+M) for N events, of which 1000 are kept, with M ranges of slots",
-    tips=CHANGING,
+    complexity="O(N+M) for N events (at most 1000) and M slot ranges",
+    tips=NONDETERMINISTIC,
 )
-def cluster_events(ctx: Context, *words: bytes) -> Reply:
-    """Tells the latest events in the cluster, or the first ones after an id, the oldest first."""
+def cluster_events(ctx: Context, *args: bytes) -> Reply:
+    """Returns the latest cluster events, or the first ones after an ID, oldest first."""
     core_of(ctx)
-    options = {name.upper(): value for name, value in zip(words[::2], words[1::2], strict=False)}
-    if len(words) % 2 or not options.keys() <= {b"COUNT", b"SINCE"}:
+    options = {name.upper(): value for name, value in zip(args[::2], args[1::2], strict=False)}
+    if len(args) % 2 or not options.keys() <= {b"COUNT", b"SINCE"}:
         raise CommandError(SYNTAX)
     count, since = EVENTS_KEPT, None
     if b"COUNT" in options:
         count = integer_between(options[b"COUNT"], 1, INT64_MAX, "ERR count should be greater than 0")
     if b"SINCE" in options:
         since = integer(options[b"SINCE"])
-    return [_told(entry) for entry in ctx.server.cluster_events.read(count, since)]
+    return [_event_reply(entry) for entry in ctx.server.cluster_events.read(count, since)]
 
 
-def _told(entry: EventRecord) -> Reply:
-    """What there is nothing to say of is left out."""
+def _event_reply(entry: EventRecord) -> Reply:
+    """Builds the reply for one event, omitting empty fields."""
     event = entry.event
     details: dict[bytes, Reply] = {
         b"node": event.node_id.encode(),

@@ -1,5 +1,7 @@
-"""CLUSTER: who is a member, who follows whom, and epochs. What is asked for is the core's to do or to
-refuse."""
+"""CLUSTER subcommands for membership, replication roles and epochs.
+
+The handlers parse the arguments and pass an admin command to the cluster core, which runs or rejects it.
+"""
 
 from __future__ import annotations
 
@@ -26,39 +28,39 @@ from starling.protocol.resp.types import Reply, Status
 
 ADMIN = "ADMIN STALE NO_ASYNC_LOADING"
 
-container("CLUSTER", "Tells of the cluster and changes it", group="cluster", since="3.0.0")
+container("CLUSTER", "Inspects and manages the cluster", group="cluster", since="3.0.0")
 
 
 def core_of(ctx: Context) -> Core:
-    """The cluster's state machine. Raises CommandError on a node that is in no cluster."""
+    """Returns the cluster state machine. Raises CommandError if cluster mode is disabled."""
     if ctx.server.core is None:
         raise CommandError("ERR This instance has cluster support disabled")
     return ctx.server.core
 
 
-def ordered(ctx: Context, order: AdminCommand) -> Reply:
-    """Has the core carry out an order. Raises CommandError with the core's refusal."""
+def run_admin_command(ctx: Context, order: AdminCommand) -> Reply:
+    """Runs an admin command in the cluster core. Raises CommandError if the core rejects it."""
     core = core_of(ctx)
     try:
-        # The core's own time goes on with its next tick: the wall clock that commands go by may jump.
+        # Use the core's own time, which advances on its next tick. The wall clock that commands use may jump.
         return Status(core.execute(core.now_ms, order).encode())
-    except CommandRefused as refusal:
-        raise CommandError(str(refusal)) from None
+    except CommandRefused as error:
+        raise CommandError(str(error)) from None
 
 
-def text(word: bytes) -> str:
-    """A client's word as a string; what is no UTF-8 comes back unchanged in an error."""
-    return word.decode("utf-8", "surrogateescape")
+def text(arg: bytes) -> str:
+    """Decodes an argument losslessly, so that error replies can echo invalid UTF-8 unchanged."""
+    return arg.decode("utf-8", "surrogateescape")
 
 
 def key_count(ctx: Context) -> int:
-    """All keys of the node, expired ones that are still there among them."""
+    """Counts the keys in all databases, including expired keys that have not been deleted yet."""
     return sum(len(database) for database in ctx.server.databases)
 
 
 @command("CLUSTER HELP", group="cluster", since="5.0.0", flags="LOADING STALE")
 def cluster_help(ctx: Context) -> Reply:
-    """Shows the subcommands."""
+    """Lists the subcommands."""
     core_of(ctx)
     return help_of("cluster")
 
@@ -69,10 +71,10 @@ def cluster_help(ctx: Context) -> Reply:
     group="cluster",
     since="3.0.0",
     flags=ADMIN,
-    history=(("4.0.0", "The argument `cluster_bus_port`."),),
+    history=(("4.0.0", "Accepts `cluster_bus_port`."),),
 )
 def cluster_meet(ctx: Context, host: bytes, port_text: bytes, *more: bytes) -> Reply:
-    """Makes another node known to this one, and through it to all."""
+    """Introduces another node to this one, and through gossip to the whole cluster."""
     core_of(ctx)
     if len(more) > 1:
         raise wrong_subcommand(ctx)
@@ -80,19 +82,19 @@ def cluster_meet(ctx: Context, host: bytes, port_text: bytes, *more: bytes) -> R
     bus_port = port + BUS_PORT_OFFSET
     if more:
         bus_port = integer(more[0], f"ERR Invalid TCP bus port specified: {text(more[0])}")
-    return ordered(ctx, Meet(text(host), port, bus_port))
+    return run_admin_command(ctx, Meet(text(host), port, bus_port))
 
 
 @command("CLUSTER FORGET", "node-id", group="cluster", since="3.0.0", flags=ADMIN)
 def cluster_forget(ctx: Context, node_id: bytes) -> Reply:
-    """Strikes a node from the list of members, and keeps it off for a minute."""
-    return ordered(ctx, Forget(text(node_id)))
+    """Removes a node from the member list and bans it for one minute."""
+    return run_admin_command(ctx, Forget(text(node_id)))
 
 
 @command("CLUSTER REPLICATE", "node-id", group="cluster", since="3.0.0", flags=ADMIN)
 def cluster_replicate(ctx: Context, node_id: bytes) -> Reply:
     """Makes this node a replica of a primary."""
-    return ordered(ctx, Replicate(text(node_id), key_count(ctx)))
+    return run_admin_command(ctx, Replicate(text(node_id), key_count(ctx)))
 
 
 @command(
@@ -102,15 +104,15 @@ def cluster_replicate(ctx: Context, node_id: bytes) -> Reply:
     since="3.0.0",
     flags=ADMIN,
 )
-def cluster_failover(ctx: Context, *words: bytes) -> Reply:
-    """Has this replica take its primary's place."""
+def cluster_failover(ctx: Context, *args: bytes) -> Reply:
+    """Starts a manual failover in which this replica replaces its primary."""
     core_of(ctx)
-    if len(words) > 1:
+    if len(args) > 1:
         raise wrong_subcommand(ctx)
-    mode = text(words[0]).upper() if words else ""
+    mode = text(args[0]).upper() if args else ""
     if mode not in ("", "FORCE", "TAKEOVER"):
         raise CommandError(SYNTAX)
-    return ordered(ctx, FailoverCommand(mode))
+    return run_admin_command(ctx, FailoverCommand(mode))
 
 
 @command(
@@ -121,18 +123,18 @@ def cluster_failover(ctx: Context, *words: bytes) -> Reply:
     flags="ADMIN NOSCRIPT STALE",
     complexity="O(N) where N is the number of known nodes. It may delete all keys as a side effect.",
 )
-def cluster_reset(ctx: Context, *words: bytes) -> Reply:
-    """Makes this node one that knows nobody and owns nothing."""
+def cluster_reset(ctx: Context, *args: bytes) -> Reply:
+    """Makes this node forget all other nodes and release its slots."""
     core = core_of(ctx)
-    if len(words) > 1:
+    if len(args) > 1:
         raise wrong_subcommand(ctx)
-    mode = words[0].lower() if words else b"soft"
+    mode = args[0].lower() if args else b"soft"
     if mode not in (b"hard", b"soft"):
         raise CommandError(SYNTAX)
     was_replica = core.me.is_replica
-    reply = ordered(ctx, Reset(mode == b"hard", key_count(ctx)))
+    reply = run_admin_command(ctx, Reset(mode == b"hard", key_count(ctx)))
     if was_replica:
-        # They were a copy of another node's keys, and this node has nothing to do with that one any more.
+        # The keys were a copy of the former primary's data, so drop them.
         for database in ctx.server.databases:
             count = len(database)
             ctx.server.lazy_free.add_databases([database.detach_all()])
@@ -148,21 +150,21 @@ def cluster_reset(ctx: Context, *words: bytes) -> Reply:
     tips=("nondeterministic_output",),
 )
 def cluster_bumpepoch(ctx: Context) -> Reply:
-    """Gives this node a config epoch above all others."""
-    return ordered(ctx, BumpEpoch())
+    """Ensures that this node has the highest config epoch in the cluster."""
+    return run_admin_command(ctx, BumpEpoch())
 
 
 @command("CLUSTER SET-CONFIG-EPOCH", "config-epoch:integer", group="cluster", since="3.0.0", flags=ADMIN)
 def cluster_set_config_epoch(ctx: Context, epoch: bytes) -> Reply:
-    """Gives a node that knows no other its first config epoch."""
+    """Sets the initial config epoch of a node that has not joined a cluster yet."""
     core_of(ctx)
-    return ordered(ctx, SetConfigEpoch(integer(epoch)))
+    return run_admin_command(ctx, SetConfigEpoch(integer(epoch)))
 
 
 @command("CLUSTER SAVECONFIG", group="cluster", since="3.0.0", flags=ADMIN)
 def cluster_saveconfig(ctx: Context) -> Reply:
-    """Writes what is known of the cluster to disk."""
+    """Writes the cluster configuration file to disk."""
     core_of(ctx)
     if ctx.server.host.info_fields("cluster").get("cluster_config_save_status") == "err":
         raise CommandError("ERR error saving the cluster node config: the last write has failed")
-    return ordered(ctx, SaveConfig())
+    return run_admin_command(ctx, SaveConfig())

@@ -1,4 +1,4 @@
-"""CLUSTER: what this node knows of the members, as text and as the maps that clients route by."""
+"""Read-only CLUSTER subcommands: node lists, CLUSTER INFO, and the slot maps that clients route by."""
 
 from __future__ import annotations
 
@@ -16,10 +16,10 @@ from starling.protocol.gossip.capabilities import ALL_CAPABILITIES
 from starling.protocol.resp.types import Repeated, Reply, Verbatim
 
 PER_NODE = "O(N) where N is the total number of Cluster nodes"
-CHANGING = ("nondeterministic_output",)
+NONDETERMINISTIC = ("nondeterministic_output",)
 
 
-def _known(core: Core, node_id: bytes) -> Peer:
+def _find_peer(core: Core, node_id: bytes) -> Peer:
     peer = core.peers.get(text(node_id))
     if peer is None:
         raise CommandError(f"ERR Unknown node {text(node_id)}")
@@ -28,20 +28,22 @@ def _known(core: Core, node_id: bytes) -> Peer:
 
 @command("CLUSTER MYID", group="cluster", since="3.0.0", flags="STALE")
 def cluster_myid(ctx: Context) -> Reply:
-    """Tells this node's id."""
+    """Returns this node's ID."""
     return core_of(ctx).me.node_id.encode()
 
 
 @command("CLUSTER MYSHARDID", group="cluster", since="7.2.0", flags="STALE")
 def cluster_myshardid(ctx: Context) -> Reply:
-    """Tells the id of this node's shard, which stays when a replica takes over."""
+    """Returns the ID of this node's shard, which does not change on failover."""
     core = core_of(ctx)
     return core.shard_id(core.me).encode()
 
 
-@command("CLUSTER NODES", group="cluster", since="3.0.0", flags="STALE", complexity=PER_NODE, tips=CHANGING)
+@command(
+    "CLUSTER NODES", group="cluster", since="3.0.0", flags="STALE", complexity=PER_NODE, tips=NONDETERMINISTIC
+)
 def cluster_nodes(ctx: Context) -> Reply:
-    """Lists the members, a line each."""
+    """Lists the known nodes, one per line."""
     return Verbatim(core_of(ctx).nodes_text(by_tls=ctx.session.by_tls).encode())
 
 
@@ -51,12 +53,12 @@ def cluster_nodes(ctx: Context) -> Reply:
     group="cluster",
     since="5.0.0",
     flags="ADMIN STALE",
-    tips=CHANGING,
+    tips=NONDETERMINISTIC,
 )
 def cluster_replicas(ctx: Context, node_id: bytes) -> Reply:
     """Lists a primary's replicas."""
     core = core_of(ctx)
-    primary = _known(core, node_id)
+    primary = _find_peer(core, node_id)
     if primary.is_replica:
         raise CommandError("ERR The specified node is not a master")
     return [
@@ -71,7 +73,7 @@ def cluster_replicas(ctx: Context, node_id: bytes) -> Reply:
     group="cluster",
     since="3.0.0",
     flags="ADMIN STALE",
-    tips=CHANGING,
+    tips=NONDETERMINISTIC,
     doc_flags=("deprecated",),
     deprecated_since="5.0.0",
     replaced_by="`CLUSTER REPLICAS`",
@@ -88,23 +90,23 @@ def cluster_slaves(ctx: Context, node_id: bytes) -> Reply:
     since="3.0.0",
     flags="ADMIN STALE",
     complexity="O(N) where N is the number of failure reports",
-    tips=CHANGING,
+    tips=NONDETERMINISTIC,
 )
 def cluster_count_failure_reports(ctx: Context, node_id: bytes) -> Reply:
-    """Counts the primaries that hold a node for failed, and have said so lately."""
+    """Counts the primaries that have recently reported a node as failing."""
     core = core_of(ctx)
-    return core.failure_reports(_known(core, node_id).node_id)
+    return core.failure_reports(_find_peer(core, node_id).node_id)
 
 
-@command("CLUSTER INFO", group="cluster", since="3.0.0", flags="STALE", tips=CHANGING)
+@command("CLUSTER INFO", group="cluster", since="3.0.0", flags="STALE", tips=NONDETERMINISTIC)
 def cluster_info(ctx: Context) -> Reply:
-    """Tells how the cluster is, as this node sees it."""
+    """Returns the cluster's state and statistics as this node sees them."""
     fields = info_fields(core_of(ctx), ctx.server.host)
     return Verbatim("".join(f"{name}:{value}\r\n" for name, value in fields.items()).encode())
 
 
 def info_fields(core: Core, host: Host) -> dict[str, str | int]:
-    """What CLUSTER INFO tells, in its order."""
+    """Returns the CLUSTER INFO fields in output order."""
     owner = core.peers.get(core.me.primary_id or "", core.me)
     fields: dict[str, str | int] = {
         "cluster_state": "ok" if core.is_ok else "fail",
@@ -117,12 +119,12 @@ def info_fields(core: Core, host: Host) -> dict[str, str | int]:
         "cluster_current_epoch": core.current_epoch,
         "cluster_my_epoch": owner.config_epoch,
     }
-    for way, counts in (("sent", core.messages_sent), ("received", core.messages_received)):
+    for direction, counts in (("sent", core.messages_sent), ("received", core.messages_received)):
         for kind, count in counts.items():
-            fields[f"cluster_stats_messages_{kind}_{way}"] = count
-        fields[f"cluster_stats_messages_{way}"] = sum(counts.values())
+            fields[f"cluster_stats_messages_{kind}_{direction}"] = count
+        fields[f"cluster_stats_messages_{direction}"] = sum(counts.values())
     fields["total_cluster_links_buffer_limit_exceeded"] = core.stats.sendbuf_overflows
-    # What follows Redis does not have.
+    # The remaining fields are Starling's own; Redis does not have them.
     fields["cluster_nodes_pfail"] = core.members_pfail()
     fields["cluster_nodes_fail"] = core.members_fail()
     fields["cluster_nodes_without_udp"] = len(core.by_link)
@@ -138,15 +140,18 @@ def info_fields(core: Core, host: Host) -> dict[str, str | int]:
     fields["cluster_stats_publish_gaps"] = core.stats.publish_gaps
     fields |= host.info_fields("cluster")
     if "cluster_stats_frames_dropped" in fields:
-        # The bus counts what its links refuse, and the core what overflows before it reaches a link.
+        # The bus counts the frames that its links reject. The core counts those dropped before reaching a
+        # link.
         dropped = int(fields["cluster_stats_frames_dropped"]) + core.stats.overflowed_frames
         fields["cluster_stats_frames_dropped"] = dropped
     return fields
 
 
-@command("CLUSTER LINKS", group="cluster", since="7.0.0", flags="STALE", complexity=PER_NODE, tips=CHANGING)
+@command(
+    "CLUSTER LINKS", group="cluster", since="7.0.0", flags="STALE", complexity=PER_NODE, tips=NONDETERMINISTIC
+)
 def cluster_links(ctx: Context) -> Reply:
-    """Lists the TCP links to and from other members; what fits into a datagram needs none."""
+    """Lists the TCP links of the cluster bus; small messages travel by UDP and need no link."""
     core = core_of(ctx)
     ids = {(peer.host, peer.bus_port): peer.node_id for peer in core.peers.values()}
     return [
@@ -163,7 +168,7 @@ def cluster_links(ctx: Context) -> Reply:
     ]
 
 
-# the maps
+# Slot maps
 
 
 @command(
@@ -172,14 +177,14 @@ def cluster_links(ctx: Context) -> Reply:
     since="3.0.0",
     flags="STALE",
     complexity=PER_NODE,
-    tips=CHANGING,
+    tips=NONDETERMINISTIC,
     doc_flags=("deprecated",),
     deprecated_since="7.0.0",
     replaced_by="`CLUSTER SHARDS`",
-    history=(("4.0.0", "Node ids."), ("7.0.0", "More ways to reach a node, in a fourth field.")),
+    history=(("4.0.0", "Adds node IDs."), ("7.0.0", "Adds alternative endpoints as a fourth field.")),
 )
 def cluster_slots(ctx: Context) -> Reply:
-    """Lists ranges of slots, each with its primary and that one's replicas."""
+    """Lists the slot ranges, each with its primary and replicas."""
     core = core_of(ctx)
     rows: list[Any] = []
     for primary, replicas in _shards(core):
@@ -191,7 +196,10 @@ def cluster_slots(ctx: Context) -> Reply:
 
 
 def _shards(core: Core) -> list[tuple[Peer, list[Peer]]]:
-    """Every primary with its replicas, in the same order on each node: a client may choose the first."""
+    """Returns each primary with its replicas, sorted by node ID.
+
+    Every node must give the same order, because a client may simply pick the first replica.
+    """
     peers = sorted(core.peers.values(), key=lambda peer: peer.node_id)
     replicas: dict[str, list[Peer]] = {}
     for peer in peers:
@@ -204,13 +212,13 @@ def _shards(core: Core) -> list[tuple[Peer, list[Peer]]]:
 
 def _slots_node(ctx: Context, core: Core, peer: Peer) -> list[Reply]:
     preferred = core.settings.preferred_endpoint
-    more: dict[bytes, Reply] = {}
+    metadata: dict[bytes, Reply] = {}
     if preferred != "ip":
-        more[b"ip"] = peer.host.encode()
+        metadata[b"ip"] = peer.host.encode()
     if preferred != "hostname" and peer.hostname:
-        more[b"hostname"] = peer.hostname.encode()
+        metadata[b"hostname"] = peer.hostname.encode()
     port = peer.port_for(by_tls=ctx.session.by_tls)
-    return [_endpoint(core, peer), port, peer.node_id.encode(), more]
+    return [_endpoint(core, peer), port, peer.node_id.encode(), metadata]
 
 
 def _endpoint(core: Core, peer: Peer) -> Reply:
@@ -219,9 +227,16 @@ def _endpoint(core: Core, peer: Peer) -> Reply:
     return core.endpoint(peer).encode()
 
 
-@command("CLUSTER SHARDS", group="cluster", since="7.0.0", flags="STALE", complexity=PER_NODE, tips=CHANGING)
+@command(
+    "CLUSTER SHARDS",
+    group="cluster",
+    since="7.0.0",
+    flags="STALE",
+    complexity=PER_NODE,
+    tips=NONDETERMINISTIC,
+)
 def cluster_shards(ctx: Context) -> Reply:
-    """Lists the shards: slots and nodes, with their roles and their health."""
+    """Lists the shards with their slots and the role and health of each node."""
     core = core_of(ctx)
     return [
         {

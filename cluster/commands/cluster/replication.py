@@ -1,4 +1,7 @@
-"""Who follows whom, and how far: REPLICAOF, ROLE, WAIT, and what replicas say to their primary."""
+"""Replication commands: REPLICAOF, FAILOVER, ROLE, WAIT, WAITAOF, REPLCONF, PSYNC and SYNC.
+
+The routing flags of a cluster client (READONLY, READWRITE and ASKING) are set here too.
+"""
 
 from __future__ import annotations
 
@@ -16,19 +19,19 @@ from starling.cluster.spec.errors import SYNTAX, CommandError
 from starling.protocol import slot_records
 from starling.protocol.resp.types import LATER, OK, Reply, Status
 
-FOLLOW_SYNTAX = "args={host-port={host port:integer} | no-one={NO ONE}}"
+REPLICAOF_SYNTAX = "args={host-port={host port:integer} | no-one={NO ONE}}"
 PORT_MAX = 65535
 
 
 @command(
     "REPLICAOF",
-    FOLLOW_SYNTAX,
+    REPLICAOF_SYNTAX,
     group="server",
     since="5.0.0",
     flags="ADMIN NOSCRIPT STALE NO_ASYNC_LOADING",
 )
 def replicaof(ctx: Context, host: bytes, port_text: bytes) -> Reply:
-    """Makes the server follow another one, or nobody."""
+    """Makes the server a replica of another server, or a primary with NO ONE."""
     server = ctx.server
     if server.core is not None:
         raise CommandError("ERR REPLICAOF not allowed in cluster mode.")
@@ -50,7 +53,7 @@ def replicaof(ctx: Context, host: bytes, port_text: bytes) -> Reply:
 
 @command(
     "SLAVEOF",
-    FOLLOW_SYNTAX,
+    REPLICAOF_SYNTAX,
     group="server",
     since="1.0.0",
     flags="ADMIN NOSCRIPT STALE NO_ASYNC_LOADING",
@@ -59,7 +62,7 @@ def replicaof(ctx: Context, host: bytes, port_text: bytes) -> Reply:
     replaced_by="`REPLICAOF`",
 )
 def slaveof(ctx: Context, host: bytes, port_text: bytes) -> Reply:
-    """Makes the server follow another one, or nobody."""
+    """Makes the server a replica of another server, or a primary with NO ONE."""
     return replicaof(ctx, host, port_text)
 
 
@@ -75,17 +78,17 @@ def _client(ctx: Context) -> str:
     flags="ADMIN NOSCRIPT STALE",
     complexity="O(1)",
 )
-def failover(ctx: Context, *words: bytes) -> Reply:
-    """Hands the primary's role to one of its replicas without losing a write."""
+def failover(ctx: Context, *args: bytes) -> Reply:
+    """Hands the primary role to a replica without losing writes."""
     server, replication = ctx.server, ctx.server.replication
     if server.core is not None:
         raise CommandError("ERR FAILOVER not allowed in cluster mode. Use CLUSTER FAILOVER command instead.")
-    if [word.lower() for word in words] == [b"abort"]:
+    if [arg.lower() for arg in args] == [b"abort"]:
         if replication.failover_state == NO_FAILOVER:
             raise CommandError("ERR No failover in progress.")
         server.host.abort_failover()
         return OK
-    target, time_ms, forces = _failover_words(words)
+    target, time_ms, forces = _parse_failover_options(args)
     if replication.failover_state != NO_FAILOVER:
         raise CommandError("ERR FAILOVER already in progress.")
     if replication.primary is not None:
@@ -104,21 +107,21 @@ def failover(ctx: Context, *words: bytes) -> Reply:
     return OK
 
 
-def _failover_words(words: Sequence[bytes]) -> tuple[tuple[str, int] | None, int, bool]:
-    """The target, the timeout and whether it is forced, in whatever order. Raises CommandError."""
+def _parse_failover_options(args: Sequence[bytes]) -> tuple[tuple[str, int] | None, int, bool]:
+    """Parses FAILOVER's options, in any order, into (target, timeout, force). Raises CommandError."""
     target: tuple[str, int] | None = None
     time_ms, forces = 0, False
-    rest = list(words)
+    rest = list(args)
     while rest:
-        word = rest.pop(0).lower()
-        if word == b"timeout" and rest and not time_ms:
+        arg = rest.pop(0).lower()
+        if arg == b"timeout" and rest and not time_ms:
             time_ms = integer(rest.pop(0))
             if time_ms <= 0:
                 raise CommandError("ERR FAILOVER timeout must be greater than 0")
-        elif word == b"to" and len(rest) > 1 and target is None:
+        elif arg == b"to" and len(rest) > 1 and target is None:
             host = rest.pop(0).decode("utf-8", "surrogateescape")
             target = host, integer(rest.pop(0))
-        elif word == b"force" and not forces:
+        elif arg == b"force" and not forces:
             forces = True
         else:
             raise CommandError(SYNTAX)
@@ -127,7 +130,7 @@ def _failover_words(words: Sequence[bytes]) -> tuple[tuple[str, int] | None, int
 
 @command("ROLE", group="server", since="2.8.12", flags="NOSCRIPT LOADING STALE FAST", acl="ADMIN DANGEROUS")
 def role(ctx: Context) -> Reply:
-    """Tells whether the server is a primary or a replica, and of whom."""
+    """Returns the server's replication role and its primary or replicas."""
     replication = ctx.server.replication
     if replication.primary is not None:
         host, port = replication.primary
@@ -155,7 +158,7 @@ def _text(host: str) -> bytes:
     tips=("request_policy:all_shards", "response_policy:agg_min"),
 )
 def wait(ctx: Context, count_text: bytes, timeout_text: bytes) -> Reply:
-    """Waits until so many replicas have this client's writes; replies how many have them."""
+    """Blocks until enough replicas acknowledge this client's writes, and returns how many did."""
     server, session = ctx.server, ctx.session
     replication = server.replication
     if replication.primary is not None:
@@ -170,7 +173,7 @@ def wait(ctx: Context, count_text: bytes, timeout_text: bytes) -> Reply:
     acknowledged = replication.acknowledged_by(offset)
     if acknowledged >= count or server.runner.is_nested():
         return acknowledged
-    return _await(
+    return _wait_for_acks(
         ctx,
         lambda: replication.acknowledged_by(offset) >= count,
         lambda: replication.acknowledged_by(offset),
@@ -178,8 +181,10 @@ def wait(ctx: Context, count_text: bytes, timeout_text: bytes) -> Reply:
     )
 
 
-def _await(ctx: Context, is_met: Callable[[], bool], reply: Callable[[], Reply], deadline_ms: int) -> Reply:
-    """Replies when it is met, or at the deadline."""
+def _wait_for_acks(
+    ctx: Context, is_met: Callable[[], bool], reply: Callable[[], Reply], deadline_ms: int
+) -> Reply:
+    """Blocks the client until `is_met()` is true or the deadline passes, then replies with `reply()`."""
     server, session = ctx.server, ctx.session
     waiter = Waiter(session, ctx.db.index, (), reply, deadline_ms=deadline_ms)
     server.waiters.add(waiter)
@@ -201,7 +206,7 @@ def _await(ctx: Context, is_met: Callable[[], bool], reply: Callable[[], Reply],
     tips=("request_policy:all_shards", "response_policy:agg_min"),
 )
 def waitaof(ctx: Context, local_text: bytes, replicas_text: bytes, timeout_text: bytes) -> Reply:
-    """Waits until this client's writes are on disk: here, if numlocal is 1, and on so many replicas."""
+    """Blocks until this client's writes are fsynced to the local AOF, the replicas' AOFs, or both."""
     server, offset = ctx.server, ctx.session.write_offset
     aof_buffer, replication = server.aof_buffer, server.replication
     local = integer(local_text)
@@ -216,7 +221,7 @@ def waitaof(ctx: Context, local_text: bytes, replicas_text: bytes, timeout_text:
         )
     if local and not aof_buffer.is_open:
         raise CommandError("ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled.")
-    # All that has been written until now, by whomever: no less than what this client has.
+    # Wait for everything that any client has written so far, which includes this client's writes.
     written_bytes = aof_buffer.fed_bytes
 
     def synced() -> tuple[int, int]:
@@ -224,12 +229,12 @@ def waitaof(ctx: Context, local_text: bytes, replicas_text: bytes, timeout_text:
         return int(is_on_disk), replication.synced_by(offset)
 
     def is_met() -> bool:
-        here, there = synced()
-        return here >= local and there >= count
+        local_count, replica_count = synced()
+        return local_count >= local and replica_count >= count
 
     if is_met() or server.runner.is_nested():
         return list(synced())
-    return _await(ctx, is_met, lambda: list(synced()), deadline_ms)
+    return _wait_for_acks(ctx, is_met, lambda: list(synced()), deadline_ms)
 
 
 @command(
@@ -240,8 +245,8 @@ def waitaof(ctx: Context, local_text: bytes, replicas_text: bytes, timeout_text:
     flags="ADMIN NOSCRIPT LOADING STALE ALLOW_BUSY",
     doc_flags=("syscmd",),
 )
-def replconf(ctx: Context, *_words: bytes) -> Reply:
-    """Tells a primary about the replica on this connection, and how far it is."""
+def replconf(ctx: Context, *_args: bytes) -> Reply:
+    """Passes a replica's settings and acknowledged offset to its primary."""
     if ctx.session.kind is Kind.PRIMARY and slot_records.is_record(ctx.argv):
         try:
             ctx.server.slot_state.apply(ctx.argv[2], is_loading=ctx.server.loading)
@@ -260,8 +265,8 @@ def replconf(ctx: Context, *_words: bytes) -> Reply:
     flags="ADMIN NOSCRIPT NO_ASYNC_LOADING NO_MULTI",
     complexity="",
 )
-def psync(ctx: Context, _history: bytes, _offset: bytes, *_more: bytes) -> Reply:
-    """Makes this connection a replica's, from a place in a history if possible."""
+def psync(ctx: Context, _replication_id: bytes, _offset: bytes, *_more: bytes) -> Reply:
+    """Starts replication on this connection, with a partial resync if possible."""
     return ctx.server.host.become_replica_link(ctx.session, "PSYNC", ctx.argv)
 
 
@@ -273,19 +278,19 @@ def psync(ctx: Context, _history: bytes, _offset: bytes, *_more: bytes) -> Reply
     complexity="",
 )
 def sync(ctx: Context) -> Reply:
-    """Makes this connection a replica's, with a full copy."""
+    """Starts replication on this connection with a full sync."""
     return ctx.server.host.become_replica_link(ctx.session, "SYNC", ctx.argv)
 
 
-def _needs_cluster(ctx: Context) -> None:
+def _require_cluster(ctx: Context) -> None:
     if ctx.server.core is None:
         raise CommandError("ERR This instance has cluster support disabled")
 
 
 @command("READONLY", group="cluster", since="3.0.0", flags="LOADING STALE FAST", acl="CONNECTION")
 def readonly(ctx: Context) -> Reply:
-    """Lets this client read from a replica the keys of its primary's slots."""
-    _needs_cluster(ctx)
+    """Lets this connection read the primary's keys from a replica."""
+    _require_cluster(ctx)
     ctx.session.readonly = True
     ctx.session.refresh()
     return OK
@@ -293,8 +298,8 @@ def readonly(ctx: Context) -> Reply:
 
 @command("READWRITE", group="cluster", since="3.0.0", flags="LOADING STALE FAST", acl="CONNECTION")
 def readwrite(ctx: Context) -> Reply:
-    """Ends what READONLY began."""
-    _needs_cluster(ctx)
+    """Turns off READONLY for this connection."""
+    _require_cluster(ctx)
     ctx.session.readonly = False
     ctx.session.refresh()
     return OK
@@ -302,8 +307,8 @@ def readwrite(ctx: Context) -> Reply:
 
 @command("ASKING", group="cluster", since="3.0.0", flags="FAST", acl="CONNECTION")
 def asking(ctx: Context) -> Reply:
-    """Lets this client's next request into a slot that is being imported."""
-    _needs_cluster(ctx)
+    """Lets this connection's next command access a slot that is being imported."""
+    _require_cluster(ctx)
     ctx.session.asking = True
     ctx.session.refresh()
     return OK

@@ -1,7 +1,4 @@
-"""CLUSTER RUMORS: how gossip has come to this node.
-
-Redis does not have it, as CLUSTER EVENTS.
-"""
+"""CLUSTER RUMORS: a trace of the gossip rumors that this node has received. Redis has no such command."""
 
 from __future__ import annotations
 
@@ -9,7 +6,7 @@ from typing import Final
 
 from starling.cluster.commands.arguments import integer
 from starling.cluster.commands.cluster.members import core_of
-from starling.cluster.commands.cluster.nodes import CHANGING
+from starling.cluster.commands.cluster.nodes import NONDETERMINISTIC
 from starling.cluster.core.gossip.rumor_trace import TracedRumor
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import command
@@ -30,31 +27,36 @@ _NAMES: Final[dict[type[Fact], bytes]] = {
     group="cluster",
     since="0.1.0",
     flags="LOADING STALE",
-    complexity="O(N) for N rumors, of which 256 are kept",
-    tips=CHANGING,
+    complexity="O(N) for N rumors (at most 256)",
+    tips=NONDETERMINISTIC,
 )
 def cluster_rumors(ctx: Context, since: bytes) -> Reply:
-    """Tells the rumors that were new to this node after an id, and who told it. They are kept from when this
-    is asked first until nobody has asked for a minute."""
+    """Returns the new rumors that reached this node after an ID, and the node that sent each.
+
+    Tracing starts with the first call and stops one minute after the last call.
+    """
     core = core_of(ctx)
-    return [_told(heard) for heard in core.rumor_trace.read(core.now_ms, integer(since))]
+    return [_rumor_reply(rumor) for rumor in core.rumor_trace.read(core.now_ms, integer(since))]
 
 
-def _told(heard: TracedRumor) -> Reply:
-    """`from` is left out where the rumor began here. A claim has `slots`, how many, or whose replica its node
-    is."""
-    fact = heard.fact
-    told: dict[bytes, Reply] = {
-        b"id": heard.id,
-        b"time": heard.at_ms,
+def _rumor_reply(rumor: TracedRumor) -> Reply:
+    """Builds the reply for one rumor.
+
+    `from` is omitted if the rumor started on this node. A slot claim includes `primary` if the node is a
+    replica, and otherwise `slots`, the number of slots claimed.
+    """
+    fact = rumor.fact
+    reply: dict[bytes, Reply] = {
+        b"id": rumor.id,
+        b"time": rumor.at_ms,
         b"rumor": _NAMES[type(fact)],
         b"node": fact.node_id.encode(),
         b"version": fact.version,
     }
-    if heard.sender_id:
-        told[b"from"] = heard.sender_id.encode()
+    if rumor.sender_id:
+        reply[b"from"] = rumor.sender_id.encode()
     if isinstance(fact, ClaimFact) and fact.primary_id:
-        told[b"primary"] = fact.primary_id.encode()
+        reply[b"primary"] = fact.primary_id.encode()
     elif isinstance(fact, ClaimFact):
-        told[b"slots"] = fact.slots.bit_count()
-    return told
+        reply[b"slots"] = fact.slots.bit_count()
+    return reply

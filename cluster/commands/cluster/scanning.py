@@ -1,10 +1,9 @@
-"""CLUSTERSCAN: going through the keys of a whole cluster, slot by slot, with a cursor that tells clients
-where to go.
+"""CLUSTERSCAN: iterates over the keys of a whole cluster, slot by slot.
 
-A cursor is fingerprint-{tag}-place. The tag hashes to the slot that comes next, so that any client sends the
-cursor to the right node. The place within a slot means something only to the node whose fingerprint it is:
-another one, after a failover or when the slot has moved, begins with the slot anew. So a key that is there
-all the time is told at least once, and some are told twice.
+A cursor has the form fingerprint-{tag}-position. The tag hashes to the next slot to scan, so any cluster
+client routes the cursor to the right node. The position within the slot is valid only on the node with that
+fingerprint. After a failover or slot move, the new owner scans the slot from the start. A key that exists for
+the whole scan is therefore returned at least once, and may be returned twice.
 
 Source: https://valkey.io/commands/clusterscan/
 """
@@ -21,7 +20,7 @@ from typing import Final
 from starling.cluster.commands.arguments import scan_cursor, scan_options
 from starling.cluster.commands.cluster.members import core_of
 from starling.cluster.commands.cluster.slots import slot_number
-from starling.cluster.commands.keys.databases import chosen
+from starling.cluster.commands.keys.databases import filter_scanned
 from starling.cluster.core.core import Core
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import command
@@ -40,8 +39,7 @@ _FINGERPRINT_DIGITS: Final = 8
 
 @cache
 def slot_tags() -> tuple[bytes, ...]:
-    """A hash tag for each slot: the shortest of letters and digits, as redis-benchmark and others use them
-    too."""
+    """Returns the shortest alphanumeric hash tag for each slot, the same tags that redis-benchmark uses."""
     tags: dict[int, bytes] = {}
     for length in (1, 2, 3):
         for letters in product(digits + ascii_uppercase + ascii_lowercase, repeat=length):
@@ -57,49 +55,51 @@ def slot_tags() -> tuple[bytes, ...]:
          group="generic", since="9.1.0", flags="READONLY", keys="RO NOT_KEY @ index:1 range:0,1,0",
          key_finder=lambda _argv: [], tips=("nondeterministic_output",),
          complexity="O(1) for each call, O(N) for all keys")  # fmt: skip
-def clusterscan(ctx: Context, cursor: bytes, *words: bytes) -> Reply:
-    """Goes through the keys of a cluster piece by piece; the hash tag in a cursor says which node has the
-    next."""
+def clusterscan(ctx: Context, cursor: bytes, *args: bytes) -> Reply:
+    """Iterates over the keys of the whole cluster; the cursor's hash tag routes the next call."""
     core = core_of(ctx)
-    others, only = _without_slot(words)
+    others, only_slot = _split_slot_option(args)
     options = scan_options(others, takes_type=True)
     if options.kind is not None and options.kind not in TYPE_NAMES:
         raise CommandError(b"ERR unknown type name '%b'" % c_string(options.kind))
-    matched = _slot_of_pattern(options.pattern)
-    if only is not None and matched is not None and matched != only:
+    pattern_slot = _slot_of_pattern(options.pattern)
+    if only_slot is not None and pattern_slot is not None and pattern_slot != only_slot:
         return [END, []]
     if cursor == START:
-        return [_cursor(matched or only or 0), []]
+        return [_cursor(pattern_slot or only_slot or 0), []]
 
-    slot, fingerprint, place = _read(cursor)
-    if only is not None and slot != only:
+    slot, fingerprint, position = _parse_cursor(cursor)
+    if only_slot is not None and slot != only_slot:
         raise CommandError("ERR Cursor slot mismatch")
     _require_served(ctx, core, slot)
-    if matched is not None and slot != matched:
-        return [_cursor(matched) if slot < matched else END, []]
-    ours = ctx.server.host.run_id[:_FINGERPRINT_DIGITS].encode()
-    stays = only is not None or matched is not None
-    end = slot + 1 if stays else _end_of_range(core, slot)
-    begin = (place if fingerprint == ours else 0) << SLOT_BITS | slot
-    following, found = ctx.db.scan(begin, options.count, end)
-    place, next_slot = following >> SLOT_BITS, following & (SLOTS - 1)
-    is_over = following == 0 or (stays and next_slot != slot)
-    return [END if is_over else _cursor(next_slot, ours, place), chosen(ctx, found, options)]
+    if pattern_slot is not None and slot != pattern_slot:
+        return [_cursor(pattern_slot) if slot < pattern_slot else END, []]
+    own_fingerprint = ctx.server.host.run_id[:_FINGERPRINT_DIGITS].encode()
+    single_slot = only_slot is not None or pattern_slot is not None
+    end = slot + 1 if single_slot else _end_of_range(core, slot)
+    begin = (position if fingerprint == own_fingerprint else 0) << SLOT_BITS | slot
+    next_cursor, found = ctx.db.scan(begin, options.count, end)
+    position, next_slot = next_cursor >> SLOT_BITS, next_cursor & (SLOTS - 1)
+    is_finished = next_cursor == 0 or (single_slot and next_slot != slot)
+    return [
+        END if is_finished else _cursor(next_slot, own_fingerprint, position),
+        filter_scanned(ctx, found, options),
+    ]
 
 
-def _without_slot(words: Sequence[bytes]) -> tuple[Sequence[bytes], int | None]:
-    """SCAN's options, and the one that it doesn't have. Raises CommandError."""
-    places = [at for at in range(0, len(words) - 1, 2) if words[at].upper() == b"SLOT"]
-    if not places:
-        return words, None
-    if len(places) > 1:
+def _split_slot_option(args: Sequence[bytes]) -> tuple[Sequence[bytes], int | None]:
+    """Splits the arguments into SCAN's options and the SLOT option's value. Raises CommandError."""
+    positions = [pos for pos in range(0, len(args) - 1, 2) if args[pos].upper() == b"SLOT"]
+    if not positions:
+        return args, None
+    if len(positions) > 1:
         raise CommandError("ERR SLOT option can only be specified once")
-    at = places[0]
-    return [*words[:at], *words[at + 2 :]], slot_number(words[at + 1])
+    pos = positions[0]
+    return [*args[:pos], *args[pos + 2 :]], slot_number(args[pos + 1])
 
 
 def _slot_of_pattern(pattern: bytes | None) -> int | None:
-    """The slot of all keys that can match, where it follows from the pattern."""
+    """Returns the slot of all keys that can match the pattern, or None if they can be in any slot."""
     if pattern is None:
         return None
     special = _SPECIAL.search(pattern)
@@ -109,22 +109,25 @@ def _slot_of_pattern(pattern: bytes | None) -> int | None:
     return None if tag is None else key_slot(tag[1])
 
 
-def _read(cursor: bytes) -> tuple[int, bytes, int]:
-    """Slot, fingerprint and place. Raises CommandError."""
+def _parse_cursor(cursor: bytes) -> tuple[int, bytes, int]:
+    """Parses a cursor into (slot, fingerprint, position). Raises CommandError."""
     found = _CURSOR.match(cursor)
     if found is None:
         raise CommandError("ERR Invalid cursor")
     return key_slot(found[2]), found[1], scan_cursor(found[3])
 
 
-def _cursor(slot: int, fingerprint: bytes = b"0", place: int = 0) -> bytes:
-    return b"%b-{%b}-%d" % (fingerprint if place else b"0", slot_tags()[slot], place)
+def _cursor(slot: int, fingerprint: bytes = b"0", position: int = 0) -> bytes:
+    return b"%b-{%b}-%d" % (fingerprint if position else b"0", slot_tags()[slot], position)
 
 
 def _require_served(ctx: Context, core: Core, slot: int) -> None:
-    """Raises CommandError: MOVED and the like. What is still here of a slot that moves is told here."""
+    """Raises CommandError (MOVED, CLUSTERDOWN, ...) unless this node serves the slot.
+
+    A migrating slot counts as served: this node returns the keys that it still holds.
+    """
     session = ctx.session
-    refusal = core.route(
+    error = core.route(
         slot,
         writes=False,
         readonly=session.readonly,
@@ -135,11 +138,11 @@ def _require_served(ctx: Context, core: Core, slot: int) -> None:
         migrate=False,
         by_tls=session.by_tls,
     )
-    if refusal is not None:
-        raise CommandError(refusal)
+    if error is not None:
+        raise CommandError(error)
 
 
 def _end_of_range(core: Core, slot: int) -> int:
-    """The first slot behind this one that this node's shard doesn't have."""
+    """Returns the first slot after `slot` that this node's shard does not own."""
     owner = core.me.primary_id or core.me.node_id
     return next((last + 1 for first, last in core.slot_ranges(owner) if first <= slot <= last), slot + 1)

@@ -1,4 +1,4 @@
-"""CLUSTER: whose slots are whose, slots that move, and the keys in them."""
+"""CLUSTER subcommands for slot assignment, slot migration and the keys in a slot."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 from itertools import islice
 
 from starling.cluster.commands.arguments import integer, integer_between
-from starling.cluster.commands.cluster.members import ADMIN, core_of, key_count, ordered, text
+from starling.cluster.commands.cluster.members import ADMIN, core_of, key_count, run_admin_command, text
 from starling.cluster.core.admin_commands import (
     AddSlots,
     AdminCommand,
@@ -30,30 +30,32 @@ PER_RANGE = "O(N) where N is the total number of the slots between the start slo
 RANGES = "start-slot_end-slot={start-slot:integer end-slot:integer}+"
 
 
-def slot_number(word: bytes) -> int:
-    """Raises CommandError."""
+def slot_number(arg: bytes) -> int:
+    """Parses a slot number. Raises CommandError if it is invalid or out of range."""
     invalid = "ERR Invalid or out of range slot"
-    slot = integer(word, invalid)
+    slot = integer(arg, invalid)
     if not 0 <= slot < SLOTS:
         raise CommandError(invalid)
     return slot
 
 
-def _slots_of_ranges(ctx: Context, words: tuple[bytes, ...]) -> tuple[int, ...]:
-    if len(words) % 2:
+def _slots_of_ranges(ctx: Context, args: tuple[bytes, ...]) -> tuple[int, ...]:
+    if len(args) % 2:
         raise CommandError(f"ERR wrong number of arguments for 'cluster|{text(ctx.argv[1]).lower()}' command")
     ranges: list[range] = []
-    for start_word, end_word in zip(words[::2], words[1::2], strict=True):
-        start, end = slot_number(start_word), slot_number(end_word)
+    for start_text, end_text in zip(args[::2], args[1::2], strict=True):
+        start, end = slot_number(start_text), slot_number(end_text)
         if start > end:
             raise CommandError(f"ERR start slot number {start} is greater than end slot number {end}")
         ranges.append(range(start, end + 1))
-    return _up_to_a_double(slot for each in ranges for slot in each)
+    return _until_duplicate(slot for each in ranges for slot in each)
 
 
-def _up_to_a_double(slots: Iterable[int]) -> tuple[int, ...]:
-    """The slots up to the first that comes twice: the core refuses that, and the rest, which may be long,
-    makes no difference."""
+def _until_duplicate(slots: Iterable[int]) -> tuple[int, ...]:
+    """Returns the slots up to and including the first duplicate.
+
+    The core rejects the duplicate, so the remaining slots, which may be very many, need not be expanded.
+    """
     seen: dict[int, None] = {}
     for slot in slots:
         if slot in seen:
@@ -65,42 +67,42 @@ def _up_to_a_double(slots: Iterable[int]) -> tuple[int, ...]:
 @command(
     "CLUSTER ADDSLOTS", "slot:integer+", group="cluster", since="3.0.0", flags=ADMIN, complexity=PER_SLOT
 )
-def cluster_addslots(ctx: Context, *words: bytes) -> Reply:
-    """Makes this node the owner of slots that have none."""
+def cluster_addslots(ctx: Context, *args: bytes) -> Reply:
+    """Assigns unassigned slots to this node."""
     core_of(ctx)
-    return ordered(ctx, AddSlots(_up_to_a_double([slot_number(word) for word in words])))
+    return run_admin_command(ctx, AddSlots(_until_duplicate([slot_number(arg) for arg in args])))
 
 
 @command("CLUSTER ADDSLOTSRANGE", RANGES, group="cluster", since="7.0.0", flags=ADMIN, complexity=PER_RANGE)
-def cluster_addslotsrange(ctx: Context, *words: bytes) -> Reply:
-    """Makes this node the owner of ranges of slots that have none."""
+def cluster_addslotsrange(ctx: Context, *args: bytes) -> Reply:
+    """Assigns ranges of unassigned slots to this node."""
     core_of(ctx)
-    return ordered(ctx, AddSlots(_slots_of_ranges(ctx, words)))
+    return run_admin_command(ctx, AddSlots(_slots_of_ranges(ctx, args)))
 
 
 @command(
     "CLUSTER DELSLOTS", "slot:integer+", group="cluster", since="3.0.0", flags=ADMIN, complexity=PER_SLOT
 )
-def cluster_delslots(ctx: Context, *words: bytes) -> Reply:
-    """Makes slots ownerless, as this node sees it."""
+def cluster_delslots(ctx: Context, *args: bytes) -> Reply:
+    """Marks slots as unassigned in this node's view of the cluster."""
     core_of(ctx)
-    return ordered(ctx, DelSlots(_up_to_a_double([slot_number(word) for word in words])))
+    return run_admin_command(ctx, DelSlots(_until_duplicate([slot_number(arg) for arg in args])))
 
 
 @command("CLUSTER DELSLOTSRANGE", RANGES, group="cluster", since="7.0.0", flags=ADMIN, complexity=PER_RANGE)
-def cluster_delslotsrange(ctx: Context, *words: bytes) -> Reply:
-    """Makes ranges of slots ownerless, as this node sees it."""
+def cluster_delslotsrange(ctx: Context, *args: bytes) -> Reply:
+    """Marks ranges of slots as unassigned in this node's view of the cluster."""
     core_of(ctx)
-    return ordered(ctx, DelSlots(_slots_of_ranges(ctx, words)))
+    return run_admin_command(ctx, DelSlots(_slots_of_ranges(ctx, args)))
 
 
 @command("CLUSTER FLUSHSLOTS", group="cluster", since="3.0.0", flags=ADMIN)
 def cluster_flushslots(ctx: Context) -> Reply:
-    """Takes all of its slots from this node, which must have no keys."""
+    """Unassigns all of this node's slots; the node must hold no keys."""
     core_of(ctx)
     if key_count(ctx):
         raise CommandError("ERR DB must be empty to perform CLUSTER FLUSHSLOTS.")
-    return ordered(ctx, FlushSlots())
+    return run_admin_command(ctx, FlushSlots())
 
 
 @command(
@@ -110,21 +112,21 @@ def cluster_flushslots(ctx: Context) -> Reply:
     since="3.0.0",
     flags=ADMIN,
 )
-def cluster_setslot(ctx: Context, slot_word: bytes, action: bytes, *words: bytes) -> Reply:
-    """Opens a slot for its move to another node, closes it, or gives it away."""
+def cluster_setslot(ctx: Context, slot_text: bytes, action: bytes, *args: bytes) -> Reply:
+    """Marks a slot as importing, migrating or stable, or assigns it to a node."""
     if core_of(ctx).me.is_replica:
         raise CommandError("ERR Please use SETSLOT only with masters.")
-    slot = slot_number(slot_word)
-    ordered(ctx, _setslot_order(ctx, slot, action.lower(), words))
+    slot = slot_number(slot_text)
+    run_admin_command(ctx, _setslot_command(ctx, slot, action.lower(), args))
     return ctx.server.host.setslot_done(ctx.session, slot)
 
 
-def _setslot_order(ctx: Context, slot: int, name: bytes, words: tuple[bytes, ...]) -> AdminCommand:
-    if name == b"stable" and not words:
+def _setslot_command(ctx: Context, slot: int, name: bytes, args: tuple[bytes, ...]) -> AdminCommand:
+    if name == b"stable" and not args:
         return SetSlotStable(slot)
-    if len(words) != 1:
+    if len(args) != 1:
         raise CommandError(SETSLOT_MISUSE)
-    node_id = text(words[0])
+    node_id = text(args[0])
     if name == b"migrating":
         return SetSlotMigrating(slot, node_id)
     if name == b"importing":
@@ -139,7 +141,7 @@ def _keys_left(ctx: Context, slot: int) -> int:
 
 
 def _deleted_in_doubt(ctx: Context, slot: int) -> Iterator[bytes]:
-    """Keys that are gone here but still need a MIGRATE, which deletes their stale copy at the target."""
+    """Yields keys that are deleted here but still need a MIGRATE to delete a stale copy at the target."""
     stored = ctx.server.databases[0].stored
     return (key for key in ctx.server.slot_state.keys_in_doubt(slot) if stored(key) is None)
 
@@ -153,16 +155,16 @@ def _deleted_in_doubt(ctx: Context, slot: int) -> Iterator[bytes]:
     complexity="O(N) where N is the number of bytes in the key",
 )
 def cluster_keyslot(ctx: Context, key: bytes) -> Reply:
-    """Tells a key's slot."""
+    """Computes the hash slot of a key."""
     core_of(ctx)
     return key_slot(key)
 
 
 @command("CLUSTER COUNTKEYSINSLOT", "slot:integer", group="cluster", since="3.0.0", flags="STALE")
-def cluster_countkeysinslot(ctx: Context, slot_word: bytes) -> Reply:
+def cluster_countkeysinslot(ctx: Context, slot_text: bytes) -> Reply:
     """Counts the keys that this node has in a slot."""
     core_of(ctx)
-    slot = integer(slot_word)
+    slot = integer(slot_text)
     if not 0 <= slot < SLOTS:
         raise CommandError("ERR Invalid slot")
     return _keys_left(ctx, slot)
@@ -177,10 +179,10 @@ def cluster_countkeysinslot(ctx: Context, slot_word: bytes) -> Reply:
     complexity="O(N) where N is the number of requested keys",
     tips=("nondeterministic_output",),
 )
-def cluster_getkeysinslot(ctx: Context, slot_word: bytes, count_word: bytes) -> Reply:
+def cluster_getkeysinslot(ctx: Context, slot_text: bytes, count_text: bytes) -> Reply:
     """Lists some of the keys that this node has in a slot."""
     core_of(ctx)
-    slot, count = integer(slot_word), integer(count_word)
+    slot, count = integer(slot_text), integer(count_text)
     if not 0 <= slot < SLOTS or count < 0:
         raise CommandError("ERR Invalid slot or number of keys")
     deleted = list(islice(_deleted_in_doubt(ctx, slot), count))
@@ -197,34 +199,34 @@ def cluster_getkeysinslot(ctx: Context, slot_word: bytes, count_word: bytes) -> 
     complexity="O(N) for N slots, with ORDERBY O(N*log(N))",
     tips=("nondeterministic_output", "request_policy:all_shards"),
 )
-def cluster_slot_stats(ctx: Context, kind: bytes, *words: bytes) -> Reply:
-    """Tells how many keys this node has in each of its slots; in a range, or the fullest first."""
+def cluster_slot_stats(ctx: Context, kind: bytes, *args: bytes) -> Reply:
+    """Returns the key count of this node's slots, for a slot range or sorted by count."""
     core = core_of(ctx)
     count = ctx.server.databases[0].slot_count
     ranges = core.slot_ranges(core.me.primary_id or core.me.node_id)
     slots = [slot for first, last in ranges for slot in range(first, last + 1)]
-    if kind.upper() == b"SLOTSRANGE" and len(words) == 2:
-        start, end = slot_number(words[0]), slot_number(words[1])
+    if kind.upper() == b"SLOTSRANGE" and len(args) == 2:
+        start, end = slot_number(args[0]), slot_number(args[1])
         if start > end:
             raise CommandError(f"ERR Start slot number {start} is greater than end slot number {end}")
         slots = [slot for slot in slots if start <= slot <= end]
     elif kind.upper() == b"ORDERBY":
-        limit, sign = _order(words)
+        limit, sign = _parse_orderby(args)
         slots = sorted(slots, key=lambda slot: (sign * count(slot), slot))[:limit]
     else:
         raise CommandError(SYNTAX)
     return [[slot, {b"key-count": count(slot)}] for slot in slots]
 
 
-def _order(words: tuple[bytes, ...]) -> tuple[int, int]:
-    """How many slots at most, and 1 for the emptiest first, -1 for the fullest. Raises CommandError."""
-    if words[0].lower() != b"key-count":
+def _parse_orderby(args: tuple[bytes, ...]) -> tuple[int, int]:
+    """Parses ORDERBY's options into (limit, sign), where 1 is ASC and -1 is DESC. Raises CommandError."""
+    if args[0].lower() != b"key-count":
         raise CommandError("ERR Unrecognized sort metric for ORDERBY.")
     limits: list[int] = []
     signs: list[int] = []
-    options = iter(words[1:])
-    for word in options:
-        name = word.upper()
+    options = iter(args[1:])
+    for arg in options:
+        name = arg.upper()
         if name in (b"ASC", b"DESC"):
             signs.append(1 if name == b"ASC" else -1)
         elif name == b"LIMIT" and (text := next(options, None)) is not None:

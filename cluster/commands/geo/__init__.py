@@ -1,1 +1,1 @@
-"""Geo: sorted sets whose scores are places on earth."""
+"""Geospatial commands, which store coordinates as the scores of a sorted set."""

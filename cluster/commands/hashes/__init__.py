@@ -1,1 +1,1 @@
-"""Hashes, and the expiry of their fields."""
+"""Hash commands, including field expiry."""

@@ -1,4 +1,4 @@
-"""Hashes.
+"""The basic hash commands: set, read, increment, delete and scan fields.
 
 Source: https://redis.io/docs/latest/commands/?group=hash
 """
@@ -22,8 +22,8 @@ from starling.cluster.store.values.string import INT64_MAX, INT64_MIN
 from starling.protocol.resp.types import OK, MapReply, Reply
 
 
-def end_of(key: bytes, value: Hash, field: bytes) -> list[list[bytes]]:
-    """The command that gives a field its end; none where it has none."""
+def expiry_commands(key: bytes, value: Hash, field: bytes) -> list[list[bytes]]:
+    """Returns a list with the HPEXPIREAT that restores a field's expiry, or an empty list if it has none."""
     at_ms = value.expiries.get(field) if isinstance(value, ExpiringHash) else None
     return [] if at_ms is None else [[b"HPEXPIREAT", key, b"%d" % at_ms, b"FIELDS", b"1", field]]
 
@@ -33,38 +33,38 @@ _NOT_FINITE_SUM = "ERR increment would produce NaN or Infinity"
 
 @command("HSET", "key field_value={field value}+", group="hash", since="2.0.0", flags="WRITE DENYOOM FAST",
          keys="RW UPDATE", complexity="O(1) for each field",
-         history=(("4.0.0", "Takes more than one field and value."),))  # fmt: skip
-def hset(ctx: Context, key: bytes, *words: bytes) -> Reply:
-    """Sets fields of a hash, and says how many of them are new."""
-    return _set_fields(ctx, key, words, "hset")
+         history=(("4.0.0", "Accepts more than one field and value."),))  # fmt: skip
+def hset(ctx: Context, key: bytes, *args: bytes) -> Reply:
+    """Sets hash fields and returns how many were added."""
+    return _set_fields(ctx, key, args, "hset")
 
 
 @command("HMSET", "key field_value={field value}+", group="hash", since="2.0.0", flags="WRITE DENYOOM FAST",
          keys="RW UPDATE", complexity="O(N) for N fields", doc_flags=("deprecated",),
          deprecated_since="4.0.0", replaced_by="`HSET` with multiple field-value pairs")  # fmt: skip
-def hmset(ctx: Context, key: bytes, *words: bytes) -> Reply:
+def hmset(ctx: Context, key: bytes, *args: bytes) -> Reply:
     """Sets fields of a hash."""
-    _set_fields(ctx, key, words, "hmset")
+    _set_fields(ctx, key, args, "hmset")
     return OK
 
 
-def _set_fields(ctx: Context, key: bytes, words: tuple[bytes, ...], name: str) -> int:
-    if len(words) % 2:
+def _set_fields(ctx: Context, key: bytes, args: tuple[bytes, ...], name: str) -> int:
+    if len(args) % 2:
         raise wrong_arity(name)
     value = ctx.db.typed_or_new(key, Hash)
     bounds = ctx.server.options
-    added = at = 0
-    while at < len(words):
-        added += value.set(words[at], words[at + 1], bounds)
-        at += 2
-    ctx.changed(key, b"hset", at // 2)
+    added = pos = 0
+    while pos < len(args):
+        added += value.set(args[pos], args[pos + 1], bounds)
+        pos += 2
+    ctx.changed(key, b"hset", pos // 2)
     return added
 
 
 @command("HSETNX", "key field value", group="hash", since="2.0.0", flags="WRITE DENYOOM FAST",
          keys="RW INSERT")  # fmt: skip
 def hsetnx(ctx: Context, key: bytes, field: bytes, text: bytes) -> Reply:
-    """Sets a field of a hash unless it is there already."""
+    """Sets a hash field unless it already exists."""
     value = ctx.db.typed_for_write(key, Hash)
     if value is not None and field in value:
         return 0
@@ -75,15 +75,15 @@ def hsetnx(ctx: Context, key: bytes, field: bytes, text: bytes) -> Reply:
 
 @command("HGET", "key field", group="hash", since="2.0.0", flags="READONLY FAST", keys="RO ACCESS")
 def hget(ctx: Context, key: bytes, field: bytes) -> Reply:
-    """The value of one field of a hash."""
+    """Returns the value of one hash field."""
     value = ctx.db.typed(key, Hash)
     return None if value is None else value.get(field)
 
 
 @command("HMGET", "key field+", group="hash", since="2.0.0", flags="READONLY FAST", keys="RO ACCESS",
-         complexity="O(N) for N fields asked for")  # fmt: skip
+         complexity="O(N) for N fields requested")  # fmt: skip
 def hmget(ctx: Context, key: bytes, *fields: bytes) -> Reply:
-    """The values of some fields of a hash."""
+    """Returns the values of the given hash fields."""
     value = ctx.db.typed(key, Hash)
     if value is None:
         return [None] * len(fields)
@@ -93,7 +93,7 @@ def hmget(ctx: Context, key: bytes, *fields: bytes) -> Reply:
 @command("HGETALL", "key", group="hash", since="2.0.0", flags="READONLY", keys="RO ACCESS",
          complexity="O(N) for a hash of N fields", tips=("nondeterministic_output_order",))  # fmt: skip
 def hgetall(ctx: Context, key: bytes) -> Reply:
-    """All fields of a hash with their values."""
+    """Returns every field of a hash with its value."""
     value = ctx.db.typed(key, Hash)
     return MapReply(() if value is None else value.flat())
 
@@ -101,7 +101,7 @@ def hgetall(ctx: Context, key: bytes) -> Reply:
 @command("HKEYS", "key", group="hash", since="2.0.0", flags="READONLY", keys="RO ACCESS",
          complexity="O(N) for a hash of N fields", tips=("nondeterministic_output_order",))  # fmt: skip
 def hkeys(ctx: Context, key: bytes) -> Reply:
-    """All fields of a hash."""
+    """Returns every field name of a hash."""
     value = ctx.db.typed(key, Hash)
     return [] if value is None else [*value.fields]
 
@@ -109,37 +109,37 @@ def hkeys(ctx: Context, key: bytes) -> Reply:
 @command("HVALS", "key", group="hash", since="2.0.0", flags="READONLY", keys="RO ACCESS",
          complexity="O(N) for a hash of N fields", tips=("nondeterministic_output_order",))  # fmt: skip
 def hvals(ctx: Context, key: bytes) -> Reply:
-    """The values of all fields of a hash."""
+    """Returns every value of a hash."""
     value = ctx.db.typed(key, Hash)
     return [] if value is None else [*value.fields.values()]
 
 
 @command("HLEN", "key", group="hash", since="2.0.0", flags="READONLY FAST", keys="RO")
 def hlen(ctx: Context, key: bytes) -> Reply:
-    """How many fields a hash has."""
+    """Counts the fields of a hash."""
     value = ctx.db.typed(key, Hash)
     return 0 if value is None else len(value)
 
 
 @command("HSTRLEN", "key field", group="hash", since="3.2.0", flags="READONLY FAST", keys="RO")
 def hstrlen(ctx: Context, key: bytes, field: bytes) -> Reply:
-    """The length in bytes of a field's value."""
+    """Returns the length in bytes of a hash field's value."""
     value = ctx.db.typed(key, Hash)
     return 0 if value is None else len(value.get(field) or b"")
 
 
 @command("HEXISTS", "key field", group="hash", since="2.0.0", flags="READONLY FAST", keys="RO")
 def hexists(ctx: Context, key: bytes, field: bytes) -> Reply:
-    """Whether a hash has a field."""
+    """Checks whether a hash has a field."""
     value = ctx.db.typed(key, Hash)
     return int(value is not None and field in value)
 
 
 @command("HDEL", "key field+", group="hash", since="2.0.0", flags="WRITE FAST", keys="RW DELETE",
          complexity="O(N) for N fields to remove",
-         history=(("2.4.0", "Takes more than one field."),))  # fmt: skip
+         history=(("2.4.0", "Accepts more than one field."),))  # fmt: skip
 def hdel(ctx: Context, key: bytes, *fields: bytes) -> Reply:
-    """Removes fields of a hash, and the hash with its last one."""
+    """Deletes hash fields, and the key if no fields remain."""
     value = ctx.db.typed_for_write(key, Hash)
     if value is None:
         return 0
@@ -185,9 +185,9 @@ def hincrbyfloat(ctx: Context, key: bytes, field: bytes, increment: bytes) -> Re
     if value is None:
         value = ctx.db.typed_or_new(key, Hash)
     value.set_keep_ttl(field, text, ctx.server.options)
-    # A replica on another processor might round otherwise, so it is told the sum; and the end, which HSET
-    # takes away.
-    ctx.propagate_instead([[b"HSET", key, field, text], *end_of(key, value, field)])
+    # Propagate the result, because a replica on another CPU might round differently. HSET clears the field's
+    # expiry, so propagate the expiry again too.
+    ctx.propagate_instead([[b"HSET", key, field, text], *expiry_commands(key, value, field)])
     ctx.changed(key, b"hincrbyfloat")
     return text
 
@@ -196,7 +196,7 @@ def hincrbyfloat(ctx: Context, key: bytes, field: bytes, increment: bytes) -> Re
          flags="READONLY", keys="RO ACCESS", complexity="O(N) for N fields returned",
          tips=("nondeterministic_output",))  # fmt: skip
 def hrandfield(ctx: Context, key: bytes, *options: bytes) -> Reply:
-    """One random field of a hash, or several with or without their values."""
+    """Returns random fields of a hash, optionally with their values."""
     if not options:
         value = ctx.db.typed(key, Hash)
         return None if value is None else value.draw(ctx.server.random, -1)[0]
@@ -218,14 +218,14 @@ def hrandfield(ctx: Context, key: bytes, *options: bytes) -> Reply:
 
 @command("HSCAN", "key cursor:integer [MATCH pattern:pattern] [COUNT count:integer]", group="hash",
          since="2.8.0", flags="READONLY", keys="RO ACCESS",
-         complexity="O(1) a call, O(N) for a whole scan of N fields",
+         complexity="O(1) per call, O(N) for a full scan of N fields",
          tips=("nondeterministic_output",))  # fmt: skip
 def hscan(ctx: Context, key: bytes, cursor: bytes, *options: bytes) -> Reply:
-    """Goes through the fields of a hash and their values, a piece at a time."""
-    value, following, fields = scan(ctx, key, Hash, cursor, options)
+    """Iterates over a hash's fields and values with a cursor."""
+    value, next_cursor, fields = scan(ctx, key, Hash, cursor, options)
     found: list[Reply] = []
     if value is not None:
         values = value.fields
         for field in fields:
             found += (field, values[field])
-    return [b"%d" % following, found]
+    return [b"%d" % next_cursor, found]

@@ -1,1 +1,1 @@
-"""Commands on keys, whatever their values are."""
+"""Commands that work on keys of any type."""

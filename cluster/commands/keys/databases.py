@@ -1,11 +1,11 @@
-"""Whole databases: which keys they have, and how to be rid of them."""
+"""Commands on a whole database: KEYS, SCAN, RANDOMKEY, DBSIZE, FLUSHDB, FLUSHALL and SWAPDB."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 
 from starling.cluster.commands.arguments import ScanOptions, check_flush_mode, scan_cursor, scan_options
-from starling.cluster.commands.keys.generic import database, database_index, look
+from starling.cluster.commands.keys.generic import database, database_index, lookup_no_touch
 from starling.cluster.server.context import Context
 from starling.cluster.session.session import Kind
 from starling.cluster.spec.command import command
@@ -44,25 +44,25 @@ def keys(ctx: Context, pattern: bytes) -> Reply:
     flags="READONLY",
     tips=("nondeterministic_output", "request_policy:special"),
     complexity="O(1) for each call, O(N) for all keys.",
-    history=(("6.0.0", "The option TYPE."),),
+    history=(("6.0.0", "Accepts TYPE."),),
 )
-def scan(ctx: Context, cursor_text: bytes, *words: bytes) -> Reply:
-    """Goes through the keys of a database piece by piece."""
+def scan(ctx: Context, cursor_text: bytes, *args: bytes) -> Reply:
+    """Iterates over the keys of the database with a cursor."""
     cursor = scan_cursor(cursor_text)
-    options = scan_options(words, takes_type=True)
-    following, found = ctx.db.scan(cursor, options.count)
-    return [b"%d" % following, chosen(ctx, found, options)]
+    options = scan_options(args, takes_type=True)
+    next_cursor, found = ctx.db.scan(cursor, options.count)
+    return [b"%d" % next_cursor, filter_scanned(ctx, found, options)]
 
 
-def chosen(ctx: Context, found: list[bytes], options: ScanOptions) -> list[Reply]:
-    """Those of some keys that are alive, match and have the type that is asked for."""
+def filter_scanned(ctx: Context, found: list[bytes], options: ScanOptions) -> list[Reply]:
+    """Returns the scanned keys that have not expired and that pass the MATCH and TYPE filters."""
     if options.pattern is not None:
         found = list(filter(matcher(options.pattern), found))
     kind = options.kind
     if kind is None:
         alive = [(key, ctx.db.peek(key)) for key in found]
     else:
-        alive = [(key, look(ctx, key)) for key in found]  # to ask for the type is a hit or a miss
+        alive = [(key, lookup_no_touch(ctx, key)) for key in found]  # TYPE counts as a keyspace hit or miss
     return [key for key, entry in alive if entry and (kind is None or type_name(entry.value) == kind)]
 
 
@@ -74,7 +74,7 @@ def chosen(ctx: Context, found: list[bytes], options: ScanOptions) -> list[Reply
     tips=(EVERY_SHARD, "nondeterministic_output"),
 )
 def randomkey(ctx: Context) -> Reply:
-    """Names a random key."""
+    """Returns a random key."""
     return ctx.db.random_key(ctx.server.random)
 
 
@@ -92,7 +92,7 @@ def dbsize(ctx: Context) -> Reply:
 
 
 FLUSH_TIPS = (EVERY_SHARD, "response_policy:all_succeeded")
-FLUSH_HISTORY = (("4.0.0", "The option ASYNC."), ("6.2.0", "The option SYNC."))
+FLUSH_HISTORY = (("4.0.0", "Accepts ASYNC."), ("6.2.0", "Accepts SYNC."))
 
 
 @command(
@@ -106,9 +106,9 @@ FLUSH_HISTORY = (("4.0.0", "The option ASYNC."), ("6.2.0", "The option SYNC."))
     history=FLUSH_HISTORY,
     complexity="O(N) where N is the number of keys in the database.",
 )
-def flushdb(ctx: Context, *words: bytes) -> Reply:
+def flushdb(ctx: Context, *args: bytes) -> Reply:
     """Removes all keys of the database."""
-    _flush(ctx, [ctx.db], words)
+    _flush(ctx, [ctx.db], args)
     _flushed(ctx)
     return OK
 
@@ -124,17 +124,17 @@ def flushdb(ctx: Context, *words: bytes) -> Reply:
     history=FLUSH_HISTORY,
     complexity="O(N) where N is the number of keys in all databases.",
 )
-def flushall(ctx: Context, *words: bytes) -> Reply:
+def flushall(ctx: Context, *args: bytes) -> Reply:
     """Removes all keys of all databases."""
-    _flush(ctx, ctx.server.databases, words)
+    _flush(ctx, ctx.server.databases, args)
     ctx.server.host.all_flushed(by_stream=ctx.session.kind is Kind.PRIMARY)
     _flushed(ctx)
     return OK
 
 
-def _flush(ctx: Context, databases: Sequence[Keyspace], words: tuple[bytes, ...]) -> None:
-    check_flush_mode(words, SYNTAX)
-    mode = words[0].upper() if words else b""
+def _flush(ctx: Context, databases: Sequence[Keyspace], args: tuple[bytes, ...]) -> None:
+    check_flush_mode(args, SYNTAX)
+    mode = args[0].upper() if args else b""
     for each in databases:
         count = len(each)
         old = each.detach_all()
@@ -146,8 +146,9 @@ def _flush(ctx: Context, databases: Sequence[Keyspace], words: tuple[bytes, ...]
 def _flushed(ctx: Context) -> None:
     ctx.server.tracking.flushed()
     if not ctx.server.lazy_free:
-        ctx.server.memory.recount()  # or the next keys would be evicted for those that have gone
-    ctx.propagate_instead([ctx.argv])  # also where there was nothing, which counts as no change
+        # Recount now, or new keys would be evicted because of memory that is already free.
+        ctx.server.memory.recount()
+    ctx.propagate_instead([ctx.argv])  # even if the database was empty, which counts as no change
 
 
 @command(
@@ -157,7 +158,7 @@ def _flushed(ctx: Context) -> None:
     since="4.0.0",
     flags="WRITE FAST",
     acl="KEYSPACE DANGEROUS",
-    complexity="O(N) where N is the number of clients that watch or wait for keys of the two.",
+    complexity="O(N) where N is the number of clients watching or blocked on keys in either database.",
 )
 def swapdb(ctx: Context, index1: bytes, index2: bytes) -> Reply:
     """Exchanges the keys of two databases."""

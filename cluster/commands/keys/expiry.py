@@ -1,16 +1,16 @@
-"""The time to live of keys: EXPIRE, TTL and their kin."""
+"""Key expiry commands: the EXPIRE and TTL families, and PERSIST."""
 
 from __future__ import annotations
 
-from starling.cluster.commands.expirations import SECOND_MS, expiry_of_key, is_over
-from starling.cluster.commands.keys.generic import look
+from starling.cluster.commands.expirations import SECOND_MS, expires_now, parse_expire_time
+from starling.cluster.commands.keys.generic import lookup_no_touch
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import CommandError
 from starling.protocol.resp.types import Reply
 
 CONDITION = " condition=[NX | XX | GT | LT]"
-HISTORY = (("7.0.0", "The options NX, XX, GT and LT."),)
+HISTORY = (("7.0.0", "Accepts NX, XX, GT and LT."),)
 
 NO_KEY = -2
 NO_EXPIRY = -1
@@ -25,9 +25,9 @@ NO_EXPIRY = -1
     keys="RW UPDATE",
     history=HISTORY,
 )
-def expire(ctx: Context, key: bytes, seconds: bytes, *words: bytes) -> Reply:
-    """Sets how many seconds a key has to live."""
-    return _expire(ctx, key, seconds, words, "expire", unit_ms=SECOND_MS, relative=True)
+def expire(ctx: Context, key: bytes, seconds: bytes, *args: bytes) -> Reply:
+    """Sets a key's TTL in seconds."""
+    return _expire(ctx, key, seconds, args, "expire", unit_ms=SECOND_MS, relative=True)
 
 
 @command(
@@ -39,9 +39,9 @@ def expire(ctx: Context, key: bytes, seconds: bytes, *words: bytes) -> Reply:
     keys="RW UPDATE",
     history=HISTORY,
 )
-def pexpire(ctx: Context, key: bytes, milliseconds: bytes, *words: bytes) -> Reply:
-    """Sets how many milliseconds a key has to live."""
-    return _expire(ctx, key, milliseconds, words, "pexpire", unit_ms=1, relative=True)
+def pexpire(ctx: Context, key: bytes, milliseconds: bytes, *args: bytes) -> Reply:
+    """Sets a key's TTL in milliseconds."""
+    return _expire(ctx, key, milliseconds, args, "pexpire", unit_ms=1, relative=True)
 
 
 @command(
@@ -53,9 +53,9 @@ def pexpire(ctx: Context, key: bytes, milliseconds: bytes, *words: bytes) -> Rep
     keys="RW UPDATE",
     history=HISTORY,
 )
-def expireat(ctx: Context, key: bytes, seconds: bytes, *words: bytes) -> Reply:
-    """Sets when a key's time is over, in seconds of unix time."""
-    return _expire(ctx, key, seconds, words, "expireat", unit_ms=SECOND_MS, relative=False)
+def expireat(ctx: Context, key: bytes, seconds: bytes, *args: bytes) -> Reply:
+    """Makes a key expire at a Unix time in seconds."""
+    return _expire(ctx, key, seconds, args, "expireat", unit_ms=SECOND_MS, relative=False)
 
 
 @command(
@@ -67,14 +67,14 @@ def expireat(ctx: Context, key: bytes, seconds: bytes, *words: bytes) -> Reply:
     keys="RW UPDATE",
     history=HISTORY,
 )
-def pexpireat(ctx: Context, key: bytes, milliseconds: bytes, *words: bytes) -> Reply:
-    """Sets when a key's time is over, in milliseconds of unix time."""
-    return _expire(ctx, key, milliseconds, words, "pexpireat", unit_ms=1, relative=False)
+def pexpireat(ctx: Context, key: bytes, milliseconds: bytes, *args: bytes) -> Reply:
+    """Makes a key expire at a Unix time in milliseconds."""
+    return _expire(ctx, key, milliseconds, args, "pexpireat", unit_ms=1, relative=False)
 
 
 @command("PERSIST", "key", group="generic", since="2.2.0", flags="WRITE FAST", keys="RW UPDATE")
 def persist(ctx: Context, key: bytes) -> Reply:
-    """Takes a key's expiry away."""
+    """Removes a key's expiry."""
     entry = ctx.db.lookup_for_write(key)
     if entry is None or not entry.expire_ms:
         return 0
@@ -83,7 +83,7 @@ def persist(ctx: Context, key: bytes) -> Reply:
     return 1
 
 
-TTL_HISTORY = (("2.8.0", "Replies -2 where there is no key."),)
+TTL_HISTORY = (("2.8.0", "Returns -2 for a missing key."),)
 TTL_TIPS = ("nondeterministic_output",)
 
 
@@ -98,7 +98,7 @@ TTL_TIPS = ("nondeterministic_output",)
     history=TTL_HISTORY,
 )
 def ttl(ctx: Context, key: bytes) -> Reply:
-    """Tells how many seconds a key has left to live."""
+    """Returns a key's remaining TTL in seconds."""
     return _seconds(_time_left(ctx, key))
 
 
@@ -113,24 +113,24 @@ def ttl(ctx: Context, key: bytes) -> Reply:
     history=TTL_HISTORY,
 )
 def pttl(ctx: Context, key: bytes) -> Reply:
-    """Tells how many milliseconds a key has left to live."""
+    """Returns a key's remaining TTL in milliseconds."""
     return _time_left(ctx, key)
 
 
 @command("EXPIRETIME", "key", group="generic", since="7.0.0", flags="READONLY FAST", keys="RO ACCESS")
 def expiretime(ctx: Context, key: bytes) -> Reply:
-    """Tells when a key's time is over, in seconds of unix time."""
+    """Returns the Unix time in seconds at which a key expires."""
     return _seconds(_expiry(ctx, key))
 
 
 @command("PEXPIRETIME", "key", group="generic", since="7.0.0", flags="READONLY FAST", keys="RO ACCESS")
 def pexpiretime(ctx: Context, key: bytes) -> Reply:
-    """Tells when a key's time is over, in milliseconds of unix time."""
+    """Returns the Unix time in milliseconds at which a key expires."""
     return _expiry(ctx, key)
 
 
 def _expiry(ctx: Context, key: bytes) -> int:
-    entry = look(ctx, key)
+    entry = lookup_no_touch(ctx, key)
     if entry is None:
         return NO_KEY
     return entry.expire_ms or NO_EXPIRY
@@ -142,7 +142,7 @@ def _time_left(ctx: Context, key: bytes) -> int:
 
 
 def _seconds(time_ms: int) -> int:
-    """To the nearest second; the words for no key and no expiry stay as they are."""
+    """Rounds milliseconds to the nearest second. NO_KEY and NO_EXPIRY pass through unchanged."""
     return (time_ms + SECOND_MS // 2) // SECOND_MS if time_ms >= 0 else time_ms
 
 
@@ -150,31 +150,31 @@ def _expire(
     ctx: Context,
     key: bytes,
     time: bytes,
-    words: tuple[bytes, ...],
+    args: tuple[bytes, ...],
     name: str,
     *,
     unit_ms: int,
     relative: bool,
 ) -> int:
-    conditions = _conditions(words)
-    at_ms = expiry_of_key(ctx, time, name, unit_ms=unit_ms, relative=relative)
+    conditions = _conditions(args)
+    at_ms = parse_expire_time(ctx, time, name, unit_ms=unit_ms, relative=relative)
     entry = ctx.db.lookup_for_write(key)
-    if entry is None or not _holds(conditions, entry.expire_ms, at_ms):
+    if entry is None or not _conditions_hold(conditions, entry.expire_ms, at_ms):
         return 0
-    if is_over(ctx, at_ms):
+    if expires_now(ctx, at_ms):
         ctx.remove(key)
     else:
         ctx.db.set_expire(key, at_ms)
         ctx.changed(key, b"expire")
-        ctx.propagate_instead([[b"PEXPIREAT", key, b"%d" % at_ms, *words]])
+        ctx.propagate_instead([[b"PEXPIREAT", key, b"%d" % at_ms, *args]])
     return 1
 
 
-def _conditions(words: tuple[bytes, ...]) -> set[bytes]:
-    conditions = {word.upper() for word in words}
-    for word in words:
-        if word.upper() not in (b"NX", b"XX", b"GT", b"LT"):
-            raise CommandError(b"ERR Unsupported option " + word.partition(b"\0")[0])
+def _conditions(args: tuple[bytes, ...]) -> set[bytes]:
+    conditions = {arg.upper() for arg in args}
+    for arg in args:
+        if arg.upper() not in (b"NX", b"XX", b"GT", b"LT"):
+            raise CommandError(b"ERR Unsupported option " + arg.partition(b"\0")[0])
     if b"NX" in conditions and len(conditions) > 1:
         raise CommandError("ERR NX and XX, GT or LT options at the same time are not compatible")
     if {b"GT", b"LT"} <= conditions:
@@ -182,8 +182,8 @@ def _conditions(words: tuple[bytes, ...]) -> set[bytes]:
     return conditions
 
 
-def _holds(conditions: set[bytes], old_ms: int, new_ms: int) -> bool:
-    """Whether an expiry may be changed; none at all (0) is later than any."""
+def _conditions_hold(conditions: set[bytes], old_ms: int, new_ms: int) -> bool:
+    """Checks NX, XX, GT and LT. A key without an expiry (0) counts as having an infinite TTL."""
     if b"NX" in conditions and old_ms:
         return False
     if b"XX" in conditions and not old_ms:

@@ -1,4 +1,4 @@
-"""What can be done to a key, whatever its value is."""
+"""Commands on keys of any type: DEL, EXISTS, TOUCH, TYPE, RENAME, COPY and MOVE."""
 
 from __future__ import annotations
 
@@ -18,9 +18,11 @@ INDEX_OUT_OF_RANGE = "ERR value is out of range, value must between -2147483648 
 EACH_SHARD = ("request_policy:multi_shard", "response_policy:agg_sum")
 
 
-def look(ctx: Context, key: bytes, *, notifies: bool = True) -> KeyEntry | None:
-    """The live entry, for a command that asks about the key and so does not count as a use of it. With
-    `notifies` its absence is a keyspace event."""
+def lookup_no_touch(ctx: Context, key: bytes, *, notifies: bool = True) -> KeyEntry | None:
+    """Looks up a key and counts a keyspace hit or miss, without updating its LRU or LFU data.
+
+    If `notifies` is set, a miss also fires the keymiss keyspace event.
+    """
     entry = ctx.db.peek(key)
     if entry is None and notifies:
         ctx.db.record_miss(key)
@@ -32,8 +34,11 @@ def look(ctx: Context, key: bytes, *, notifies: bool = True) -> KeyEntry | None:
 
 
 def database_index(text: bytes, message: str = "") -> int:
-    """The number of a database, which need not exist. Raises CommandError: `message`, or Redis's two for what
-    is no number and for what is none of 32 bits."""
+    """Parses a database index without checking that the database exists.
+
+    Raises CommandError(message). Without `message`, it uses Redis's errors for a non-integer and for a value
+    beyond 32 bits.
+    """
     index = integer(text, message or NOT_AN_INTEGER)
     if not -(1 << 31) <= index < 1 << 31:
         raise CommandError(message or INDEX_OUT_OF_RANGE)
@@ -41,7 +46,7 @@ def database_index(text: bytes, message: str = "") -> int:
 
 
 def database(ctx: Context, index: int) -> Keyspace:
-    """The database of a number. Raises CommandError."""
+    """Returns the database with this index. Raises CommandError if there is none."""
     if not 0 <= index < len(ctx.server.databases):
         raise CommandError(DB_OUT_OF_RANGE)
     return ctx.server.databases[index]
@@ -55,7 +60,7 @@ def database(ctx: Context, index: int) -> Keyspace:
     flags="WRITE",
     keys="RM DELETE",
     tips=EACH_SHARD,
-    complexity="O(N) where N is the number of keys, and of the members of collections among them.",
+    complexity="O(N) where N is the number of keys plus the elements of their collections.",
 )
 def del_(ctx: Context, *keys: bytes) -> Reply:
     """Removes keys."""
@@ -78,7 +83,7 @@ def del_(ctx: Context, *keys: bytes) -> Reply:
     complexity="O(1) for each key.",
 )
 def unlink(ctx: Context, *keys: bytes) -> Reply:
-    """Removes keys; their memory is given back later."""
+    """Removes keys and frees their memory lazily."""
     return del_(ctx, *keys)
 
 
@@ -91,11 +96,11 @@ def unlink(ctx: Context, *keys: bytes) -> Reply:
     keys="RO",
     tips=EACH_SHARD,
     complexity="O(N) where N is the number of keys.",
-    history=(("3.0.3", "Takes several keys."),),
+    history=(("3.0.3", "Accepts several keys."),),
 )
 def exists(ctx: Context, *keys: bytes) -> Reply:
-    """Counts how many of the keys exist; one that is named twice counts twice."""
-    return sum(look(ctx, key) is not None for key in keys)
+    """Counts how many of the keys exist; a key given twice counts twice."""
+    return sum(lookup_no_touch(ctx, key) is not None for key in keys)
 
 
 @command(
@@ -109,14 +114,14 @@ def exists(ctx: Context, *keys: bytes) -> Reply:
     complexity="O(N) where N is the number of keys.",
 )
 def touch(ctx: Context, *keys: bytes) -> Reply:
-    """Counts how many of the keys exist and sets their access time."""
+    """Updates the access time of keys and counts how many exist."""
     return sum(ctx.db.entry(key) is not None for key in keys)
 
 
 @command("TYPE", "key", group="generic", since="1.0.0", flags="READONLY FAST", keys="RO")
 def type_(ctx: Context, key: bytes) -> Reply:
-    """Tells the type of a key's value."""
-    entry = look(ctx, key)
+    """Returns the type of a key's value."""
+    entry = lookup_no_touch(ctx, key)
     return Status(type_name(entry.value) if entry else b"none")
 
 
@@ -129,7 +134,7 @@ def type_(ctx: Context, key: bytes) -> Reply:
     keys="RW ACCESS DELETE; OW UPDATE",
 )
 def rename(ctx: Context, key: bytes, new: bytes) -> Reply:
-    """Gives a key another name, in place of whatever had that name."""
+    """Renames a key, overwriting the destination."""
     entry = _source(ctx, key)
     if key != new:
         _rename(ctx, key, entry, new)
@@ -143,10 +148,10 @@ def rename(ctx: Context, key: bytes, new: bytes) -> Reply:
     since="1.0.0",
     flags="WRITE FAST",
     keys="RW ACCESS DELETE; OW INSERT",
-    history=(("3.2.0", "The same name twice is no error."),),
+    history=(("3.2.0", "Renaming a key to itself is no longer an error."),),
 )
 def renamenx(ctx: Context, key: bytes, new: bytes) -> Reply:
-    """Gives a key another name unless that is taken."""
+    """Renames a key unless the destination exists."""
     entry = _source(ctx, key)
     if ctx.db.lookup_for_write(new) is not None:
         return 0
@@ -162,7 +167,7 @@ def _source(ctx: Context, key: bytes) -> KeyEntry:
 
 
 def _put_moved(target: Keyspace, key: bytes, entry: KeyEntry) -> None:
-    """Gives a new key all that a deleted one had."""
+    """Stores a deleted entry under `key`, keeping its value, expiry, LFU counter and field expiries."""
     target.put(key, entry.value, entry.expire_ms)
     target.set_frequency(key, entry.frequency)
     target.track_field_expiry(key, entry.value, is_new=True)
@@ -185,27 +190,27 @@ def _rename(ctx: Context, key: bytes, entry: KeyEntry, new: bytes) -> None:
     keys="RO ACCESS; OW UPDATE",
     complexity="O(N) where N is the number of members of a collection; O(1) for a string.",
 )
-def copy(ctx: Context, key: bytes, new: bytes, *words: bytes) -> Reply:
+def copy(ctx: Context, key: bytes, new: bytes, *args: bytes) -> Reply:
     """Copies a key's value and expiry to another key."""
-    target, replace = _copy_options(ctx, words)
+    target, replace = _copy_options(ctx, args)
     if target is ctx.db and key == new:
         raise CommandError(SAME_OBJECT)
     entry = ctx.db.entry(key)
     if entry is None or (not replace and target.lookup_for_write(new) is not None):
         return 0
-    twin = _twin(entry.value)
+    duplicate = _duplicate(entry.value)
     target.delete(new)
-    target.put(new, twin, entry.expire_ms)
-    target.track_field_expiry(new, twin, is_new=True)
+    target.put(new, duplicate, entry.expire_ms)
+    target.track_field_expiry(new, duplicate, is_new=True)
     ctx.changed(new, b"copy_to", database=target)
     return 1
 
 
-def _copy_options(ctx: Context, words: tuple[bytes, ...]) -> tuple[Keyspace, bool]:
+def _copy_options(ctx: Context, args: tuple[bytes, ...]) -> tuple[Keyspace, bool]:
     target, replace = ctx.db, False
-    rest = iter(words)
-    for word in rest:
-        name = word.upper()
+    rest = iter(args)
+    for arg in rest:
+        name = arg.upper()
         index = next(rest, None) if name == b"DB" else None
         if name == b"REPLACE":
             replace = True
@@ -219,8 +224,8 @@ def _copy_options(ctx: Context, words: tuple[bytes, ...]) -> tuple[Keyspace, boo
     return target, replace
 
 
-def _twin(value: Value) -> Value:
-    """A copy that no later change to either can reach."""
+def _duplicate(value: Value) -> Value:
+    """Returns a copy of a value that shares no mutable state with the original."""
     if not isinstance(value, bytes):
         return value.copy()
     return UnsharedInteger(value) if string_encoding(value) == "int" else value

@@ -1,4 +1,4 @@
-"""MIGRATE: the request is read and checked here; the node carries the keys over."""
+"""MIGRATE: parses and validates the request. The node performs the transfer asynchronously."""
 
 from __future__ import annotations
 
@@ -26,15 +26,17 @@ class _Options:
 
 
 def migrate_keys(argv: list[bytes]) -> list[int]:
-    """The indexes of the keys: all behind KEYS, or the third argument. Both together are a mistake, and
-    none."""
-    at = FIRST_OPTION
-    while at < len(argv) - 1:
-        word = argv[at].lower()
-        if word == b"keys":
-            return [] if argv[3] else list(range(at + 1, len(argv)))
-        # A password may be called "keys".
-        at += {b"auth": 2, b"auth2": 3}.get(word, 1)
+    """Returns the indexes of MIGRATE's keys: the arguments after KEYS, or else the third argument.
+
+    A request that uses both forms is invalid, and has no keys.
+    """
+    pos = FIRST_OPTION
+    while pos < len(argv) - 1:
+        arg = argv[pos].lower()
+        if arg == b"keys":
+            return [] if argv[3] else list(range(pos + 1, len(argv)))
+        # Skip the credentials, because a password could be the string "keys".
+        pos += {b"auth": 2, b"auth2": 3}.get(arg, 1)
     return [3] if len(argv) > 3 else []
 
 
@@ -51,23 +53,23 @@ def migrate_keys(argv: list[bytes]) -> list[int]:
     key_finder=migrate_keys,
     acl="DANGEROUS",
     tips=("nondeterministic_output",),
-    complexity="O(N) where N is the size of the values: each is dumped here, sent, and restored there.",
+    complexity="O(N) where N is the size of the values: each is serialized, sent and restored.",
     history=(
-        ("3.0.0", "The options COPY and REPLACE."),
-        ("3.0.6", "The option KEYS."),
-        ("4.0.7", "The option AUTH."),
-        ("6.0.0", "The option AUTH2."),
+        ("3.0.0", "Accepts COPY and REPLACE."),
+        ("3.0.6", "Accepts KEYS."),
+        ("4.0.7", "Accepts AUTH."),
+        ("6.0.0", "Accepts AUTH2."),
     ),
 )
 def migrate(
-    ctx: Context, host: bytes, port: bytes, key: bytes, database: bytes, timeout: bytes, *words: bytes
+    ctx: Context, host: bytes, port: bytes, key: bytes, database: bytes, timeout: bytes, *args: bytes
 ) -> Reply:
-    """Moves keys to another server, so that at no moment a client finds them on both or on none."""
-    options = _options(words, key)
+    """Moves keys to another server; clients never find a key on both servers or on neither."""
+    options = _options(args, key)
     timeout_ms = integer(timeout)
     target_database = integer(database)
     names = [key] if options.keys is None else options.keys
-    # A deleted key that is in doubt is migrated too: the transfer deletes the target's stale copy.
+    # Also migrate a deleted key if the target may hold a stale copy of it: the transfer deletes that copy.
     in_doubt = ctx.server.slot_state.keys_in_doubt(key_slot(names[0])) if names and not options.copy else ()
     present = tuple(
         dict.fromkeys(name for name in names if ctx.db.peek(name) is not None or name in in_doubt)
@@ -94,33 +96,33 @@ def migrate(
 
 
 def _port(text: bytes) -> int:
-    """As C's atoi has it for what is a port; else 0, to which nobody can be connected."""
+    """Parses a port number. An invalid port becomes 0, so that the connection attempt fails."""
     return int(text) if text.isdigit() and len(text) <= 5 and int(text) <= 65535 else 0
 
 
-def _options(words: tuple[bytes, ...], key: bytes) -> _Options:
+def _options(args: tuple[bytes, ...], key: bytes) -> _Options:
     options = _Options()
-    at = 0
-    while at < len(words):
-        word, more = words[at].lower(), len(words) - at - 1
-        if word == b"copy":
+    pos = 0
+    while pos < len(args):
+        arg, more = args[pos].lower(), len(args) - pos - 1
+        if arg == b"copy":
             options.copy = True
-        elif word == b"replace":
+        elif arg == b"replace":
             options.replace = True
-        elif word == b"auth" and more >= 1:
-            options.password = words[at + 1]
-            at += 1
-        elif word == b"auth2" and more >= 2:
-            options.user, options.password = words[at + 1], words[at + 2]
-            at += 2
-        elif word == b"keys":
+        elif arg == b"auth" and more >= 1:
+            options.password = args[pos + 1]
+            pos += 1
+        elif arg == b"auth2" and more >= 2:
+            options.user, options.password = args[pos + 1], args[pos + 2]
+            pos += 2
+        elif arg == b"keys":
             if key:
                 raise CommandError(
                     "ERR When using MIGRATE KEYS option, the key argument must be set to the empty string"
                 )
-            options.keys = list(words[at + 1 :])
+            options.keys = list(args[pos + 1 :])
             break
         else:
             raise CommandError(SYNTAX)
-        at += 1
+        pos += 1
     return options

@@ -1,9 +1,9 @@
-"""OBJECT: how a key's value is kept."""
+"""The OBJECT subcommands, which report a key's encoding, reference count and LRU or LFU data."""
 
 from __future__ import annotations
 
 from starling.cluster.commands.helptext import help_of
-from starling.cluster.commands.keys.generic import look
+from starling.cluster.commands.keys.generic import lookup_no_touch
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import command, container
 from starling.cluster.spec.errors import CommandError
@@ -15,18 +15,18 @@ from starling.protocol.resp.types import Reply
 SHARED_INTEGERS = 10_000
 SHARED_REFERENCES = (1 << 31) - 1
 
-_LATER_ADVICE = (
+_POLICY_SWITCH_NOTE = (
     "Please note that when switching between policies at runtime"
     " LRU and LFU data will take some time to adjust."
 )
 _FREQUENCY_UNKNOWN = (
-    "ERR An LFU maxmemory policy is not selected, access frequency not tracked. " + _LATER_ADVICE
+    "ERR An LFU maxmemory policy is not selected, access frequency not tracked. " + _POLICY_SWITCH_NOTE
 )
-_IDLE_TIME_UNKNOWN = "ERR An LFU maxmemory policy is selected, idle time not tracked. " + _LATER_ADVICE
+_IDLE_TIME_UNKNOWN = "ERR An LFU maxmemory policy is selected, idle time not tracked. " + _POLICY_SWITCH_NOTE
 
 TIPS = ("nondeterministic_output",)
 
-container("OBJECT", "Tells how the values of keys are kept", group="generic", since="2.2.3")
+container("OBJECT", "Inspects how keys are stored", group="generic", since="2.2.3")
 
 
 @command(
@@ -39,8 +39,8 @@ container("OBJECT", "Tells how the values of keys are kept", group="generic", si
     tips=TIPS,
 )
 def object_encoding(ctx: Context, key: bytes) -> Reply:
-    """Names the form in which a value is kept."""
-    entry = look(ctx, key, notifies=False)
+    """Returns the encoding of a key's value."""
+    entry = lookup_no_touch(ctx, key, notifies=False)
     return encoding(entry.value).encode() if entry else None
 
 
@@ -54,8 +54,8 @@ def object_encoding(ctx: Context, key: bytes) -> Reply:
     tips=TIPS,
 )
 def object_freq(ctx: Context, key: bytes) -> Reply:
-    """Tells how often a key is used, on a logarithmic scale."""
-    entry = look(ctx, key, notifies=False)
+    """Returns a key's LFU counter, which is logarithmic."""
+    entry = lookup_no_touch(ctx, key, notifies=False)
     if entry is None:
         return None
     options = ctx.server.options
@@ -74,8 +74,8 @@ def object_freq(ctx: Context, key: bytes) -> Reply:
     tips=TIPS,
 )
 def object_idletime(ctx: Context, key: bytes) -> Reply:
-    """Tells for how many seconds a key has not been used."""
-    entry = look(ctx, key, notifies=False)
+    """Returns the seconds since a key was last accessed."""
+    entry = lookup_no_touch(ctx, key, notifies=False)
     if entry is None:
         return None
     if counts_uses(ctx.server.options.maxmemory_policy):
@@ -93,15 +93,15 @@ def object_idletime(ctx: Context, key: bytes) -> Reply:
     tips=TIPS,
 )
 def object_refcount(ctx: Context, key: bytes) -> Reply:
-    """Counts the references to a value; small whole numbers are shared without counting."""
-    entry = look(ctx, key, notifies=False)
+    """Returns a value's reference count; small integers are reported as shared."""
+    entry = lookup_no_touch(ctx, key, notifies=False)
     if entry is None:
         return None
     return references(entry.value)
 
 
 def references(value: Value) -> int:
-    """How many references to a value OBJECT REFCOUNT counts."""
+    """Returns the reference count that Redis would report: INT_MAX for a shared integer, otherwise 1."""
     shared = type(value) is bytes and is_integer(value) and 0 <= int(value) < SHARED_INTEGERS
     return SHARED_REFERENCES if shared else 1
 
@@ -113,5 +113,5 @@ def object_help(_ctx: Context) -> Reply:
 
 
 def encoding(value: Value) -> str:
-    """The form of a value, as OBJECT ENCODING names it."""
+    """Returns the name that OBJECT ENCODING reports for a value."""
     return string_encoding(value) if isinstance(value, (bytes, bytearray)) else value.encoding()

@@ -1,11 +1,11 @@
-"""Values as bytes that any other server can take in: DUMP and RESTORE."""
+"""DUMP, RESTORE and RESTORE-ASKING, which use Redis's serialization format."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
 
 from starling.cluster.commands.arguments import integer
-from starling.cluster.commands.expirations import is_over
+from starling.cluster.commands.expirations import expires_now
 from starling.cluster.server.context import Context
 from starling.cluster.server.slot_state import FENCE, RETURNING
 from starling.cluster.spec.command import command
@@ -22,9 +22,9 @@ RESTORE_SYNTAX = (
 )
 RESTORE_COMPLEXITY = "O(N) where N is the number of a collection's members, O(N*log(N)) for a sorted set."
 RESTORE_HISTORY = (
-    ("3.0.0", "The option REPLACE."),
-    ("5.0.0", "The option ABSTTL."),
-    ("5.0.0", "The options IDLETIME and FREQ."),
+    ("3.0.0", "Accepts REPLACE."),
+    ("5.0.0", "Accepts ABSTTL."),
+    ("5.0.0", "Accepts IDLETIME and FREQ."),
 )
 
 FREQUENCY_MAX = 255
@@ -41,7 +41,7 @@ FREQUENCY_MAX = 255
     complexity="O(N) where N is the number of a collection's members.",
 )
 def dump_(ctx: Context, key: bytes) -> Reply:
-    """Returns a key's value in the form that RESTORE takes."""
+    """Serializes a key's value for RESTORE."""
     value = ctx.db.get(key)
     return None if value is None else dump(value, plain_bytes=ctx.server.plain_bytes)
 
@@ -57,9 +57,9 @@ def dump_(ctx: Context, key: bytes) -> Reply:
     complexity=RESTORE_COMPLEXITY,
     history=RESTORE_HISTORY,
 )
-def restore_(ctx: Context, key: bytes, ttl_text: bytes, payload: bytes, *words: bytes) -> Reply:
-    """Makes a key of a value that DUMP has given."""
-    options = _options(words) if words else _PLAIN
+def restore_(ctx: Context, key: bytes, ttl_text: bytes, payload: bytes, *args: bytes) -> Reply:
+    """Creates a key from a DUMP payload."""
+    options = _options(args) if args else _NO_OPTIONS
     if not options.replace and ctx.db.lookup_for_write(key) is not None:
         raise CommandError("BUSYKEY Target key name already exists.")
     ttl_ms = integer(ttl_text)
@@ -67,7 +67,7 @@ def restore_(ctx: Context, key: bytes, ttl_text: bytes, payload: bytes, *words: 
         raise CommandError("ERR Invalid TTL value, must be >= 0")
     value = _value(ctx, payload)
     expire_ms = ttl_ms + ctx.now_ms if ttl_ms and not options.absolute else ttl_ms
-    if expire_ms and is_over(ctx, expire_ms):
+    if expire_ms and expires_now(ctx, expire_ms):
         if ctx.db.discard(key):
             ctx.changed(key, b"del")
             ctx.propagate_instead([[b"DEL", key]])
@@ -75,11 +75,11 @@ def restore_(ctx: Context, key: bytes, ttl_text: bytes, payload: bytes, *words: 
     ctx.db.discard(key)
     ctx.db.put(key, value, expire_ms)
     ctx.db.track_field_expiry(key, value, is_new=True)
-    if words:
-        _set_use(ctx, key, options)
+    if args:
+        _set_lru_or_lfu(ctx, key, options)
     ctx.changed(key, b"restore")
     if expire_ms and not options.absolute:
-        ctx.propagate_instead([[*ctx.argv[:2], b"%d" % expire_ms, payload, *words, b"ABSTTL"]])
+        ctx.propagate_instead([[*ctx.argv[:2], b"%d" % expire_ms, payload, *args, b"ABSTTL"]])
     return OK
 
 
@@ -95,16 +95,16 @@ def restore_(ctx: Context, key: bytes, ttl_text: bytes, payload: bytes, *words: 
     complexity=RESTORE_COMPLEXITY,
     history=RESTORE_HISTORY,
 )
-def restore_asking(ctx: Context, key: bytes, ttl_text: bytes, payload: bytes, *words: bytes) -> Reply:
-    """Takes in a key that another node moves here."""
-    if len(words) >= 2 and words[-2] == FENCE:
-        if words[-1] != RETURNING:
-            _pass_fence(ctx, key, words[-1])
+def restore_asking(ctx: Context, key: bytes, ttl_text: bytes, payload: bytes, *args: bytes) -> Reply:
+    """Restores a key that another node sends during a slot migration."""
+    if len(args) >= 2 and args[-2] == FENCE:
+        if args[-1] != RETURNING:
+            _check_fence(ctx, key, args[-1])
         elif _is_stale_copy(ctx, key):
             return OK  # the sender may now delete it
-        words = words[:-2]
+        args = args[:-2]
         del ctx.argv[-2:]  # replicas and the AOF get a command that Redis understands
-    return restore_(ctx, key, ttl_text, payload, *words)
+    return restore_(ctx, key, ttl_text, payload, *args)
 
 
 def _is_stale_copy(ctx: Context, key: bytes) -> bool:
@@ -113,7 +113,7 @@ def _is_stale_copy(ctx: Context, key: bytes) -> bool:
     return is_in_doubt and (ctx.db.peek(key) is None or state.may_replace(key))
 
 
-def _pass_fence(ctx: Context, key: bytes, token: bytes) -> None:
+def _check_fence(ctx: Context, key: bytes, token: bytes) -> None:
     try:
         is_current = ctx.server.slot_state.pass_fence(key_slot(key), token.decode())
     except ValueError:
@@ -122,8 +122,8 @@ def _pass_fence(ctx: Context, key: bytes, token: bytes) -> None:
         raise CommandError("ERR This key migration has been superseded")
 
 
-def _set_use(ctx: Context, key: bytes, options: _Options) -> None:
-    """Idle time and frequency: the one that the policy goes by."""
+def _set_lru_or_lfu(ctx: Context, key: bytes, options: _Options) -> None:
+    """Applies RESTORE's FREQ option under an LFU eviction policy, and its IDLETIME option otherwise."""
     if counts_uses(ctx.server.options.maxmemory_policy):
         if options.frequency is not None:
             ctx.db.set_frequency(key, options.frequency)
@@ -139,14 +139,14 @@ class _Options:
     frequency: int | None = None
 
 
-_PLAIN = _Options()
+_NO_OPTIONS = _Options()
 
 
-def _options(words: tuple[bytes, ...]) -> _Options:
+def _options(args: tuple[bytes, ...]) -> _Options:
     options = _Options()
-    rest = iter(words)
-    for word in rest:
-        name = word.upper()
+    rest = iter(args)
+    for arg in rest:
+        name = arg.upper()
         if name == b"REPLACE":
             options.replace = True
         elif name == b"ABSTTL":
@@ -164,10 +164,10 @@ def _options(words: tuple[bytes, ...]) -> _Options:
     return options
 
 
-def _argument(word: bytes | None) -> bytes:
-    if word is None:
+def _argument(arg: bytes | None) -> bytes:
+    if arg is None:
         raise CommandError(SYNTAX)
-    return word
+    return arg
 
 
 def _value(ctx: Context, payload: bytes) -> Value:

@@ -1,4 +1,4 @@
-"""SORT: a list, set or sorted set in another order, by its own elements or by what other keys say of them.
+"""SORT and SORT_RO: sort a list, set or sorted set by its elements or by weights in other keys.
 
 Source: https://redis.io/docs/latest/commands/sort/
 """
@@ -22,39 +22,39 @@ from starling.cluster.store.values.sorting import sort_in_steps
 from starling.protocol.resp.types import Reply
 
 _Lookup = Callable[[bytes], bytes | None]
-"""Finds what a pattern stands for where an element is put in its place."""
+"""Substitutes an element into a BY or GET pattern and returns the value found there, or None."""
 
-_WORDS_BEHIND: Final = {b"limit": 2, b"by": 1, b"get": 1, b"store": 1}
+_OPTION_ARG_COUNTS: Final = {b"limit": 2, b"by": 1, b"get": 1, b"store": 1}
 _C_SPACES = b" \t\n\v\f\r"
 _NO_WEIGHT = "ERR One or more scores can't be converted into double"
 
 
-class _Wanted:
-    """What SORT is asked for."""
+class _SortOptions:
+    """The parsed options of SORT."""
 
-    def __init__(self, ctx: Context, words: Sequence[bytes], *, stores: bool) -> None:
-        """Raises CommandError."""
+    def __init__(self, ctx: Context, args: Sequence[bytes], *, stores: bool) -> None:
+        """Parses the options; STORE is allowed only if `stores` is set. Raises CommandError."""
         self.reverse = False
-        self.by_text = False
+        self.alpha = False
         self.offset, self.limit = 0, -1
         self.by: bytes | None = None
         self.unsorted = False
         self.get: list[bytes] = []
         self.store: bytes | None = None
-        at = 0
-        while at < len(words):
-            name = words[at].lower()
-            size = 1 + _WORDS_BEHIND.get(name, 0)
-            if at + size > len(words) or (name == b"store" and not stores):
+        pos = 0
+        while pos < len(args):
+            name = args[pos].lower()
+            size = 1 + _OPTION_ARG_COUNTS.get(name, 0)
+            if pos + size > len(args) or (name == b"store" and not stores):
                 raise CommandError(SYNTAX)
-            self._take(ctx, name, words[at + 1 : at + size])
-            at += size
+            self._parse_option(ctx, name, args[pos + 1 : pos + size])
+            pos += size
 
-    def _take(self, ctx: Context, name: bytes, rest: Sequence[bytes]) -> None:
+    def _parse_option(self, ctx: Context, name: bytes, rest: Sequence[bytes]) -> None:
         if name in (b"asc", b"desc"):
             self.reverse = name == b"desc"
         elif name == b"alpha":
-            self.by_text = True
+            self.alpha = True
         elif name == b"limit":
             self.offset, self.limit = integer(rest[0]), integer(rest[1])
         elif name == b"store":
@@ -62,38 +62,41 @@ class _Wanted:
         elif name == b"by":
             self.by = rest[0]
             if b"*" in self.by.partition(b"\0")[0]:
-                _refuse_elsewhere(ctx, "BY")
+                _check_pattern_allowed(ctx, "BY")
             else:
-                self.unsorted = True  # whatever a later BY says, as in Redis
+                self.unsorted = True  # a later BY does not undo this, as in Redis
         elif name == b"get":
-            _refuse_elsewhere(ctx, "GET")
+            _check_pattern_allowed(ctx, "GET")
             self.get.append(rest[0])
         else:
             raise CommandError(SYNTAX)
 
     def bounds(self, size: int) -> tuple[int, int]:
-        """The places that LIMIT leaves of so many, the last not included."""
+        """Returns the slice (start, stop) that LIMIT selects from `size` elements."""
         start = max(0, self.offset)
         return start, size if self.limit < 0 else min(size, start + self.limit)
 
 
-def _refuse_elsewhere(ctx: Context, option: str) -> None:
-    """The keys that the option finds may be any, and anywhere."""
+def _check_pattern_allowed(ctx: Context, option: str) -> None:
+    """Rejects a BY or GET pattern in cluster mode, or if the user may not read all keys.
+
+    A pattern can refer to any key, in any slot.
+    """
     if ctx.server.core is not None:
         raise CommandError(f"ERR {option} option of SORT denied in Cluster mode.")
-    rights = ctx.client.restricted_user
-    if rights is not None and not rights.reads_every_key(COMMANDS[b"sort"], ctx.argv):
+    permissions = ctx.client.restricted_user
+    if permissions is not None and not permissions.reads_every_key(COMMANDS[b"sort"], ctx.argv):
         raise CommandError(f"ERR {option} option of SORT denied due to insufficient ACL permissions.")
 
 
 def _sort_keys(argv: list[bytes]) -> list[int]:
-    """The key to sort, and the last one that STORE names."""
-    found, at = [1], 2
-    while at < len(argv):
-        name = argv[at].lower()
-        if name == b"store" and at + 1 < len(argv):
-            found = [1, at + 1]
-        at += 1 + _WORDS_BEHIND.get(name, 0)
+    """Returns the indexes of the source key and of the last STORE destination."""
+    found, pos = [1], 2
+    while pos < len(argv):
+        name = argv[pos].lower()
+        if name == b"store" and pos + 1 < len(argv):
+            found = [1, pos + 1]
+        pos += 1 + _OPTION_ARG_COUNTS.get(name, 0)
     return found if len(argv) > 1 else []
 
 
@@ -101,62 +104,64 @@ _SYNTAX = (
     "key [BY pattern:pattern@1] [offset_count=LIMIT {offset:integer count:integer}] [GET+ pattern:pattern@1]"
     " order=[ASC | DESC] sorting=[ALPHA]"
 )
-_COST = "O(N+M*log(M)) for N elements of which M are returned, O(N) where they are not sorted"
-_ELSEWHERE = "RO ACCESS @ unknown: unknown: # For BY and GET, which make names of keys from the elements"
+_COST = "O(N+M*log(M)) for N elements of which M are returned, O(N) without sorting"
+_PATTERN_KEYS = "RO ACCESS @ unknown: unknown: # For BY and GET, which build key names from the elements"
 
 
 @command("SORT", _SYNTAX + " [STORE destination:key@2]", group="generic", since="1.0.0",
          flags="WRITE DENYOOM MOVABLEKEYS", acl="SET SORTEDSET LIST DANGEROUS", complexity=_COST,
-         keys=f"RO ACCESS; {_ELSEWHERE}; OW UPDATE @ unknown: unknown: # For STORE, which may stand anywhere",
+         keys=f"RO ACCESS; {_PATTERN_KEYS}; OW UPDATE @ unknown: unknown: # STORE may appear anywhere",
          key_finder=_sort_keys)  # fmt: skip
-def sort(ctx: Context, key: bytes, *words: bytes) -> Reply:
-    """Sorts the elements of a list, set or sorted set, and may keep them under a key."""
-    return _sort(ctx, key, _Wanted(ctx, words, stores=True))
+def sort(ctx: Context, key: bytes, *args: bytes) -> Reply:
+    """Sorts the elements of a list, set or sorted set, and optionally stores the result."""
+    return _sort(ctx, key, _SortOptions(ctx, args, stores=True))
 
 
 @command("SORT_RO", _SYNTAX, group="generic", since="7.0.0", flags="READONLY MOVABLEKEYS",
-         acl="SET SORTEDSET LIST DANGEROUS", complexity=_COST, keys=f"RO ACCESS; {_ELSEWHERE}",
+         acl="SET SORTEDSET LIST DANGEROUS", complexity=_COST, keys=f"RO ACCESS; {_PATTERN_KEYS}",
          key_finder=lambda argv: [1] if len(argv) > 1 else [])  # fmt: skip
-def sort_ro(ctx: Context, key: bytes, *words: bytes) -> Reply:
+def sort_ro(ctx: Context, key: bytes, *args: bytes) -> Reply:
     """Sorts the elements of a list, set or sorted set."""
-    return _sort(ctx, key, _Wanted(ctx, words, stores=False))
+    return _sort(ctx, key, _SortOptions(ctx, args, stores=False))
 
 
-def _sort(ctx: Context, key: bytes, wanted: _Wanted) -> Reply:
-    elements = _selected(ctx, ctx.db.get(key), wanted)
-    chosen: list[bytes | None] = [*elements]
-    if wanted.get:
-        finds = [_lookup(ctx.db, pattern) for pattern in wanted.get]
-        chosen = [find(element) for element in elements for find in finds]
-    if wanted.store is None:
-        return [*chosen]
-    if chosen:
-        ctx.db.put(wanted.store, List.from_items(element or b"" for element in chosen))
-        ctx.changed(wanted.store, b"sortstore", len(chosen))
-    elif ctx.db.discard(wanted.store):
-        ctx.changed(wanted.store, b"del")
-    return len(chosen)
+def _sort(ctx: Context, key: bytes, options: _SortOptions) -> Reply:
+    elements = _selected(ctx, ctx.db.get(key), options)
+    result: list[bytes | None] = [*elements]
+    if options.get:
+        finds = [_lookup(ctx.db, pattern) for pattern in options.get]
+        result = [find(element) for element in elements for find in finds]
+    if options.store is None:
+        return [*result]
+    if result:
+        ctx.db.put(options.store, List.from_items(element or b"" for element in result))
+        ctx.changed(options.store, b"sortstore", len(result))
+    elif ctx.db.discard(options.store):
+        ctx.changed(options.store, b"del")
+    return len(result)
 
 
-def _selected(ctx: Context, value: object, wanted: _Wanted) -> list[bytes]:
-    """The elements within LIMIT, in the order wanted. Raises CommandError."""
+def _selected(ctx: Context, value: object, options: _SortOptions) -> list[bytes]:
+    """Returns the elements within LIMIT, in the requested order. Raises CommandError."""
     if value is None:
         return []
     if not isinstance(value, (List, Set, SortedSet)):
         raise CommandError(WRONG_TYPE)
     if isinstance(value, SortedSet):
-        value.mark()  # as in Redis, where that shows in OBJECT ENCODING
+        value.mark()  # Redis converts the encoding here, and OBJECT ENCODING shows it
     size = len(value)
-    start, stop = wanted.bounds(size)
-    if not wanted.unsorted:
-        return _sorted(ctx, _slice(value, 0, size), wanted)[start:stop]
+    start, stop = options.bounds(size)
+    if not options.unsorted:
+        return _sorted(ctx, _slice(value, 0, size), options)[start:stop]
     if isinstance(value, Set):
-        # A set has no order of its own; what is kept must be the same on each replica.
-        members = list(value) if wanted.store is None else sort_in_steps(list(value), reverse=wanted.reverse)
+        # Sets are unordered, so sort a stored result to make it the same on every replica.
+        members = (
+            list(value) if options.store is None else sort_in_steps(list(value), reverse=options.reverse)
+        )
         return members[start:stop]
     if start >= stop:
         return []
-    return _slice(value, size - stop, size - start)[::-1] if wanted.reverse else _slice(value, start, stop)
+    return _slice(value, size - stop, size - start)[::-1] if options.reverse else _slice(value, start, stop)
 
 
 def _slice(value: List | Set | SortedSet, start: int, stop: int) -> list[bytes]:
@@ -165,22 +170,25 @@ def _slice(value: List | Set | SortedSet, start: int, stop: int) -> list[bytes]:
     return value.names(start, stop) if isinstance(value, SortedSet) else value.slice(start, stop)
 
 
-def _sorted(ctx: Context, elements: list[bytes], wanted: _Wanted) -> list[bytes]:
-    """Raises CommandError when a weight is no number."""
-    find = None if wanted.by is None else _lookup(ctx.db, wanted.by)
-    if wanted.by_text:
-        order = _by_text(find, wanted)
+def _sorted(ctx: Context, elements: list[bytes], options: _SortOptions) -> list[bytes]:
+    """Sorts the elements. Raises CommandError if a weight is not a number."""
+    find = None if options.by is None else _lookup(ctx.db, options.by)
+    if options.alpha:
+        order = _alpha_key(find, options)
         pairs = [(order(element), element) for element in elements]
-        return [element for _, element in sort_in_steps(pairs, itemgetter(0), wanted.reverse)]
+        return [element for _, element in sort_in_steps(pairs, itemgetter(0), options.reverse)]
     # Equal weights are ordered by the elements' bytes. A missing weight is 0.
     weighted = [(_weight(find(element) if find else element), element) for element in elements]
-    return [element for _, element in sort_in_steps(weighted, reverse=wanted.reverse)]
+    return [element for _, element in sort_in_steps(weighted, reverse=options.reverse)]
 
 
-def _by_text(find: _Lookup | None, wanted: _Wanted) -> Callable[[bytes], bytes]:
-    """The order of C's strcoll in the plain locale, or that of all bytes for what is kept: a replica has to
-    come to the same. What is not there comes first."""
-    order = _collated if wanted.store is None else bytes
+def _alpha_key(find: _Lookup | None, options: _SortOptions) -> Callable[[bytes], bytes]:
+    """Returns the sort key function for ALPHA. Missing weights sort first.
+
+    A reply is ordered like strcoll in the C locale, which stops at a NUL byte. A stored result is ordered by
+    all bytes, so that replicas compute the same list.
+    """
+    order = _collated if options.store is None else bytes
     if find is None:
         return order
     return lambda element: b"" if (text := find(element)) is None else b"\1" + order(text)
@@ -201,15 +209,15 @@ def _weight(text: bytes | None) -> float:
 
 
 def _lookup(database: Keyspace, pattern: bytes) -> _Lookup:
-    """What `weight_*` or `object_*->field` stands for; `#` is the element itself."""
+    """Returns the lookup function for a pattern such as `weight_*`, `object_*->field` or `#`."""
     if pattern == b"#":
         return lambda element: element
-    before, star, behind = pattern.partition(b"*")
+    before, star, after = pattern.partition(b"*")
     if not star or b"\0" in before:
         return lambda _element: None
-    end, arrow, field = behind.partition(b"->")
+    end, arrow, field = after.partition(b"->")
     if not (arrow and field):
-        return lambda element: _string(database, before + element + behind)
+        return lambda element: _string(database, before + element + after)
     return lambda element: _field(database, before + element + end, field)
 
 

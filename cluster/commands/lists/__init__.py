@@ -1,1 +1,1 @@
-"""Lists."""
+"""List commands."""

@@ -1,12 +1,12 @@
-"""Lists: the commands that wait for an element where there is none yet.
+"""Blocking list commands: BLPOP, BRPOP, BLMPOP, BLMOVE and BRPOPLPUSH.
 
 Source: https://redis.io/docs/latest/commands/?group=list
 """
 
 from __future__ import annotations
 
-from starling.cluster.commands.blocking import first_or_wait, timeout_s, wait_for
-from starling.cluster.commands.collections import first_of_several
+from starling.cluster.commands.blocking import pop_or_block, timeout_s, wait_for
+from starling.cluster.commands.collections import parse_mpop_args
 from starling.cluster.commands.lists.elements import pop_elements
 from starling.cluster.commands.lists.moves import is_left, move
 from starling.cluster.server.context import Context
@@ -19,22 +19,22 @@ _EACH_KEY = "O(N) where N is the number of keys given"
 
 @command("BLPOP", "key+ timeout:double", group="list", since="2.0.0", flags="WRITE NOSCRIPT BLOCKING",
          keys="RW ACCESS DELETE", complexity=_EACH_KEY,
-         history=(("6.0.0", "The timeout may have a fraction."),))  # fmt: skip
-def blpop(ctx: Context, *words: bytes) -> Reply:
-    """Removes and returns the first element of the first list that has any, waiting for one if need be."""
-    return _pop_one(ctx, words, left=True)
+         history=(("6.0.0", "The timeout may be fractional."),))  # fmt: skip
+def blpop(ctx: Context, *args: bytes) -> Reply:
+    """Pops the head of the first non-empty list, blocking while all are empty."""
+    return _pop_one(ctx, args, left=True)
 
 
 @command("BRPOP", "key+ timeout:double", group="list", since="2.0.0", flags="WRITE NOSCRIPT BLOCKING",
          keys="RW ACCESS DELETE", complexity=_EACH_KEY,
-         history=(("6.0.0", "The timeout may have a fraction."),))  # fmt: skip
-def brpop(ctx: Context, *words: bytes) -> Reply:
-    """Removes and returns the last element of the first list that has any, waiting for one if need be."""
-    return _pop_one(ctx, words, left=False)
+         history=(("6.0.0", "The timeout may be fractional."),))  # fmt: skip
+def brpop(ctx: Context, *args: bytes) -> Reply:
+    """Pops the tail of the first non-empty list, blocking while all are empty."""
+    return _pop_one(ctx, args, left=False)
 
 
-def _pop_one(ctx: Context, words: tuple[bytes, ...], *, left: bool) -> Reply:
-    deadline_ms = timeout_s(ctx, words[-1])
+def _pop_one(ctx: Context, args: tuple[bytes, ...], *, left: bool) -> Reply:
+    deadline_ms = timeout_s(ctx, args[-1])
     name = b"LPOP" if left else b"RPOP"
 
     def pop(key: bytes, value: List) -> Reply:
@@ -42,16 +42,16 @@ def _pop_one(ctx: Context, words: tuple[bytes, ...], *, left: bool) -> Reply:
         ctx.propagate_instead([[name, key]])
         return [key, found[0]]
 
-    return first_or_wait(ctx, words[:-1], List, pop, deadline_ms)
+    return pop_or_block(ctx, args[:-1], List, pop, deadline_ms)
 
 
 @command("BLMPOP", "timeout:double numkeys:integer key+ where={LEFT | RIGHT} [COUNT count:integer]",
          group="list", since="7.0.0", flags="WRITE BLOCKING MOVABLEKEYS",
          keys="RW ACCESS DELETE @ index:2 keynum:0,1,1",
          complexity="O(N+M) for N keys and M elements returned")  # fmt: skip
-def blmpop(ctx: Context, timeout: bytes, numkeys: bytes, *words: bytes) -> Reply:
-    """Pops elements from the first of several lists that is not empty, waiting for one if need be."""
-    keys, left, count = first_of_several(numkeys, words, (b"left", b"right"))
+def blmpop(ctx: Context, timeout: bytes, numkeys: bytes, *args: bytes) -> Reply:
+    """Pops elements from the first non-empty list, blocking while all are empty."""
+    keys, left, count = parse_mpop_args(numkeys, args, (b"left", b"right"))
     deadline_ms = timeout_s(ctx, timeout)
     name = b"LPOP" if left else b"RPOP"
 
@@ -60,7 +60,7 @@ def blmpop(ctx: Context, timeout: bytes, numkeys: bytes, *words: bytes) -> Reply
         ctx.propagate_instead([[name, key, b"%d" % len(found)]])
         return [key, found]
 
-    return first_or_wait(ctx, keys, List, pop, deadline_ms)
+    return pop_or_block(ctx, keys, List, pop, deadline_ms)
 
 
 @command("BLMOVE",
@@ -70,20 +70,20 @@ def blmpop(ctx: Context, timeout: bytes, numkeys: bytes, *words: bytes) -> Reply
 def blmove(
     ctx: Context, source: bytes, destination: bytes, where_from: bytes, where_to: bytes, timeout: bytes
 ) -> Reply:
-    """Moves an element from one list to another and returns it, waiting for one if need be."""
+    """Moves an element between lists and returns it, blocking while the source is empty."""
     from_left, to_left = is_left(where_from), is_left(where_to)
-    instead = [b"LMOVE", source, destination, _side(from_left), _side(to_left)]
+    propagated = [b"LMOVE", source, destination, _side(from_left), _side(to_left)]
     deadline_ms = timeout_s(ctx, timeout)
-    return _move(ctx, source, destination, from_left, to_left, instead, deadline_ms)
+    return _move(ctx, source, destination, from_left, to_left, propagated, deadline_ms)
 
 
 @command("BRPOPLPUSH", "source:key destination:key timeout:double", group="list", since="2.2.0",
          flags="WRITE DENYOOM NOSCRIPT BLOCKING", keys="RW ACCESS DELETE; RW INSERT",
          doc_flags=("deprecated",), deprecated_since="6.2.0",
          replaced_by="`BLMOVE` with the `RIGHT` and `LEFT` arguments",
-         history=(("6.0.0", "The timeout may have a fraction."),))  # fmt: skip
+         history=(("6.0.0", "The timeout may be fractional."),))  # fmt: skip
 def brpoplpush(ctx: Context, source: bytes, destination: bytes, timeout: bytes) -> Reply:
-    """Moves the last element of one list to the front of another, waiting for one if need be."""
+    """Moves the tail of one list to the head of another, blocking while the source is empty."""
     deadline_ms = timeout_s(ctx, timeout)
     return _move(ctx, source, destination, False, True, [b"RPOPLPUSH", source, destination], deadline_ms)
 
@@ -98,12 +98,12 @@ def _move(
     destination: bytes,
     from_left: bool,
     to_left: bool,
-    instead: list[bytes],
+    propagated: list[bytes],
     deadline_ms: int,
 ) -> Reply:
     def attempt(_key: bytes) -> Reply:
         element = move(ctx, source, destination, from_left=from_left, to_left=to_left)
-        ctx.propagate_instead([instead])
+        ctx.propagate_instead([propagated])
         return element
 
     if ctx.db.typed_for_write(source, List) is not None:

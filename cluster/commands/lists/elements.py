@@ -1,4 +1,4 @@
-"""Lists: pushing, popping, reading and changing one list. What moves elements between lists is in list_moves.
+"""Commands on a single list: push, pop, read and modify. Moves between lists are in moves.py.
 
 Source: https://redis.io/docs/latest/commands/?group=list
 """
@@ -19,16 +19,16 @@ _EACH_PUSHED = "O(1) for each element pushed"
 
 
 @command("LPUSH", "key element+", group="list", since="1.0.0", flags="WRITE DENYOOM FAST", keys="RW INSERT",
-         complexity=_EACH_PUSHED, history=(("2.4.0", "Takes more than one element."),))  # fmt: skip
+         complexity=_EACH_PUSHED, history=(("2.4.0", "Accepts more than one element."),))  # fmt: skip
 def lpush(ctx: Context, key: bytes, *elements: bytes) -> Reply:
-    """Puts elements before the first of a list, which is made where there is none."""
+    """Pushes elements onto the head of a list, creating the list if needed."""
     return _push(ctx, key, elements, b"lpush")
 
 
 @command("RPUSH", "key element+", group="list", since="1.0.0", flags="WRITE DENYOOM FAST", keys="RW INSERT",
-         complexity=_EACH_PUSHED, history=(("2.4.0", "Takes more than one element."),))  # fmt: skip
+         complexity=_EACH_PUSHED, history=(("2.4.0", "Accepts more than one element."),))  # fmt: skip
 def rpush(ctx: Context, key: bytes, *elements: bytes) -> Reply:
-    """Puts elements behind the last of a list, which is made where there is none."""
+    """Pushes elements onto the tail of a list, creating the list if needed."""
     return _push(ctx, key, elements, b"rpush")
 
 
@@ -40,18 +40,18 @@ def _push(ctx: Context, key: bytes, elements: tuple[bytes, ...], event: bytes) -
 
 
 @command("LPUSHX", "key element+", group="list", since="2.2.0", flags="WRITE DENYOOM FAST", keys="RW INSERT",
-         complexity=_EACH_PUSHED, history=(("4.0.0", "Takes more than one element."),))  # fmt: skip
+         complexity=_EACH_PUSHED, history=(("4.0.0", "Accepts more than one element."),))  # fmt: skip
 def lpushx(ctx: Context, key: bytes, *elements: bytes) -> Reply:
-    """Puts elements before the first of a list that is there already."""
+    """Pushes elements onto the head of a list, only if the list exists."""
     if ctx.db.peek(key) is None:
         return 0
     return lpush(ctx, key, *elements)
 
 
 @command("RPUSHX", "key element+", group="list", since="2.2.0", flags="WRITE DENYOOM FAST", keys="RW INSERT",
-         complexity=_EACH_PUSHED, history=(("4.0.0", "Takes more than one element."),))  # fmt: skip
+         complexity=_EACH_PUSHED, history=(("4.0.0", "Accepts more than one element."),))  # fmt: skip
 def rpushx(ctx: Context, key: bytes, *elements: bytes) -> Reply:
-    """Puts elements behind the last of a list that is there already."""
+    """Pushes elements onto the tail of a list, only if the list exists."""
     if ctx.db.peek(key) is None:
         return 0
     return rpush(ctx, key, *elements)
@@ -59,36 +59,36 @@ def rpushx(ctx: Context, key: bytes, *elements: bytes) -> Reply:
 
 @command("LPOP", "key [count:integer]", group="list", since="1.0.0", flags="WRITE FAST",
          keys="RW ACCESS DELETE", complexity="O(N) for N elements returned",
-         history=(("6.2.0", "Takes a count."),))  # fmt: skip
+         history=(("6.2.0", "Accepts a count."),))  # fmt: skip
 def lpop(ctx: Context, key: bytes, *count: bytes) -> Reply:
-    """Removes and returns the first elements of a list."""
+    """Pops elements from the head of a list."""
     return _pop(ctx, key, count, True)
 
 
 @command("RPOP", "key [count:integer]", group="list", since="1.0.0", flags="WRITE FAST",
          keys="RW ACCESS DELETE", complexity="O(N) for N elements returned",
-         history=(("6.2.0", "Takes a count."),))  # fmt: skip
+         history=(("6.2.0", "Accepts a count."),))  # fmt: skip
 def rpop(ctx: Context, key: bytes, *count: bytes) -> Reply:
-    """Removes and returns the last elements of a list, the very last one first."""
+    """Pops elements from the tail of a list."""
     return _pop(ctx, key, count, False)
 
 
 def _pop(ctx: Context, key: bytes, count: tuple[bytes, ...], left: bool) -> Reply:
     if len(count) > 1:
         raise wrong_arity("lpop" if left else "rpop")
-    wanted = positive(count[0]) if count else 1
+    limit = positive(count[0]) if count else 1
     value = ctx.db.typed_for_write(key, List)
     if value is None:
         return NULL_ARRAY if count else None
     if count:
-        return pop_elements(ctx, key, value, wanted, left=left)
+        return pop_elements(ctx, key, value, limit, left=left)
     element = value.pop(left)
     removed(ctx, key, b"lpop" if left else b"rpop", 1, value)
     return element
 
 
 def pop_elements(ctx: Context, key: bytes, value: List, count: int, *, left: bool) -> list[Reply]:
-    """Removes up to `count` elements from one end, and tells of it; they come outermost first."""
+    """Pops up to `count` elements from one end, reports the change, and returns them in pop order."""
     found: list[Reply] = [value.pop(left) for _ in range(min(count, len(value)))]
     if found:
         removed(ctx, key, b"lpop" if left else b"rpop", len(found), value)
@@ -97,7 +97,7 @@ def pop_elements(ctx: Context, key: bytes, value: List, count: int, *, left: boo
 
 @command("LLEN", "key", group="list", since="1.0.0", flags="READONLY FAST", keys="RO")
 def llen(ctx: Context, key: bytes) -> Reply:
-    """How many elements a list has."""
+    """Counts the elements of a list."""
     value = ctx.db.typed(key, List)
     return 0 if value is None else len(value)
 
@@ -105,36 +105,36 @@ def llen(ctx: Context, key: bytes) -> Reply:
 @command("LINDEX", "key index:integer", group="list", since="1.0.0", flags="READONLY", keys="RO ACCESS",
          complexity="O(N) for N elements between the index and the nearer end")  # fmt: skip
 def lindex(ctx: Context, key: bytes, index: bytes) -> Reply:
-    """The element at an index, which counts from the end when negative."""
+    """Returns the list element at an index; a negative index counts from the tail."""
     value = ctx.db.typed(key, List)
     if value is None:
         return None
-    place = integer(index)
+    position = integer(index)
     size = len(value)
-    return value.elements[place] if -size <= place < size else None
+    return value.elements[position] if -size <= position < size else None
 
 
 @command("LSET", "key index:integer element", group="list", since="1.0.0", flags="WRITE DENYOOM",
          keys="RW UPDATE", complexity="O(N) for N elements between the index and the nearer end")  # fmt: skip
 def lset(ctx: Context, key: bytes, index: bytes, element: bytes) -> Reply:
-    """Replaces the element at an index."""
+    """Replaces the list element at an index."""
     value = ctx.db.typed_for_write(key, List)
     if value is None:
         raise CommandError(NO_SUCH_KEY)
-    place = integer(index)
+    position = integer(index)
     size = len(value)
-    if not -size <= place < size:
+    if not -size <= position < size:
         raise CommandError(OUT_OF_RANGE)
-    value.replace(place, element)
+    value.replace(position, element)
     ctx.changed(key, b"lset")
     return OK
 
 
 @command("LRANGE", "key start:integer stop:integer", group="list", since="1.0.0", flags="READONLY",
          keys="RO ACCESS",
-         complexity="O(S+N), S being how far the start is from the nearer end, for N elements")  # fmt: skip
+         complexity="O(S+N) for N elements that start S elements from the nearer end")  # fmt: skip
 def lrange(ctx: Context, key: bytes, start: bytes, stop: bytes) -> Reply:
-    """The elements between two indexes, both included."""
+    """Returns the list elements between two indexes, inclusive."""
     first, last = integer(start), integer(stop)
     value = ctx.db.typed(key, List)
     if value is None:
@@ -143,7 +143,7 @@ def lrange(ctx: Context, key: bytes, start: bytes, stop: bytes) -> Reply:
 
 
 def bounds(first: int, last: int, size: int) -> tuple[int, int]:
-    """Two indexes, both included and counting from the end when negative, as start and excluded stop."""
+    """Converts an inclusive range of Redis indexes, possibly negative, to a slice (start, stop)."""
     start = max(0, first + size if first < 0 else first)
     stop = min(size, (last + size if last < 0 else last) + 1)
     return (start, stop) if start < stop else (0, 0)
@@ -152,7 +152,7 @@ def bounds(first: int, last: int, size: int) -> tuple[int, int]:
 @command("LTRIM", "key start:integer stop:integer", group="list", since="1.0.0", flags="WRITE",
          keys="RW DELETE", complexity="O(N) for N elements removed")  # fmt: skip
 def ltrim(ctx: Context, key: bytes, start: bytes, stop: bytes) -> Reply:
-    """Removes all elements of a list but those between two indexes."""
+    """Trims a list to the elements between two indexes."""
     first, last = integer(start), integer(stop)
     value = ctx.db.typed_for_write(key, List)
     if value is not None:
@@ -165,22 +165,22 @@ def ltrim(ctx: Context, key: bytes, start: bytes, stop: bytes) -> Reply:
 @command("LREM", "key count:integer element", group="list", since="1.0.0", flags="WRITE", keys="RW DELETE",
          complexity="O(N+M) for a list of N elements and M removed")  # fmt: skip
 def lrem(ctx: Context, key: bytes, count: bytes, element: bytes) -> Reply:
-    """Removes elements equal to one: the first ones, the last ones when negative, or all when 0."""
-    wanted = integer(count)
+    """Removes matching elements from the head (count > 0), the tail (count < 0) or everywhere (0)."""
+    limit = integer(count)
     value = ctx.db.typed_for_write(key, List)
     if value is None:
         return 0
-    gone = value.remove(element, wanted)
-    if gone:
-        removed(ctx, key, b"lrem", gone, value)
-    return gone
+    deleted = value.remove(element, limit)
+    if deleted:
+        removed(ctx, key, b"lrem", deleted, value)
+    return deleted
 
 
 @command("LINSERT", "key where={BEFORE | AFTER} pivot element", group="list", since="2.2.0",
          flags="WRITE DENYOOM", keys="RW INSERT",
          complexity="O(N) for N elements before the pivot")  # fmt: skip
 def linsert(ctx: Context, key: bytes, where: bytes, pivot: bytes, element: bytes) -> Reply:
-    """Puts an element before or behind the first one that is equal to a pivot."""
+    """Inserts an element before or after the first occurrence of a pivot."""
     side = where.lower()
     if side not in (b"before", b"after"):
         raise CommandError(SYNTAX)
@@ -203,22 +203,22 @@ _RANK_ZERO = (
          group="list", since="6.0.6", flags="READONLY", keys="RO ACCESS",
          complexity="O(N) for N elements compared, which MAXLEN bounds")  # fmt: skip
 def lpos(ctx: Context, key: bytes, element: bytes, *options: bytes) -> Reply:
-    """The index of an element in a list, or the indexes of several equal ones."""
-    rank, count, compared_max = _lpos_options(options)
+    """Finds the index of an element in a list, or the indexes of several occurrences."""
+    rank, count, maxlen = _lpos_options(options)
     value = ctx.db.typed(key, List)
     found: list[Reply] = []
     if value is not None:
         size = len(value)
         elements = reversed(value.elements) if rank < 0 else iter(value.elements)
         skip = abs(rank) - 1
-        wanted = size if count == 0 else 1 if count is None else count
-        for place, candidate in enumerate(islice(elements, min(compared_max or size, size))):
+        limit = size if count == 0 else 1 if count is None else count
+        for position, candidate in enumerate(islice(elements, min(maxlen or size, size))):
             if candidate == element:
                 if skip:
                     skip -= 1
                     continue
-                found.append(size - 1 - place if rank < 0 else place)
-                if len(found) >= wanted:
+                found.append(size - 1 - position if rank < 0 else position)
+                if len(found) >= limit:
                     break
     if count is None:
         return found[0] if found else None
@@ -226,20 +226,20 @@ def lpos(ctx: Context, key: bytes, element: bytes, *options: bytes) -> Reply:
 
 
 def _lpos_options(options: tuple[bytes, ...]) -> tuple[int, int | None, int]:
-    """Rank, count (None where it is not given) and how many elements to compare at most (0: all)."""
-    rank, count, compared_max = 1, None, 0
-    for at in range(0, len(options), 2):
-        word = options[at].lower()
-        if at + 1 == len(options):
+    """Parses LPOS's options into (rank, count or None, maxlen or 0 for no limit)."""
+    rank, count, maxlen = 1, None, 0
+    for pos in range(0, len(options), 2):
+        arg = options[pos].lower()
+        if pos + 1 == len(options):
             raise CommandError(SYNTAX)
-        if word == b"rank":
-            rank = integer(options[at + 1])
+        if arg == b"rank":
+            rank = integer(options[pos + 1])
             if rank == 0:
                 raise CommandError(_RANK_ZERO)
-        elif word == b"count":
-            count = positive(options[at + 1], "ERR COUNT can't be negative")
-        elif word == b"maxlen":
-            compared_max = positive(options[at + 1], "ERR MAXLEN can't be negative")
+        elif arg == b"count":
+            count = positive(options[pos + 1], "ERR COUNT can't be negative")
+        elif arg == b"maxlen":
+            maxlen = positive(options[pos + 1], "ERR MAXLEN can't be negative")
         else:
             raise CommandError(SYNTAX)
-    return rank, count, compared_max
+    return rank, count, maxlen

@@ -1,11 +1,11 @@
-"""Lists: moving an element from one to another, and popping from the first of several that has any.
+"""LMOVE, RPOPLPUSH and LMPOP: list commands that involve more than one key.
 
 Source: https://redis.io/docs/latest/commands/?group=list
 """
 
 from __future__ import annotations
 
-from starling.cluster.commands.collections import first_of_several, removed
+from starling.cluster.commands.collections import parse_mpop_args, removed
 from starling.cluster.commands.lists.elements import pop_elements
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import command
@@ -14,9 +14,9 @@ from starling.cluster.store.values.list import List
 from starling.protocol.resp.types import NULL_ARRAY, Reply
 
 
-def is_left(word: bytes) -> bool:
-    """LEFT or RIGHT. Raises CommandError."""
-    side = word.lower()
+def is_left(arg: bytes) -> bool:
+    """Returns True for LEFT and False for RIGHT. Raises CommandError for anything else."""
+    side = arg.lower()
     if side not in (b"left", b"right"):
         raise CommandError(SYNTAX)
     return side == b"left"
@@ -38,26 +38,29 @@ def rpoplpush(ctx: Context, source: bytes, destination: bytes) -> Reply:
 
 
 def move(ctx: Context, source: bytes, destination: bytes, *, from_left: bool, to_left: bool) -> Reply:
-    """Moves an element, if the source has any, and returns it. Raises CommandError before anything moves."""
-    giver = ctx.db.typed_for_write(source, List)
-    if giver is None:
+    """Moves and returns one element, or returns None if there is no source list.
+
+    A type error is raised before anything changes.
+    """
+    source_list = ctx.db.typed_for_write(source, List)
+    if source_list is None:
         return None
-    taker = ctx.db.typed_for_write(destination, List)
-    element = giver.pop(from_left)
-    if taker is None:
-        taker = ctx.db.typed_or_new(destination, List)
-    taker.push((element,), to_left)
+    destination_list = ctx.db.typed_for_write(destination, List)
+    element = source_list.pop(from_left)
+    if destination_list is None:
+        destination_list = ctx.db.typed_or_new(destination, List)
+    destination_list.push((element,), to_left)
     ctx.changed(destination, b"lpush" if to_left else b"rpush", 0)
-    removed(ctx, source, b"lpop" if from_left else b"rpop", 1, giver)
+    removed(ctx, source, b"lpop" if from_left else b"rpop", 1, source_list)
     return element
 
 
 @command("LMPOP", "numkeys:integer key+ where={LEFT | RIGHT} [COUNT count:integer]", group="list",
          since="7.0.0", flags="WRITE MOVABLEKEYS", keys="RW ACCESS DELETE @ index:1 keynum:0,1,1",
          complexity="O(N+M) for N keys and M elements returned")  # fmt: skip
-def lmpop(ctx: Context, numkeys: bytes, *words: bytes) -> Reply:
-    """Pops elements from the first of several lists that is not empty."""
-    keys, left, count = first_of_several(numkeys, words, (b"left", b"right"))
+def lmpop(ctx: Context, numkeys: bytes, *args: bytes) -> Reply:
+    """Pops elements from the first non-empty list."""
+    keys, left, count = parse_mpop_args(numkeys, args, (b"left", b"right"))
     for key in keys:
         value = ctx.db.typed_for_write(key, List)
         if value is not None:

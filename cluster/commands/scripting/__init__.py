@@ -1,1 +1,1 @@
-"""Scripts and functions, which run on the server."""
+"""Commands for server-side scripts and functions."""

@@ -1,4 +1,4 @@
-"""EVAL and its kin, and SCRIPT, which looks after what they have brought.
+"""EVAL, EVALSHA, their read-only variants, and the SCRIPT subcommands that manage the script cache.
 
 Source: https://redis.io/docs/latest/develop/programmability/eval-intro/
 """
@@ -16,92 +16,96 @@ from starling.protocol.resp.types import OK, ErrorReply, Reply
 
 SHA1_DIGITS = 40
 KILLED = b"ERR Script killed by user with SCRIPT KILL..."
-RUNS = "NOSCRIPT STALE SKIP_MONITOR NO_MANDATORY_KEYS MOVABLEKEYS RUNS_SCRIPTS"
+SCRIPT_FLAGS = "NOSCRIPT STALE SKIP_MONITOR NO_MANDATORY_KEYS MOVABLEKEYS RUNS_SCRIPTS"
 WRITING_KEYS = "RW ACCESS UPDATE @ index:2 keynum:0,1,1"
 READING_KEYS = "RO ACCESS @ index:2 keynum:0,1,1"
 ON_ALL_SHARDS = ("request_policy:all_shards", "response_policy:all_succeeded")
 ON_ALL_NODES = ("request_policy:all_nodes", "response_policy:all_succeeded")
 ON_ANY_SHARD = ("request_policy:all_shards", "response_policy:one_succeeded")
-_DEPENDS = "That of the script"
+_DEPENDS = "Depends on the script"
 _GUESS = "# We cannot tell how the keys will be used so we assume the worst"
 GUESSED_WRITING = f"{WRITING_KEYS} {_GUESS}, RW and UPDATE"
 GUESSED_READING = f"{READING_KEYS} {_GUESS}, RO and ACCESS"
 
 
 @command("EVAL", "script numkeys:integer [key+] [arg+]", group="scripting", since="2.6.0",
-         flags=f"{RUNS} MAY_REPLICATE", keys=GUESSED_WRITING,
+         flags=f"{SCRIPT_FLAGS} MAY_REPLICATE", keys=GUESSED_WRITING,
          complexity=_DEPENDS)  # fmt: skip
-def eval_(ctx: Context, text: bytes, count: bytes, *words: bytes) -> Reply:
+def eval_(ctx: Context, text: bytes, count: bytes, *args: bytes) -> Reply:
     """Runs a Lua script."""
-    return _run(ctx, _loaded(ctx, text, count, words), count, words)
+    return _run(ctx, _load_script(ctx, text, count, args), count, args)
 
 
 @command("EVAL_RO", "script numkeys:integer [key+] [arg+]", group="scripting", since="7.0.0",
-         flags=f"{RUNS} READONLY", keys=GUESSED_READING,
+         flags=f"{SCRIPT_FLAGS} READONLY", keys=GUESSED_READING,
          complexity=_DEPENDS)  # fmt: skip
-def eval_ro(ctx: Context, text: bytes, count: bytes, *words: bytes) -> Reply:
-    """Runs a Lua script that may not write."""
-    return _run(ctx, _loaded(ctx, text, count, words), count, words, reads_only=True)
+def eval_ro(ctx: Context, text: bytes, count: bytes, *args: bytes) -> Reply:
+    """Runs a Lua script that is not allowed to write."""
+    return _run(ctx, _load_script(ctx, text, count, args), count, args, reads_only=True)
 
 
 @command("EVALSHA", "sha1 numkeys:integer [key+] [arg+]", group="scripting", since="2.6.0",
-         flags=f"{RUNS} MAY_REPLICATE", keys=WRITING_KEYS, complexity=_DEPENDS)  # fmt: skip
-def evalsha(ctx: Context, name: bytes, count: bytes, *words: bytes) -> Reply:
-    """Runs a Lua script that is here, by its SHA1."""
-    return _run(ctx, _found(ctx, name, count, words), count, words)
+         flags=f"{SCRIPT_FLAGS} MAY_REPLICATE", keys=WRITING_KEYS, complexity=_DEPENDS)  # fmt: skip
+def evalsha(ctx: Context, name: bytes, count: bytes, *args: bytes) -> Reply:
+    """Runs a cached Lua script by its SHA1."""
+    return _run(ctx, _find_script(ctx, name, count, args), count, args)
 
 
 @command("EVALSHA_RO", "sha1 numkeys:integer [key+] [arg+]", group="scripting", since="7.0.0",
-         flags=f"{RUNS} READONLY", keys=READING_KEYS, complexity=_DEPENDS)  # fmt: skip
-def evalsha_ro(ctx: Context, name: bytes, count: bytes, *words: bytes) -> Reply:
-    """Runs a Lua script that is here, by its SHA1, and may not write."""
-    return _run(ctx, _found(ctx, name, count, words), count, words, reads_only=True)
+         flags=f"{SCRIPT_FLAGS} READONLY", keys=READING_KEYS, complexity=_DEPENDS)  # fmt: skip
+def evalsha_ro(ctx: Context, name: bytes, count: bytes, *args: bytes) -> Reply:
+    """Runs a cached Lua script by its SHA1 and does not allow it to write."""
+    return _run(ctx, _find_script(ctx, name, count, args), count, args, reads_only=True)
 
 
-def key_count(count: bytes, words: tuple[bytes, ...], wrong: str) -> int:
-    """How many of the words are keys; `wrong` is the error where it is no number. Raises CommandError."""
-    keys = integer(count, wrong)
-    if keys > len(words):
+def key_count(count: bytes, args: tuple[bytes, ...], message: str) -> int:
+    """Parses and validates numkeys. Raises CommandError, with `message` if it is not an integer."""
+    keys = integer(count, message)
+    if keys > len(args):
         raise CommandError("ERR Number of keys can't be greater than number of args")
     if keys < 0:
         raise CommandError("ERR Number of keys can't be negative")
     return keys
 
 
-def counted(ctx: Context, reply: Reply) -> Reply:
-    """Lua's reply: an error that a command in it had was counted there, and is not once more."""
+def skip_double_count(ctx: Context, reply: Reply) -> Reply:
+    """Returns a script's reply, marking an error that a command in the script has already counted.
+
+    This keeps INFO errorstats from counting the same error twice.
+    """
     if type(reply) is ErrorReply and ctx.server.scripting.runtime().last_was_counted:
         ctx.server.statistics.counted_error = reply
     return reply
 
 
-def _loaded(ctx: Context, text: bytes, count: bytes, words: tuple[bytes, ...]) -> CachedScript:
-    key_count(count, words, NOT_AN_INTEGER)
+def _load_script(ctx: Context, text: bytes, count: bytes, args: tuple[bytes, ...]) -> CachedScript:
+    key_count(count, args, NOT_AN_INTEGER)
     try:
         return ctx.server.scripting.scripts.load(text)
     except ScriptError as error:
         raise CommandError(str(error).encode("latin-1")) from error
 
 
-def _found(ctx: Context, name: bytes, count: bytes, words: tuple[bytes, ...]) -> CachedScript:
+def _find_script(ctx: Context, name: bytes, count: bytes, args: tuple[bytes, ...]) -> CachedScript:
     script = ctx.server.scripting.scripts.find(name)
     if script is None:
-        if len(name) == SHA1_DIGITS:  # a wrong count of keys is told first, but behind what can't be a name
-            key_count(count, words, NOT_AN_INTEGER)
+        # As in Redis, a bad numkeys is reported before NOSCRIPT, unless the SHA1 has the wrong length.
+        if len(name) == SHA1_DIGITS:
+            key_count(count, args, NOT_AN_INTEGER)
         raise CommandError("NOSCRIPT No matching script. Please use EVAL.")
     return script
 
 
 def _run(
-    ctx: Context, script: CachedScript, count: bytes, words: tuple[bytes, ...], *, reads_only: bool = False
+    ctx: Context, script: CachedScript, count: bytes, args: tuple[bytes, ...], *, reads_only: bool = False
 ) -> Reply:
-    keys = key_count(count, words, NOT_AN_INTEGER)
+    keys = key_count(count, args, NOT_AN_INTEGER)
     runtime = ctx.server.scripting.runtime()
     return ctx.server.runner.run_script(
         ctx,
         script.name,
         script.flags,
-        lambda: counted(ctx, runtime.run(script.script, script.name, words[:keys], words[keys:])),
+        lambda: skip_double_count(ctx, runtime.run(script.script, script.name, args[:keys], args[keys:])),
         is_function=False,
         reads_only=reads_only,
     )
@@ -109,12 +113,12 @@ def _run(
 
 # SCRIPT
 
-container("SCRIPT", "A container for commands about Lua scripts", group="scripting", since="2.6.0")
+container("SCRIPT", "Manages Lua scripts", group="scripting", since="2.6.0")
 
 
 @command("SCRIPT DEBUG", "mode={YES | SYNC | NO}", group="scripting", since="3.2.0", flags="NOSCRIPT")
 def script_debug(_ctx: Context, mode: bytes) -> Reply:
-    """Switches the debugger of Lua scripts, which is not here."""
+    """Accepts only NO, because Starling has no Lua debugger."""
     if mode.upper() not in (b"YES", b"SYNC", b"NO"):
         raise CommandError("ERR Use SCRIPT DEBUG YES/SYNC/NO")
     if mode.upper() != b"NO":
@@ -132,16 +136,16 @@ def script_help(_ctx: Context) -> Reply:
          tips=("request_policy:all_shards", "response_policy:agg_logical_and"),
          complexity="O(N) for N scripts")  # fmt: skip
 def script_exists(ctx: Context, *names: bytes) -> Reply:
-    """Tells which scripts are here."""
+    """Checks which scripts are in the script cache."""
     return [int(ctx.server.scripting.scripts.find(name) is not None) for name in names]
 
 
 @command("SCRIPT FLUSH", "[ASYNC | SYNC]", group="scripting", since="2.6.0", flags="NOSCRIPT",
-         tips=ON_ALL_NODES, history=(("6.2.0", "The options ASYNC and SYNC."),),
+         tips=ON_ALL_NODES, history=(("6.2.0", "Accepts ASYNC and SYNC."),),
          complexity="O(N) for N scripts")  # fmt: skip
-def script_flush(ctx: Context, *words: bytes) -> Reply:
-    """Forgets all Lua scripts."""
-    check_flush_mode(words, "ERR SCRIPT FLUSH only support SYNC|ASYNC option")
+def script_flush(ctx: Context, *args: bytes) -> Reply:
+    """Empties the script cache."""
+    check_flush_mode(args, "ERR SCRIPT FLUSH only support SYNC|ASYNC option")
     ctx.server.scripting.scripts.flush()
     ctx.server.scripting.schedule_gc()
     return OK
@@ -149,12 +153,12 @@ def script_flush(ctx: Context, *words: bytes) -> Reply:
 
 @command("SCRIPT KILL", group="scripting", since="2.6.0", flags="NOSCRIPT ALLOW_BUSY", tips=ON_ANY_SHARD)
 def script_kill(ctx: Context) -> Reply:
-    """Ends the Lua script that runs."""
+    """Stops the running Lua script unless it has written."""
     return kill(ctx, is_function=False)
 
 
 def kill(ctx: Context, *, is_function: bool) -> Reply:
-    """Has the script that runs end, unless it has written. Raises CommandError."""
+    """Stops the running script or function. Raises CommandError if there is none or it has written."""
     running = ctx.server.scripting.running
     if running is None or running.killed is not None:
         raise CommandError("NOTBUSY No scripts in execution right now.")
@@ -173,5 +177,5 @@ def kill(ctx: Context, *, is_function: bool) -> Reply:
 @command("SCRIPT LOAD", "script", group="scripting", since="2.6.0", flags="NOSCRIPT STALE", tips=ON_ALL_NODES,
          complexity="O(N) for N bytes")  # fmt: skip
 def script_load(ctx: Context, text: bytes) -> Reply:
-    """Keeps a Lua script for EVALSHA."""
-    return _loaded(ctx, text, b"0", ()).name
+    """Adds a Lua script to the cache for EVALSHA."""
+    return _load_script(ctx, text, b"0", ()).name

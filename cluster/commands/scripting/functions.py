@@ -1,4 +1,4 @@
-"""FUNCTION and FCALL: libraries of functions that belong to the data.
+"""FCALL and the FUNCTION subcommands. Function libraries are persisted and replicated like keys.
 
 Source: https://redis.io/docs/latest/develop/programmability/functions-intro/
 """
@@ -12,10 +12,10 @@ from starling.cluster.commands.scripting.evaluation import (
     GUESSED_WRITING,
     ON_ALL_SHARDS,
     ON_ANY_SHARD,
-    RUNS,
-    counted,
+    SCRIPT_FLAGS,
     key_count,
     kill,
+    skip_double_count,
 )
 from starling.cluster.commands.scripting.python_calls import run_body
 from starling.cluster.scripting.libraries import Library, LibraryError
@@ -29,37 +29,37 @@ from starling.protocol.rdb.functions import dump_functions, parse_functions
 from starling.protocol.rdb.records import BadFooter, CorruptPayload
 from starling.protocol.resp.types import OK, MapReply, Reply, SetReply, Status
 
-_DEPENDS = "That of the function"
+_DEPENDS = "Depends on the function"
 
 
 @command("FCALL", "function numkeys:integer [key+] [arg+]", group="scripting", since="7.0.0",
-         flags=f"{RUNS} MAY_REPLICATE", keys=GUESSED_WRITING,
+         flags=f"{SCRIPT_FLAGS} MAY_REPLICATE", keys=GUESSED_WRITING,
          complexity=_DEPENDS)  # fmt: skip
-def fcall(ctx: Context, name: bytes, count: bytes, *words: bytes) -> Reply:
+def fcall(ctx: Context, name: bytes, count: bytes, *args: bytes) -> Reply:
     """Runs a function."""
-    return _call(ctx, name, count, words, reads_only=False)
+    return _call(ctx, name, count, args, reads_only=False)
 
 
 @command("FCALL_RO", "function numkeys:integer [key+] [arg+]", group="scripting", since="7.0.0",
-         flags=f"{RUNS} READONLY", keys=GUESSED_READING,
+         flags=f"{SCRIPT_FLAGS} READONLY", keys=GUESSED_READING,
          complexity=_DEPENDS)  # fmt: skip
-def fcall_ro(ctx: Context, name: bytes, count: bytes, *words: bytes) -> Reply:
-    """Runs a function that may not write."""
-    return _call(ctx, name, count, words, reads_only=True)
+def fcall_ro(ctx: Context, name: bytes, count: bytes, *args: bytes) -> Reply:
+    """Runs a function that is not allowed to write."""
+    return _call(ctx, name, count, args, reads_only=True)
 
 
-def _call(ctx: Context, name: bytes, count: bytes, words: tuple[bytes, ...], *, reads_only: bool) -> Reply:
+def _call(ctx: Context, name: bytes, count: bytes, args: tuple[bytes, ...], *, reads_only: bool) -> Reply:
     function = ctx.server.scripting.libraries.function(name.decode("latin-1"))
     if function is None:
         raise CommandError("ERR Function not found")
-    keys = key_count(count, words, "ERR Bad number of keys provided")
+    keys = key_count(count, args, "ERR Bad number of keys provided")
     name, callback, flags = function.name.encode("latin-1"), function.callback, function.flags
     if function.in_python:
         return run_body(
             ctx,
             name,
             flags,
-            lambda redis: callback(redis, [*words[:keys]], [*words[keys:]]),
+            lambda redis: callback(redis, [*args[:keys]], [*args[keys:]]),
             is_function=True,
             reads_only=reads_only,
         )
@@ -68,7 +68,7 @@ def _call(ctx: Context, name: bytes, count: bytes, words: tuple[bytes, ...], *, 
         ctx,
         name,
         flags,
-        lambda: counted(ctx, runtime.run_function(callback, name, words[:keys], words[keys:])),
+        lambda: skip_double_count(ctx, runtime.run_function(callback, name, args[:keys], args[keys:])),
         is_function=True,
         reads_only=reads_only,
     )
@@ -76,9 +76,7 @@ def _call(ctx: Context, name: bytes, count: bytes, words: tuple[bytes, ...], *, 
 
 # FUNCTION
 
-container(
-    "FUNCTION", "A container for commands about libraries of functions", group="scripting", since="7.0.0"
-)
+container("FUNCTION", "Manages function libraries", group="scripting", since="7.0.0")
 
 
 @command("FUNCTION DELETE", "library-name", group="scripting", since="7.0.0", flags="NOSCRIPT WRITE",
@@ -94,9 +92,9 @@ def function_delete(ctx: Context, name: bytes) -> Reply:
 
 @command("FUNCTION FLUSH", "[ASYNC | SYNC]", group="scripting", since="7.0.0", flags="NOSCRIPT WRITE",
          tips=ON_ALL_SHARDS, complexity="O(N) for N functions")  # fmt: skip
-def function_flush(ctx: Context, *words: bytes) -> Reply:
+def function_flush(ctx: Context, *args: bytes) -> Reply:
     """Removes all libraries of functions."""
-    check_flush_mode(words, "ERR FUNCTION FLUSH only supports SYNC|ASYNC option")
+    check_flush_mode(args, "ERR FUNCTION FLUSH only supports SYNC|ASYNC option")
     ctx.server.scripting.libraries.by_name.clear()
     ctx.server.scripting.schedule_gc()
     ctx.server.dirty += 1
@@ -105,10 +103,10 @@ def function_flush(ctx: Context, *words: bytes) -> Reply:
 
 @command("FUNCTION LOAD", "[REPLACE] function-code", group="scripting", since="7.0.0",
          flags="NOSCRIPT WRITE DENYOOM", tips=ON_ALL_SHARDS,
-         complexity="O(1), and what it takes to compile")  # fmt: skip
-def function_load(ctx: Context, *words: bytes) -> Reply:
+         complexity="O(1) plus the compilation time")  # fmt: skip
+def function_load(ctx: Context, *args: bytes) -> Reply:
     """Adds a library of functions."""
-    *options, code = words
+    *options, code = args
     for option in options:
         if option.upper() != b"REPLACE":
             raise CommandError(b"ERR Unknown option given: " + c_text(option))
@@ -123,10 +121,10 @@ def function_load(ctx: Context, *words: bytes) -> Reply:
 @command("FUNCTION RESTORE", "serialized-value policy=[FLUSH | APPEND | REPLACE]", group="scripting",
          since="7.0.0", flags="NOSCRIPT WRITE DENYOOM", tips=ON_ALL_SHARDS,
          complexity="O(N) for N functions")  # fmt: skip
-def function_restore(ctx: Context, payload: bytes, *words: bytes) -> Reply:
-    """Adds the libraries that FUNCTION DUMP has given."""
-    policy = words[0].upper() if words else b"APPEND"
-    if len(words) > 1 or policy not in (b"APPEND", b"FLUSH", b"REPLACE"):
+def function_restore(ctx: Context, payload: bytes, *args: bytes) -> Reply:
+    """Loads libraries from a FUNCTION DUMP payload."""
+    policy = args[0].upper() if args else b"APPEND"
+    if len(args) > 1 or policy not in (b"APPEND", b"FLUSH", b"REPLACE"):
         raise CommandError("ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.")
     libraries = ctx.server.scripting.libraries
     try:
@@ -145,7 +143,7 @@ def function_restore(ctx: Context, payload: bytes, *words: bytes) -> Reply:
 @command("FUNCTION DUMP", group="scripting", since="7.0.0", flags="NOSCRIPT",
          complexity="O(N) for N functions")  # fmt: skip
 def function_dump(ctx: Context) -> Reply:
-    """Gives all libraries as one payload."""
+    """Serializes all libraries into one payload."""
     return dump_functions(ctx.server.scripting.libraries.codes(), compress=ctx.server.options.rdbcompression)
 
 
@@ -153,7 +151,7 @@ def function_dump(ctx: Context) -> Reply:
          tips=("nondeterministic_output", "request_policy:all_shards", "response_policy:special")
 )  # fmt: skip
 def function_stats(ctx: Context) -> Reply:
-    """Tells of the function that runs, and how many there are."""
+    """Reports the running function and the number of libraries and functions per engine."""
     scripting = ctx.server.scripting
     running = scripting.running
     if running is not None and not running.is_function:
@@ -177,27 +175,27 @@ def _counts(libraries: list[Library]) -> Reply:
 @command("FUNCTION LIST", "[LIBRARYNAME library-name-pattern] [WITHCODE]", group="scripting", since="7.0.0",
          flags="NOSCRIPT", tips=("nondeterministic_output_order",),
          complexity="O(N) for N functions")  # fmt: skip
-def function_list(ctx: Context, *words: bytes) -> Reply:
+def function_list(ctx: Context, *args: bytes) -> Reply:
     """Lists the libraries and their functions."""
-    pattern, with_code, rest = None, False, iter(words)
-    for word in rest:
-        if word.upper() == b"WITHCODE" and not with_code:
+    pattern, with_code, rest = None, False, iter(args)
+    for arg in rest:
+        if arg.upper() == b"WITHCODE" and not with_code:
             with_code = True
-        elif word.upper() == b"LIBRARYNAME" and pattern is None:
+        elif arg.upper() == b"LIBRARYNAME" and pattern is None:
             pattern = next(rest, None)
             if pattern is None:
                 raise CommandError("ERR library name argument was not given")
         else:
-            raise CommandError(b"ERR Unknown argument " + c_text(word))
+            raise CommandError(b"ERR Unknown argument " + c_text(arg))
     matches = matcher(b"*" if pattern is None else pattern.lower())
     return [
-        _described(library, with_code=with_code)
+        _library_reply(library, with_code=with_code)
         for library in sorted(ctx.server.scripting.libraries.everything(), key=lambda each: each.name)
         if matches(library.name.lower().encode("latin-1"))
     ]
 
 
-def _described(library: Library, *, with_code: bool) -> Reply:
+def _library_reply(library: Library, *, with_code: bool) -> Reply:
     functions: list[Reply] = [
         MapReply(
             [
@@ -224,7 +222,7 @@ def _described(library: Library, *, with_code: bool) -> Reply:
 
 @command("FUNCTION KILL", group="scripting", since="7.0.0", flags="NOSCRIPT ALLOW_BUSY", tips=ON_ANY_SHARD)
 def function_kill(ctx: Context) -> Reply:
-    """Ends the function that runs."""
+    """Stops the running function unless it has written."""
     return kill(ctx, is_function=True)
 
 

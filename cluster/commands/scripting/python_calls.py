@@ -1,5 +1,7 @@
-"""Functions and commands in Python that call other commands. They are promised what scripts are: nobody comes
-between, and replicas and files get all that was written together.
+"""Runs Python functions and extension commands that call other commands.
+
+They get the same guarantees as scripts: they run atomically, and their writes reach replicas and the AOF as
+one transaction.
 """
 
 from __future__ import annotations
@@ -18,7 +20,7 @@ NO_FLAGS: frozenset[str] = frozenset()
 
 
 def run(ctx: Context, body: Callable[[Redis], object]) -> Reply:
-    """Runs the body of a command that is written with other commands."""
+    """Runs `body` atomically as the current command, passing it a `Redis` object for calling commands."""
     name = ctx.argv[0].lower()
     return run_body(ctx, name, NO_FLAGS, body, is_function=False, reads_only=False)
 
@@ -32,8 +34,11 @@ def run_body(
     is_function: bool,
     reads_only: bool,
 ) -> Reply:
-    """Runs it as a script of this name. A mistake in it is its caller's error, with the traceback in the
-    log; what it has written by then stays written."""
+    """Runs `body` as a script called `name`.
+
+    An unexpected exception becomes an error reply, and its traceback is logged. Earlier writes are not
+    undone.
+    """
 
     call = partial(_call_from_command, ctx) if isinstance(ctx, LibraryContext) else None
 
@@ -46,10 +51,10 @@ def run_body(
         except CommandError as error:
             return error.reply
         except Exception as error:
-            shown = name.decode(errors="replace")
-            ctx.server.host.log("warning", f"Error in {shown}:\n{traceback.format_exc()}")
+            label = name.decode(errors="replace")
+            ctx.server.host.log("warning", f"Error in {label}:\n{traceback.format_exc()}")
             reason = " ".join(f"{type(error).__name__}: {error}".split())
-            return ErrorReply(f"ERR {reason} script: {shown}".encode())
+            return ErrorReply(f"ERR {reason} script: {label}".encode())
 
     return ctx.server.runner.run_script(
         ctx, name, flags, start, is_function=is_function, reads_only=reads_only
@@ -57,7 +62,7 @@ def run_body(
 
 
 def _call_from_command(ctx: LibraryContext, argv: list[bytes]) -> Reply:
-    """A redis.call() of a handler, which may use ctx.db as well."""
+    """Runs redis.call() for an extension command, which may also access ctx.db directly."""
     spec = ctx.server.runner.lookup(argv)
     if spec is not None and spec.writes and spec.accepts_argc(len(argv)):
         for key in spec.keys(argv) or [b""]:

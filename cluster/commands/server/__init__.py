@@ -1,1 +1,1 @@
-"""Commands about the node itself: its process, settings, figures and help."""
+"""Server commands: configuration, ACL, persistence, statistics, introspection and debugging."""

@@ -1,4 +1,4 @@
-"""ACL: users, and what they may do.
+"""The ACL subcommands, which manage users and their permissions.
 
 Source: https://redis.io/docs/latest/operate/oss_and_stack/management/security/acl/
 """
@@ -21,9 +21,9 @@ from starling.cluster.spec.command import command, container
 from starling.cluster.spec.errors import CommandError
 from starling.protocol.resp.types import OK, Reply, SetReply
 
-ANYONE = "NOSCRIPT LOADING STALE"
+NON_ADMIN = "NOSCRIPT LOADING STALE"
 ADMIN = "ADMIN NOSCRIPT LOADING STALE"
-LOG_SHOWN = 10
+LOG_COUNT_DEFAULT = 10
 SECRET_BITS = 256
 SECRET_BITS_MAX = 4096
 NO_FILE = (
@@ -32,7 +32,7 @@ NO_FILE = (
     "order to store users in the Redis configuration."
 )
 
-container("ACL", "A container for commands about users", group="server", since="6.0.0")
+container("ACL", "Manages users and their permissions", group="server", since="6.0.0")
 
 
 @command("ACL HELP", group="server", since="6.0.0", flags="LOADING STALE")
@@ -41,9 +41,9 @@ def acl_help(_ctx: Context) -> Reply:
     return help_of("ACL")
 
 
-@command("ACL WHOAMI", group="server", since="6.0.0", flags=ANYONE)
+@command("ACL WHOAMI", group="server", since="6.0.0", flags=NON_ADMIN)
 def acl_whoami(ctx: Context) -> Reply:
-    """Tells the connection's user."""
+    """Returns the name of this connection's user."""
     return ctx.session.user.encode(errors="surrogateescape")
 
 
@@ -55,7 +55,7 @@ def acl_users(ctx: Context) -> Reply:
 
 @command("ACL LIST", group="server", since="6.0.0", flags=ADMIN, complexity="O(N) for N users")
 def acl_list(ctx: Context) -> Reply:
-    """Lists the users as a config file has them."""
+    """Lists the users and their rules in config file format."""
     return [f"user {line}".encode(errors="surrogateescape") for line in ctx.server.users.lines()]
 
 
@@ -66,10 +66,10 @@ def acl_list(ctx: Context) -> Reply:
     since="6.0.0",
     flags=ADMIN,
     complexity="O(N) for the N passwords, commands and patterns that the user has",
-    history=(("6.2.0", "Patterns of channels."), ("7.0.0", "Selectors, and patterns as rules.")),
+    history=(("6.2.0", "Adds channel patterns."), ("7.0.0", "Adds selectors; patterns are shown as rules.")),
 )
 def acl_getuser(ctx: Context, name: bytes) -> Reply:
-    """Tells what a user may do."""
+    """Returns a user's flags, password hashes and permissions."""
     user = ctx.server.users.get(name)
     if user is None:
         return None
@@ -77,12 +77,12 @@ def acl_getuser(ctx: Context, name: bytes) -> Reply:
     return {
         b"flags": SetReply([*user.flags()]),
         b"passwords": [*user.passwords],
-        **_rights(root),
-        b"selectors": [_rights(selector) for selector in others],
+        **_permissions(root),
+        b"selectors": [_permissions(selector) for selector in others],
     }
 
 
-def _rights(selector: Selector) -> dict[bytes, Reply]:
+def _permissions(selector: Selector) -> dict[bytes, Reply]:
     return {
         b"commands": commands_text(selector),
         b"keys": keys_text(selector),
@@ -98,12 +98,12 @@ def _rights(selector: Selector) -> dict[bytes, Reply]:
     flags=ADMIN,
     complexity="O(N) for N rules",
     history=(
-        ("6.2.0", "Patterns of channels."),
-        ("7.0.0", "Selectors, and patterns of keys for reading or writing only."),
+        ("6.2.0", "Adds channel patterns."),
+        ("7.0.0", "Adds selectors, and read-only and write-only key patterns."),
     ),
 )
 def acl_setuser(ctx: Context, name: bytes, *rules: bytes) -> Reply:
-    """Makes a user, or changes what one may do."""
+    """Creates a user or changes a user's rules."""
     try:
         ctx.server.users.set(name, rules)
     except UserError as error:
@@ -127,23 +127,23 @@ def acl_deluser(ctx: Context, *names: bytes) -> Reply:
     return removed
 
 
-@command("ACL CAT", "[categoryname]", group="server", since="6.0.0", flags=ANYONE,
-         complexity="O(1) for the categories, O(N) for N commands of one")  # fmt: skip
+@command("ACL CAT", "[categoryname]", group="server", since="6.0.0", flags=NON_ADMIN,
+         complexity="O(1) for the categories, O(N) for N commands in one category")  # fmt: skip
 def acl_cat(ctx: Context, *name: bytes) -> Reply:
-    """Lists the categories of commands, or the commands of one."""
+    """Lists the ACL categories, or the commands in one category."""
     if len(name) > 1:
         raise wrong_subcommand(ctx)
     if not name:
         return [category.encode() for category in CATEGORIES]
-    wanted = name[0].lower().decode(errors="replace")
-    if wanted not in CATEGORIES:
+    category_name = name[0].lower().decode(errors="replace")
+    if category_name not in CATEGORIES:
         raise CommandError(b"ERR Unknown category '%b'" % name[0])
-    return [spec.name.encode() for spec in every_command() if wanted in spec.categories]
+    return [spec.name.encode() for spec in every_command() if category_name in spec.categories]
 
 
 @command("ACL DRYRUN", "username command [arg+]", group="server", since="7.0.0", flags=ADMIN)
 def acl_dryrun(ctx: Context, name: bytes, *argv: bytes) -> Reply:
-    """Tells whether a user may make a request, without making it."""
+    """Checks whether a user may run a command, without running it."""
     user = ctx.server.users.get(name)
     if user is None:
         raise CommandError(b"ERR User '%b' not found" % name)
@@ -161,33 +161,33 @@ def acl_dryrun(ctx: Context, name: bytes, *argv: bytes) -> Reply:
     return b"This user has no permissions to access the '%b' %b" % (argv[denial.position], kind)
 
 
-@command("ACL GENPASS", "[bits:integer]", group="server", since="6.0.0", flags=ANYONE)
-def acl_genpass(ctx: Context, *words: bytes) -> Reply:
-    """Makes up a password that nobody can guess."""
-    if len(words) > 1:
+@command("ACL GENPASS", "[bits:integer]", group="server", since="6.0.0", flags=NON_ADMIN)
+def acl_genpass(ctx: Context, *args: bytes) -> Reply:
+    """Generates a secure random password."""
+    if len(args) > 1:
         raise wrong_subcommand(ctx)
-    wrong = (
+    message = (
         "ERR ACL GENPASS argument must be the number of bits for the output password, a positive number up "
         f"to {SECRET_BITS_MAX}"
     )
-    bits = integer(words[0]) if words else SECRET_BITS
+    bits = integer(args[0]) if args else SECRET_BITS
     if not 0 < bits <= SECRET_BITS_MAX:
-        raise CommandError(wrong)
+        raise CommandError(message)
     digits = (bits + 3) // 4
     return ctx.server.host.secret((digits + 1) // 2).hex()[:digits].encode()
 
 
 @command("ACL LOG", "operation=[count:integer | RESET]", group="server", since="6.0.0", flags=ADMIN,
          complexity="O(N) for N entries shown")  # fmt: skip
-def acl_log(ctx: Context, *words: bytes) -> Reply:
-    """Lists what was denied to clients, the latest first, or forgets it."""
-    if len(words) > 1:
+def acl_log(ctx: Context, *args: bytes) -> Reply:
+    """Lists recent ACL denials, newest first, or clears the log."""
+    if len(args) > 1:
         raise wrong_subcommand(ctx)
     denials = ctx.server.acl_log
-    if words and words[0].upper() == b"RESET":
+    if args and args[0].upper() == b"RESET":
         denials.entries.clear()
         return OK
-    count = max(0, integer(words[0])) if words else LOG_SHOWN
+    count = max(0, integer(args[0])) if args else LOG_COUNT_DEFAULT
     return [
         {
             b"count": entry.count,
@@ -204,7 +204,7 @@ def acl_log(ctx: Context, *words: bytes) -> Reply:
 
 @command("ACL LOAD", group="server", since="6.0.0", flags=ADMIN, complexity="O(N) for N users")
 def acl_load(ctx: Context) -> Reply:
-    """Reads the users from the ACL file anew."""
+    """Reloads the users from the ACL file."""
     path = _file(ctx)
     try:
         ctx.server.users.replace(ctx.server.host.read_users(), path)
@@ -232,7 +232,7 @@ def acl_save(ctx: Context) -> Reply:
 
 
 def _file(ctx: Context) -> str:
-    """Raises CommandError where there is none."""
+    """Returns the path of the ACL file. Raises CommandError if none is configured."""
     path: str = ctx.server.options.aclfile
     if not path:
         raise CommandError(NO_FILE)

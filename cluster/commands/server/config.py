@@ -1,4 +1,4 @@
-"""CONFIG: the node's options while it runs."""
+"""The CONFIG subcommands, which read and change the configuration at runtime."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ ADMIN = "ADMIN NOSCRIPT LOADING STALE"
 EACH = "O(N) where N is the number of parameters given."
 _NAMES = {name.encode(): name for name in BY_NAME}
 
-container("CONFIG", "A container for commands about the configuration", group="server", since="2.0.0")
+container("CONFIG", "Reads and changes the configuration", group="server", since="2.0.0")
 
 
 @command("CONFIG HELP", group="server", since="5.0.0", flags="LOADING STALE")
@@ -32,17 +32,17 @@ def config_help(_ctx: Context) -> Reply:
     since="2.0.0",
     flags=ADMIN,
     complexity=EACH,
-    history=(("7.0.0", "Takes several patterns."),),
+    history=(("7.0.0", "Accepts several patterns."),),
 )
 def config_get(ctx: Context, *patterns: bytes) -> Reply:
-    """Tells the values of the parameters that match the patterns."""
-    given = [pattern.lower() for pattern in patterns]
-    names = [_NAMES[word] for word in given if word in _NAMES]
-    if tests := [matcher(pattern) for pattern in given if not is_plain(pattern)]:
+    """Returns the configuration parameters that match the patterns."""
+    lowered = [pattern.lower() for pattern in patterns]
+    names = [_NAMES[encoded] for encoded in lowered if encoded in _NAMES]
+    if matchers := [matcher(pattern) for pattern in lowered if not is_plain(pattern)]:
         names += [
             name
-            for word, name in _NAMES.items()
-            if not BY_NAME[name].hidden and any(test(word) for test in tests)
+            for encoded, name in _NAMES.items()
+            if not BY_NAME[name].hidden and any(matches(encoded) for matches in matchers)
         ]
     found = ctx.server.options.get(names)
     return {name.encode(): value.encode(errors="surrogateescape") for name, value in found.items()}
@@ -56,15 +56,15 @@ def config_get(ctx: Context, *patterns: bytes) -> Reply:
     flags=ADMIN,
     complexity=EACH,
     tips=("request_policy:all_nodes", "response_policy:all_succeeded"),
-    history=(("7.0.0", "Takes several parameters."),),
+    history=(("7.0.0", "Accepts several parameters."),),
 )
-def config_set(ctx: Context, *words: bytes) -> Reply:
-    """Changes parameters: all that are given, or none."""
-    if len(words) % 2:
+def config_set(ctx: Context, *args: bytes) -> Reply:
+    """Changes configuration parameters atomically."""
+    if len(args) % 2:
         raise CommandError(SYNTAX)
-    settings = _settings(words)
+    settings = _settings(args)
     if ctx.server.loading and not all(BY_NAME[name].while_loading for name in settings):
-        # With half of the data here a base of the append only file would have only that.
+        # For example, an AOF base file written now would contain only the data loaded so far.
         raise CommandError(LOADING)
     options = ctx.server.options
     before = dict(vars(options))
@@ -74,40 +74,40 @@ def config_set(ctx: Context, *words: bytes) -> Reply:
         for name in changed:
             _apply(ctx, name)
             applied.append(name)
-    except ChangeRefused as refusal:
+    except ChangeRefused as error:
         vars(options).update(before)
         for name in applied:
             with suppress(ChangeRefused):
                 _apply(ctx, name)
         raise CommandError(
-            f"ERR CONFIG SET failed (possibly related to argument '{refusal.name}') - {refusal.reason}"
+            f"ERR CONFIG SET failed (possibly related to argument '{error.name}') - {error.reason}"
         ) from None
     ctx.server.refresh()
-    if options.slowlog_log_slower_than >= 0:  # else the log stays as it is
+    if options.slowlog_log_slower_than >= 0:  # a disabled slow log is not trimmed
         ctx.server.statistics.trim_slow(options.slowlog_max_len)
     return OK
 
 
-def _settings(words: tuple[bytes, ...]) -> dict[str, str]:
-    """The parameters by the names that the client gave them. Raises CommandError."""
+def _settings(args: tuple[bytes, ...]) -> dict[str, str]:
+    """Maps each lowercased parameter name to its new value. Raises CommandError if unknown or repeated."""
     settings: dict[str, str] = {}
     seen: set[str] = set()
-    for name_bytes, value in zip(words[::2], words[1::2], strict=True):
-        given = name_bytes.decode(errors="replace")
-        option = BY_NAME.get(given.lower())
+    for name_bytes, value in zip(args[::2], args[1::2], strict=True):
+        name = name_bytes.decode(errors="replace")
+        option = BY_NAME.get(name.lower())
         if option is None or not option.shown:
-            raise CommandError(f"ERR Unknown option or number of arguments for CONFIG SET - '{given}'")
+            raise CommandError(f"ERR Unknown option or number of arguments for CONFIG SET - '{name}'")
         if option.name in seen:
             raise CommandError(
-                f"ERR CONFIG SET failed (possibly related to argument '{given}') - duplicate parameter"
+                f"ERR CONFIG SET failed (possibly related to argument '{name}') - duplicate parameter"
             )
         seen.add(option.name)
-        settings[given.lower()] = value.decode(errors="surrogateescape")
+        settings[name.lower()] = value.decode(errors="surrogateescape")
     return settings
 
 
 def _apply(ctx: Context, name: str) -> None:
-    """Has the process act on it. Raises ChangeRefused when it can't (a port in use)."""
+    """Applies a changed parameter. Raises ChangeRefused on failure, for example if a port is in use."""
     server = ctx.server
     if name == "requirepass":
         server.users.require_password(server.options.requirepass)
@@ -127,7 +127,7 @@ def _apply(ctx: Context, name: str) -> None:
 
 @command("CONFIG RESETSTAT", group="server", since="2.0.0", flags=ADMIN)
 def config_resetstat(ctx: Context) -> Reply:
-    """Sets the statistics of INFO to zero."""
+    """Resets the statistics that INFO reports."""
     ctx.server.statistics.reset()
     ctx.server.replication.reset_statistics()
     ctx.server.host.reset_statistics()
@@ -138,7 +138,7 @@ def config_resetstat(ctx: Context) -> Reply:
 
 @command("CONFIG REWRITE", group="server", since="2.8.0", flags=ADMIN)
 def config_rewrite(ctx: Context) -> Reply:
-    """Writes the present values to the config file."""
+    """Writes the current configuration to the config file."""
     reason = ctx.server.host.rewrite_config()
     if reason:
         raise CommandError(f"ERR {reason}")

@@ -1,6 +1,6 @@
-"""DEBUG: what tests of data, of replication and of clients need.
+"""DEBUG: subcommands for testing data, replication and client libraries.
 
-Its subcommands stand in a table of their own, as COMMAND shows DEBUG as one command without subcommands.
+The subcommands have their own dispatch table because COMMAND must list DEBUG without subcommands.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from starling.protocol.resp.types import OK, ErrorReply, Push, Reply, Status
 
 _LRU_CLOCK_MASK = (1 << 24) - 1
 _PAYLOAD_FRAME_BYTES = 11
-"""What a DUMP payload has around the value itself: its type, version and checksum."""
+"""The bytes that a DUMP payload adds to the value: its type, RDB version and checksum."""
 
 _PACKED_THRESHOLD_MAX = (1 << 32) - (1 << 20)
 _ANY = 1 << 20
@@ -43,20 +43,20 @@ _ANY = 1 << 20
     doc_flags=("syscmd",),
     complexity="Depends on subcommand.",
 )
-def debug(ctx: Context, name: bytes, *words: bytes) -> Reply:
-    """Looks into a node and upsets it, for tests."""
-    handler, argc_min, words_max = _SUBCOMMANDS.get(name.upper(), (_unknown, 0, -1))
-    if not argc_min <= len(words) <= words_max:
+def debug(ctx: Context, name: bytes, *args: bytes) -> Reply:
+    """Inspects a node or injects faults, for testing."""
+    handler, min_args, max_args = _SUBCOMMANDS.get(name.upper(), (_unknown, 0, -1))
+    if not min_args <= len(args) <= max_args:
         raise wrong_subcommand(ctx)
-    return handler(ctx, words)
+    return handler(ctx, args)
 
 
-def _unknown(_ctx: Context, _words: Sequence[bytes]) -> Reply:
-    raise AssertionError("no number of words is right for it")
+def _unknown(_ctx: Context, _args: Sequence[bytes]) -> Reply:
+    raise AssertionError("unreachable: no argument count is valid for an unknown subcommand")
 
 
-def _object(ctx: Context, words: Sequence[bytes]) -> Reply:
-    entry = ctx.db.stored(words[0])  # also one that is over
+def _object(ctx: Context, args: Sequence[bytes]) -> Reply:
+    entry = ctx.db.stored(args[0])  # includes expired keys
     if entry is None:
         raise CommandError(NO_SUCH_KEY)
     idle_s = max(0, ctx.now_ms - entry.access_ms) // 1000
@@ -70,7 +70,7 @@ def _object(ctx: Context, words: Sequence[bytes]) -> Reply:
 
 
 def _quicklist(ctx: Context, value: Value) -> str:
-    """How a list would lie in nodes, as it does in a payload."""
+    """Returns DEBUG OBJECT's ql_* fields, based on the quicklist nodes that DUMP would write for a list."""
     if not isinstance(value, List):
         return ""
     nodes = quicklist_nodes(ListRecord(value.elements, ctx.server.plain_bytes))
@@ -83,56 +83,60 @@ def _quicklist(ctx: Context, value: Value) -> str:
     )
 
 
-def _listpack(ctx: Context, words: Sequence[bytes]) -> Reply:
-    """LISTPACK key: Redis prints its bytes. Ours are none, so the log has what there would be to see."""
-    entry = ctx.db.peek(words[0])
+def _listpack(ctx: Context, args: Sequence[bytes]) -> Reply:
+    """Handles DEBUG LISTPACK. Starling has no real listpack in memory, so it logs only the length and
+    size.
+    """
+    entry = ctx.db.peek(args[0])
     if entry is None:
         raise CommandError(NO_SUCH_KEY)
     if not encoding(entry.value).startswith("listpack"):
         raise CommandError("ERR Not a listpack encoded object.")
     size = len(dump(entry.value, compress=False)) - _PAYLOAD_FRAME_BYTES
-    ctx.server.host.log("notice", f"A listpack: elements {len(entry.value)}, bytes {size}")
+    ctx.server.host.log("notice", f"Listpack: {len(entry.value)} elements, {size} bytes")
     return Status(b"Listpack structure printed on stdout")
 
 
-def _quicklist_packed_threshold(ctx: Context, words: Sequence[bytes]) -> Reply:
-    """QUICKLIST-PACKED-THRESHOLD size: from which size on an element of a list is a node of its own in what
-    DUMP gives; 0 for the size that it was in the beginning."""
-    size = parse_memory(words[0].decode(errors="replace") or "0")
+def _quicklist_packed_threshold(ctx: Context, args: Sequence[bytes]) -> Reply:
+    """Handles DEBUG QUICKLIST-PACKED-THRESHOLD.
+
+    It sets the size from which DUMP writes a list element as its own plain node. 0 restores the default.
+    """
+    size = parse_memory(args[0].decode(errors="replace") or "0")
     if size is None or size > _PACKED_THRESHOLD_MAX:
         raise CommandError("ERR argument must be a memory value bigger than 1 and smaller than 4gb")
     ctx.server.plain_bytes = size or PLAIN_BYTES
     return OK
 
 
-def _protocol(ctx: Context, words: Sequence[bytes]) -> Reply:
-    found = sample(words[0], ctx.session.protocol)
+def _protocol(ctx: Context, args: Sequence[bytes]) -> Reply:
+    found = sample(args[0], ctx.session.protocol)
     if isinstance(found, Push):
         ctx.session.deliver(found)
         return b"Some real reply following the push reply"
     return found
 
 
-def _help(_ctx: Context, _words: Sequence[bytes]) -> Reply:
+def _help(_ctx: Context, _args: Sequence[bytes]) -> Reply:
     lines = ["DEBUG <subcommand> [<arg> [value] [opt] ...]. Subcommands are:"]
     for usage, text in _HELP.items():
         lines += [usage, f"    {text}"]
     return [Status(line.encode()) for line in lines]
 
 
-def _digest(ctx: Context, _words: Sequence[bytes]) -> Reply:
+def _digest(ctx: Context, _args: Sequence[bytes]) -> Reply:
     return Status(dataset_digest(ctx.server.databases))
 
 
-def _digest_value(ctx: Context, words: Sequence[bytes]) -> Reply:
-    return [Status(value_digest(ctx.db.stored(key))) for key in words]  # also of keys that are over
+def _digest_value(ctx: Context, args: Sequence[bytes]) -> Reply:
+    return [Status(value_digest(ctx.db.stored(key))) for key in args]  # includes expired keys
 
 
-def _populate(ctx: Context, words: Sequence[bytes]) -> Reply:
-    """POPULATE count [prefix] [size]: keys that are not there yet; replicas are not told."""
-    count = positive(words[0])
-    prefix = words[1] if len(words) > 1 else b"key"
-    size = positive(words[2]) if len(words) > 2 else 0
+def _populate(ctx: Context, args: Sequence[bytes]) -> Reply:
+    """Handles DEBUG POPULATE: creates string keys, skipping existing ones, without replicating them."""
+    count = positive(args[0])
+    prefix = args[1] if len(args) > 1 else b"key"
+    size = positive(args[2]) if len(args) > 2 else 0
     for number in range(count):
         key = b"%b:%d" % (prefix, number)
         if ctx.db.peek(key) is None:
@@ -143,25 +147,25 @@ def _populate(ctx: Context, words: Sequence[bytes]) -> Reply:
     return OK
 
 
-def _error(_ctx: Context, words: Sequence[bytes]) -> Reply:
-    return ErrorReply(words[0])
+def _error(_ctx: Context, args: Sequence[bytes]) -> Reply:
+    return ErrorReply(args[0])
 
 
-def _log(ctx: Context, words: Sequence[bytes]) -> Reply:
-    ctx.server.host.log("warning", "DEBUG LOG: " + words[0].decode(errors="replace"))
+def _log(ctx: Context, args: Sequence[bytes]) -> Reply:
+    ctx.server.host.log("warning", "DEBUG LOG: " + args[0].decode(errors="replace"))
     return OK
 
 
-def _change_replication_id(ctx: Context, _words: Sequence[bytes]) -> Reply:
+def _change_replication_id(ctx: Context, _args: Sequence[bytes]) -> Reply:
     ctx.server.host.log("notice", "Changing replication IDs after receiving change-repl-id")
     ctx.server.replication.change_replication_id()
     return OK
 
 
-def _sleep(ctx: Context, words: Sequence[bytes]) -> Reply:
-    """SLEEP seconds: nobody is served meanwhile, and the cluster hears nothing of this node."""
+def _sleep(ctx: Context, args: Sequence[bytes]) -> Reply:
+    """Handles DEBUG SLEEP: stalls the process, so it neither serves clients nor sends cluster messages."""
     try:
-        seconds = strtod(words[0])
+        seconds = strtod(args[0])
     except ValueError:
         seconds = 0.0
     if 0 < seconds < math.inf:
@@ -169,33 +173,33 @@ def _sleep(ctx: Context, words: Sequence[bytes]) -> Reply:
     return OK
 
 
-def _set_active_expiry(ctx: Context, words: Sequence[bytes]) -> Reply:
-    """SET-ACTIVE-EXPIRE 0 or 1: whether keys that nobody asks for expire."""
-    ctx.server.active_expiry = debug_faults.is_on(words[0])
+def _set_active_expiry(ctx: Context, args: Sequence[bytes]) -> Reply:
+    """Handles DEBUG SET-ACTIVE-EXPIRE: turns the active expiry cycle on or off."""
+    ctx.server.active_expiry = debug_faults.is_on(args[0])
     return OK
 
 
-def _do_nothing(_ctx: Context, _words: Sequence[bytes]) -> Reply:
+def _do_nothing(_ctx: Context, _args: Sequence[bytes]) -> Reply:
     return OK
 
 
-def _reload(ctx: Context, words: Sequence[bytes]) -> Reply:
-    """RELOAD [MERGE] [NOFLUSH] [NOSAVE]: all data anew from the RDB file, which is written before."""
-    given = {word.upper() for word in words}
-    if given - {b"MERGE", b"NOFLUSH", b"NOSAVE"}:
+def _reload(ctx: Context, args: Sequence[bytes]) -> Reply:
+    """Handles DEBUG RELOAD: saves the RDB file, unless NOSAVE is given, and loads it again."""
+    options = {arg.upper() for arg in args}
+    if options - {b"MERGE", b"NOFLUSH", b"NOSAVE"}:
         raise CommandError("ERR DEBUG RELOAD only supports the MERGE, NOFLUSH and NOSAVE options.")
-    if ctx.server.host.reload(saves=b"NOSAVE" not in given, flushes=b"NOFLUSH" not in given):
+    if ctx.server.host.reload(saves=b"NOSAVE" not in options, flushes=b"NOFLUSH" not in options):
         raise CommandError("ERR Error trying to load the RDB dump")
-    return _loaded(ctx)
+    return _after_reload(ctx)
 
 
-def _load_aof(ctx: Context, _words: Sequence[bytes]) -> Reply:
+def _load_aof(ctx: Context, _args: Sequence[bytes]) -> Reply:
     if ctx.server.host.load_append_only_file():
         raise CommandError("ERR Error trying to load the AOF files, check server logs.")
-    return _loaded(ctx)
+    return _after_reload(ctx)
 
 
-def _loaded(ctx: Context) -> Reply:
+def _after_reload(ctx: Context) -> Reply:
     for database in ctx.server.databases:
         ctx.database_replaced(database)
     ctx.server.tracking.flushed()
@@ -243,46 +247,46 @@ _SUBCOMMANDS: Final[dict[bytes, tuple[Callable[[Context, Sequence[bytes]], Reply
     b"STRINGMATCH-TEST": (debug_layout.match_test, 0, 0),
     b"STRUCTSIZE": (debug_layout.sizes, 0, 0),
 }
-"""Each with the least and the greatest number of words behind it."""
+"""Maps each subcommand to (handler, minimum arguments, maximum arguments)."""
 
 _HELP: Final = {
     "AOF-FLUSH-SLEEP <microseconds>": "Wait before each write to the append only file.",
     "ASSERT": "Crash.",
-    "CHANGE-REPL-ID": "Begin a replication history of another name.",
-    "CLIENT-EVICTION": "How many clients take up how much.",
-    "CLUSTERLINK KILL <to|from|all> <node-id>": "End the bus's TCP links to a node, or from it.",
-    "CONFIG-REWRITE-FORCE-ALL": "CONFIG REWRITE with all defaults.",
-    "CRASH-AND-RECOVER [<milliseconds>]": "Crash, and start again later.",
-    "DIGEST": "A digest of all data, the same for the same data.",
-    "DIGEST-VALUE <key> [<key> ...]": "A digest of each key's value.",
+    "CHANGE-REPL-ID": "Generate a new replication ID.",
+    "CLIENT-EVICTION": "Show the clients grouped by memory usage.",
+    "CLUSTERLINK KILL <to|from|all> <node-id>": "Close the cluster bus TCP links to or from a node.",
+    "CONFIG-REWRITE-FORCE-ALL": "Run CONFIG REWRITE and include directives with default values.",
+    "CRASH-AND-RECOVER [<milliseconds>]": "Crash and restart after a delay.",
+    "DIGEST": "Return a digest of the whole dataset.",
+    "DIGEST-VALUE <key> [<key> ...]": "Return a digest of each key's value.",
     "ERROR <string>": "Reply with this error.",
-    "DROP-CLUSTER-PACKET-FILTER <type>": "Drop what comes of this type by the bus; -1 for none.",
-    "HTSTATS <database>": "How many keys lie in how many slots.",
-    "HTSTATS-KEY <key>": "How many members a key's table has.",
-    "JMAP": "Nothing.",
-    "LEAK <string>": "Keep the string for ever.",
-    "LISTPACK <key>": "Describe a value that is packed in the log.",
-    "LOADAOF": "Load all data anew from the append only file.",
+    "DROP-CLUSTER-PACKET-FILTER <type>": "Drop incoming cluster bus messages of this type; -1 drops none.",
+    "HTSTATS <database>": "Show the number of keys and of slots in use.",
+    "HTSTATS-KEY <key>": "Show the number of elements in a key's hash table.",
+    "JMAP": "No effect.",
+    "LEAK <string>": "Leak the string's memory.",
+    "LISTPACK <key>": "Log the length and size of a listpack-encoded value.",
+    "LOADAOF": "Reload the dataset from the append only file.",
     "LOG <message>": "Write a line to the log.",
-    "OBJECT <key>": "How a key's value is kept.",
+    "OBJECT <key>": "Show a key's encoding, serialized size and idle time.",
     "OOM": "Crash.",
     "PANIC": "Crash.",
-    "PAUSE-CRON <0|1>": "Whether what is done ten times a second rests.",
-    "POPULATE <count> [<prefix>] [<size>]": "Make so many string keys; replicas are not told.",
+    "PAUSE-CRON <0|1>": "Pause (1) or resume (0) the periodic server cron.",
+    "POPULATE <count> [<prefix>] [<size>]": "Create string keys without replicating them.",
     "PROTOCOL <type>": "Reply with a value of this type: " + ", ".join(map(bytes.decode, REPLIES)) + ".",
-    "QUICKLIST <key> [<0|1>]": "Describe a list's nodes in the log.",
-    "QUICKLIST-PACKED-THRESHOLD <size>": "From which size on DUMP has list elements by themselves.",
+    "QUICKLIST <key> [<0|1>]": "Log the sizes of a list's quicklist nodes.",
+    "QUICKLIST-PACKED-THRESHOLD <size>": "Set the element size from which DUMP writes plain list nodes.",
     "RELOAD [MERGE] [NOFLUSH] [NOSAVE]": "Save the RDB file, unless NOSAVE, and load it.",
     "REPLICATE <command>": "Send a command to the replicas only.",
-    "REPLYBUFFER <PEAK-RESET-TIME|RESIZING> <value>": "Nothing: there are no buffers that change in size.",
-    "RESTART [<milliseconds>]": "Save configuration and data, end, and start again later.",
-    "SDSLEN <key>": "The lengths of a key and of its string.",
-    "SEGFAULT": "Crash by a segmentation fault.",
-    "SET-ACTIVE-EXPIRE <0|1>": "Whether keys that nobody asks for expire.",
-    "SET-DISABLE-DENY-SCRIPTS <0|1>": "Nothing: no command is denied to scripts only.",
-    "SET-SKIP-CHECKSUM-VALIDATION <0|1>": "Whether RDB files and payloads are taken with any checksum.",
-    "SLEEP <seconds>": "Serve nobody for so long.",
-    "STRINGMATCH-TEST": "Match patterns and words by chance.",
-    "STRUCTSIZE": "How large the smallest objects are.",
-    "HELP": "This list.",
+    "REPLYBUFFER <PEAK-RESET-TIME|RESIZING> <value>": "No effect: Starling has no resizable reply buffers.",
+    "RESTART [<milliseconds>]": "Save the configuration and data, then restart after a delay.",
+    "SDSLEN <key>": "Show the lengths of a key and its string value.",
+    "SEGFAULT": "Crash with a segmentation fault.",
+    "SET-ACTIVE-EXPIRE <0|1>": "Disable (0) or enable (1) active expiry.",
+    "SET-DISABLE-DENY-SCRIPTS <0|1>": "No effect.",
+    "SET-SKIP-CHECKSUM-VALIDATION <0|1>": "Skip (1) or verify (0) RDB and RESTORE checksums.",
+    "SLEEP <seconds>": "Stall the server for this many seconds.",
+    "STRINGMATCH-TEST": "Fuzz the glob matcher with random patterns and strings.",
+    "STRUCTSIZE": "Show the sizes of the basic in-memory objects.",
+    "HELP": "Show this list.",
 }

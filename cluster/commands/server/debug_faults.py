@@ -1,4 +1,4 @@
-"""DEBUG's subcommands that upset a node or end it: with them tests of clusters see how the others get on."""
+"""DEBUG subcommands that inject faults or crash the node, for testing how a cluster copes."""
 
 from __future__ import annotations
 
@@ -14,23 +14,23 @@ from starling.protocol.resp.primitives import encode_command
 from starling.protocol.resp.types import OK, Reply
 
 _ABORTED, _SEGFAULT = -6, -11
-"""Exit codes of a process that a signal has ended."""
+"""The exit codes of a process killed by SIGABRT and by SIGSEGV."""
 
 _leaked: Final[list[bytes]] = []
 
 
-def is_on(word: bytes) -> bool:
-    """A switch as C's atoi() reads it."""
-    return word.strip() not in (b"0", b"") and word.strip()[:1].isdigit()
+def is_on(arg: bytes) -> bool:
+    """Parses an on/off argument such as 0 or 1. As with C's atoi(), non-numeric text means off."""
+    return arg.strip() not in (b"0", b"") and arg.strip()[:1].isdigit()
 
 
-def panic(ctx: Context, _words: Sequence[bytes]) -> Reply:
-    """PANIC, ASSERT and OOM: what is in memory only is lost."""
+def panic(ctx: Context, _args: Sequence[bytes]) -> Reply:
+    """Handles DEBUG PANIC, ASSERT and OOM: aborts the process without saving."""
     return _crash(ctx, _ABORTED)
 
 
-def segfault(ctx: Context, _words: Sequence[bytes]) -> Reply:
-    """SEGFAULT."""
+def segfault(ctx: Context, _args: Sequence[bytes]) -> Reply:
+    """Handles DEBUG SEGFAULT: ends the process as if by a segmentation fault."""
     return _crash(ctx, _SEGFAULT)
 
 
@@ -40,79 +40,79 @@ def _crash(ctx: Context, exit_code: int) -> Reply:
     return OK
 
 
-def restart(ctx: Context, words: Sequence[bytes]) -> Reply:
-    """RESTART [milliseconds]: saves the configuration and the data before."""
-    return _restart(ctx, words, gracefully=True)
+def restart(ctx: Context, args: Sequence[bytes]) -> Reply:
+    """Handles DEBUG RESTART: saves the configuration and data, then restarts after a delay."""
+    return _restart(ctx, args, gracefully=True)
 
 
-def crash_and_recover(ctx: Context, words: Sequence[bytes]) -> Reply:
-    """CRASH-AND-RECOVER [milliseconds]: as a crash, and a start after so long."""
-    return _restart(ctx, words, gracefully=False)
+def crash_and_recover(ctx: Context, args: Sequence[bytes]) -> Reply:
+    """Handles DEBUG CRASH-AND-RECOVER: exits without saving, then restarts after a delay."""
+    return _restart(ctx, args, gracefully=False)
 
 
-def _restart(ctx: Context, words: Sequence[bytes], *, gracefully: bool) -> Reply:
-    delay_ms = max(0, integer(words[0])) if words else 0
+def _restart(ctx: Context, args: Sequence[bytes], *, gracefully: bool) -> Reply:
+    delay_ms = max(0, integer(args[0])) if args else 0
     if not ctx.server.host.restart(delay_ms, gracefully=gracefully):
         raise CommandError("ERR failed to restart the server. Check server logs.")
     return OK
 
 
-def pause_cron(ctx: Context, words: Sequence[bytes]) -> Reply:
-    """PAUSE-CRON 0 or 1: whether what is done ten times a second rests."""
-    ctx.server.faults.pauses_cron = is_on(words[0])
+def pause_cron(ctx: Context, args: Sequence[bytes]) -> Reply:
+    """Handles DEBUG PAUSE-CRON: pauses or resumes the periodic server cron."""
+    ctx.server.faults.pauses_cron = is_on(args[0])
     return OK
 
 
-def aof_flush_sleep(ctx: Context, words: Sequence[bytes]) -> Reply:
-    """AOF-FLUSH-SLEEP microseconds."""
-    ctx.server.faults.aof_flush_delay_us = int(words[0]) if words[0].isdigit() else 0
+def aof_flush_sleep(ctx: Context, args: Sequence[bytes]) -> Reply:
+    """Handles DEBUG AOF-FLUSH-SLEEP: delays each AOF write by a number of microseconds."""
+    ctx.server.faults.aof_flush_delay_us = int(args[0]) if args[0].isdigit() else 0
     return OK
 
 
-def skip_checksums(ctx: Context, words: Sequence[bytes]) -> Reply:
-    """SET-SKIP-CHECKSUM-VALIDATION 0 or 1: of RDB files and of RESTORE's payloads."""
-    ctx.server.faults.skips_checksums = is_on(words[0])
+def skip_checksums(ctx: Context, args: Sequence[bytes]) -> Reply:
+    """Handles DEBUG SET-SKIP-CHECKSUM-VALIDATION, which applies to RDB files and RESTORE payloads."""
+    ctx.server.faults.skips_checksums = is_on(args[0])
     return OK
 
 
-def drop_packets(ctx: Context, words: Sequence[bytes]) -> Reply:
-    """DROP-CLUSTER-PACKET-FILTER type: passes over what comes of this kind; -1 for none."""
-    ctx.server.faults.dropped_packets = integer(words[0])
+def drop_packets(ctx: Context, args: Sequence[bytes]) -> Reply:
+    """Handles DEBUG DROP-CLUSTER-PACKET-FILTER: drops incoming bus messages of one type (-1: none)."""
+    ctx.server.faults.dropped_packets = integer(args[0])
     return OK
 
 
-def kill_links(ctx: Context, words: Sequence[bytes]) -> Reply:
-    """CLUSTERLINK KILL to, from or all, and a node's id."""
-    if words[0].upper() != b"KILL":
+def kill_links(ctx: Context, args: Sequence[bytes]) -> Reply:
+    """Handles DEBUG CLUSTERLINK KILL: closes the cluster bus links to a node, from it, or both."""
+    if args[0].upper() != b"KILL":
         raise wrong_subcommand(ctx)
     if ctx.server.core is None:
         raise CommandError("ERR Debug option only available for cluster mode enabled setup!")
-    direction, node_id = words[1].lower(), words[2].decode(errors="replace")
+    direction, node_id = args[1].lower(), args[2].decode(errors="replace")
     peer = core_of(ctx).peers.get(node_id)
     if peer is None:
         raise CommandError(f"ERR Unknown node {node_id}")
     if direction not in (b"to", b"from", b"all"):
-        raise CommandError(f"ERR Unknown direction {words[1].decode(errors='replace')}")
+        raise CommandError(f"ERR Unknown direction {args[1].decode(errors='replace')}")
     ctx.server.host.close_bus_links(
         peer.host, peer.bus_port, to=direction != b"from", from_=direction != b"to"
     )
     return OK
 
 
-def replicate(ctx: Context, words: Sequence[bytes]) -> Reply:
-    """REPLICATE command: to the replicas only, whose data differ from ours then."""
-    ctx.server.replication.feed(encode_command(list(words)), ctx.db.index)
+def replicate(ctx: Context, args: Sequence[bytes]) -> Reply:
+    """Handles DEBUG REPLICATE: sends a command to the replicas only, so that their data diverges."""
+    ctx.server.replication.feed(encode_command(list(args)), ctx.db.index)
     return OK
 
 
-def leak(_ctx: Context, words: Sequence[bytes]) -> Reply:
-    """LEAK string."""
-    _leaked.append(words[0])
+def leak(_ctx: Context, args: Sequence[bytes]) -> Reply:
+    """Handles DEBUG LEAK: keeps the argument in memory forever."""
+    _leaked.append(args[0])
     return OK
 
 
-def rewrite_config(ctx: Context, _words: Sequence[bytes]) -> Reply:
-    """CONFIG-REWRITE-FORCE-ALL: directives with their defaults as well."""
+def rewrite_config(ctx: Context, _args: Sequence[bytes]) -> Reply:
+    """Handles DEBUG CONFIG-REWRITE-FORCE-ALL: rewrites the config file, including default values."""
     reason = ctx.server.host.rewrite_config(has_defaults=True)
     if reason:
         raise CommandError(f"ERR CONFIG-REWRITE-FORCE-ALL failed: {reason}")

@@ -1,5 +1,7 @@
-"""DEBUG's subcommands that tell how data lie in memory. What has no counterpart here is told of what there
-is."""
+"""DEBUG subcommands that report memory layout.
+
+Starling lacks Redis's C structures, so these subcommands describe the closest equivalent.
+"""
 
 from __future__ import annotations
 
@@ -28,9 +30,9 @@ def _entry(ctx: Context, key: bytes) -> KeyEntry:
     return entry
 
 
-def string_length(ctx: Context, words: Sequence[bytes]) -> Reply:
-    """SDSLEN key."""
-    key, value = words[0], _entry(ctx, words[0]).value
+def string_length(ctx: Context, args: Sequence[bytes]) -> Reply:
+    """Handles DEBUG SDSLEN: reports the length and allocated size of a key and its string value."""
+    key, value = args[0], _entry(ctx, args[0]).value
     if not isinstance(value, (bytes, bytearray)) or encoding(value) == "int":
         raise CommandError("ERR Not an sds encoded string.")
     return Status(
@@ -39,9 +41,9 @@ def string_length(ctx: Context, words: Sequence[bytes]) -> Reply:
     )
 
 
-def tables(ctx: Context, words: Sequence[bytes]) -> Reply:
-    """HTSTATS database: a table for each slot."""
-    index = integer(words[0])
+def tables(ctx: Context, args: Sequence[bytes]) -> Reply:
+    """Handles DEBUG HTSTATS. Starling keeps one table per hash slot, so it reports slots, not buckets."""
+    index = integer(args[0])
     if not 0 <= index < len(ctx.server.databases):
         raise CommandError("ERR Out of range database")
     database = ctx.server.databases[index]
@@ -53,16 +55,16 @@ def tables(ctx: Context, words: Sequence[bytes]) -> Reply:
     )
 
 
-def table(ctx: Context, words: Sequence[bytes]) -> Reply:
-    """HTSTATS-KEY key."""
-    value = _entry(ctx, words[0]).value
+def table(ctx: Context, args: Sequence[bytes]) -> Reply:
+    """Handles DEBUG HTSTATS-KEY: reports the number of elements in a hashtable or skiplist value."""
+    value = _entry(ctx, args[0]).value
     if encoding(value) not in ("hashtable", "skiplist"):
         raise CommandError("ERR The value stored at the specified key is not represented using an hash table")
     return Verbatim(b" number of elements: %d\n" % len(value))
 
 
-def sizes(_ctx: Context, _words: Sequence[bytes]) -> Reply:
-    """STRUCTSIZE."""
+def sizes(_ctx: Context, _args: Sequence[bytes]) -> Reply:
+    """Handles DEBUG STRUCTSIZE: reports the sizes of a keyspace entry, empty bytes and an empty dict."""
     return b"bits:64 entry:%d bytes:%d dict:%d " % (
         getsizeof(Slot().add(b"", b"", 0, 0)),
         getsizeof(b""),
@@ -70,44 +72,44 @@ def sizes(_ctx: Context, _words: Sequence[bytes]) -> Reply:
     )
 
 
-def quicklist(ctx: Context, words: Sequence[bytes]) -> Reply:
-    """QUICKLIST key [0 or 1]: in the log, the nodes in which DUMP has a list."""
-    value = _entry(ctx, words[0]).value
+def quicklist(ctx: Context, args: Sequence[bytes]) -> Reply:
+    """Handles DEBUG QUICKLIST: logs the sizes of the quicklist nodes that DUMP would write for a list."""
+    value = _entry(ctx, args[0]).value
     if encoding(value) != "quicklist":
         raise CommandError("ERR Not a quicklist encoded object.")
     nodes = quicklist_nodes(ListRecord(value.elements, ctx.server.plain_bytes))  # type: ignore[union-attr]
-    sizes_shown = " ".join(str(len(content)) for _, content in nodes)
-    ctx.server.host.log("notice", f"A quicklist: elements {len(value)}, bytes of its nodes {sizes_shown}")
+    node_sizes = " ".join(str(len(content)) for _, content in nodes)
+    ctx.server.host.log("notice", f"Quicklist: {len(value)} elements, node sizes in bytes: {node_sizes}")
     return Status(b"Quicklist structure printed on stdout")
 
 
-def match_test(ctx: Context, _words: Sequence[bytes]) -> Reply:
-    """STRINGMATCH-TEST: patterns and words by chance."""
+def match_test(ctx: Context, _args: Sequence[bytes]) -> Reply:
+    """Handles DEBUG STRINGMATCH-TEST: fuzzes the glob matcher with random patterns and strings."""
     source = ctx.server.random
     for _ in range(_TRIES):
         matcher(bytes(source.choices(b"*?[]\\-^ab", k=16)))(source.randbytes(16))
     return Status(b"Apparently Redis did not crash: test passed")
 
 
-def client_buckets(ctx: Context, _words: Sequence[bytes]) -> Reply:
-    """CLIENT-EVICTION: how many clients take up how much."""
+def client_buckets(ctx: Context, _args: Sequence[bytes]) -> Reply:
+    """Handles DEBUG CLIENT-EVICTION: groups the clients into buckets by memory usage."""
     if not ctx.server.options.maxmemory_clients:
         raise CommandError("ERR maxmemory-clients is disabled.")
-    taken = [session.memory_bytes() for session in ctx.server.sessions.values()]
+    usages = [session.memory_bytes() for session in ctx.server.sessions.values()]
     lines = []
     for number in range(_BUCKETS):
         low = _BUCKET_BYTES_MIN << (number - 1) if number else 0
         is_last = number == _BUCKETS - 1
         high = (_BUCKET_BYTES_MIN << number) - 1
-        within = [size for size in taken if low <= size and (is_last or size <= high)]
+        within = [size for size in usages if low <= size and (is_last or size <= high)]
         span = f"{low:10}+            " if is_last else f"{low:10} - {high:10}"
         lines.append(f"bucket {span}: tot-mem: {sum(within):10}, clients: {len(within)}\n")
     return Verbatim("".join(lines).encode())
 
 
-def reply_buffer(ctx: Context, words: Sequence[bytes]) -> Reply:
-    """REPLYBUFFER PEAK-RESET-TIME or RESIZING: there are no such buffers, so nothing changes."""
-    name, value = words[0].upper(), words[1].upper()
+def reply_buffer(ctx: Context, args: Sequence[bytes]) -> Reply:
+    """Handles DEBUG REPLYBUFFER. It only validates the arguments: Starling has no resizable reply buffers."""
+    name, value = args[0].upper(), args[1].upper()
     if name == b"PEAK-RESET-TIME" and value not in (b"NEVER", b"RESET"):
         integer(value)
     if name not in (b"PEAK-RESET-TIME", b"RESIZING"):

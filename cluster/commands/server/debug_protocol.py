@@ -1,4 +1,4 @@
-"""DEBUG PROTOCOL: a reply of each type, with which client libraries test their parsers."""
+"""DEBUG PROTOCOL: one sample reply per RESP type, for testing the parsers of client libraries."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ REPLIES: Final[dict[bytes, Reply]] = {
 
 
 def sample(name: bytes, protocol: int) -> Reply:
-    """A reply of the type of that name. Raises CommandError."""
+    """Returns the sample reply for a RESP type name. Raises CommandError."""
     found = REPLIES.get(name.lower(), b"")
     if found == b"":
         known = "|".join(each.decode() for each in REPLIES)

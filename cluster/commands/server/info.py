@@ -1,6 +1,6 @@
-"""INFO: sections of fields, as Redis names them.
+"""The INFO command, with the same sections and field names as Redis.
 
-What Starling has no counterpart for (Lua, modules, defragmentation, I/O threads) is 0, which is true of it.
+Fields for features that Starling lacks, such as modules, defragmentation and I/O threads, report 0.
 """
 
 from __future__ import annotations
@@ -18,8 +18,8 @@ from starling.protocol.resp.types import Reply, Verbatim
 
 Fields = dict[str, object]
 
-_IN_A_FIELD = str.maketrans("#:\r\n", "____")
-"""What would look like the next field."""
+_FIELD_NAME_ESCAPES = str.maketrans("#:\r\n", "____")
+"""Replaces the characters that would break the INFO format if they appeared in a field name."""
 
 
 def _server(ctx: Context) -> Fields:
@@ -72,7 +72,7 @@ def _clients(ctx: Context) -> Fields:
 
 
 def human(count: int) -> str:
-    """Bytes as INFO shows them to people: 1.50M."""
+    """Formats a byte count for INFO's *_human fields, such as 1.50M."""
     if count < 1024:
         return f"{count}B"
     value, units = float(count), "KMGTP"
@@ -83,30 +83,33 @@ def human(count: int) -> str:
     return f"{count}B"
 
 
-_FOR_PEOPLE = {
+_HUMAN_FIELDS = {
     "used_memory_vm_eval": "used_memory_lua",
     "used_memory_vm_total": "used_memory_vm_total",
     "used_memory_scripts": "used_memory_scripts",
 }
-"""Behind which field one is told once more, for people."""
+"""Maps a field to the base name of the *_human field that is printed after it."""
 
 
 def _scripts(ctx: Context) -> Fields:
     fields: Fields = {}
     for name, value in ctx.server.scripting.info_fields().items():
         fields[name] = value
-        if name in _FOR_PEOPLE:
-            fields[f"{_FOR_PEOPLE[name]}_human"] = human(value)
+        if name in _HUMAN_FIELDS:
+            fields[f"{_HUMAN_FIELDS[name]}_human"] = human(value)
     return fields
 
 
 def _memory(ctx: Context) -> Fields:
-    """What used_memory counts: see cluster.server.gauge. Between it and resident memory lie the
-    interpreter, our code, and what the allocators keep for later."""
+    """Builds the Memory section.
+
+    used_memory comes from the server's memory accounting. RSS is higher because it also includes the
+    interpreter, Starling's code, and free memory that the allocators retain.
+    """
     usage, options = ctx.server.host.usage(), ctx.server.options
     used, peak = ctx.server.memory.used_bytes(), ctx.server.memory.peak_bytes
-    beside = overhead(ctx.server)
-    dataset = max(0, used - beside.total)
+    overheads = overhead(ctx.server)
+    dataset = max(0, used - overheads.total)
     spare = max(0, usage.rss_bytes - used)
     ratio = f"{usage.rss_bytes / max(1, used):.2f}"
     return {
@@ -117,7 +120,7 @@ def _memory(ctx: Context) -> Fields:
         "used_memory_peak": peak,
         "used_memory_peak_human": human(peak),
         "used_memory_peak_perc": f"{100 * used / max(1, peak):.2f}%",
-        "used_memory_overhead": beside.total,
+        "used_memory_overhead": overheads.total,
         "used_memory_startup": 0,
         "used_memory_dataset": dataset,
         "used_memory_dataset_perc": f"{100 * dataset / max(1, used):.2f}%",
@@ -139,20 +142,20 @@ def _memory(ctx: Context) -> Fields:
         "mem_fragmentation_ratio": ratio,
         "mem_fragmentation_bytes": spare,
         "mem_not_counted_for_evict": ctx.server.waiting_bytes(),
-        "mem_replication_backlog": beside.backlog,
-        "mem_total_replication_buffers": beside.backlog + beside.replicas,
-        "mem_clients_slaves": beside.replicas,
-        "mem_clients_normal": beside.clients,
+        "mem_replication_backlog": overheads.backlog,
+        "mem_total_replication_buffers": overheads.backlog + overheads.replicas,
+        "mem_clients_slaves": overheads.replicas,
+        "mem_clients_normal": overheads.clients,
         "mem_cluster_links": 0,
-        "mem_aof_buffer": beside.append_only,
+        "mem_aof_buffer": overheads.append_only,
         "mem_allocator": "libc",
         **dict.fromkeys(("active_defrag_running", "lazyfree_pending_objects", "lazyfreed_objects"), 0),
     }
 
 
 def _persistence(ctx: Context) -> Fields:
-    of_host = ctx.server.host.info_fields("persistence")
-    rdb = {name: value for name, value in of_host.items() if name.startswith("rdb_")}
+    host_fields = ctx.server.host.info_fields("persistence")
+    rdb = {name: value for name, value in host_fields.items() if name.startswith("rdb_")}
     fields: Fields = {
         "loading": 0,
         "async_loading": 0,
@@ -174,7 +177,7 @@ def _persistence(ctx: Context) -> Fields:
         "module_fork_in_progress": 0,
         "module_fork_last_cow_size": 0,
     }
-    return fields | of_host
+    return fields | host_fields
 
 
 def _stats(ctx: Context) -> Fields:
@@ -266,7 +269,7 @@ def _cpu(ctx: Context) -> Fields:
     }
 
 
-def _nothing(_ctx: Context) -> Fields:
+def _no_fields(_ctx: Context) -> Fields:
     return {}
 
 
@@ -299,7 +302,7 @@ def _latencystats(ctx: Context) -> Fields:
 def _errorstats(ctx: Context) -> Fields:
     errors = ctx.server.statistics.errors
     codes = sorted(errors, key=lambda code: code.encode(errors="surrogateescape"))
-    return {f"errorstat_{code.translate(_IN_A_FIELD)}": f"count={errors[code]}" for code in codes}
+    return {f"errorstat_{code.translate(_FIELD_NAME_ESCAPES)}": f"count={errors[code]}" for code in codes}
 
 
 def _cluster(ctx: Context) -> Fields:
@@ -322,7 +325,7 @@ SECTIONS: dict[str, tuple[str, Callable[[Context], Fields]]] = {
     "stats": ("Stats", _stats),
     "replication": ("Replication", _replication),
     "cpu": ("CPU", _cpu),
-    "modules": ("Modules", _nothing),
+    "modules": ("Modules", _no_fields),
     "commandstats": ("Commandstats", _commandstats),
     "errorstats": ("Errorstats", _errorstats),
     "latencystats": ("Latencystats", _latencystats),
@@ -330,7 +333,7 @@ SECTIONS: dict[str, tuple[str, Callable[[Context], Fields]]] = {
     "keyspace": ("Keyspace", _keyspace),
 }
 ON_REQUEST = ("commandstats", "latencystats")
-"""Sections that only INFO ALL, EVERYTHING or their own names bring."""
+"""Sections that INFO returns only if they are named, or for INFO ALL and INFO EVERYTHING."""
 
 
 @command(
@@ -341,20 +344,20 @@ ON_REQUEST = ("commandstats", "latencystats")
     flags="LOADING STALE",
     acl="DANGEROUS",
     tips=("nondeterministic_output", "request_policy:all_shards", "response_policy:special"),
-    history=(("7.0.0", "Takes several sections."),),
+    history=(("7.0.0", "Accepts several sections."),),
 )
 def info(ctx: Context, *sections: bytes) -> Reply:
-    """Tells of the server's state and statistics."""
-    wanted: set[str] = set()
-    for word in sections or (b"default",):
-        name = word.decode(errors="replace").lower()
+    """Reports the server's state and statistics."""
+    selected: set[str] = set()
+    for arg in sections or (b"default",):
+        name = arg.decode(errors="replace").lower()
         if name in ("all", "everything"):
-            wanted.update(SECTIONS)
+            selected.update(SECTIONS)
         elif name == "default":
-            wanted.update(section for section in SECTIONS if section not in ON_REQUEST)
+            selected.update(section for section in SECTIONS if section not in ON_REQUEST)
         else:
-            wanted.add(name)
-    text = "\r\n".join(_text(ctx, *SECTIONS[name]) for name in SECTIONS if name in wanted)
+            selected.add(name)
+    text = "\r\n".join(_text(ctx, *SECTIONS[name]) for name in SECTIONS if name in selected)
     return Verbatim(text.encode(errors="surrogateescape"))
 
 

@@ -1,4 +1,4 @@
-"""COMMAND: what the commands are, from their declarations."""
+"""COMMAND and its subcommands, which describe the commands from their declarations."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ def command_count(ctx: Context) -> Reply:
 
 @command("COMMAND INFO", "[command-name+]", group="server", since="2.8.13", flags=FLAGS, acl="CONNECTION",
          tips=ANY_ORDER, complexity=LOOKED_UP,
-         history=(("7.0.0", "Without names it describes all."),))  # fmt: skip
+         history=(("7.0.0", "Describes all commands if no name is given."),))  # fmt: skip
 def command_info(ctx: Context, *names: bytes) -> Reply:
     """Describes some commands, or all."""
     if not names:
@@ -52,7 +52,7 @@ def command_info(ctx: Context, *names: bytes) -> Reply:
 @command("COMMAND DOCS", "[command-name+]", group="server", since="7.0.0", flags=FLAGS, acl="CONNECTION",
          tips=ANY_ORDER, complexity=LOOKED_UP)  # fmt: skip
 def command_docs(ctx: Context, *names: bytes) -> Reply:
-    """Documents some commands, or all."""
+    """Returns the documentation of the given commands, or of all commands."""
     found = (_find(ctx, name) for name in names) if names else ctx.server.runner.specs().values()
     return {spec.name.encode(): document(spec) for spec in found if spec is not None}
 
@@ -61,21 +61,21 @@ def command_docs(ctx: Context, *names: bytes) -> Reply:
          "[filterby=FILTERBY {MODULE module-name | ACLCAT category | PATTERN pattern:pattern}]",
          group="server", since="7.0.0", flags=FLAGS, acl="CONNECTION", tips=ANY_ORDER,
          complexity=ALL_COMMANDS)  # fmt: skip
-def command_list(ctx: Context, *words: bytes) -> Reply:
+def command_list(ctx: Context, *args: bytes) -> Reply:
     """Lists the names of the commands and their subcommands."""
-    test = _filter(words)
+    test = _filter(args)
     every = (
         each for spec in ctx.server.runner.specs().values() for each in (spec, *spec.subcommands.values())
     )
     return [spec.name.encode() for spec in every if test(spec)]
 
 
-def _filter(words: tuple[bytes, ...]) -> Callable[[CommandSpec], bool]:
-    if not words:
+def _filter(args: tuple[bytes, ...]) -> Callable[[CommandSpec], bool]:
+    if not args:
         return lambda _: True
-    if len(words) != 3 or words[0].upper() != b"FILTERBY":
+    if len(args) != 3 or args[0].upper() != b"FILTERBY":
         raise CommandError(SYNTAX)
-    kind, value = words[1].upper(), words[2].lower()
+    kind, value = args[1].upper(), args[2].lower()
     if kind == b"MODULE":
         return lambda _: False
     if kind == b"ACLCAT":
@@ -89,9 +89,9 @@ def _filter(words: tuple[bytes, ...]) -> Callable[[CommandSpec], bool]:
 @command("COMMAND GETKEYS", group="server", since="2.8.13", arity=-4, flags=FLAGS, acl="CONNECTION",
          complexity="O(N) where N is the number of arguments.")  # fmt: skip
 def command_getkeys(ctx: Context, *argv: bytes) -> Reply:
-    """Tells the keys of a request."""
+    """Extracts the keys from a full command."""
     request = list(argv)
-    spec = _keyed(ctx, request)
+    spec = _spec_with_keys(ctx, request)
     keys = spec.keys(request)
     _check_found(spec, keys)
     return list(keys)
@@ -100,15 +100,15 @@ def command_getkeys(ctx: Context, *argv: bytes) -> Reply:
 @command("COMMAND GETKEYSANDFLAGS", group="server", since="7.0.0", arity=-4, flags=FLAGS, acl="CONNECTION",
          complexity="O(N) where N is the number of arguments.")  # fmt: skip
 def command_getkeysandflags(ctx: Context, *argv: bytes) -> Reply:
-    """Tells the keys of a request, and what it does to them."""
+    """Extracts the keys from a full command, with the access flags of each."""
     request = list(argv)
-    spec = _keyed(ctx, request)
+    spec = _spec_with_keys(ctx, request)
     found = spec.flagged_keys(request)
     _check_found(spec, found)
-    return [[request[place], _statuses(flags)] for place, flags in found]
+    return [[request[index], _statuses(flags)] for index, flags in found]
 
 
-def _keyed(ctx: Context, argv: list[bytes]) -> CommandSpec:
+def _spec_with_keys(ctx: Context, argv: list[bytes]) -> CommandSpec:
     spec = ctx.server.runner.lookup(argv)
     if spec is None:
         raise CommandError("ERR Invalid command specified")
@@ -126,19 +126,19 @@ def _check_found(spec: CommandSpec, keys: Sequence[object]) -> None:
 
 
 def _find(ctx: Context, name: bytes) -> CommandSpec | None:
-    """A command by "get", or a subcommand by "config|get"."""
-    words = name.lower().split(b"|")
-    spec = ctx.server.runner.specs().get(words[0])
-    if spec is None or len(words) == 1:
+    """Finds a command or subcommand by a name such as "get" or "config|get"."""
+    parts = name.lower().split(b"|")
+    spec = ctx.server.runner.specs().get(parts[0])
+    if spec is None or len(parts) == 1:
         return spec
-    return spec.subcommands.get(words[1]) if len(words) == 2 else None
+    return spec.subcommands.get(parts[1]) if len(parts) == 2 else None
 
 
 # COMMAND INFO
 
 
 def describe(spec: CommandSpec) -> Reply:
-    """One command as COMMAND and COMMAND INFO have it."""
+    """Builds one command's entry for COMMAND and COMMAND INFO."""
     first, last, step = spec.key_range
     flags = set(spec.flags)
     if spec.is_movable:
@@ -163,8 +163,8 @@ def _subcommands(spec: CommandSpec) -> Reply:
     return [describe(each) for each in spec.subcommands.values()]
 
 
-def _statuses(words: Iterable[str]) -> SetReply:
-    return SetReply(Status(word.encode()) for word in words)
+def _statuses(names: Iterable[str]) -> SetReply:
+    return SetReply(Status(name.encode()) for name in names)
 
 
 def _key_spec(spec: KeySpec) -> Reply:
@@ -182,8 +182,8 @@ def _begin(spec: KeySpec) -> Reply:
         return {b"type": b"unknown", b"spec": {}}
     if spec.begin[0] == "index":
         return {b"type": b"index", b"spec": {b"index": int(spec.begin[1])}}
-    place: Reply = {b"keyword": str(spec.begin[1]).encode(), b"startfrom": int(spec.begin[2])}
-    return {b"type": b"keyword", b"spec": place}
+    details: Reply = {b"keyword": str(spec.begin[1]).encode(), b"startfrom": int(spec.begin[2])}
+    return {b"type": b"keyword", b"spec": details}
 
 
 def _finder(spec: KeySpec) -> Reply:
@@ -191,15 +191,15 @@ def _finder(spec: KeySpec) -> Reply:
         return {b"type": b"unknown", b"spec": {}}
     kind, *numbers = spec.find
     fields = KEY_NUMBER_FIELDS[str(kind)]
-    place: Reply = {name.encode(): int(number) for name, number in zip(fields, numbers, strict=True)}
-    return {b"type": str(kind).encode(), b"spec": place}
+    details: Reply = {name.encode(): int(number) for name, number in zip(fields, numbers, strict=True)}
+    return {b"type": str(kind).encode(), b"spec": details}
 
 
 # COMMAND DOCS
 
 
 def document(spec: CommandSpec) -> Reply:
-    """One command as COMMAND DOCS has it."""
+    """Builds one command's entry for COMMAND DOCS."""
     fields: dict[bytes, Reply] = {
         b"summary": spec.summary.encode(),
         b"since": spec.since.encode(),
@@ -222,7 +222,7 @@ def document(spec: CommandSpec) -> Reply:
 
 
 class _Arguments:
-    """Writes arguments down; keys are numbered in the order of their specifications."""
+    """Builds the argument entries of COMMAND DOCS, numbering keys in the order of their key specs."""
 
     def __init__(self) -> None:
         self._keys = 0

@@ -1,6 +1,6 @@
-"""MEMORY: what takes up memory, and how much.
+"""The MEMORY subcommands, which report memory usage.
 
-Source: https://redis.io/docs/latest/commands/memory-stats/ and its neighbours, which explain the fields.
+Source: https://redis.io/docs/latest/commands/memory-stats/ and related pages, which explain the fields.
 """
 
 from __future__ import annotations
@@ -16,16 +16,16 @@ from starling.cluster.store.footprint import TABLE_SHARE_BYTES, footprint
 from starling.protocol.resp.types import OK, Reply, Verbatim
 
 SAMPLES_DEFAULT = 5
-OF_EVERY_SHARD = ("nondeterministic_output", "request_policy:all_shards", "response_policy:special")
-AS_MUCH_AS_THERE_IS = "Grows with the memory that is allocated."
+ALL_SHARDS_TIPS = ("nondeterministic_output", "request_policy:all_shards", "response_policy:special")
+GROWS_WITH_MEMORY = "Grows with the memory that is allocated."
 
 SMALL_BYTES = 5 << 20
-"""With less than this in use nothing can be said about proportions."""
+"""Below this memory usage the ratios are meaningless, so MEMORY DOCTOR gives no diagnosis."""
 PEAK_RATIO_MAX = 1.5
 RESIDENT_RATIO_MAX = 1.4
 RESIDENT_BYTES_MIN = 10 << 20
 
-container("MEMORY", "Tells what takes up memory", group="server", since="4.0.0")
+container("MEMORY", "Inspects memory usage", group="server", since="4.0.0")
 
 
 @command(
@@ -37,16 +37,16 @@ container("MEMORY", "Tells what takes up memory", group="server", since="4.0.0")
     keys="RO",
     complexity="O(N) where N is the number of members sampled.",
 )
-def memory_usage(ctx: Context, key: bytes, *words: bytes) -> Reply:
-    """Estimates the bytes that a key and its value take up."""
-    samples = _samples(words)
-    entry = ctx.db.stored(key)  # also one that is over; as in Redis this is no use of it
+def memory_usage(ctx: Context, key: bytes, *args: bytes) -> Reply:
+    """Estimates how many bytes a key and its value use."""
+    samples = _samples(args)
+    entry = ctx.db.stored(key)  # includes expired keys and, as in Redis, does not update LRU or LFU data
     return None if entry is None else footprint(key, entry, samples).total_bytes
 
 
-def _samples(words: tuple[bytes, ...]) -> int:
+def _samples(args: tuple[bytes, ...]) -> int:
     samples = SAMPLES_DEFAULT
-    for name, count in zip(words[::2], [*words[1::2], None], strict=False):
+    for name, count in zip(args[::2], [*args[1::2], None], strict=False):
         if name.upper() != b"SAMPLES" or count is None:
             raise CommandError(SYNTAX)
         samples = integer(count)
@@ -55,13 +55,13 @@ def _samples(words: tuple[bytes, ...]) -> int:
     return samples
 
 
-@command("MEMORY STATS", group="server", since="4.0.0", tips=OF_EVERY_SHARD)
+@command("MEMORY STATS", group="server", since="4.0.0", tips=ALL_SHARDS_TIPS)
 def memory_stats(ctx: Context) -> Reply:
-    """Tells what memory is used for."""
+    """Returns a breakdown of memory usage."""
     server = ctx.server
-    gauge, usage = server.memory, server.host.usage()
-    used = gauge.used_bytes()
-    beside = overhead(server)
+    accounting, usage = server.memory, server.host.usage()
+    used = accounting.used_bytes()
+    overheads = overhead(server)
     tables: dict[bytes, Reply] = {
         b"db.%d" % database.index: {
             b"overhead.hashtable.main": len(database) * TABLE_SHARE_BYTES,
@@ -72,27 +72,27 @@ def memory_stats(ctx: Context) -> Reply:
         if len(database)
     }
     keys = sum(map(len, server.databases))
-    dataset = max(0, used - beside.total)
+    dataset = max(0, used - overheads.total)
     spare = max(0, usage.rss_bytes - used)
     ratio = usage.rss_bytes / max(1, used)
     return {
-        b"peak.allocated": gauge.peak_bytes,
+        b"peak.allocated": accounting.peak_bytes,
         b"total.allocated": used,
         b"startup.allocated": 0,
-        b"replication.backlog": beside.backlog,
-        b"clients.slaves": beside.replicas,
-        b"clients.normal": beside.clients,
+        b"replication.backlog": overheads.backlog,
+        b"clients.slaves": overheads.replicas,
+        b"clients.normal": overheads.clients,
         b"cluster.links": 0,
-        b"aof.buffer": beside.append_only,
+        b"aof.buffer": overheads.append_only,
         b"lua.caches": 0,
         b"functions.caches": 0,
         **tables,
-        b"overhead.total": beside.total,
+        b"overhead.total": overheads.total,
         b"keys.count": keys,
         b"keys.bytes-per-key": dataset // keys if keys else 0,
         b"dataset.bytes": dataset,
         b"dataset.percentage": 100 * dataset / max(1, used),
-        b"peak.percentage": 100 * used / max(1, gauge.peak_bytes),
+        b"peak.percentage": 100 * used / max(1, accounting.peak_bytes),
         b"allocator.allocated": used,
         b"allocator.active": usage.rss_bytes,
         b"allocator.resident": usage.rss_bytes,
@@ -107,33 +107,33 @@ def memory_stats(ctx: Context) -> Reply:
     }
 
 
-@command("MEMORY DOCTOR", group="server", since="4.0.0", tips=OF_EVERY_SHARD)
+@command("MEMORY DOCTOR", group="server", since="4.0.0", tips=ALL_SHARDS_TIPS)
 def memory_doctor(ctx: Context) -> Reply:
-    """Says what looks wrong about the use of memory."""
-    gauge, options = ctx.server.memory, ctx.server.options
-    used, resident = gauge.used_bytes(), ctx.server.host.usage().rss_bytes
+    """Diagnoses memory usage problems."""
+    accounting, options = ctx.server.memory, ctx.server.options
+    used, resident = accounting.used_bytes(), ctx.server.host.usage().rss_bytes
     if used < SMALL_BYTES:
-        return Verbatim(b"There is too little data here to find fault with how it is kept.\n")
+        return Verbatim(b"This node holds too little data for a memory diagnosis.\n")
     found = []
-    if gauge.peak_bytes > PEAK_RATIO_MAX * used:
+    if accounting.peak_bytes > PEAK_RATIO_MAX * used:
         found.append(
-            f"Peak: at its highest, use was {human(gauge.peak_bytes)}, now it is {human(used)}. What was "
-            "freed since stays with the process for later use, so resident memory is high."
+            f"Peak: memory usage peaked at {human(accounting.peak_bytes)} and is now {human(used)}. The "
+            "process keeps freed memory for reuse, so resident memory is high."
         )
     if resident - used > RESIDENT_BYTES_MIN and resident > RESIDENT_RATIO_MAX * used:
         found.append(
-            f"Resident memory: {human(resident)} for {human(used)} in use. MEMORY PURGE gives back what the "
-            "C library keeps; what lies between live keys comes back as they go."
+            f"Resident memory: RSS is {human(resident)} with {human(used)} in use. MEMORY PURGE releases "
+            "memory cached by malloc. Gaps between live keys are released only when those keys are deleted."
         )
     if options.maxmemory and used > options.maxmemory:
-        found.append(f"Limit: {human(used)} are in use, and maxmemory is {human(options.maxmemory)}.")
-    return Verbatim(("\n".join(found) or "Nothing wrong was found.").encode() + b"\n")
+        found.append(f"Limit: {human(used)} in use exceeds maxmemory ({human(options.maxmemory)}).")
+    return Verbatim(("\n".join(found) or "No memory problems found.").encode() + b"\n")
 
 
-@command("MEMORY MALLOC-STATS", group="server", since="4.0.0", tips=OF_EVERY_SHARD,
-         complexity=AS_MUCH_AS_THERE_IS)  # fmt: skip
+@command("MEMORY MALLOC-STATS", group="server", since="4.0.0", tips=ALL_SHARDS_TIPS,
+         complexity=GROWS_WITH_MEMORY)  # fmt: skip
 def memory_malloc_stats(ctx: Context) -> Reply:
-    """Shows the allocators' own figures."""
+    """Returns the statistics of Python's allocator and of malloc."""
     allocated, usage = ctx.server.host.allocated(), ctx.server.host.usage()
     return Verbatim(
         f"python_small_objects:{allocated.small_blocks}\n"
@@ -143,10 +143,10 @@ def memory_malloc_stats(ctx: Context) -> Reply:
     )
 
 
-@command("MEMORY PURGE", group="server", since="4.0.0", complexity=AS_MUCH_AS_THERE_IS,
+@command("MEMORY PURGE", group="server", since="4.0.0", complexity=GROWS_WITH_MEMORY,
          tips=("request_policy:all_shards", "response_policy:all_succeeded"))  # fmt: skip
 def memory_purge(ctx: Context) -> Reply:
-    """Gives freed memory back to the system."""
+    """Returns freed memory to the operating system."""
     ctx.server.host.release_memory()
     return OK
 

@@ -1,4 +1,4 @@
-"""MODULE: tools ask which modules there are. There are none, and none can be loaded.
+"""The MODULE subcommands. Starling cannot load Redis modules, but many tools call MODULE LIST.
 
 Source: https://redis.io/docs/latest/commands/module-list/
 """
@@ -13,7 +13,7 @@ from starling.protocol.resp.types import Reply
 
 LOADS = "ADMIN NOSCRIPT NO_ASYNC_LOADING PROTECTED"
 
-container("MODULE", "A container for commands about modules", group="server", since="4.0.0")
+container("MODULE", "Provides stubs for the Redis module commands", group="server", since="4.0.0")
 
 
 @command("MODULE HELP", group="server", since="5.0.0", flags="LOADING STALE")
@@ -25,15 +25,15 @@ def module_help(_ctx: Context) -> Reply:
 @command("MODULE LIST", group="server", since="4.0.0", flags="ADMIN NOSCRIPT",
          tips=("nondeterministic_output_order",))  # fmt: skip
 def module_list(_ctx: Context) -> Reply:
-    """Lists the modules: none."""
+    """Returns an empty list, because Redis modules are not supported."""
     return []
 
 
 @command("MODULE LOAD", "path [arg+]", group="server", since="4.0.0", flags=LOADS)
 def module_load(ctx: Context, path: bytes, *_arguments: bytes) -> Reply:
-    """Refuses to load a module."""
+    """Always fails, because Redis modules are not supported."""
     ctx.server.host.log(
-        "warning", f"Module {path.decode(errors='replace')} not loaded: there is no support for any"
+        "warning", f"Module {path.decode(errors='replace')} not loaded: Redis modules are not supported"
     )
     raise CommandError("ERR Error loading the extension. Please check the server logs.")
 
@@ -41,11 +41,11 @@ def module_load(ctx: Context, path: bytes, *_arguments: bytes) -> Reply:
 @command("MODULE LOADEX", "path [configs=CONFIG+ {name value}] [args=ARGS (arg)+]", group="server",
          since="7.0.0", flags=LOADS)  # fmt: skip
 def module_loadex(ctx: Context, path: bytes, *_arguments: bytes) -> Reply:
-    """Refuses to load a module."""
+    """Always fails, because Redis modules are not supported."""
     return module_load(ctx, path)
 
 
 @command("MODULE UNLOAD", "name", group="server", since="4.0.0", flags=LOADS)
 def module_unload(_ctx: Context, _name: bytes) -> Reply:
-    """Finds no such module."""
+    """Always fails, because no module can be loaded."""
     raise CommandError("ERR Error unloading module: no such module with that name")

@@ -1,4 +1,4 @@
-"""The process as a whole: time, snapshots, shutdown."""
+"""Process-level commands: TIME, SHUTDOWN, SAVE, BGSAVE, BGREWRITEAOF, LASTSAVE and LOLWUT."""
 
 from __future__ import annotations
 
@@ -11,9 +11,9 @@ from starling.cluster.spec.errors import SYNTAX, CommandError
 from starling.cluster.spec.version import REDIS_VERSION
 from starling.protocol.resp.types import LATER, NO_REPLY, OK, ErrorReply, Reply, Status, Verbatim
 
-_NOT_ENDED = "ERR Errors trying to SHUTDOWN. Check logs."
+_SHUTDOWN_FAILED = "ERR Errors trying to SHUTDOWN. Check logs."
 
-FLOCK = r"""
+LOLWUT_ART = r"""
             .   ,
          ,  \\ //   .            ,
       .   \\ \V/  ,//        .   \\  ,
@@ -30,7 +30,7 @@ FLOCK = r"""
 
 @command("TIME", group="server", since="2.6.0", flags="LOADING STALE FAST", tips=("nondeterministic_output",))
 def time(ctx: Context) -> Reply:
-    """Tells the server's time: seconds, and microseconds within the second."""
+    """Returns the server's Unix time as seconds and microseconds."""
     seconds, micros = divmod(ctx.server.host.unix_us(), 1_000_000)
     return [b"%d" % seconds, b"%d" % micros]
 
@@ -42,15 +42,15 @@ def time(ctx: Context) -> Reply:
     since="1.0.0",
     flags="ADMIN NOSCRIPT LOADING STALE NO_MULTI ALLOW_BUSY",
     complexity="O(N) where N is the number of keys when it saves, else O(1).",
-    history=(("7.0.0", "The options NOW, FORCE and ABORT."),),
+    history=(("7.0.0", "Accepts NOW, FORCE and ABORT."),),
 )
-def shutdown(ctx: Context, *words: bytes) -> Reply:
-    """Saves what is to be saved, and ends the server."""
-    options = {word.upper() for word in words}
+def shutdown(ctx: Context, *args: bytes) -> Reply:
+    """Saves the data if required and stops the server."""
+    options = {arg.upper() for arg in args}
     if (
         not options <= {b"NOSAVE", b"SAVE", b"NOW", b"FORCE", b"FAILOVER", b"ABORT"}
         or options >= {b"NOSAVE", b"SAVE"}
-        or (b"ABORT" in options and len(words) > 1)
+        or (b"ABORT" in options and len(args) > 1)
     ):
         raise CommandError(SYNTAX)
     host = ctx.server.host
@@ -62,14 +62,14 @@ def shutdown(ctx: Context, *words: bytes) -> Reply:
         raise CommandError("ERR SHUTDOWN FAILOVER is only supported in cluster mode.")
     running = ctx.server.scripting.running
     if running is not None and b"NOSAVE" not in options:
-        raise CommandError(busy_error(running))  # the data are half written
+        raise CommandError(busy_error(running))  # saving now would persist half of the script's writes
     save = True if b"SAVE" in options else False if b"NOSAVE" in options else None
-    now, force, failover = (word in options for word in (b"NOW", b"FORCE", b"FAILOVER"))
+    now, force, failover = (arg in options for arg in (b"NOW", b"FORCE", b"FAILOVER"))
     if host.shutdown(save=save, now=now, force=force, failover=failover):
-        raise CommandError(_NOT_ENDED)
+        raise CommandError(_SHUTDOWN_FAILED)
     if not host.is_shutting_down:
         return NO_REPLY
-    waiter = Waiter(ctx.session, ctx.db.index, (), lambda: ErrorReply(_NOT_ENDED.encode()))
+    waiter = Waiter(ctx.session, ctx.db.index, (), lambda: ErrorReply(_SHUTDOWN_FAILED.encode()))
     ctx.server.waiters.add(waiter)
     host.on_shutdown_aborted(lambda: ctx.server.runner.end_wait(waiter))
     return LATER
@@ -83,7 +83,7 @@ def shutdown(ctx: Context, *words: bytes) -> Reply:
     complexity="O(N) where N is the number of keys.",
 )
 def save(ctx: Context) -> Reply:
-    """Writes all data to disk while everyone waits."""
+    """Writes an RDB snapshot, blocking all clients until it is done."""
     reason = ctx.server.host.save()
     if reason:
         raise CommandError(reason)
@@ -96,16 +96,16 @@ def save(ctx: Context) -> Reply:
     group="server",
     since="1.0.0",
     flags="ADMIN NOSCRIPT NO_ASYNC_LOADING",
-    history=(("3.2.2", "The option SCHEDULE."),),
+    history=(("3.2.2", "Accepts SCHEDULE."),),
 )
-def bgsave(ctx: Context, *words: bytes) -> Reply:
-    """Writes all data to disk in the background."""
-    if len(words) > 1 or (words and words[0].upper() != b"SCHEDULE"):
+def bgsave(ctx: Context, *args: bytes) -> Reply:
+    """Writes an RDB snapshot in the background."""
+    if len(args) > 1 or (args and args[0].upper() != b"SCHEDULE"):
         raise CommandError(SYNTAX)
-    answer = ctx.server.host.save_in_background(may_wait=bool(words))
-    if answer.startswith("ERR"):
-        raise CommandError(answer)
-    return Status(answer.encode())
+    result = ctx.server.host.save_in_background(may_wait=bool(args))
+    if result.startswith("ERR"):
+        raise CommandError(result)
+    return Status(result.encode())
 
 
 @command(
@@ -116,11 +116,11 @@ def bgsave(ctx: Context, *words: bytes) -> Reply:
     complexity="O(1)",
 )
 def bgrewriteaof(ctx: Context) -> Reply:
-    """Writes the append only file anew in the background."""
-    answer = ctx.server.host.rewrite_append_only_file()
-    if answer.startswith("ERR "):
-        raise CommandError(answer)
-    return Status(answer.encode())
+    """Rewrites the append only file in the background."""
+    result = ctx.server.host.rewrite_append_only_file()
+    if result.startswith("ERR "):
+        raise CommandError(result)
+    return Status(result.encode())
 
 
 @command(
@@ -132,13 +132,13 @@ def bgrewriteaof(ctx: Context) -> Reply:
     tips=("nondeterministic_output",),
 )
 def lastsave(ctx: Context) -> Reply:
-    """Tells when the data was last saved, as a unix time."""
+    """Returns the Unix time of the last successful RDB save."""
     return int(ctx.server.host.info_fields("persistence")["rdb_last_save_time"])
 
 
 @command("LOLWUT", "[VERSION version:integer]", group="server", since="5.0.0", flags="READONLY FAST")
-def lolwut(_ctx: Context, *words: bytes) -> Reply:
-    """Shows a small flock, and the version."""
-    if len(words) > 1 and words[0].upper() == b"VERSION":
-        integer(words[1])
-    return Verbatim(FLOCK.strip("\n").encode() + f"\n\nRedis ver. {REDIS_VERSION}\n".encode())
+def lolwut(_ctx: Context, *args: bytes) -> Reply:
+    """Draws a flock of starlings and shows the version."""
+    if len(args) > 1 and args[0].upper() == b"VERSION":
+        integer(args[1])
+    return Verbatim(LOLWUT_ART.strip("\n").encode() + f"\n\nRedis ver. {REDIS_VERSION}\n".encode())

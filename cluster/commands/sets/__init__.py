@@ -1,1 +1,1 @@
-"""Sets."""
+"""Set commands."""

@@ -1,4 +1,4 @@
-"""Sets: the commands of one set, and moving a member to another. Unions and their kin are in set_algebra.
+"""Commands on a single set, and SMOVE. Intersections, unions and differences are in algebra.py.
 
 Source: https://redis.io/docs/latest/commands/?group=set
 """
@@ -13,16 +13,18 @@ from starling.cluster.spec.errors import SYNTAX, CommandError
 from starling.cluster.store.values.set import Set
 from starling.protocol.resp.types import Reply, SetReply
 
-FEW_LEFT = 5
-"""Where SPOP takes so many times more members than it leaves, Redis makes a new set of these, which may be an
-intset again."""
+SPOP_REBUILD_RATIO = 5
+"""If SPOP removes at least this many times the members that it leaves, Redis rebuilds the set.
+
+The rebuilt set may be an intset again, which OBJECT ENCODING shows.
+"""
 
 
 @command("SADD", "key member+", group="set", since="1.0.0", flags="WRITE DENYOOM FAST", keys="RW INSERT",
          complexity="O(1) for each member added",
-         history=(("2.4.0", "Takes more than one member."),))  # fmt: skip
+         history=(("2.4.0", "Accepts more than one member."),))  # fmt: skip
 def sadd(ctx: Context, key: bytes, *members: bytes) -> Reply:
-    """Adds members to a set, and says how many of them are new."""
+    """Adds members to a set and returns how many were new."""
     return _add(ctx, key, members)
 
 
@@ -39,9 +41,9 @@ def _add(ctx: Context, key: bytes, members: tuple[bytes, ...]) -> int:
 
 @command("SREM", "key member+", group="set", since="1.0.0", flags="WRITE FAST", keys="RW DELETE",
          complexity="O(N) for N members to remove",
-         history=(("2.4.0", "Takes more than one member."),))  # fmt: skip
+         history=(("2.4.0", "Accepts more than one member."),))  # fmt: skip
 def srem(ctx: Context, key: bytes, *members: bytes) -> Reply:
-    """Removes members of a set, and the set with its last one."""
+    """Removes members from a set, and deletes the key if none remain."""
     value = ctx.db.typed_for_write(key, Set)
     if value is None:
         return 0
@@ -54,29 +56,29 @@ def srem(ctx: Context, key: bytes, *members: bytes) -> Reply:
 @command("SMEMBERS", "key", group="set", since="1.0.0", flags="READONLY", keys="RO ACCESS",
          complexity="O(N) for a set of N members", tips=("nondeterministic_output_order",))  # fmt: skip
 def smembers(ctx: Context, key: bytes) -> Reply:
-    """All members of a set."""
+    """Returns every member of a set."""
     value = ctx.db.typed(key, Set)
     return SetReply() if value is None else SetReply(value)
 
 
 @command("SISMEMBER", "key member", group="set", since="1.0.0", flags="READONLY FAST", keys="RO")
 def sismember(ctx: Context, key: bytes, member: bytes) -> Reply:
-    """Whether a set has a member."""
+    """Checks whether a set contains a member."""
     value = ctx.db.typed(key, Set)
     return int(value is not None and member in value)
 
 
 @command("SMISMEMBER", "key member+", group="set", since="6.2.0", flags="READONLY FAST", keys="RO ACCESS",
-         complexity="O(N) for N members asked for")  # fmt: skip
+         complexity="O(N) for N members requested")  # fmt: skip
 def smismember(ctx: Context, key: bytes, *members: bytes) -> Reply:
-    """Which of some members a set has."""
+    """Checks whether a set contains each of the given members."""
     value = ctx.db.typed(key, Set)
     return [int(value is not None and member in value) for member in members]
 
 
 @command("SCARD", "key", group="set", since="1.0.0", flags="READONLY FAST", keys="RO")
 def scard(ctx: Context, key: bytes) -> Reply:
-    """How many members a set has."""
+    """Counts the members of a set."""
     value = ctx.db.typed(key, Set)
     return 0 if value is None else len(value)
 
@@ -84,28 +86,28 @@ def scard(ctx: Context, key: bytes) -> Reply:
 @command("SMOVE", "source:key destination:key member", group="set", since="1.0.0", flags="WRITE FAST",
          keys="RW ACCESS DELETE; RW INSERT")  # fmt: skip
 def smove(ctx: Context, source: bytes, destination: bytes, member: bytes) -> Reply:
-    """Moves a member from one set to another; whether it was there."""
+    """Moves a member from one set to another, and returns whether the source had it."""
     for key in (source, destination):
-        ctx.db.peek(key)  # as in Redis, what is over goes before anything else is found out
-    giver = ctx.db.typed_for_write(source, Set)
-    if giver is None:
+        ctx.db.peek(key)  # as in Redis, expire both keys before checking anything else
+    source_set = ctx.db.typed_for_write(source, Set)
+    if source_set is None:
         return 0
-    taker = ctx.db.typed_for_write(destination, Set)
+    destination_set = ctx.db.typed_for_write(destination, Set)
     if source == destination:
-        return int(member in giver)
-    if not giver.remove(member):
+        return int(member in source_set)
+    if not source_set.remove(member):
         return 0
-    removed(ctx, source, b"srem", 1, giver)
-    if taker is None:
-        taker = ctx.db.typed_or_new(destination, Set)
-    if taker.add(member, ctx.server.options):
+    removed(ctx, source, b"srem", 1, source_set)
+    if destination_set is None:
+        destination_set = ctx.db.typed_or_new(destination, Set)
+    if destination_set.add(member, ctx.server.options):
         ctx.changed(destination, b"sadd")
     return 1
 
 
 @command("SPOP", "key [count:integer]", group="set", since="1.0.0", flags="WRITE FAST",
          keys="RW ACCESS DELETE", complexity="O(N) for N members returned", tips=("nondeterministic_output",),
-         history=(("3.2.0", "Takes a count."),))  # fmt: skip
+         history=(("3.2.0", "Accepts a count."),))  # fmt: skip
 def spop(ctx: Context, key: bytes, *options: bytes) -> Reply:
     """Removes and returns random members of a set."""
     if len(options) > 1:
@@ -118,7 +120,7 @@ def _pop(ctx: Context, key: bytes) -> Reply:
     if value is None:
         return None
     member = value.pop_random(ctx.server.random)
-    # Which one is for this node to say: a replica is told its name.
+    # The choice is random, so propagate the member that was removed instead of SPOP.
     ctx.rewritten = [[b"SREM", key, member] if len(value) else [b"DEL", key]]
     removed(ctx, key, b"spop", 1, value)
     return member
@@ -132,11 +134,11 @@ def _pop_several(ctx: Context, key: bytes, count: int) -> Reply:
     if found:
         left = len(value) - len(found)
         if not left:
-            ctx.db.hits += 1  # as in Redis, which replies with the union of this one set
+            ctx.db.hits += 1  # Redis counts a hit here, because it replies via SUNION
         ctx.propagate_instead([[b"SREM", key, member] for member in found] if left else [[b"DEL", key]])
         for member in found:
             value.remove(member)
-        if 0 < left * FEW_LEFT <= len(found):
+        if 0 < left * SPOP_REBUILD_RATIO <= len(found):
             ctx.db.replace_value(key, Set.from_items(value, ctx.server.options))
         removed(ctx, key, b"spop", len(found), value)
     return SetReply(found)
@@ -144,9 +146,9 @@ def _pop_several(ctx: Context, key: bytes, count: int) -> Reply:
 
 @command("SRANDMEMBER", "key [count:integer]", group="set", since="1.0.0", flags="READONLY", keys="RO ACCESS",
          complexity="O(N) for N members returned", tips=("nondeterministic_output",),
-         history=(("2.6.0", "Takes a count."),))  # fmt: skip
+         history=(("2.6.0", "Accepts a count."),))  # fmt: skip
 def srandmember(ctx: Context, key: bytes, *options: bytes) -> Reply:
-    """Random members of a set, which stay there."""
+    """Returns random members of a set without removing them."""
     if len(options) > 1:
         raise CommandError(SYNTAX)
     count = random_count(options[0]) if options else -1
@@ -159,9 +161,9 @@ def srandmember(ctx: Context, key: bytes, *options: bytes) -> Reply:
 
 @command("SSCAN", "key cursor:integer [MATCH pattern:pattern] [COUNT count:integer]", group="set",
          since="2.8.0", flags="READONLY", keys="RO ACCESS",
-         complexity="O(1) a call, O(N) for a whole scan of N members",
+         complexity="O(1) per call, O(N) for a full scan of N members",
          tips=("nondeterministic_output",))  # fmt: skip
 def sscan(ctx: Context, key: bytes, cursor: bytes, *options: bytes) -> Reply:
-    """Goes through the members of a set, a piece at a time."""
-    _, following, members = scan(ctx, key, Set, cursor, options)
-    return [b"%d" % following, [*members]]
+    """Iterates over a set's members with a cursor."""
+    _, next_cursor, members = scan(ctx, key, Set, cursor, options)
+    return [b"%d" % next_cursor, [*members]]

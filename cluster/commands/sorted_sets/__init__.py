@@ -1,1 +1,1 @@
-"""Sorted sets."""
+"""Sorted set commands."""

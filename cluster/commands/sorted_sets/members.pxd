@@ -4,6 +4,6 @@ from starling.cluster.server.context cimport Context
 from starling.cluster.store.values.sorted_set cimport SortedSet
 
 
-@cython.locals(found=SortedSet, value=SortedSet, scores=list, at=cython.Py_ssize_t, added=cython.Py_ssize_t,
+@cython.locals(found=SortedSet, value=SortedSet, scores=list, pos=cython.Py_ssize_t, added=cython.Py_ssize_t,
                updated=cython.Py_ssize_t, increments=cython.bint)
-cdef object _add(Context ctx, bytes key, object flags, tuple words)
+cdef object _add(Context ctx, bytes key, object flags, tuple args)

@@ -1,4 +1,4 @@
-"""Sorted sets: members and their scores. Ranges, pops and unions are in the files beside this one.
+"""Sorted set commands on members and scores. See also ranges.py, pops.py and algebra.py.
 
 Source: https://redis.io/docs/latest/commands/?group=sorted-set
 """
@@ -8,7 +8,7 @@ from __future__ import annotations
 import math
 
 from starling.cluster.commands.arguments import double, format_double
-from starling.cluster.commands.collections import pairs, random_count, random_places, removed, scan
+from starling.cluster.commands.collections import pairs, random_count, random_indexes, removed, scan
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import SYNTAX, CommandError
@@ -16,41 +16,41 @@ from starling.cluster.store.values.sorted_set import SortedSet
 from starling.protocol.rdb.encode import score_text
 from starling.protocol.resp.types import Reply
 
-_ZADD_WORDS = frozenset((b"nx", b"xx", b"gt", b"lt", b"ch", b"incr"))
+_ZADD_FLAGS = frozenset((b"nx", b"xx", b"gt", b"lt", b"ch", b"incr"))
 _NO_FLAGS: frozenset[bytes] = frozenset()
-_NO_NUMBER = "ERR resulting score is not a number (NaN)"
+_NAN_SCORE = "ERR resulting score is not a number (NaN)"
 
 
 @command("ZADD", "key condition=[NX | XX] comparison=[GT | LT] change=[CH] increment=[INCR] "
          "score_member={score:double member}+", group="sorted-set", since="1.2.0",
          flags="WRITE DENYOOM FAST", keys="RW UPDATE",
-         complexity="O(log(N)) for each member, N being the sorted set's size",
-         history=(("2.4.0", "Takes more than one member."), ("3.0.2", "Takes XX, NX, CH and INCR."),
-                  ("6.2.0", "Takes GT and LT.")))  # fmt: skip
-def zadd(ctx: Context, key: bytes, *words: bytes) -> Reply:
-    """Gives members of a sorted set their scores, adding those that are not there."""
-    at = 0
-    while at < len(words) and words[at].lower() in _ZADD_WORDS:
-        at += 1
-    if not at:
-        return _add(ctx, key, _NO_FLAGS, words)
-    return _add(ctx, key, frozenset([word.lower() for word in words[:at]]), words[at:])
+         complexity="O(log(N)) for each member in a sorted set of size N",
+         history=(("2.4.0", "Accepts more than one member."), ("3.0.2", "Accepts XX, NX, CH and INCR."),
+                  ("6.2.0", "Accepts GT and LT.")))  # fmt: skip
+def zadd(ctx: Context, key: bytes, *args: bytes) -> Reply:
+    """Sets the scores of sorted set members, adding any that are missing."""
+    pos = 0
+    while pos < len(args) and args[pos].lower() in _ZADD_FLAGS:
+        pos += 1
+    if not pos:
+        return _add(ctx, key, _NO_FLAGS, args)
+    return _add(ctx, key, frozenset([arg.lower() for arg in args[:pos]]), args[pos:])
 
 
 @command("ZINCRBY", "key increment:integer member", group="sorted-set", since="1.2.0",
          flags="WRITE DENYOOM FAST", keys="RW ACCESS UPDATE",
-         complexity="O(log(N)), N being the sorted set's size")  # fmt: skip
+         complexity="O(log(N)) in a sorted set of size N")  # fmt: skip
 def zincrby(ctx: Context, key: bytes, increment: bytes, member: bytes) -> Reply:
-    """Adds to the score of a member; a missing one counts as 0."""
+    """Adds to a member's score; a missing member counts as 0."""
     return _add(ctx, key, frozenset((b"incr",)), (increment, member))
 
 
-def _add(ctx: Context, key: bytes, flags: frozenset[bytes], words: tuple[bytes, ...]) -> Reply:
-    if not words or len(words) % 2:
+def _add(ctx: Context, key: bytes, flags: frozenset[bytes], args: tuple[bytes, ...]) -> Reply:
+    if not args or len(args) % 2:
         raise CommandError(SYNTAX)
     if flags:
-        _check_flags(flags, len(words))
-    scores = [double(text) for text in words[::2]]
+        _check_flags(flags, len(args))
+    scores = [double(text) for text in args[::2]]
     increments = b"incr" in flags
     found = ctx.db.typed_for_write(key, SortedSet)
     if found is None and b"xx" in flags:
@@ -59,9 +59,9 @@ def _add(ctx: Context, key: bytes, flags: frozenset[bytes], words: tuple[bytes, 
     added = updated = 0
     bounds = ctx.server.options
     final: float | None = None
-    for at in range(len(scores)):
-        member = words[2 * at + 1]
-        final = _new_score(flags, value.score(member), scores[at]) if flags else scores[at]
+    for pos in range(len(scores)):
+        member = args[2 * pos + 1]
+        final = _new_score(flags, value.score(member), scores[pos]) if flags else scores[pos]
         if final is not None:
             old = value.set(member, final, bounds)
             added += old is None
@@ -75,17 +75,17 @@ def _add(ctx: Context, key: bytes, flags: frozenset[bytes], words: tuple[bytes, 
     return added + updated if b"ch" in flags else added
 
 
-def _check_flags(flags: frozenset[bytes], words: int) -> None:
+def _check_flags(flags: frozenset[bytes], arg_count: int) -> None:
     if b"nx" in flags and b"xx" in flags:
         raise CommandError("ERR XX and NX options at the same time are not compatible")
     if len(flags & {b"nx", b"gt", b"lt"}) > 1:
         raise CommandError("ERR GT, LT, and/or NX options at the same time are not compatible")
-    if b"incr" in flags and words > 2:
+    if b"incr" in flags and arg_count > 2:
         raise CommandError("ERR INCR option supports a single increment-element pair")
 
 
 def _new_score(flags: frozenset[bytes], old: float | None, score: float) -> float | None:
-    """The score that a member is to have; None where the flags say that it stays as it is."""
+    """Returns a member's new score, or None if NX, XX, GT or LT prevents the update."""
     if old is None:
         return None if b"xx" in flags else score
     if b"nx" in flags:
@@ -93,17 +93,17 @@ def _new_score(flags: frozenset[bytes], old: float | None, score: float) -> floa
     if b"incr" in flags:
         score += old
         if math.isnan(score):
-            raise CommandError(_NO_NUMBER)
+            raise CommandError(_NAN_SCORE)
     if (b"gt" in flags and score <= old) or (b"lt" in flags and score >= old):
         return None
     return score
 
 
 @command("ZREM", "key member+", group="sorted-set", since="1.2.0", flags="WRITE FAST", keys="RW DELETE",
-         complexity="O(M*log(N)) for M members to remove, N being the sorted set's size",
-         history=(("2.4.0", "Takes more than one member."),))  # fmt: skip
+         complexity="O(M*log(N)) for M members to remove in a sorted set of size N",
+         history=(("2.4.0", "Accepts more than one member."),))  # fmt: skip
 def zrem(ctx: Context, key: bytes, *members: bytes) -> Reply:
-    """Removes members of a sorted set, and the sorted set with its last one."""
+    """Removes members from a sorted set, and deletes the key if none remain."""
     value = ctx.db.typed_for_write(key, SortedSet)
     if value is None:
         return 0
@@ -115,22 +115,22 @@ def zrem(ctx: Context, key: bytes, *members: bytes) -> Reply:
 
 @command("ZCARD", "key", group="sorted-set", since="1.2.0", flags="READONLY FAST", keys="RO")
 def zcard(ctx: Context, key: bytes) -> Reply:
-    """How many members a sorted set has."""
+    """Counts the members of a sorted set."""
     value = ctx.db.typed(key, SortedSet)
     return 0 if value is None else len(value)
 
 
 @command("ZSCORE", "key member", group="sorted-set", since="1.2.0", flags="READONLY FAST", keys="RO ACCESS")
 def zscore(ctx: Context, key: bytes, member: bytes) -> Reply:
-    """The score of a member."""
+    """Returns a member's score."""
     value = ctx.db.typed(key, SortedSet)
     return None if value is None else value.score(member)
 
 
 @command("ZMSCORE", "key member+", group="sorted-set", since="6.2.0", flags="READONLY FAST", keys="RO ACCESS",
-         complexity="O(N) for N members asked for")  # fmt: skip
+         complexity="O(N) for N members requested")  # fmt: skip
 def zmscore(ctx: Context, key: bytes, *members: bytes) -> Reply:
-    """The scores of some members."""
+    """Returns the scores of the given members."""
     value = ctx.db.typed(key, SortedSet)
     if value is None:
         return [None] * len(members)
@@ -138,17 +138,17 @@ def zmscore(ctx: Context, key: bytes, *members: bytes) -> Reply:
 
 
 @command("ZRANK", "key member", group="sorted-set", since="2.0.0", flags="READONLY FAST", keys="RO ACCESS",
-         complexity="O(log(N)), N being the sorted set's size")  # fmt: skip
+         complexity="O(log(N)) in a sorted set of size N")  # fmt: skip
 def zrank(ctx: Context, key: bytes, member: bytes) -> Reply:
-    """How many members come before one."""
+    """Returns a member's zero-based rank, counted from the lowest score."""
     value = ctx.db.typed(key, SortedSet)
     return None if value is None else value.rank(member)
 
 
 @command("ZREVRANK", "key member", group="sorted-set", since="2.0.0", flags="READONLY FAST", keys="RO ACCESS",
-         complexity="O(log(N)), N being the sorted set's size")  # fmt: skip
+         complexity="O(log(N)) in a sorted set of size N")  # fmt: skip
 def zrevrank(ctx: Context, key: bytes, member: bytes) -> Reply:
-    """How many members come after one."""
+    """Returns a member's zero-based rank, counted from the highest score."""
     value = ctx.db.typed(key, SortedSet)
     rank = None if value is None else value.rank(member)
     return None if value is None or rank is None else len(value) - 1 - rank
@@ -158,7 +158,7 @@ def zrevrank(ctx: Context, key: bytes, member: bytes) -> Reply:
          flags="READONLY", keys="RO ACCESS", complexity="O(N) for N members returned",
          tips=("nondeterministic_output",))  # fmt: skip
 def zrandmember(ctx: Context, key: bytes, *options: bytes) -> Reply:
-    """One random member of a sorted set, or several with or without their scores."""
+    """Returns random members of a sorted set, optionally with their scores."""
     if not options:
         value = ctx.db.typed(key, SortedSet)
         return None if value is None else _random_members(ctx, value, -1)[0][0]
@@ -176,20 +176,20 @@ def zrandmember(ctx: Context, key: bytes, *options: bytes) -> Reply:
 
 
 def _random_members(ctx: Context, value: SortedSet, count: int) -> list[tuple[bytes, float]]:
-    return [value.at(place) for place in random_places(ctx.server.random, len(value), count)]
+    return [value.at(index) for index in random_indexes(ctx.server.random, len(value), count)]
 
 
 @command("ZSCAN", "key cursor:integer [MATCH pattern:pattern] [COUNT count:integer]", group="sorted-set",
          since="2.8.0", flags="READONLY", keys="RO ACCESS",
-         complexity="O(1) a call, O(N) for a whole scan of N members",
+         complexity="O(1) per call, O(N) for a full scan of N members",
          tips=("nondeterministic_output",))  # fmt: skip
 def zscan(ctx: Context, key: bytes, cursor: bytes, *options: bytes) -> Reply:
-    """Goes through the members of a sorted set and their scores, a piece at a time."""
-    value, following, members = scan(ctx, key, SortedSet, cursor, options)
+    """Iterates over a sorted set's members and scores with a cursor."""
+    value, next_cursor, members = scan(ctx, key, SortedSet, cursor, options)
     found: list[Reply] = []
     if value is not None:
-        written = score_text if value.encoding() == "listpack" else format_double
+        format_score = score_text if value.encoding() == "listpack" else format_double
         scores = value.scores
         for member in members:
-            found += (member, written(scores[member]))
-    return [b"%d" % following, found]
+            found += (member, format_score(scores[member]))
+    return [b"%d" % next_cursor, found]

@@ -1,4 +1,4 @@
-"""Sorted sets: taking out the members with the lowest or highest scores.
+"""ZPOPMIN, ZPOPMAX and ZMPOP: pop the members with the lowest or highest scores.
 
 Source: https://redis.io/docs/latest/commands/?group=sorted-set
 """
@@ -6,14 +6,14 @@ Source: https://redis.io/docs/latest/commands/?group=sorted-set
 from __future__ import annotations
 
 from starling.cluster.commands.arguments import positive
-from starling.cluster.commands.collections import first_of_several, pairs, removed
+from starling.cluster.commands.collections import pairs, parse_mpop_args, removed
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import SYNTAX, CommandError
 from starling.cluster.store.values.sorted_set import SortedSet
 from starling.protocol.resp.types import NULL_ARRAY, Reply
 
-_EACH_POPPED = "O(M*log(N)) for M members returned, N being the sorted set's size"
+_EACH_POPPED = "O(M*log(N)) for M members returned in a sorted set of size N"
 
 
 @command("ZPOPMIN", "key [count:integer]", group="sorted-set", since="5.0.0", flags="WRITE FAST",
@@ -44,7 +44,7 @@ def _pop(ctx: Context, key: bytes, options: tuple[bytes, ...], *, lowest: bool) 
 def pop_members(
     ctx: Context, key: bytes, value: SortedSet, count: int, *, lowest: bool
 ) -> list[tuple[bytes, float]]:
-    """Removes up to `count` members from one end, and tells of it; the outermost comes first."""
+    """Pops up to `count` members from one end, reports the change, and returns them in pop order."""
     size = len(value)
     taken = min(count, size)
     found = value.remove_ranks(0, taken) if lowest else value.remove_ranks(size - taken, size)
@@ -58,9 +58,9 @@ def pop_members(
 @command("ZMPOP", "numkeys:integer key+ where={MIN | MAX} [COUNT count:integer]", group="sorted-set",
          since="7.0.0", flags="WRITE MOVABLEKEYS", keys="RW ACCESS DELETE @ index:1 keynum:0,1,1",
          complexity="O(K) + O(M*log(N)) for K keys and M members returned")  # fmt: skip
-def zmpop(ctx: Context, numkeys: bytes, *words: bytes) -> Reply:
-    """Pops members from the first of several sorted sets that is not empty."""
-    keys, lowest, count = first_of_several(numkeys, words, (b"min", b"max"))
+def zmpop(ctx: Context, numkeys: bytes, *args: bytes) -> Reply:
+    """Pops members from the first non-empty sorted set."""
+    keys, lowest, count = parse_mpop_args(numkeys, args, (b"min", b"max"))
     for key in keys:
         value = ctx.db.typed_for_write(key, SortedSet)
         if value is not None:

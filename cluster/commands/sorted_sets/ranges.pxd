@@ -8,12 +8,12 @@ from starling.cluster.store.values.sorted_set cimport SortedSet
 
 
 @cython.final
-cdef class _Wanted:
+cdef class _RangeOptions:
     cdef public str by
     cdef public object reverse, offset, limit
     cdef public bint with_scores
 
-    @cython.locals(at=cython.Py_ssize_t)
+    @cython.locals(pos=cython.Py_ssize_t)
     cpdef read(self, tuple options, bint takes_scores)
     cpdef object within(self, bytes low, bytes high)
     cpdef tuple find(self, SortedSet value, object within)
@@ -21,4 +21,4 @@ cdef class _Wanted:
 
 cdef tuple _find(SortedSet value, object within, bint reverse=*)
 @cython.locals(value=SortedSet)
-cdef object _range(Context ctx, object key, bytes low, bytes high, tuple options, _Wanted wanted)
+cdef object _range(Context ctx, object key, bytes low, bytes high, tuple options, _RangeOptions query)

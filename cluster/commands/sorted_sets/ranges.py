@@ -1,4 +1,4 @@
-"""Sorted sets: ranges by rank, by score and by member, read, stored, counted and removed.
+"""Commands that read, store, count or remove a range of a sorted set, by rank, score or lexical order.
 
 Source: https://redis.io/docs/latest/commands/?group=sorted-set
 """
@@ -16,10 +16,10 @@ from starling.cluster.store.values.ranges import LexRange, ScoreRange
 from starling.cluster.store.values.sorted_set import SortedSet
 from starling.protocol.resp.types import Reply
 
-_LOG_AND_EACH = "O(log(N)+M) for M members, N being the sorted set's size"
+_LOG_AND_EACH = "O(log(N)+M) for M members in a sorted set of size N"
 
 _Range = tuple[int, int] | ScoreRange | LexRange
-"""By rank (two indexes, both included and counting from the end when negative), by score or by member."""
+"""A range by rank (two inclusive indexes, possibly negative), by score or by lexical order."""
 
 
 def _rank_range(low: bytes, high: bytes) -> _Range:
@@ -27,7 +27,7 @@ def _rank_range(low: bytes, high: bytes) -> _Range:
 
 
 def _find(value: SortedSet, within: _Range, reverse: bool = False) -> tuple[int, int]:
-    """The first rank of a range and the one behind its last."""
+    """Returns a range's ranks as a slice (start, stop)."""
     if isinstance(within, ScoreRange):
         return value.score_bounds(within)
     if isinstance(within, LexRange):
@@ -41,8 +41,10 @@ def _find(value: SortedSet, within: _Range, reverse: bool = False) -> tuple[int,
 _READERS: Final = {"rank": _rank_range, "score": score_range, "lex": lex_range}
 
 
-class _Wanted:
-    """What the options of a range command ask for; `by` and `reverse` are None until someone says."""
+class _RangeOptions:
+    """Accepts of a range command. `by` and `reverse` are None until the command or an option sets
+    them.
+    """
 
     __slots__ = ("by", "limit", "offset", "reverse", "with_scores")
 
@@ -54,25 +56,25 @@ class _Wanted:
         self.limit = -1
 
     def read(self, options: tuple[bytes, ...], takes_scores: bool) -> None:
-        """Raises CommandError."""
-        at = 0
-        while at < len(options):
-            word = options[at].lower()
-            if word == b"withscores" and takes_scores:
+        """Parses WITHSCORES, LIMIT, REV, BYLEX and BYSCORE. Raises CommandError."""
+        pos = 0
+        while pos < len(options):
+            arg = options[pos].lower()
+            if arg == b"withscores" and takes_scores:
                 self.with_scores = True
-            elif word == b"limit" and at + 2 < len(options):
-                self.offset, self.limit = integer(options[at + 1]), integer(options[at + 2])
-                at += 2
-            elif word == b"rev" and self.reverse is None:
+            elif arg == b"limit" and pos + 2 < len(options):
+                self.offset, self.limit = integer(options[pos + 1]), integer(options[pos + 2])
+                pos += 2
+            elif arg == b"rev" and self.reverse is None:
                 self.reverse = True
-            elif word in (b"bylex", b"byscore") and self.by is None:
-                self.by = word[2:].decode()
+            elif arg in (b"bylex", b"byscore") and self.by is None:
+                self.by = arg[2:].decode()
             else:
                 raise CommandError(SYNTAX)
-            at += 1
+            pos += 1
 
     def within(self, low: bytes, high: bytes) -> _Range:
-        """Raises CommandError."""
+        """Validates the combination of options and parses the bounds. Raises CommandError."""
         by = self.by or "rank"
         if self.limit != -1 and by == "rank":
             raise CommandError(
@@ -85,7 +87,7 @@ class _Wanted:
         return _READERS[by](low, high)
 
     def find(self, value: SortedSet, within: _Range) -> tuple[int, int]:
-        """The ranks of a range, without those that LIMIT leaves out."""
+        """Returns a range's ranks as a slice (start, stop), after applying REV and LIMIT."""
         start, stop = _find(value, within, bool(self.reverse))
         if self.by in (None, "rank"):
             return (len(value) - stop, len(value) - start) if self.reverse else (start, stop)
@@ -99,17 +101,17 @@ class _Wanted:
 
 
 def _range(
-    ctx: Context, key: bytes, low: bytes, high: bytes, options: tuple[bytes, ...], wanted: _Wanted
+    ctx: Context, key: bytes, low: bytes, high: bytes, options: tuple[bytes, ...], query: _RangeOptions
 ) -> list[Reply]:
-    wanted.read(options, True)
-    within = wanted.within(low, high)
+    query.read(options, True)
+    within = query.within(low, high)
     value = ctx.db.typed(key, SortedSet)
     if value is None:
         return []
-    start, stop = wanted.find(value, within)
-    if wanted.with_scores:
-        return pairs(ctx, value.slice(start, stop, bool(wanted.reverse)))
-    return [*value.names(start, stop, bool(wanted.reverse))]
+    start, stop = query.find(value, within)
+    if query.with_scores:
+        return pairs(ctx, value.slice(start, stop, bool(query.reverse)))
+    return [*value.names(start, stop, bool(query.reverse))]
 
 
 _ANY_RANGE = "[sortby={BYSCORE | BYLEX}] [REV] [offset_count=LIMIT {offset:integer count:integer}]"
@@ -118,28 +120,28 @@ _LIMIT = "[offset_count=LIMIT {offset:integer count:integer}]"
 
 @command("ZRANGE", "key start stop " + _ANY_RANGE + " [WITHSCORES]", group="sorted-set", since="1.2.0",
          flags="READONLY", keys="RO ACCESS", complexity=_LOG_AND_EACH,
-         history=(("6.2.0", "Takes REV, BYSCORE, BYLEX and LIMIT."),))  # fmt: skip
+         history=(("6.2.0", "Accepts REV, BYSCORE, BYLEX and LIMIT."),))  # fmt: skip
 def zrange(ctx: Context, key: bytes, low: bytes, high: bytes, *options: bytes) -> Reply:
-    """The members of a range by rank, by score or by member."""
-    return _range(ctx, key, low, high, options, _Wanted())
+    """Returns the members in a range of ranks, scores or lexical values."""
+    return _range(ctx, key, low, high, options, _RangeOptions())
 
 
 @command("ZREVRANGE", "key start:integer stop:integer [WITHSCORES]", group="sorted-set", since="1.2.0",
          flags="READONLY", keys="RO ACCESS", complexity=_LOG_AND_EACH, doc_flags=("deprecated",),
          deprecated_since="6.2.0", replaced_by="`ZRANGE` with the `REV` argument")  # fmt: skip
 def zrevrange(ctx: Context, key: bytes, low: bytes, high: bytes, *options: bytes) -> Reply:
-    """The members of a range by rank, the highest score first."""
-    return _range(ctx, key, low, high, options, _Wanted("rank", True))
+    """Returns the members in a range of ranks, highest score first."""
+    return _range(ctx, key, low, high, options, _RangeOptions("rank", True))
 
 
 @command("ZRANGEBYSCORE", "key min:double max:double [WITHSCORES] " + _LIMIT, group="sorted-set",
          since="1.0.5", flags="READONLY", keys="RO ACCESS", complexity=_LOG_AND_EACH,
          doc_flags=("deprecated",), deprecated_since="6.2.0",
          replaced_by="`ZRANGE` with the `BYSCORE` argument",
-         history=(("2.0.0", "Takes WITHSCORES."),))  # fmt: skip
+         history=(("2.0.0", "Accepts WITHSCORES."),))  # fmt: skip
 def zrangebyscore(ctx: Context, key: bytes, low: bytes, high: bytes, *options: bytes) -> Reply:
-    """The members of a range by score."""
-    return _range(ctx, key, low, high, options, _Wanted("score", False))
+    """Returns the members in a range of scores, lowest first."""
+    return _range(ctx, key, low, high, options, _RangeOptions("score", False))
 
 
 @command("ZREVRANGEBYSCORE", "key max:double min:double [WITHSCORES] " + _LIMIT, group="sorted-set",
@@ -148,24 +150,24 @@ def zrangebyscore(ctx: Context, key: bytes, low: bytes, high: bytes, *options: b
          replaced_by="`ZRANGE` with the `REV` and `BYSCORE` arguments",
          history=(("2.1.6", "Bounds can be exclusive."),))  # fmt: skip
 def zrevrangebyscore(ctx: Context, key: bytes, high: bytes, low: bytes, *options: bytes) -> Reply:
-    """The members of a range by score, the highest first."""
-    return _range(ctx, key, high, low, options, _Wanted("score", True))
+    """Returns the members in a range of scores, highest first."""
+    return _range(ctx, key, high, low, options, _RangeOptions("score", True))
 
 
 @command("ZRANGEBYLEX", "key min max " + _LIMIT, group="sorted-set", since="2.8.9", flags="READONLY",
          keys="RO ACCESS", complexity=_LOG_AND_EACH, doc_flags=("deprecated",), deprecated_since="6.2.0",
          replaced_by="`ZRANGE` with the `BYLEX` argument")  # fmt: skip
 def zrangebylex(ctx: Context, key: bytes, low: bytes, high: bytes, *options: bytes) -> Reply:
-    """The members of a range by member, where all scores are equal."""
-    return _range(ctx, key, low, high, options, _Wanted("lex", False))
+    """Returns the members in a lexical range; all scores should be equal."""
+    return _range(ctx, key, low, high, options, _RangeOptions("lex", False))
 
 
 @command("ZREVRANGEBYLEX", "key max min " + _LIMIT, group="sorted-set", since="2.8.9", flags="READONLY",
          keys="RO ACCESS", complexity=_LOG_AND_EACH, doc_flags=("deprecated",), deprecated_since="6.2.0",
          replaced_by="`ZRANGE` with the `REV` and `BYLEX` arguments")  # fmt: skip
 def zrevrangebylex(ctx: Context, key: bytes, high: bytes, low: bytes, *options: bytes) -> Reply:
-    """The members of a range by member, the last first, where all scores are equal."""
-    return _range(ctx, key, high, low, options, _Wanted("lex", True))
+    """Returns the members in a lexical range, last first; all scores should be equal."""
+    return _range(ctx, key, high, low, options, _RangeOptions("lex", True))
 
 
 @command("ZRANGESTORE", "dst:key src:key min max " + _ANY_RANGE, group="sorted-set", since="6.2.0",
@@ -173,26 +175,26 @@ def zrevrangebylex(ctx: Context, key: bytes, high: bytes, low: bytes, *options: 
 def zrangestore(
     ctx: Context, destination: bytes, source: bytes, low: bytes, high: bytes, *options: bytes
 ) -> Reply:
-    """Keeps under a key the members of a range of another sorted set."""
-    wanted = _Wanted()
-    wanted.read(options, False)
-    within = wanted.within(low, high)
+    """Copies a range of a sorted set to a destination key."""
+    query = _RangeOptions()
+    query.read(options, False)
+    within = query.within(low, high)
     value = ctx.db.typed(source, SortedSet)
-    members = value.slice(*wanted.find(value, within)) if value is not None else []
+    members = value.slice(*query.find(value, within)) if value is not None else []
     return store_result(ctx, destination, b"zrangestore", SortedSet.from_items(members, ctx.server.options))
 
 
 @command("ZCOUNT", "key min:double max:double", group="sorted-set", since="2.0.0", flags="READONLY FAST",
-         keys="RO ACCESS", complexity="O(log(N)), N being the sorted set's size")  # fmt: skip
+         keys="RO ACCESS", complexity="O(log(N)) in a sorted set of size N")  # fmt: skip
 def zcount(ctx: Context, key: bytes, low: bytes, high: bytes) -> Reply:
-    """How many members have a score in a range."""
+    """Counts the members in a range of scores."""
     return _count(ctx, key, score_range(low, high))
 
 
 @command("ZLEXCOUNT", "key min max", group="sorted-set", since="2.8.9", flags="READONLY FAST",
-         keys="RO ACCESS", complexity="O(log(N)), N being the sorted set's size")  # fmt: skip
+         keys="RO ACCESS", complexity="O(log(N)) in a sorted set of size N")  # fmt: skip
 def zlexcount(ctx: Context, key: bytes, low: bytes, high: bytes) -> Reply:
-    """How many members are in a range by member, where all scores are equal."""
+    """Counts the members in a lexical range; all scores should be equal."""
     return _count(ctx, key, lex_range(low, high))
 
 
@@ -207,21 +209,21 @@ def _count(ctx: Context, key: bytes, within: _Range) -> int:
 @command("ZREMRANGEBYRANK", "key start:integer stop:integer", group="sorted-set", since="2.0.0",
          flags="WRITE", keys="RW DELETE", complexity=_LOG_AND_EACH)  # fmt: skip
 def zremrangebyrank(ctx: Context, key: bytes, low: bytes, high: bytes) -> Reply:
-    """Removes the members of a range by rank."""
+    """Removes the members in a range of ranks."""
     return _remove(ctx, key, _rank_range(low, high), b"zremrangebyrank")
 
 
 @command("ZREMRANGEBYSCORE", "key min:double max:double", group="sorted-set", since="1.2.0", flags="WRITE",
          keys="RW DELETE", complexity=_LOG_AND_EACH)  # fmt: skip
 def zremrangebyscore(ctx: Context, key: bytes, low: bytes, high: bytes) -> Reply:
-    """Removes the members with a score in a range."""
+    """Removes the members in a range of scores."""
     return _remove(ctx, key, score_range(low, high), b"zremrangebyscore")
 
 
 @command("ZREMRANGEBYLEX", "key min max", group="sorted-set", since="2.8.9", flags="WRITE", keys="RW DELETE",
          complexity=_LOG_AND_EACH)  # fmt: skip
 def zremrangebylex(ctx: Context, key: bytes, low: bytes, high: bytes) -> Reply:
-    """Removes the members of a range by member, where all scores are equal."""
+    """Removes the members in a lexical range; all scores should be equal."""
     return _remove(ctx, key, lex_range(low, high), b"zremrangebylex")
 
 
@@ -229,7 +231,7 @@ def _remove(ctx: Context, key: bytes, within: _Range, event: bytes) -> int:
     value = ctx.db.typed_for_write(key, SortedSet)
     if value is None:
         return 0
-    gone = value.remove_ranks(*_find(value, within))
-    if gone:
-        removed(ctx, key, event, len(gone), value)
-    return len(gone)
+    deleted = value.remove_ranks(*_find(value, within))
+    if deleted:
+        removed(ctx, key, event, len(deleted), value)
+    return len(deleted)

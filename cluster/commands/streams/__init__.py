@@ -1,1 +1,1 @@
-"""Streams and their consumer groups."""
+"""Stream and consumer group commands."""

@@ -6,7 +6,7 @@ from starling.protocol.stream_id cimport Id, parse_id
 
 
 @cython.final
-cdef class Named:
+cdef class GroupRef:
     cdef public bytes key, name
     cdef public Stream stream
     cdef public Group group
@@ -16,5 +16,5 @@ cpdef Id stream_id(bytes text, unsigned long long missing_seq=*) except? 0
 cpdef Id loose_id(bytes text, unsigned long long missing_seq=*) except? 0
 cpdef Id first_id(bytes text) except? 0
 cpdef Id last_id(bytes text) except? 0
-cpdef Named group_of(Stream stream, bytes key, bytes name, str where=*)
-cpdef bint is_word(bytes text, bytes word) except -1
+cpdef GroupRef group_of(Stream stream, bytes key, bytes name, str suffix=*)
+cpdef bint equals_token(bytes text, bytes token) except -1

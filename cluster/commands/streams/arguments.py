@@ -1,4 +1,4 @@
-"""What the commands of streams are given: ids, intervals, groups."""
+"""Parsers for the arguments of stream commands: IDs, ranges and consumer groups."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ BAD_ID: Final = "ERR Invalid stream ID specified as stream command argument"
 
 
 def stream_id(text: bytes, missing_seq: int = 0) -> int:
-    """An id, written out. Raises CommandError."""
+    """Parses an explicit stream ID. Raises CommandError."""
     try:
         return parse_id(text, missing_seq)
     except ValueError:
@@ -23,7 +23,7 @@ def stream_id(text: bytes, missing_seq: int = 0) -> int:
 
 
 def loose_id(text: bytes, missing_seq: int = 0) -> int:
-    """An id, or "-" or "+" for the lowest and the highest. Raises CommandError."""
+    """Parses a stream ID, also accepting "-" (the lowest) and "+" (the highest). Raises CommandError."""
     try:
         return parse_id(text, missing_seq, False)
     except ValueError:
@@ -31,7 +31,7 @@ def loose_id(text: bytes, missing_seq: int = 0) -> int:
 
 
 def first_id(text: bytes) -> int:
-    """The beginning of an interval: "5", "(5-1", "-". Raises CommandError."""
+    """Parses the start of a range, such as "5", "(5-1" or "-", to an inclusive ID. Raises CommandError."""
     if len(text) > 1 and text[:1] == b"(":
         id_ = stream_id(text[1:])
         if id_ == ID_MAX:
@@ -41,7 +41,10 @@ def first_id(text: bytes) -> int:
 
 
 def last_id(text: bytes) -> int:
-    """The end of an interval: "5" (all of that millisecond), "(5-1", "+". Raises CommandError."""
+    """Parses the end of a range, such as "5", "(5-1" or "+", to an inclusive ID. Raises CommandError.
+
+    An ID without a sequence number covers the whole millisecond.
+    """
     if len(text) > 1 and text[:1] == b"(":
         id_ = stream_id(text[1:], HALF_MAX)
         if id_ == 0:
@@ -50,33 +53,33 @@ def last_id(text: bytes) -> int:
     return loose_id(text, HALF_MAX)
 
 
-def is_word(text: bytes, word: bytes) -> bool:
-    """Whether a text is that one, as C compares strings: up to its first NUL."""
-    return text == word or text.startswith(word + b"\0")
+def equals_token(text: bytes, token: bytes) -> bool:
+    """Compares `text` with `token` like C's strcmp, ignoring everything from the first NUL byte."""
+    return text == token or text.startswith(token + b"\0")
 
 
-def count_option(words: tuple[bytes, ...]) -> int | None:
-    """[COUNT n], any number of times; None where it is not given. Raises CommandError."""
+def count_option(args: tuple[bytes, ...]) -> int | None:
+    """Parses [COUNT n] and returns the last value given, or None if absent. Raises CommandError."""
     count = None
-    for at in range(0, len(words), 2):
-        if words[at].lower() != b"count" or at + 1 == len(words):
+    for pos in range(0, len(args), 2):
+        if args[pos].lower() != b"count" or pos + 1 == len(args):
             raise CommandError(SYNTAX)
-        count = max(0, integer(words[at + 1]))
+        count = max(0, integer(args[pos + 1]))
     return count
 
 
 def counted_ids(
-    words: tuple[bytes, ...], at: int, not_positive: str, too_few: str
+    args: tuple[bytes, ...], pos: int, not_positive: str, too_few: str
 ) -> tuple[tuple[bytes, ...], int]:
-    """Ids behind their number, which stands at `at`; and where the words go on. Raises CommandError."""
-    count = integer_between(words[at], 1, INT64_MAX, not_positive)
-    if at + count >= len(words):
+    """Parses `numids id...` at index `pos`. Returns the IDs and the index after them. Raises CommandError."""
+    count = integer_between(args[pos], 1, INT64_MAX, not_positive)
+    if pos + count >= len(args):
         raise CommandError(too_few)
-    return words[at + 1 : at + 1 + count], at + 1 + count
+    return args[pos + 1 : pos + 1 + count], pos + 1 + count
 
 
-class Named:
-    """A group of a stream, with the key and the name that it was asked for by."""
+class GroupRef:
+    """A consumer group together with its name, its stream and the stream's key."""
 
     __slots__ = ("group", "key", "name", "stream")
 
@@ -87,12 +90,12 @@ class Named:
         self.group = group
 
 
-def group_of(stream: Stream | None, key: bytes, name: bytes, where: str = "") -> Named:
-    """The group of that name. Raises CommandError."""
+def group_of(stream: Stream | None, key: bytes, name: bytes, suffix: str = "") -> GroupRef:
+    """Looks up a consumer group. Raises a NOGROUP error, with `suffix` appended, if it does not exist."""
     group = None if stream is None else stream.groups.get(name)
     if stream is None or group is None:
         raise CommandError(
             b"NOGROUP No such key '%b' or consumer group '%b'%b"
-            % (c_string(key), c_string(name), where.encode())
+            % (c_string(key), c_string(name), suffix.encode())
         )
-    return Named(key, name, stream, group)
+    return GroupRef(key, name, stream, group)

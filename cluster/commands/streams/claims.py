@@ -1,4 +1,4 @@
-"""What is pending in a group, and taking it over from consumers that do not come back.
+"""XPENDING, XCLAIM and XAUTOCLAIM: inspect pending entries and transfer them between consumers.
 
 Source: https://redis.io/docs/latest/commands/?group=stream
 """
@@ -10,7 +10,7 @@ from typing import Final
 
 from starling.cluster.commands.arguments import integer, integer_between
 from starling.cluster.commands.streams.arguments import (
-    Named,
+    GroupRef,
     first_id,
     group_of,
     last_id,
@@ -31,34 +31,34 @@ _ID_BYTES: Final = 16
 _COUNT_DEFAULT: Final = 100
 _COUNT_MAX: Final = INT64_MAX // _ID_BYTES
 _RELEASED_IDLE_MS: Final = -1
-"""What XPENDING tells of an entry that nobody has."""
+"""The idle time that XPENDING reports for an entry without an owner, which XNACK has released."""
 _TRIES_FACTOR: Final = 10
-"""How many pending entries XAUTOCLAIM looks at for each that it may return."""
+"""XAUTOCLAIM scans at most this many times COUNT pending entries."""
 _ADDRESSABLE_BYTES: Final = 1 << 47
-"""Redis sets room for COUNT ids aside, and fails where no process can have so much."""
+"""Redis allocates space for COUNT IDs up front, and fails if that exceeds the address space."""
 
 
 @command("XPENDING", "key group filters=[min-idle-time=[IDLE min-idle-time:integer] start end count:integer"
          " [consumer]]", group="stream", since="5.0.0", flags="READONLY", keys="RO ACCESS",
          tips=("nondeterministic_output",),
-         complexity="O(log N + M) for M entries looked at of N, O(C) for C consumers without a range",
-         history=(("6.2.0", "The option IDLE, and intervals without their ends."),))  # fmt: skip
-def xpending(ctx: Context, key: bytes, name: bytes, *words: bytes) -> Reply:
-    """Tells what has been delivered to a group and not been acknowledged."""
-    if words and not 3 <= len(words) <= 6:
+         complexity="O(log N + M) for M entries scanned out of N, O(C) for C consumers without a range",
+         history=(("6.2.0", "Accepts IDLE and exclusive ranges."),))  # fmt: skip
+def xpending(ctx: Context, key: bytes, name: bytes, *args: bytes) -> Reply:
+    """Reports the entries that were delivered to a consumer group but not yet acknowledged."""
+    if args and not 3 <= len(args) <= 6:
         raise CommandError(SYNTAX)
-    query = _query(words) if words else None
-    named = group_of(ctx.db.typed(key, Stream), key, name)
-    return _summary(named) if query is None else _pending(ctx, named, query)
+    query = _parse_query(args) if args else None
+    ref = group_of(ctx.db.typed(key, Stream), key, name)
+    return _summary(ref) if query is None else _pending(ctx, ref, query)
 
 
-def _summary(named: Named) -> Reply:
-    pending = named.group.pending
+def _summary(ref: GroupRef) -> Reply:
+    pending = ref.group.pending
     if not len(pending):
         return [0, None, None, NULL_ARRAY]
     consumers: list[Reply] = [
         [consumer.name, b"%d" % len(consumer.pending)]
-        for consumer in named.group.sorted_consumers()
+        for consumer in ref.group.sorted_consumers()
         if len(consumer.pending)
     ]
     low, high = pending.id_bounds()
@@ -74,37 +74,37 @@ class _Query:
     consumer: bytes | None
 
 
-def _query(words: tuple[bytes, ...]) -> _Query:
+def _parse_query(args: tuple[bytes, ...]) -> _Query:
     idle_ms = 0
-    if words[0].lower() == b"idle":
-        idle_ms = integer(words[1])
-        words = words[2:]
-        if len(words) < 3:
+    if args[0].lower() == b"idle":
+        idle_ms = integer(args[1])
+        args = args[2:]
+        if len(args) < 3:
             raise CommandError(SYNTAX)
-    count = max(0, integer(words[2]))
-    low = first_id(words[0])
-    return _Query(low, last_id(words[1]), count, idle_ms, words[3] if len(words) > 3 else None)
+    count = max(0, integer(args[2]))
+    low = first_id(args[0])
+    return _Query(low, last_id(args[1]), count, idle_ms, args[3] if len(args) > 3 else None)
 
 
-def _pending(ctx: Context, named: Named, query: _Query) -> Reply:
+def _pending(ctx: Context, ref: GroupRef, query: _Query) -> Reply:
     owner = None
     if query.consumer is not None:
-        owner = named.group.consumers.get(query.consumer)
+        owner = ref.group.consumers.get(query.consumer)
         if owner is None:
             return []
     found: list[Reply] = []
-    for id_, pending in (owner or named.group).pending.items(query.low, query.high):
+    for id_, pending in (owner or ref.group).pending.items(query.low, query.high):
         if len(found) >= query.count:
             break
         if not _is_fresh(ctx, pending, query.idle_ms):
-            is_owned = pending.consumer is not named.group.unowned
+            is_owned = pending.consumer is not ref.group.unowned
             idle_ms = max(0, ctx.now_ms - pending.delivered_ms) if is_owned else _RELEASED_IDLE_MS
             found.append([format_id(id_), pending.consumer.name, idle_ms, pending.deliveries])
     return found
 
 
 def _is_fresh(ctx: Context, pending: PendingEntry, idle_ms: int) -> bool:
-    """Whether an entry has not been idle for so long; with 0 none is, wherever the clock has gone."""
+    """Whether an entry has been idle for less than `idle_ms`. False for 0, even if the clock went back."""
     return idle_ms != 0 and ctx.now_ms - pending.delivered_ms < idle_ms
 
 
@@ -113,25 +113,25 @@ def _is_fresh(ctx: Context, pending: PendingEntry, idle_ms: int) -> bool:
          group="stream", since="5.0.0", flags="WRITE FAST", keys="RW UPDATE",
          tips=("nondeterministic_output",),
          complexity="O(log N) for each id, for N entries pending in the group")  # fmt: skip
-def xclaim(ctx: Context, key: bytes, name: bytes, consumer: bytes, idle: bytes, *words: bytes) -> Reply:
-    """Makes pending entries a consumer's own, as if they had been delivered to it."""
-    named = group_of(ctx.db.typed(key, Stream), key, name)
-    claim = _claim(ctx, idle, words)
-    group, propagated = named.group, []
-    moved_on = claim.last_id > group.last_id
+def xclaim(ctx: Context, key: bytes, name: bytes, consumer: bytes, idle: bytes, *args: bytes) -> Reply:
+    """Transfers pending entries to a consumer, as if they had been delivered to it."""
+    ref = group_of(ctx.db.typed(key, Stream), key, name)
+    claim = _parse_claim(ctx, idle, args)
+    group, propagated = ref.group, []
+    last_id_advanced = claim.last_id > group.last_id
     group.last_id = max(group.last_id, claim.last_id)
     owner: Consumer | None = None
     reply: list[Reply] = []
     for text, id_ in claim.ids:
-        pending, items = group.pending.get(id_), named.stream.entry(id_)
+        pending, items = group.pending.get(id_), ref.stream.entry(id_)
         if items is None and pending is not None:
-            propagated.append(claim_command(named, text, pending))
+            propagated.append(claim_command(ref, text, pending))
             group.acknowledge(id_)
         if items is None or (pending is None and not claim.force):
             continue
         if pending is not None and _is_fresh(ctx, pending, claim.idle_ms):
             continue
-        owner = owner or _owner(ctx, named, consumer, claim.delivered_ms)
+        owner = owner or _owner(ctx, ref, consumer, claim.delivered_ms)
         if pending is None:
             pending = group.deliver(id_, owner, ctx.now_ms)
         group.assign(id_, pending, owner, claim.delivered_ms)
@@ -139,33 +139,33 @@ def xclaim(ctx: Context, key: bytes, name: bytes, consumer: bytes, idle: bytes, 
             pending.deliveries = claim.deliveries
         elif not claim.just_id:
             pending.count()
-        reply.append(_shown(id_, items, just_id=claim.just_id))
-        propagated.append(claim_command(named, text, pending))
-    if moved_on and not propagated:
-        propagated.append(set_id_command(named))
+        reply.append(_entry_reply(id_, items, just_id=claim.just_id))
+        propagated.append(claim_command(ref, text, pending))
+    if last_id_advanced and not propagated:
+        propagated.append(set_id_command(ref))
     ctx.server.dirty += len(propagated)
     ctx.propagate_instead(propagated)
     return reply
 
 
-def _shown(id_: int, items: Items, *, just_id: bool) -> Reply:
+def _entry_reply(id_: int, items: Items, *, just_id: bool) -> Reply:
     return format_id(id_) if just_id else [format_id(id_), [*items]]
 
 
-def _owner(ctx: Context, named: Named, name: bytes, delivered_ms: int) -> Consumer:
-    """The consumer that claims something, made where it is not there; it has been seen now."""
+def _owner(ctx: Context, ref: GroupRef, name: bytes, delivered_ms: int) -> Consumer:
+    """Returns the claiming consumer, creating it if needed, and updates its seen time."""
     if not name and not delivered_ms and ctx.session.kind is Kind.PRIMARY:
-        return named.group.unowned  # XNACK is propagated so
-    found = named.group.consumers.get(name)
+        return ref.group.unowned  # this is how XNACK is propagated
+    found = ref.group.consumers.get(name)
     if found is None:
-        return add_consumer(ctx, named.key, named.group, name)
+        return add_consumer(ctx, ref.key, ref.group, name)
     found.seen_ms = ctx.now_ms
     return found
 
 
 @dataclass(slots=True)
 class _Claim:
-    """What XCLAIM is asked for. `deliveries` is None where it is not given; times are unix milliseconds."""
+    """XCLAIM's arguments. `deliveries` is RETRYCOUNT or None; `delivered_ms` is a Unix time."""
 
     idle_ms: int
     ids: list[tuple[bytes, int]]
@@ -176,30 +176,30 @@ class _Claim:
     last_id: int = 0
 
 
-def _claim(ctx: Context, idle: bytes, words: tuple[bytes, ...]) -> _Claim:
+def _parse_claim(ctx: Context, idle: bytes, args: tuple[bytes, ...]) -> _Claim:
     idle_ms = integer(idle, "ERR Invalid min-idle-time argument for XCLAIM")
     claim = _Claim(max(0, idle_ms), [], ctx.now_ms)
-    for text in words:
+    for text in args:
         try:
             claim.ids.append((text, stream_id(text)))
         except CommandError:
             break
-    rest = iter(words[len(claim.ids) :])
-    for word in rest:
-        name = word.lower()
+    rest = iter(args[len(claim.ids) :])
+    for arg in rest:
+        name = arg.lower()
         if name == b"force":
             claim.force = True
         elif name == b"justid":
             claim.just_id = True
         else:
-            _claim_option(ctx, claim, word, next(rest, None))
+            _claim_option(ctx, claim, arg, next(rest, None))
     return claim
 
 
-def _claim_option(ctx: Context, claim: _Claim, word: bytes, value: bytes | None) -> None:
-    name = word.upper()
+def _claim_option(ctx: Context, claim: _Claim, arg: bytes, value: bytes | None) -> None:
+    name = arg.upper()
     if value is None or name not in (b"IDLE", b"TIME", b"RETRYCOUNT", b"LASTID"):
-        raise CommandError(b"ERR Unrecognized XCLAIM option '%b'" % c_string(word))
+        raise CommandError(b"ERR Unrecognized XCLAIM option '%b'" % c_string(arg))
     if name == b"LASTID":
         claim.last_id = stream_id(value)
         return
@@ -208,56 +208,57 @@ def _claim_option(ctx: Context, claim: _Claim, word: bytes, value: bytes | None)
         claim.deliveries = number if number >= 0 else None
         return
     at_ms = ctx.now_ms - number if name == b"IDLE" else number
-    # A client may be a little ahead of our clock; that is no reason to refuse.
+    # The client's clock may be slightly ahead of ours, so use the current time instead of failing.
     claim.delivered_ms = at_ms if 0 <= at_ms <= ctx.now_ms else ctx.now_ms
 
 
 @command("XAUTOCLAIM", "key group consumer min-idle-time start [COUNT count:integer] [JUSTID]",
          group="stream", since="6.2.0", flags="WRITE FAST", keys="RW DELETE",
          tips=("nondeterministic_output",), complexity="O(N) for N given by COUNT",
-         history=(("7.0.0", "The reply has the ids too that are gone from the stream."),))  # fmt: skip
+         history=(("7.0.0", "The reply also lists the IDs of deleted entries."),))  # fmt: skip
 def xautoclaim(ctx: Context, key: bytes, name: bytes, consumer: bytes, idle: bytes, start: bytes,
-               *words: bytes) -> Reply:  # fmt: skip
-    """Makes pending entries that have waited for long a consumer's own, beginning at an id."""
-    value = ctx.db.get(key)  # before the options are read, as in Redis: a miss is an event
-    claim = _auto_claim(idle, start, words)
+               *args: bytes) -> Reply:  # fmt: skip
+    """Transfers idle pending entries to a consumer, scanning from a start ID."""
+    # As in Redis, look up the key before parsing the options, because a miss fires a keyspace event.
+    value = ctx.db.get(key)
+    claim = _parse_auto_claim(idle, start, args)
     if value is not None and not isinstance(value, Stream):
         raise CommandError(WRONG_TYPE)
-    named = group_of(value, key, name)
+    ref = group_of(value, key, name)
     if claim.count * _ID_BYTES >= _ADDRESSABLE_BYTES:
         raise CommandError("ERR Insufficient memory, failed allocating transient memory, COUNT too high.")
     owner: Consumer | None = None
     claimed: list[Reply] = []
-    gone: list[int] = []
+    deleted: list[int] = []
     propagated: list[list[bytes]] = []
-    following, tries = 0, claim.count * _TRIES_FACTOR
-    for id_, pending in named.group.pending.items(claim.start):
-        if not tries or len(claimed) + len(gone) == claim.count:
-            following = id_
+    next_start, tries = 0, claim.count * _TRIES_FACTOR
+    for id_, pending in ref.group.pending.items(claim.start):
+        if not tries or len(claimed) + len(deleted) == claim.count:
+            next_start = id_
             break
         tries -= 1
-        items = named.stream.entry(id_)
+        items = ref.stream.entry(id_)
         if items is None:
-            gone.append(id_)
+            deleted.append(id_)
         elif _is_fresh(ctx, pending, claim.idle_ms):
             continue
         else:
-            owner = owner or _owner(ctx, named, consumer, ctx.now_ms)
-            named.group.assign(id_, pending, owner, ctx.now_ms)
+            owner = owner or _owner(ctx, ref, consumer, ctx.now_ms)
+            ref.group.assign(id_, pending, owner, ctx.now_ms)
             if not claim.just_id:
                 pending.count()
-            claimed.append(_shown(id_, items, just_id=claim.just_id))
-        propagated.append(claim_command(named, format_id(id_), pending))
-    for id_ in gone:
-        named.group.acknowledge(id_)
+            claimed.append(_entry_reply(id_, items, just_id=claim.just_id))
+        propagated.append(claim_command(ref, format_id(id_), pending))
+    for id_ in deleted:
+        ref.group.acknowledge(id_)
     ctx.server.dirty += len(propagated)
     ctx.propagate_instead(propagated)
-    return [format_id(following), claimed, [format_id(id_) for id_ in gone]]
+    return [format_id(next_start), claimed, [format_id(id_) for id_ in deleted]]
 
 
 @dataclass(slots=True)
 class _AutoClaim:
-    """What XAUTOCLAIM is asked for."""
+    """The parsed arguments of XAUTOCLAIM."""
 
     idle_ms: int
     start: int
@@ -265,12 +266,12 @@ class _AutoClaim:
     just_id: bool = False
 
 
-def _auto_claim(idle: bytes, start: bytes, words: tuple[bytes, ...]) -> _AutoClaim:
+def _parse_auto_claim(idle: bytes, start: bytes, args: tuple[bytes, ...]) -> _AutoClaim:
     idle_ms = integer(idle, "ERR Invalid min-idle-time argument for XAUTOCLAIM")
     claim = _AutoClaim(max(0, idle_ms), first_id(start))
-    rest = iter(words)
-    for word in rest:
-        name = word.lower()
+    rest = iter(args)
+    for arg in rest:
+        name = arg.lower()
         count = next(rest, None) if name == b"count" else None
         if count is not None:
             claim.count = integer_between(count, 1, _COUNT_MAX, "ERR COUNT must be > 0")

@@ -1,4 +1,4 @@
-"""Streams: adding, reading by range, removing. Groups of consumers are in stream_groups and its neighbours.
+"""Stream commands that add, read and delete entries. Consumer groups are in groups.py.
 
 Source: https://redis.io/docs/latest/commands/?group=stream
 """
@@ -10,9 +10,9 @@ from typing import Final
 from starling.cluster.commands.arguments import integer
 from starling.cluster.commands.collections import wrong_arity
 from starling.cluster.commands.streams.arguments import count_option, first_id, last_id, stream_id
-from starling.cluster.commands.streams.producers import Message, earlier_entry, message_of, remember
-from starling.cluster.commands.streams.removal import REFERENCES
-from starling.cluster.commands.streams.trimming import Options, parse_options, trim_stream
+from starling.cluster.commands.streams.deletion import REFERENCES
+from starling.cluster.commands.streams.idempotency import Message, earlier_entry, message_of, remember
+from starling.cluster.commands.streams.trimming import AddTrimOptions, parse_options, trim_stream
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import NO_SUCH_KEY, SYNTAX, CommandError
@@ -30,20 +30,20 @@ _EXHAUSTED: Final = "ERR The stream has exhausted the last possible ID, unable t
 
 @command("XADD", f"key [NOMKSTREAM] {REFERENCES} {_MESSAGE} trim=[{_TRIM}] id_or_auto={{auto_id='*' | id}}"
          " field_value={field value}+", group="stream", since="5.0.0", flags="WRITE DENYOOM FAST",
-         keys="RW UPDATE # An update, because it may trim", tips=("nondeterministic_output",),
+         keys="RW UPDATE # UPDATE because it may trim the stream", tips=("nondeterministic_output",),
          complexity="O(1), O(N) where N entries are trimmed",
-         history=(("6.2.0", "The options NOMKSTREAM, MINID and LIMIT."),
-                  ("7.0.0", "An id of the form <ms>-*."),
-                  ("8.2.0", "The options KEEPREF, DELREF and ACKED."),
-                  ("8.6.0", "The options IDMP and IDMPAUTO.")))  # fmt: skip
-def xadd(ctx: Context, key: bytes, *words: bytes) -> Reply:
-    """Appends an entry to a stream, which is made where there is none."""
-    return _add(ctx, key, words)
+         history=(("6.2.0", "Accepts NOMKSTREAM, MINID and LIMIT."),
+                  ("7.0.0", "Accepts IDs of the form <ms>-*."),
+                  ("8.2.0", "Accepts KEEPREF, DELREF and ACKED."),
+                  ("8.6.0", "Accepts IDMP and IDMPAUTO.")))  # fmt: skip
+def xadd(ctx: Context, key: bytes, *args: bytes) -> Reply:
+    """Appends an entry to a stream, creating the stream if needed."""
+    return _add(ctx, key, args)
 
 
-def _add(ctx: Context, key: bytes, words: tuple[bytes, ...]) -> Reply:
+def _add(ctx: Context, key: bytes, args: tuple[bytes, ...]) -> Reply:
     options = parse_options(ctx, True)
-    items = words[options.id_at - 1 :]
+    items = args[options.id_pos - 1 :]
     if len(items) < 2 or len(items) % 2:
         raise wrong_arity("xadd")
     if options.id_ == 0 and options.has_seq:
@@ -70,8 +70,8 @@ def _add(ctx: Context, key: bytes, words: tuple[bytes, ...]) -> Reply:
     return text
 
 
-def _next_id(ctx: Context, top_id: int, options: Options) -> int:
-    """The id that a new entry gets behind the one at the top. Raises CommandError."""
+def _next_id(ctx: Context, top_id: int, options: AddTrimOptions) -> int:
+    """Returns the ID for a new entry, which must be greater than `top_id`. Raises CommandError."""
     if top_id == ID_MAX:
         raise CommandError(_EXHAUSTED)
     if options.id_ is None:
@@ -85,31 +85,31 @@ def _next_id(ctx: Context, top_id: int, options: Options) -> int:
 
 
 def _added(
-    ctx: Context, key: bytes, stream: Stream, options: Options, id_: bytes, message: Message | None
+    ctx: Context, key: bytes, stream: Stream, options: AddTrimOptions, id_: bytes, message: Message | None
 ) -> None:
-    """Trims, tells and propagates, with the id and the trimming as they have come out."""
+    """Finishes XADD: fires events, trims, and propagates the command with the actual ID and trim result."""
     ctx.changed(key, b"xadd")
-    told: list[list[bytes]] = []
+    propagated: list[list[bytes]] = []
     if options.trim is not None:
-        removed, told = trim_stream(key, stream, options.trim, options.references)
+        removed, propagated = trim_stream(key, stream, options.trim, options.references)
         if removed:
             ctx.changed(key, b"xtrim", 0)
     if message is not None:
-        told += remember(ctx, key, stream, message)
-    is_rewritten = options.id_ is None or not options.has_seq or options.trim or options.has_newer_words()
+        propagated += remember(ctx, key, stream, message)
+    is_rewritten = options.id_ is None or not options.has_seq or options.trim or options.has_newer_options()
     if is_rewritten and ctx.server.propagates():
         argv = [*ctx.argv]
-        argv[options.id_at] = id_
-        ctx.rewritten = [options.rewritten(argv, stream), *told]
+        argv[options.id_pos] = id_
+        ctx.rewritten = [options.rewritten(argv, stream), *propagated]
 
 
 @command("XTRIM", f"key trim={{{_TRIM}}} {REFERENCES}", group="stream", since="5.0.0", flags="WRITE",
          keys="RW DELETE", tips=("nondeterministic_output",),
          complexity="O(N) where N entries are trimmed",
-         history=(("6.2.0", "The options MINID and LIMIT."),
-                  ("8.2.0", "The options KEEPREF, DELREF and ACKED.")))  # fmt: skip
-def xtrim(ctx: Context, key: bytes, *_words: bytes) -> Reply:
-    """Removes the oldest entries of a stream: all but so many, or those below an id."""
+         history=(("6.2.0", "Accepts MINID and LIMIT."),
+                  ("8.2.0", "Accepts KEEPREF, DELREF and ACKED.")))  # fmt: skip
+def xtrim(ctx: Context, key: bytes, *_args: bytes) -> Reply:
+    """Removes a stream's oldest entries, down to a maximum length or a minimum ID."""
     return _trim(ctx, key)
 
 
@@ -119,17 +119,17 @@ def _trim(ctx: Context, key: bytes) -> int:
     trim = options.trim
     if stream is None or trim is None:
         return 0
-    deleted, told = trim_stream(key, stream, trim, options.references)
+    deleted, propagated = trim_stream(key, stream, trim, options.references)
     if deleted:
         ctx.changed(key, b"xtrim", deleted)
-        ctx.rewritten = told or [options.rewritten([*ctx.argv], stream)]
+        ctx.rewritten = propagated or [options.rewritten([*ctx.argv], stream)]
     return deleted
 
 
 @command("XDEL", "key id+", group="stream", since="5.0.0", flags="WRITE FAST", keys="RW DELETE",
          complexity="O(log N) for each entry removed")  # fmt: skip
 def xdel(ctx: Context, key: bytes, *ids: bytes) -> Reply:
-    """Removes entries of a stream by their ids; the reply is how many were there."""
+    """Deletes stream entries by ID and returns how many existed."""
     stream = ctx.db.typed_for_write(key, Stream)
     if stream is None:
         return 0
@@ -141,24 +141,24 @@ def xdel(ctx: Context, key: bytes, *ids: bytes) -> Reply:
 
 @command("XLEN", "key", group="stream", since="5.0.0", flags="READONLY FAST", keys="RO")
 def xlen(ctx: Context, key: bytes) -> Reply:
-    """How many entries a stream has."""
+    """Counts the entries of a stream."""
     stream = ctx.db.typed(key, Stream)
     return 0 if stream is None else len(stream)
 
 
 @command("XRANGE", "key start end [COUNT count:integer]", group="stream", since="5.0.0", flags="READONLY",
          keys="RO ACCESS", complexity="O(log N + M) for M entries returned of N",
-         history=(("6.2.0", "Intervals without their ends."),))  # fmt: skip
+         history=(("6.2.0", "Accepts exclusive ranges."),))  # fmt: skip
 def xrange(ctx: Context, key: bytes, start: bytes, end: bytes, *options: bytes) -> Reply:
-    """The entries of a stream between two ids."""
+    """Returns the stream entries between two IDs."""
     return _range(ctx, key, (first_id(start), last_id(end)), options, reverse=False)
 
 
 @command("XREVRANGE", "key end start [COUNT count:integer]", group="stream", since="5.0.0", flags="READONLY",
          keys="RO ACCESS", complexity="O(log N + M) for M entries returned of N",
-         history=(("6.2.0", "Intervals without their ends."),))  # fmt: skip
+         history=(("6.2.0", "Accepts exclusive ranges."),))  # fmt: skip
 def xrevrange(ctx: Context, key: bytes, end: bytes, start: bytes, *options: bytes) -> Reply:
-    """The entries of a stream between two ids, the last ones first."""
+    """Returns the stream entries between two IDs, newest first."""
     low = first_id(start)
     return _range(ctx, key, (low, last_id(end)), options, reverse=True)
 
@@ -178,9 +178,9 @@ def _range(
 @command("XSETID", "key last-id entries_added=[ENTRIESADDED entries_added:integer]"
          " max_deleted_entry_id=[MAXDELETEDID max_deleted_entry_id]",
          group="stream", since="5.0.0", flags="WRITE DENYOOM FAST", keys="RW UPDATE",
-         history=(("7.0.0", "The options ENTRIESADDED and MAXDELETEDID."),))  # fmt: skip
+         history=(("7.0.0", "Accepts ENTRIESADDED and MAXDELETEDID."),))  # fmt: skip
 def xsetid(ctx: Context, key: bytes, top: bytes, *options: bytes) -> Reply:
-    """Sets a stream's last id, as a replica is told to."""
+    """Sets a stream's last ID; mainly used by replication."""
     id_ = stream_id(top)
     entries_added, max_deleted_id = _setid_options(options, id_)
     stream = ctx.db.typed_for_write(key, Stream)
@@ -204,16 +204,16 @@ def xsetid(ctx: Context, key: bytes, top: bytes, *options: bytes) -> Reply:
 
 def _setid_options(options: tuple[bytes, ...], top_id: int) -> tuple[int | None, int]:
     entries_added, max_deleted_id = None, 0
-    for at in range(0, len(options), 2):
-        word = options[at].lower()
-        if at + 1 == len(options) or word not in (b"entriesadded", b"maxdeletedid"):
+    for pos in range(0, len(options), 2):
+        arg = options[pos].lower()
+        if pos + 1 == len(options) or arg not in (b"entriesadded", b"maxdeletedid"):
             raise CommandError(SYNTAX)
-        if word == b"entriesadded":
-            entries_added = integer(options[at + 1])
+        if arg == b"entriesadded":
+            entries_added = integer(options[pos + 1])
             if entries_added < 0:
                 raise CommandError("ERR entries_added must be positive")
         else:
-            max_deleted_id = stream_id(options[at + 1])
+            max_deleted_id = stream_id(options[pos + 1])
             if top_id < max_deleted_id:
                 raise CommandError(
                     "ERR The ID specified in XSETID is smaller than the provided max_deleted_entry_id"

@@ -1,4 +1,4 @@
-"""Consumer groups: making and removing them and their consumers, and acknowledging.
+"""XGROUP and XACK: manage consumer groups and consumers, and acknowledge entries.
 
 Source: https://redis.io/docs/latest/commands/?group=stream
 """
@@ -8,12 +8,12 @@ from __future__ import annotations
 from starling.cluster.commands.arguments import integer
 from starling.cluster.commands.helptext import help_of, wrong_subcommand
 from starling.cluster.commands.streams.arguments import (
-    Named,
-    is_word,
+    GroupRef,
+    equals_token,
     loose_id,
     stream_id,
 )
-from starling.cluster.commands.streams.producers import NOTE, take_note
+from starling.cluster.commands.streams.idempotency import RESERVED_GROUP, apply_record
 from starling.cluster.server.context import Context
 from starling.cluster.session.session import Kind
 from starling.cluster.spec.command import command, container
@@ -30,24 +30,24 @@ _NO_STREAM = (
 )
 _CREATE_OPTIONS_MAX = 3
 
-_HISTORY = (("7.0.0", "The option ENTRIESREAD."),)
+_HISTORY = (("7.0.0", "Accepts ENTRIESREAD."),)
 _ENTRIES_READ = "entries_read=[ENTRIESREAD entries_read:integer]"
 _ID = "id={id | new_id='$'}"
 
-container("XGROUP", "Makes and removes consumer groups", group="stream", since="5.0.0")
+container("XGROUP", "Manages consumer groups", group="stream", since="5.0.0")
 
 
 @command("XGROUP CREATE", f"key groupname {_ID} [MKSTREAM] {_ENTRIES_READ}", group="stream", since="5.0.0",
          flags="WRITE DENYOOM", keys="RW INSERT", history=_HISTORY)  # fmt: skip
-def create(ctx: Context, key: bytes, name: bytes, last: bytes, *words: bytes) -> Reply:
-    """Makes a consumer group, which is to read what comes behind an id."""
-    makes_stream, entries_read = _options(ctx, words, takes_mkstream=True)
+def create(ctx: Context, key: bytes, name: bytes, last: bytes, *args: bytes) -> Reply:
+    """Creates a consumer group that starts reading after the given ID."""
+    makes_stream, entries_read = _options(ctx, args, takes_mkstream=True)
     stream = ctx.db.typed_for_write(key, Stream)
     if stream is None and not makes_stream:
         raise CommandError(_NO_STREAM)
-    if len(words) > _CREATE_OPTIONS_MAX:
+    if len(args) > _CREATE_OPTIONS_MAX:
         raise wrong_subcommand(ctx)
-    if not is_word(last, b"$"):
+    if not equals_token(last, b"$"):
         id_ = stream_id(last)
     else:
         id_ = 0 if stream is None else stream.last_id
@@ -65,13 +65,13 @@ def create(ctx: Context, key: bytes, name: bytes, last: bytes, *words: bytes) ->
 
 @command("XGROUP SETID", f"key groupname {_ID} {_ENTRIES_READ}", group="stream", since="5.0.0", flags="WRITE",
          keys="RW UPDATE", history=_HISTORY)  # fmt: skip
-def set_id(ctx: Context, key: bytes, name: bytes, last: bytes, *words: bytes) -> Reply:
-    """Sets the last id that a group has been delivered."""
-    _, entries_read = _options(ctx, words, takes_mkstream=False)
+def set_id(ctx: Context, key: bytes, name: bytes, last: bytes, *args: bytes) -> Reply:
+    """Sets a consumer group's last delivered ID."""
+    _, entries_read = _options(ctx, args, takes_mkstream=False)
     stream, group = _group(ctx, key, name)
-    if len(words) not in (0, 2):
+    if len(args) not in (0, 2):
         raise wrong_subcommand(ctx)
-    group.last_id = stream.last_id if is_word(last, b"$") else loose_id(last)
+    group.last_id = stream.last_id if equals_token(last, b"$") else loose_id(last)
     group.entries_read = entries_read
     ctx.metadata_changed(key, b"xgroup-setid")
     return OK
@@ -80,7 +80,7 @@ def set_id(ctx: Context, key: bytes, name: bytes, last: bytes, *words: bytes) ->
 @command("XGROUP DESTROY", "key groupname", group="stream", since="5.0.0", flags="WRITE", keys="RW DELETE",
          complexity="O(N) for N pending entries of the group")  # fmt: skip
 def destroy(ctx: Context, key: bytes, name: bytes) -> Reply:
-    """Removes a group."""
+    """Deletes a consumer group."""
     stream = _stream(ctx, key)
     if stream.groups.pop(name, None) is None:
         return 0
@@ -93,7 +93,7 @@ def destroy(ctx: Context, key: bytes, name: bytes) -> Reply:
 @command("XGROUP CREATECONSUMER", "key groupname consumername", group="stream", since="6.2.0",
          flags="WRITE DENYOOM", keys="RW INSERT")  # fmt: skip
 def create_consumer(ctx: Context, key: bytes, name: bytes, consumer: bytes) -> Reply:
-    """Makes a consumer of a group."""
+    """Adds a consumer to a group."""
     _, group = _group(ctx, key, name)
     if consumer in group.consumers:
         return 0
@@ -104,7 +104,7 @@ def create_consumer(ctx: Context, key: bytes, name: bytes, consumer: bytes) -> R
 @command("XGROUP DELCONSUMER", "key groupname consumername", group="stream", since="5.0.0", flags="WRITE",
          keys="RW DELETE")  # fmt: skip
 def delete_consumer(ctx: Context, key: bytes, name: bytes, consumer: bytes) -> Reply:
-    """Removes a consumer of a group; the reply is how many entries it had pending."""
+    """Deletes a consumer from a group and returns how many pending entries it had."""
     _, group = _group(ctx, key, name)
     if consumer not in group.consumers:
         return 0
@@ -122,11 +122,11 @@ def help_(_ctx: Context) -> Reply:
 @command("XACK", "key group id+", group="stream", since="5.0.0", flags="WRITE FAST", keys="RW UPDATE",
          complexity="O(log N) for each id")  # fmt: skip
 def xack(ctx: Context, key: bytes, name: bytes, *ids: bytes) -> Reply:
-    """Says that entries have been dealt with: they are no longer pending. The reply is how many were."""
+    """Acknowledges pending entries and returns how many were pending."""
     stream = ctx.db.typed(key, Stream)
     group = None if stream is None else stream.groups.get(name)
-    if stream is not None and name == NOTE and ctx.session.kind is Kind.PRIMARY:
-        take_note(ctx, stream, ids)
+    if stream is not None and name == RESERVED_GROUP and ctx.session.kind is Kind.PRIMARY:
+        apply_record(ctx, stream, ids)
     if group is None:
         return 0
     acknowledged = sum([group.acknowledge(id_) for id_ in [stream_id(text) for text in ids]])
@@ -135,35 +135,35 @@ def xack(ctx: Context, key: bytes, name: bytes, *ids: bytes) -> Reply:
 
 
 def add_consumer(ctx: Context, key: bytes, group: Group, name: bytes) -> Consumer:
-    """Makes a consumer that is not there, and tells of it."""
+    """Creates a new consumer and fires the keyspace event."""
     ctx.metadata_changed(key, b"xgroup-createconsumer")
     return group.add_consumer(name, ctx.now_ms)
 
 
-def claim_command(named: Named, id_: bytes, pending: PendingEntry) -> list[bytes]:
-    """What a replica is to be told of a pending entry: whose it is, since when, and how far the group is.
+def claim_command(ref: GroupRef, id_: bytes, pending: PendingEntry) -> list[bytes]:
+    """Builds the XCLAIM that replicates a pending entry: its owner, delivery time and the group's last ID.
 
-    JUSTID spares it looking the entry up; FORCE makes it pending whether or not it was.
+    JUSTID saves the replica from reading the entry. FORCE makes the entry pending even if it was not.
     """
-    owner, last = pending.consumer.name, format_id(named.group.last_id)
+    owner, last = pending.consumer.name, format_id(ref.group.last_id)
     when = [b"TIME", integer_text(pending.delivered_ms), b"RETRYCOUNT", integer_text(pending.deliveries)]
-    return [b"XCLAIM", named.key, named.name, owner, b"0", id_, *when, b"FORCE", b"JUSTID", b"LASTID", last]
+    return [b"XCLAIM", ref.key, ref.name, owner, b"0", id_, *when, b"FORCE", b"JUSTID", b"LASTID", last]
 
 
-def set_id_command(named: Named) -> list[bytes]:
-    """What a replica is to be told of how far a group is."""
-    read = named.group.entries_read
-    last = format_id(named.group.last_id)
+def set_id_command(ref: GroupRef) -> list[bytes]:
+    """Builds the XGROUP SETID that replicates a group's last delivered ID and read counter."""
+    read = ref.group.entries_read
+    last = format_id(ref.group.last_id)
     count = b"%d" % (-1 if read is None else read)
-    return [b"XGROUP", b"SETID", named.key, named.name, last, b"ENTRIESREAD", count]
+    return [b"XGROUP", b"SETID", ref.key, ref.name, last, b"ENTRIESREAD", count]
 
 
-def _options(ctx: Context, words: tuple[bytes, ...], *, takes_mkstream: bool) -> tuple[bool, int | None]:
-    """[MKSTREAM] [ENTRIESREAD n]. Raises CommandError."""
+def _options(ctx: Context, args: tuple[bytes, ...], *, takes_mkstream: bool) -> tuple[bool, int | None]:
+    """Parses [MKSTREAM] [ENTRIESREAD n]. Raises CommandError."""
     makes_stream, entries_read = False, -1
-    rest = iter(words)
-    for word in rest:
-        name = word.lower()
+    rest = iter(args)
+    for arg in rest:
+        name = arg.lower()
         count = next(rest, None) if name == b"entriesread" else None
         if takes_mkstream and name == b"mkstream":
             makes_stream = True
@@ -192,7 +192,7 @@ def _group(ctx: Context, key: bytes, name: bytes) -> tuple[Stream, Group]:
 
 
 def no_group(key: bytes, name: bytes) -> CommandError:
-    """For a stream that has no such group."""
+    """Returns the NOGROUP error for a stream that exists but lacks the group."""
     return CommandError(
         b"NOGROUP No such consumer group '%b' for key name '%b'" % (c_string(name), c_string(key))
     )

@@ -1,4 +1,4 @@
-"""XINFO: what a stream, its groups and their consumers look like inside.
+"""The XINFO subcommands, which describe a stream, its consumer groups and their consumers.
 
 Source: https://redis.io/docs/latest/commands/?group=stream
 """
@@ -24,32 +24,32 @@ from starling.protocol.stream_id import ID_MAX, format_id
 _COUNT_DEFAULT = 10
 _ID_BYTES = 16
 
-container("XINFO", "Tells of streams and their consumer groups", group="stream", since="5.0.0")
+container("XINFO", "Inspects streams and consumer groups", group="stream", since="5.0.0")
 
 
 @command("XINFO STREAM", "key [FULL([COUNT count:integer])]", group="stream", since="5.0.0",
          flags="READONLY", keys="RO ACCESS", complexity="O(N) for a stream of N nodes",
-         history=(("6.0.0", "The option FULL."),
-                  ("7.0.0", "What was deleted and added, entries-read and lag."),
-                  ("8.6.0", "What is remembered of producers."),
-                  ("8.8.0", "nacked-count.")))  # fmt: skip
-def stream_(ctx: Context, key: bytes, *words: bytes) -> Reply:
-    """Tells of a stream."""
+         history=(("6.0.0", "Accepts FULL."),
+                  ("7.0.0", "Adds max-deleted-entry-id, entries-added, entries-read and lag."),
+                  ("8.6.0", "Adds the idempotency fields."),
+                  ("8.8.0", "Adds nacked-count.")))  # fmt: skip
+def stream_(ctx: Context, key: bytes, *args: bytes) -> Reply:
+    """Returns a stream's length, IDs and other details."""
     stream = _stream(ctx, key)
-    if not words:
+    if not args:
         return _brief(stream, ctx.now_ms)
-    full, count = words[0].lower() == b"full", _COUNT_DEFAULT
-    if not full or len(words) not in (1, 3) or (len(words) == 3 and words[1].lower() != b"count"):
+    full, count = args[0].lower() == b"full", _COUNT_DEFAULT
+    if not full or len(args) not in (1, 3) or (len(args) == 3 and args[1].lower() != b"count"):
         raise wrong_subcommand(ctx)
-    if len(words) == 3:
-        count = integer(words[2])
+    if len(args) == 3:
+        count = integer(args[2])
     return _full(stream, _COUNT_DEFAULT if count < 0 else count, ctx.now_ms)
 
 
 @command("XINFO GROUPS", "key", group="stream", since="5.0.0", flags="READONLY", keys="RO ACCESS",
-         history=(("7.0.0", "entries-read and lag."),))  # fmt: skip
+         history=(("7.0.0", "Adds entries-read and lag."),))  # fmt: skip
 def groups(ctx: Context, key: bytes) -> Reply:
-    """Lists the groups of a stream."""
+    """Lists the consumer groups of a stream."""
     stream = _stream(ctx, key)
     return [
         {
@@ -94,9 +94,9 @@ def _stream(ctx: Context, key: bytes) -> Stream:
     return stream
 
 
-def _head(stream: Stream, now_ms: int) -> dict[bytes, Reply]:
+def _common_fields(stream: Stream, now_ms: int) -> dict[bytes, Reply]:
     ids = stream.node_ids()
-    told: dict[bytes, Reply] = {
+    fields: dict[bytes, Reply] = {
         b"length": len(stream),
         b"radix-tree-keys": len(ids),
         b"radix-tree-nodes": radix_tree_nodes(ids),
@@ -106,12 +106,16 @@ def _head(stream: Stream, now_ms: int) -> dict[bytes, Reply]:
         b"recorded-first-entry-id": format_id(stream.first_id),
     }
     if stream.producers is not None:
-        told |= _of_producers(stream.producers, now_ms)
-    return told
+        fields |= _idempotency_fields(stream.producers, now_ms)
+    return fields
 
 
-def _of_producers(producers: Producers, now_ms: int) -> dict[bytes, Reply]:
-    """Redis tells this of every stream since 8.6; here one that has nothing to do with it looks as in 7.0."""
+def _idempotency_fields(producers: Producers, now_ms: int) -> dict[bytes, Reply]:
+    """Returns the idempotency fields of XINFO STREAM.
+
+    Redis 8.6 reports them for every stream. Starling omits them unless the stream uses idempotent XADD, so
+    that other streams look as in Redis 7.0.
+    """
     tracked, messages = producers.tracked(now_ms)
     return {
         b"idmp-duration": producers.duration_s,
@@ -125,7 +129,7 @@ def _of_producers(producers: Producers, now_ms: int) -> dict[bytes, Reply]:
 
 def _brief(stream: Stream, now_ms: int) -> Reply:
     return {
-        **_head(stream, now_ms),
+        **_common_fields(stream, now_ms),
         b"groups": len(stream.groups),
         b"first-entry": _one(stream.range_reply(0, ID_MAX, 1)),
         b"last-entry": _one(stream.range_reply(0, ID_MAX, 1, reverse=True)),
@@ -137,9 +141,9 @@ def _one(entries: list[Reply]) -> Reply:
 
 
 def _full(stream: Stream, count: int, now_ms: int) -> Reply:
-    """As XINFO STREAM FULL tells it, at most `count` (0: all) of each kind of entries."""
+    """Builds the XINFO STREAM FULL reply, with at most `count` items in each list of entries (0: all)."""
     return {
-        **_head(stream, now_ms),
+        **_common_fields(stream, now_ms),
         b"entries": stream.range_reply(0, ID_MAX, count or -1),
         b"groups": [_full_group(stream, name, group, count) for name, group in stream.sorted_groups()],
     }
@@ -175,27 +179,28 @@ def _full_consumer(consumer: Consumer, count: int) -> Reply:
 
 
 def _first(items: Iterable[tuple[int, PendingEntry]], count: int) -> Iterable[tuple[int, PendingEntry]]:
-    return (item for at, item in zip(range(count), items, strict=False)) if count else items
+    return (item for pos, item in zip(range(count), items, strict=False)) if count else items
 
 
 def radix_tree_nodes(ids: Sequence[int]) -> int:
-    """How many nodes a radix tree of these ids has, as 16 bytes each, where a run of bytes is one node.
+    """Counts the nodes that Redis's radix tree would have for these sorted 16-byte IDs.
 
-    Every id is a leaf. Where ids part is a node; so are the bytes that lead to one or to a leaf and where
-    nothing parts. Ids part where neighbours in order do, so the depths at which neighbours part tell it all.
+    The tree has a leaf per ID, a node per branching point, and a compressed node per run of bytes without a
+    branch. Every branch separates two adjacent IDs, so the depths at which adjacent IDs differ determine the
+    count.
     """
     if not ids:
         return 1
     depths = [_ID_BYTES - ((low ^ high).bit_length() + 7) // 8 for low, high in pairwise(ids)]
     nodes = len(ids) + sum(
-        max(before, behind) < _ID_BYTES - 1 for before, behind in pairwise([-1, *depths, -1])
+        max(before, after) < _ID_BYTES - 1 for before, after in pairwise([-1, *depths, -1])
     )
     open_depths: list[int] = []
     for depth in [*depths, -1]:
         while open_depths and open_depths[-1] > depth:
-            parted = open_depths.pop()
+            branch_depth = open_depths.pop()
             above = max(open_depths[-1] if open_depths else -1, depth)
-            nodes += 1 + (parted - above > 1)
+            nodes += 1 + (branch_depth - above > 1)
         if not open_depths or open_depths[-1] < depth:
             open_depths.append(depth)
     return nodes

@@ -1,4 +1,4 @@
-"""What XREAD and XREADGROUP are asked for, and how much a reply may hold.
+"""Parses XREAD and XREADGROUP requests, and enforces their MAXCOUNT and MAXSIZE reply limits.
 
 Source: https://redis.io/docs/latest/commands/xreadgroup/
 """
@@ -20,11 +20,11 @@ from starling.protocol.resp.writer import encode
 _UNBALANCED: Final = (
     "ERR Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified."
 )
-"""Of XREADGROUP as well, as Redis has it."""
+"""Redis uses this message for XREADGROUP too, although it names XREAD."""
 _ONLY_GROUPS: Final = "ERR The {} option is only supported by XREADGROUP. You called XREAD instead."
 
 
-_SKIPPED: Final = {
+_OPTION_SIZES: Final = {
     b"block": 2,
     b"claim": 2,
     b"count": 2,
@@ -33,17 +33,17 @@ _SKIPPED: Final = {
     b"maxsize": 2,
     b"noack": 1,
 }
-"""How many words each option takes up with its own."""
+"""The number of arguments that each option occupies, including its name."""
 
 
 class ReadRequest:
-    """`count` is 0 for all entries of a stream; `entries_max` and `bytes_max` are for all streams together.
-    `deadline_ms` is None where the client does not want to wait, `claimed_idle_ms` where it wants nothing of
-    what others have left.
+    """The parsed arguments of XREAD or XREADGROUP.
+
+    `count` limits the entries per stream. `entries_max` and `bytes_max` limit the whole reply. 0 means no
+    limit. `deadline_ms` is None without BLOCK, and `claimed_idle_ms` is None without CLAIM.
     """
 
     __slots__ = (
-        "acknowledged",
         "bytes_max",
         "claimed_idle_ms",
         "consumer",
@@ -53,6 +53,7 @@ class ReadRequest:
         "group",
         "ids",
         "keys",
+        "no_ack",
     )
 
     def __init__(self) -> None:
@@ -60,28 +61,28 @@ class ReadRequest:
         self.deadline_ms: int | None = None
         self.group: bytes | None = None
         self.consumer = b""
-        self.acknowledged = False
+        self.no_ack = False
         self.claimed_idle_ms: int | None = None
         self.keys: tuple[bytes, ...] = ()
         self.ids: tuple[bytes, ...] = ()
 
 
-def read_request(ctx: Context, words: tuple[bytes, ...], grouped: bool) -> ReadRequest:
-    """What XREAD, or XREADGROUP if it is `grouped`, is asked for. Raises CommandError."""
+def read_request(ctx: Context, args: tuple[bytes, ...], grouped: bool) -> ReadRequest:
+    """Parses the arguments of XREAD, or of XREADGROUP if `grouped` is set. Raises CommandError."""
     request = ReadRequest()
-    at, end = 0, len(words)
-    while at < end:
-        word = words[at].lower()
-        if word == b"streams" and at + 1 < end:
-            _streams(request, words[at + 1 :])
+    pos, end = 0, len(args)
+    while pos < end:
+        arg = args[pos].lower()
+        if arg == b"streams" and pos + 1 < end:
+            _streams(request, args[pos + 1 :])
             break
-        size = _SKIPPED.get(word, end + 1)
-        if at + size > end:
+        size = _OPTION_SIZES.get(arg, end + 1)
+        if pos + size > end:
             raise CommandError(SYNTAX)
-        if word in (b"claim", b"group", b"noack") and not grouped:
-            raise CommandError(_ONLY_GROUPS.format(word.decode().upper()))
-        _option(ctx, request, word, words[at + 1 : at + size])
-        at += size
+        if arg in (b"claim", b"group", b"noack") and not grouped:
+            raise CommandError(_ONLY_GROUPS.format(arg.decode().upper()))
+        _option(ctx, request, arg, args[pos + 1 : pos + size])
+        pos += size
     if not request.keys:
         raise CommandError(SYNTAX)
     if grouped and request.group is None:
@@ -91,21 +92,21 @@ def read_request(ctx: Context, words: tuple[bytes, ...], grouped: bool) -> ReadR
     return request
 
 
-def _option(ctx: Context, request: ReadRequest, word: bytes, values: tuple[bytes, ...]) -> None:
-    if word == b"block":
+def _option(ctx: Context, request: ReadRequest, arg: bytes, values: tuple[bytes, ...]) -> None:
+    if arg == b"block":
         if ctx.session.address == SCRIPT_ADDRESS:
             raise CommandError(b"ERR %b command is not allowed with BLOCK option from scripts" % ctx.argv[0])
         request.deadline_ms = timeout_ms(ctx, values[0])
-    elif word == b"count":
+    elif arg == b"count":
         request.count = max(0, integer(values[0]))
-    elif word == b"maxcount":
+    elif arg == b"maxcount":
         request.entries_max = _positive(values[0], "MAXCOUNT")
-    elif word == b"maxsize":
+    elif arg == b"maxsize":
         request.bytes_max = _positive(values[0], "MAXSIZE")
-    elif word == b"group":
+    elif arg == b"group":
         request.group, request.consumer = values
-    elif word == b"noack":
-        request.acknowledged = True
+    elif arg == b"noack":
+        request.no_ack = True
     else:
         request.claimed_idle_ms = integer(values[0], "ERR min-idle-time is not an integer or out of range")
         if request.claimed_idle_ms < 0:
@@ -119,51 +120,53 @@ def _positive(text: bytes, name: str) -> int:
     return value
 
 
-def _streams(request: ReadRequest, words: tuple[bytes, ...]) -> None:
-    half, odd = divmod(len(words), 2)
+def _streams(request: ReadRequest, args: tuple[bytes, ...]) -> None:
+    half, odd = divmod(len(args), 2)
     if odd:
         raise CommandError(_UNBALANCED)
-    request.keys, request.ids = words[:half], words[half:]
+    request.keys, request.ids = args[:half], args[half:]
 
 
-def named_keys(argv: list[bytes]) -> list[int]:
-    """Where the keys stand: STREAMS may also be the name of a group or a consumer before them."""
-    at = 1
-    while at < len(argv) and argv[at].lower() in _SKIPPED:
-        at += _SKIPPED[argv[at].lower()]
-    if at >= len(argv) or argv[at].lower() != b"streams" or (len(argv) - at - 1) % 2:
+def key_indexes(argv: list[bytes]) -> list[int]:
+    """Returns the indexes of the keys. It skips the options, as a group or consumer may be named STREAMS."""
+    pos = 1
+    while pos < len(argv) and argv[pos].lower() in _OPTION_SIZES:
+        pos += _OPTION_SIZES[argv[pos].lower()]
+    if pos >= len(argv) or argv[pos].lower() != b"streams" or (len(argv) - pos - 1) % 2:
         return []
-    return list(range(at + 1, at + 1 + (len(argv) - at - 1) // 2))
+    return list(range(pos + 1, pos + 1 + (len(argv) - pos - 1) // 2))
 
 
-class Room:
-    """How much more a reply may hold, whichever stream it comes from.
+class ReplyBudget:
+    """Tracks how much of the MAXCOUNT and MAXSIZE limits remains, across all streams in a reply.
 
-    It takes no further entry once it has so many, or so many bytes: the last one may go beyond these, so that
-    a client gets on however large its entries are.
+    No entry is added once a limit is reached. The last entry may exceed MAXSIZE, so that a client makes
+    progress however large its entries are.
     """
 
-    __slots__ = ("_bytes_left", "_entries_left", "_has_some", "_protocol", "is_limited")
+    __slots__ = ("_bytes_left", "_entries_left", "_has_entries", "_protocol", "is_limited")
 
     def __init__(self, request: ReadRequest, protocol: int) -> None:
         self._protocol = protocol
         self.is_limited = bool(request.entries_max or request.bytes_max)
         self._entries_left = request.entries_max or INT64_MAX
         self._bytes_left = request.bytes_max or INT64_MAX
-        self._has_some = False
+        self._has_entries = False
 
     def is_full(self) -> bool:
-        """Whether no further entry is to come."""
-        return self._has_some and (self._entries_left <= 0 or self._bytes_left <= 0)
+        """Whether the reply has reached a limit."""
+        return self._has_entries and (self._entries_left <= 0 or self._bytes_left <= 0)
 
     def fill(self, key: bytes, entries: Iterator[Reply]) -> list[Reply]:
-        """As many entries of a key's stream as there is room for; the others are not asked for."""
+        """Accepts as many of a stream's entries as fit in the reply, leaving the rest of the iterator
+        unread.
+        """
         if not self.is_limited:
             return list(entries)
         found: list[Reply] = []
         self._count([key, found])
         while not self.is_full() and (entry := next(entries, None)) is not None:
-            self._has_some = True
+            self._has_entries = True
             self._entries_left -= 1
             self._count(entry)
             found.append(entry)

@@ -1,1 +1,1 @@
-"""Strings, and what is kept in strings: numbers, bits, HyperLogLogs."""
+"""String commands, including the types stored in strings: counters, bitmaps and HyperLogLogs."""

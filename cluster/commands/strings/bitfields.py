@@ -1,4 +1,4 @@
-"""BITFIELD: a string as an array of whole numbers of any width up to 64 bits.
+"""BITFIELD and BITFIELD_RO: treat a string as an array of integers of up to 64 bits each.
 
 Source: https://redis.io/docs/latest/commands/bitfield/
 """
@@ -18,12 +18,12 @@ from starling.cluster.store.values.string import INT64_MAX
 from starling.protocol.resp.types import Reply
 
 _BAD_TYPE = "ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is."
-_WORDS = {b"get": 3, b"set": 4, b"incrby": 4, b"overflow": 2}
-"""How many words an operation takes, its name among them."""
+_OPERATION_SIZES = {b"get": 3, b"set": 4, b"incrby": 4, b"overflow": 2}
+"""The number of arguments that each operation occupies, including its name."""
 
 
 class _Field(NamedTuple):
-    """Where a number stands, and how."""
+    """The bit offset, width and signedness of an integer within a string."""
 
     offset: int
     bits: int
@@ -33,15 +33,17 @@ class _Field(NamedTuple):
         value = read_field(data, self.offset, self.bits)
         return self._signed(value) if self.signed else value
 
-    def taken(self, operand: int) -> int:
-        """What SET takes a number for. Redis compares it in 64 bits, where one that is low enough shows up
-        beyond the upper bound."""
+    def wrap_operand(self, operand: int) -> int:
+        """Returns SET's operand as Redis's overflow check sees it.
+
+        Redis compares in 64 bits, so a sufficiently negative operand wraps around and overflows upward.
+        """
         high = self._bounds()[1]
         far_below = operand < 0 if not self.signed else self.bits < 64 and high - operand > INT64_MAX
         return operand + (1 << 64) if far_below else operand
 
     def fit(self, value: int, overflow: bytes) -> int | None:
-        """The number that is kept in place of one that may be out of bounds; None where that is refused."""
+        """Applies the OVERFLOW mode to a value. Returns None if it is out of range and the mode is FAIL."""
         low, high = self._bounds()
         if low <= value <= high:
             return value
@@ -62,7 +64,7 @@ class _Field(NamedTuple):
 
 
 class _Operation(NamedTuple):
-    """A GET, SET or INCRBY; `operand` is the number of the latter two."""
+    """One GET, SET or INCRBY operation. GET does not use `operand`."""
 
     name: bytes
     field: _Field
@@ -70,25 +72,25 @@ class _Operation(NamedTuple):
     overflow: bytes
 
 
-def _operations(ctx: Context, words: Sequence[bytes]) -> list[_Operation]:
-    """Raises CommandError."""
+def _operations(ctx: Context, args: Sequence[bytes]) -> list[_Operation]:
+    """Parses BITFIELD's operations. Raises CommandError."""
     found = []
     overflow = b"wrap"
-    at = 0
-    while at < len(words):
-        name = words[at].lower()
-        size = _WORDS.get(name, 0)
-        if not size or at + size > len(words):
+    pos = 0
+    while pos < len(args):
+        name = args[pos].lower()
+        size = _OPERATION_SIZES.get(name, 0)
+        if not size or pos + size > len(args):
             raise CommandError(SYNTAX)
-        arguments = words[at + 1 : at + size]
-        at += size
+        arguments = args[pos + 1 : pos + size]
+        pos += size
         if name == b"overflow":
             overflow = arguments[0].lower()
             if overflow not in (b"wrap", b"sat", b"fail"):
                 raise CommandError("ERR Invalid OVERFLOW type specified")
             continue
         field = _field(ctx, arguments[0], arguments[1])
-        operand = integer(arguments[2]) if size == _WORDS[b"set"] else 0
+        operand = integer(arguments[2]) if size == _OPERATION_SIZES[b"set"] else 0
         found.append(_Operation(name, field, operand, overflow))
     return found
 
@@ -101,14 +103,14 @@ def _field(ctx: Context, kind: bytes, offset: bytes) -> _Field:
     return _Field(bit_offset(ctx, offset, bits), bits, signed)
 
 
-def _only_reads(words: Sequence[bytes]) -> bool:
-    """Whether there is nothing but GET; what is no operation may be anything."""
-    at = 0
-    while at < len(words):
-        name = words[at].lower()
-        if name not in (b"get", b"overflow") or at + _WORDS[name] > len(words):
+def _only_reads(args: Sequence[bytes]) -> bool:
+    """Whether the arguments contain only GET and OVERFLOW. Malformed arguments count as a write."""
+    pos = 0
+    while pos < len(args):
+        name = args[pos].lower()
+        if name not in (b"get", b"overflow") or pos + _OPERATION_SIZES[name] > len(args):
             return False
-        at += _WORDS[name]
+        pos += _OPERATION_SIZES[name]
     return True
 
 
@@ -121,13 +123,13 @@ def _only_reads(words: Sequence[bytes]) -> bool:
     group="bitmap",
     since="3.2.0",
     flags="WRITE DENYOOM",
-    keys="RW ACCESS UPDATE VARIABLE_FLAGS # It reads the key and may change it",
+    keys="RW ACCESS UPDATE VARIABLE_FLAGS # Reads the key and may change it",
     key_flags=lambda argv: "RO ACCESS" if _only_reads(argv[2:]) else "RW ACCESS UPDATE",
     complexity="O(1) for each operation",
 )
-def bitfield(ctx: Context, key: bytes, *words: bytes) -> Reply:
-    """Reads, sets and counts up whole numbers of any width in a string."""
-    operations = _operations(ctx, words)
+def bitfield(ctx: Context, key: bytes, *args: bytes) -> Reply:
+    """Reads, sets and increments integer fields of any width within a string."""
+    operations = _operations(ctx, args)
     if all(operation.name == b"get" for operation in operations):
         return _read(ctx, key, operations)
     last_bit = max(
@@ -139,24 +141,25 @@ def bitfield(ctx: Context, key: bytes, *words: bytes) -> Reply:
     changes = 0
     replies: list[Reply] = []
     for operation in operations:
-        reply, changed = _carry_out(operation, buffer, grown)
+        reply, changed = _execute(operation, buffer, grown)
         replies.append(reply)
         changes += changed
     if changes:
         ctx.changed(key, b"setbit", changes)
     elif grown:
-        # Since a number did not fit it has only grown, which to Redis is no change. Replicas must see it.
+        # The string grew although every write failed on overflow. Redis does not count that as a change, but
+        # replicas must grow the string too.
         ctx.propagate_instead([ctx.argv])
     return replies
 
 
-def _carry_out(operation: _Operation, buffer: bytearray, grown: bool) -> tuple[int | None, bool]:
-    """The reply, and whether it counts as a change: in a string that has grown any number that is written."""
+def _execute(operation: _Operation, buffer: bytearray, grown: bool) -> tuple[int | None, bool]:
+    """Runs one operation and returns (reply, changed). If the string grew, every write is a change."""
     name, field, operand, overflow = operation
     old = field.read(buffer)
     if name == b"get":
         return old, False
-    new = field.fit(old + operand if name == b"incrby" else field.taken(operand), overflow)
+    new = field.fit(old + operand if name == b"incrby" else field.wrap_operand(operand), overflow)
     if new is None:
         return None, False
     write_field(buffer, field.offset, field.bits, new & ((1 << field.bits) - 1))
@@ -165,9 +168,9 @@ def _carry_out(operation: _Operation, buffer: bytearray, grown: bool) -> tuple[i
 
 @command("BITFIELD_RO", "key encoding_offset=[GET+ {encoding offset:integer}]", group="bitmap", since="6.0.0",
          flags="READONLY FAST", keys="RO ACCESS", complexity="O(1) for each operation")  # fmt: skip
-def bitfield_ro(ctx: Context, key: bytes, *words: bytes) -> Reply:
-    """Reads whole numbers of any width in a string."""
-    operations = _operations(ctx, words)
+def bitfield_ro(ctx: Context, key: bytes, *args: bytes) -> Reply:
+    """Reads integer fields of any width within a string."""
+    operations = _operations(ctx, args)
     if any(operation.name != b"get" for operation in operations):
         raise CommandError("ERR BITFIELD_RO only supports the GET subcommand")
     return _read(ctx, key, operations)

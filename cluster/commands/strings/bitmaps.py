@@ -1,4 +1,4 @@
-"""Bitmaps: the bits of strings, read, set, counted, found and combined.
+"""Bitmap commands: SETBIT, GETBIT, BITCOUNT, BITPOS and BITOP.
 
 Source: https://redis.io/docs/latest/commands/?group=bitmap
 """
@@ -17,12 +17,12 @@ from starling.protocol.resp.types import Reply
 BAD_OFFSET = "ERR bit offset is not an integer or out of range"
 
 _FIRST_AND_OTHERS = (b"diff", b"diff1", b"andor")
-_NEWER = (*_FIRST_AND_OTHERS, b"one")
-_BYTE_OR_BIT = (("7.0.0", "Takes BYTE and BIT."),)
+_NOT_IN_REDIS7 = (*_FIRST_AND_OTHERS, b"one")
+_BYTE_OR_BIT = (("7.0.0", "Accepts BYTE and BIT."),)
 
 
 def bit_offset(ctx: Context, text: bytes, width: int = 0) -> int:
-    """An offset in bits. With a field's width it may be `#n`: n fields on. Raises CommandError."""
+    """Parses a bit offset. If `width` is given, `#n` means n times the width. Raises CommandError."""
     fields = width > 0 and text[:1] == b"#"
     offset = integer(text[1:], BAD_OFFSET) * width if fields else integer(text, BAD_OFFSET)
     if not 0 <= offset >> 3 < ctx.server.options.proto_max_bulk_len:
@@ -31,7 +31,7 @@ def bit_offset(ctx: Context, text: bytes, width: int = 0) -> int:
 
 
 def writable(ctx: Context, key: bytes, last_bit: int) -> tuple[bytearray, bool]:
-    """The key's string, made or grown so that it has this bit, and whether that changed it.
+    """Returns the key's string as a buffer, created or extended to hold `last_bit`, and whether it grew.
 
     Raises CommandError(WRONG_TYPE).
     """
@@ -53,7 +53,7 @@ def writable(ctx: Context, key: bytes, last_bit: int) -> tuple[bytearray, bool]:
 @command("SETBIT", "key offset:integer value:integer", group="bitmap", since="2.2.0", flags="WRITE DENYOOM",
          keys="RW ACCESS UPDATE")  # fmt: skip
 def setbit(ctx: Context, key: bytes, offset_text: bytes, value: bytes) -> Reply:
-    """Sets or clears a bit of a string; the reply is what it was."""
+    """Sets or clears one bit of a string and returns its previous value."""
     offset = bit_offset(ctx, offset_text)
     bit = integer(value, "ERR bit is not an integer or out of range")
     if bit not in (0, 1):
@@ -73,7 +73,7 @@ def setbit(ctx: Context, key: bytes, offset_text: bytes, value: bytes) -> Reply:
 @command("GETBIT", "key offset:integer", group="bitmap", since="2.2.0", flags="READONLY FAST",
          keys="RO ACCESS")  # fmt: skip
 def getbit(ctx: Context, key: bytes, offset_text: bytes) -> Reply:
-    """Returns a bit of a string, 0 behind its end."""
+    """Returns one bit of a string, or 0 beyond its end."""
     offset = bit_offset(ctx, offset_text)
     return read_field(ctx.db.string(key) or b"", offset, 1)
 
@@ -81,56 +81,56 @@ def getbit(ctx: Context, key: bytes, offset_text: bytes) -> Reply:
 @command("BITCOUNT", "key index=[start:integer end:integer index_unit=[BYTE | BIT]]", group="bitmap",
          since="2.6.0", flags="READONLY", keys="RO ACCESS", complexity="O(N) for a string of N bytes",
          history=_BYTE_OR_BIT)  # fmt: skip
-def bitcount(ctx: Context, key: bytes, *words: bytes) -> Reply:
-    """Counts the bits that are set in a string or in a part of it."""
+def bitcount(ctx: Context, key: bytes, *args: bytes) -> Reply:
+    """Counts the set bits in a string or in a range of it."""
     data = ctx.db.string(key)
     if data is None:
         return 0
-    if not words:
+    if not args:
         return count_ones(data, 0, len(data) * 8)
-    if len(words) not in (2, 3):
+    if len(args) not in (2, 3):
         raise CommandError(SYNTAX)
-    start, end = integer(words[0]), integer(words[1])
+    start, end = integer(args[0]), integer(args[1])
     if end < start < 0:
         return 0
-    return count_ones(data, *_bit_range(start, end, _unit_bits(words[2:]), len(data)))
+    return count_ones(data, *_bit_range(start, end, _unit_bits(args[2:]), len(data)))
 
 
 @command("BITPOS", "key bit:integer index=[start:integer end_index=[end:integer index_unit=[BYTE | BIT]]]",
          group="bitmap", since="2.8.7", flags="READONLY", keys="RO ACCESS",
          complexity="O(N) for a string of N bytes", history=_BYTE_OR_BIT)  # fmt: skip
-def bitpos(ctx: Context, key: bytes, bit_text: bytes, *words: bytes) -> Reply:
-    """Finds the first bit that is set, or that is clear, in a string or in a part of it."""
+def bitpos(ctx: Context, key: bytes, bit_text: bytes, *args: bytes) -> Reply:
+    """Finds the first 1 or 0 bit in a string or in a range of it."""
     bit = integer(bit_text)
     if bit not in (0, 1):
         raise CommandError("ERR The bit argument must be 1 or 0.")
     data = ctx.db.string(key)
     if data is None:
         return -bit
-    if len(words) > 3:
+    if len(args) > 3:
         raise CommandError(SYNTAX)
-    start = integer(words[0]) if words else 0
-    unit_bits = _unit_bits(words[2:])
-    end = integer(words[1]) if len(words) > 1 else -1
+    start = integer(args[0]) if args else 0
+    unit_bits = _unit_bits(args[2:])
+    end = integer(args[1]) if len(args) > 1 else -1
     first, stop = _bit_range(start, end, unit_bits, len(data))
     if first >= stop:
         return -1
     found = find_bit(data, bit, first, stop)
-    # Without an end given, zeros follow the string for ever.
-    return stop if found < 0 and bit == 0 and len(words) < 2 else found
+    # Without an end argument, the string counts as padded with zeros.
+    return stop if found < 0 and bit == 0 and len(args) < 2 else found
 
 
-def _unit_bits(words: Sequence[bytes]) -> int:
-    if not words:
+def _unit_bits(args: Sequence[bytes]) -> int:
+    if not args:
         return 8
-    unit = words[0].lower()
+    unit = args[0].lower()
     if unit not in (b"byte", b"bit"):
         raise CommandError(SYNTAX)
     return 8 if unit == b"byte" else 1
 
 
 def _bit_range(start: int, end: int, unit_bits: int, size: int) -> tuple[int, int]:
-    """The bits, the last not included, of a range of bytes or bits, the last included, in so many bytes."""
+    """Converts an inclusive byte or bit range in a string of `size` bytes to a bit slice (start, stop)."""
     units = size * 8 // unit_bits
     start = max(0, start + units if start < 0 else start)
     end = min(units - 1, max(0, end + units if end < 0 else end))
@@ -139,9 +139,9 @@ def _bit_range(start: int, end: int, unit_bits: int, size: int) -> tuple[int, in
 
 @command("BITOP", "operation destkey key+", group="bitmap", since="2.6.0", flags="WRITE DENYOOM",
          keys="OW UPDATE; RO ACCESS", complexity="O(N) for strings of N bytes",
-         history=(("8.2.0", "The operations DIFF, DIFF1, ANDOR and ONE."),))  # fmt: skip
+         history=(("8.2.0", "Accepts DIFF, DIFF1, ANDOR and ONE."),))  # fmt: skip
 def bitop(ctx: Context, operation: bytes, destination: bytes, *keys: bytes) -> Reply:
-    """Keeps under a key what AND, OR, XOR, NOT and others make of strings; the reply is its size in bytes."""
+    """Combines strings bitwise, stores the result and returns its length in bytes."""
     operation = operation.lower()
     if operation not in OPERATIONS:
         raise CommandError(SYNTAX)
@@ -151,12 +151,12 @@ def bitop(ctx: Context, operation: bytes, destination: bytes, *keys: bytes) -> R
         raise CommandError(
             f"ERR BITOP {operation.upper().decode()} must be called with at least two source keys."
         )
-    made = combine(operation, [ctx.db.string(key) or b"" for key in keys])
-    if made:
-        ctx.db.put(destination, made)
+    result = combine(operation, [ctx.db.string(key) or b"" for key in keys])
+    if result:
+        ctx.db.put(destination, result)
         ctx.changed(destination, b"set")
     elif ctx.db.discard(destination):
         ctx.changed(destination, b"del")
-    if operation in _NEWER:  # a redis-server 7.0 that follows us doesn't know them
-        ctx.propagate_instead([[b"SET", destination, bytes(made)] if made else [b"DEL", destination]])
-    return len(made)
+    if operation in _NOT_IN_REDIS7:  # a Redis 7.0 replica does not support these operations
+        ctx.propagate_instead([[b"SET", destination, bytes(result)] if result else [b"DEL", destination]])
+    return len(result)

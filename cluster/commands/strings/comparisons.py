@@ -1,6 +1,6 @@
-"""Strings that are replaced or removed only while they have a certain value, told by itself or by its digest.
+"""DIGEST, DELEX and DELIFEQ, and the value comparisons that conditional SET shares with them.
 
-The digest is XXH3 of 64 bits, so that a client need not send, or keep, a long value only to name it.
+The digest is 64-bit XXH3. It lets a client compare a long value without keeping or sending it.
 
 Source: https://redis.io/docs/latest/commands/digest/ and delex/, https://valkey.io/commands/delifeq/
 """
@@ -21,13 +21,13 @@ from starling.protocol.resp.types import Reply
 _DIGITS: Final = 16
 
 
-def compare(condition: bytes, wanted: bytes, value: bytes | bytearray) -> bool:
-    """Whether a string meets one of COMPARISONS. Raises CommandError for what can be no digest."""
+def compare(condition: bytes, expected: bytes, value: bytes | bytearray) -> bool:
+    """Evaluates IFEQ, IFNE, IFDEQ or IFDNE on a string. Raises CommandError for a malformed digest."""
     if condition in (b"IFEQ", b"IFNE"):
-        return (value == wanted) == (condition == b"IFEQ")
-    if len(wanted) != _DIGITS:
+        return (value == expected) == (condition == b"IFEQ")
+    if len(expected) != _DIGITS:
         raise CommandError("ERR must be exactly 16 hexadecimal characters")
-    return (_digest(value) == wanted.lower()) == (condition == b"IFDEQ")
+    return (_digest(value) == expected.lower()) == (condition == b"IFDEQ")
 
 
 def _digest(value: bytes | bytearray) -> bytes:
@@ -37,7 +37,7 @@ def _digest(value: bytes | bytearray) -> bytes:
 @command("DIGEST", "key", group="string", since="8.4.0", flags="READONLY FAST", keys="RO ACCESS",
          complexity="O(N) for a string of N bytes")  # fmt: skip
 def digest(ctx: Context, key: bytes) -> Reply:
-    """The digest of a string value, as the options IFDEQ and IFDNE of SET and DELEX take it."""
+    """Returns the digest of a string, for the IFDEQ and IFDNE options of SET and DELEX."""
     value = ctx.db.string(key)
     return None if value is None else _digest(value)
 
@@ -47,20 +47,20 @@ def digest(ctx: Context, key: bytes) -> Reply:
          group="string", since="8.4.0", flags="WRITE FAST", keys="RW DELETE VARIABLE_FLAGS",
          key_flags=lambda argv: "RW ACCESS DELETE" if len(argv) > 2 else "RW DELETE",
          complexity="O(1), with IFDEQ and IFDNE O(N) for a string of N bytes")  # fmt: skip
-def delex(ctx: Context, key: bytes, *words: bytes) -> Reply:
-    """Removes a key if its string value, or the digest of it, is the given one, or is not."""
-    if len(words) not in (0, 2):
+def delex(ctx: Context, key: bytes, *args: bytes) -> Reply:
+    """Deletes a key, optionally only if its value or digest equals or differs from a given one."""
+    if len(args) not in (0, 2):
         raise wrong_arity("delex")
     entry = ctx.db.lookup_for_write(key)
     if entry is None:
         return 0
-    if words:
+    if args:
         if not isinstance(entry.value, (bytes, bytearray)):
             raise CommandError("ERR Key should be of string type if conditions are specified")
-        condition = words[0].upper()
+        condition = args[0].upper()
         if condition not in COMPARISONS:
             raise CommandError("ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE")
-        if not compare(condition, words[1], entry.value):
+        if not compare(condition, args[1], entry.value):
             return 0
     ctx.remove(key)
     return 1
@@ -69,7 +69,7 @@ def delex(ctx: Context, key: bytes, *words: bytes) -> Reply:
 @command("DELIFEQ", "key value", group="string", since="9.0.0", flags="WRITE FAST",
          keys="RW ACCESS DELETE")  # fmt: skip
 def delifeq(ctx: Context, key: bytes, value: bytes) -> Reply:
-    """Removes a key if it has the given string value: what the holder of a lock does."""
+    """Deletes a key only if it holds the given string, for example to release a lock."""
     entry = ctx.db.lookup_for_write(key)
     if entry is None:
         return 0

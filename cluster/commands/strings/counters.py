@@ -1,4 +1,4 @@
-"""Strings as numbers: INCR and its kin."""
+"""Counter commands: INCR, DECR, INCRBY, DECRBY and INCRBYFLOAT."""
 
 from __future__ import annotations
 
@@ -18,25 +18,25 @@ KEYS = "RW ACCESS UPDATE"
 
 @command("INCR", "key", group="string", since="1.0.0", flags=FLAGS, keys=KEYS)
 def incr(ctx: Context, key: bytes) -> Reply:
-    """Adds one to a whole number; an absent key counts as 0."""
+    """Adds 1 to the integer in a key; a missing key counts as 0."""
     return _add(ctx, key, 1)
 
 
 @command("DECR", "key", group="string", since="1.0.0", flags=FLAGS, keys=KEYS)
 def decr(ctx: Context, key: bytes) -> Reply:
-    """Takes one from a whole number; an absent key counts as 0."""
+    """Subtracts 1 from the integer in a key; a missing key counts as 0."""
     return _add(ctx, key, -1)
 
 
 @command("INCRBY", "key increment:integer", group="string", since="1.0.0", flags=FLAGS, keys=KEYS)
 def incrby(ctx: Context, key: bytes, increment: bytes) -> Reply:
-    """Adds to a whole number; an absent key counts as 0."""
+    """Adds an amount to the integer in a key; a missing key counts as 0."""
     return _add(ctx, key, integer(increment))
 
 
 @command("DECRBY", "key decrement:integer", group="string", since="1.0.0", flags=FLAGS, keys=KEYS)
 def decrby(ctx: Context, key: bytes, decrement: bytes) -> Reply:
-    """Takes from a whole number; an absent key counts as 0."""
+    """Subtracts an amount from the integer in a key; a missing key counts as 0."""
     amount = integer(decrement)
     if amount == INT64_MIN:
         raise CommandError("ERR decrement would overflow")
@@ -45,16 +45,16 @@ def decrby(ctx: Context, key: bytes, decrement: bytes) -> Reply:
 
 @command("INCRBYFLOAT", "key increment:double", group="string", since="2.6.0", flags=FLAGS, keys=KEYS)
 def incrbyfloat(ctx: Context, key: bytes, increment: bytes) -> Reply:
-    """Adds to a number that need not be whole; an absent key counts as 0."""
+    """Adds a floating-point amount to the number in a key; a missing key counts as 0."""
     entry = ctx.db.lookup_for_write(key)
     old = long_double(digits(entry))
     total = add_long_doubles(old, long_double(increment))
     if total is None:
         raise CommandError("ERR increment would produce NaN or Infinity")
     text = format_long_double(total)
-    ctx.db.replace_value(key, kept_sum(text))
+    ctx.db.replace_value(key, stored_float(text))
     ctx.changed(key, b"incrbyfloat")
-    # Other machines' long doubles are not ours, so a replica is given the sum.
+    # Propagate the result, because long double arithmetic differs between machines.
     ctx.propagate_instead([[b"SET", key, text, b"KEEPTTL"]])
     return text
 
@@ -73,13 +73,13 @@ def _add(ctx: Context, key: bytes, amount: int) -> int:
     return total
 
 
-def kept_sum(text: bytes) -> bytes:
-    """What a key holds of a sum of numbers that need not be whole."""
+def stored_float(text: bytes) -> bytes:
+    """Returns the value to store for a floating-point result. As in Redis, it is never int-encoded."""
     return FloatResult(text) if is_integer(text) else text
 
 
 def digits(entry: KeyEntry | None) -> bytes:
-    """The text of a number; an absent key's is 0. Raises CommandError for what is no string."""
+    """Returns a counter's text, or b"0" for a missing key. Raises CommandError if it is not a string."""
     if entry is None:
         return b"0"
     value = value_in(entry)

@@ -1,4 +1,4 @@
-"""HyperLogLogs: counting different elements without keeping them.
+"""HyperLogLog commands, which estimate the number of distinct elements without storing them.
 
 Source: https://redis.io/docs/latest/commands/?group=hyperloglog
 """
@@ -32,15 +32,15 @@ def _checked(value: object) -> Sketch:
 
 
 def _writable(entry: KeyEntry) -> EditableSketch:
-    """The entry's sketch in a form that can be changed, which it keeps. Raises CommandError."""
+    """Converts the entry's HyperLogLog to its mutable form in place and returns it. Raises CommandError."""
     value = _checked(entry.value)
     if not isinstance(value, EditableSketch):
         value = entry.value = EditableSketch(value)
     return value
 
 
-def _made_or_writable(ctx: Context, key: bytes) -> tuple[EditableSketch, bool]:
-    """The key's sketch, and whether it is a new one. Raises CommandError."""
+def _get_or_create(ctx: Context, key: bytes) -> tuple[EditableSketch, bool]:
+    """Returns the key's mutable HyperLogLog and whether it was just created. Raises CommandError."""
     entry = ctx.db.lookup_for_write(key)
     if entry is not None:
         return _writable(entry), False
@@ -53,8 +53,8 @@ def _made_or_writable(ctx: Context, key: bytes) -> tuple[EditableSketch, bool]:
 @command("PFADD", "key [element]+", group="hyperloglog", since="2.8.9", flags="WRITE DENYOOM FAST",
          keys="RW INSERT", complexity="O(1) for each element")  # fmt: skip
 def pfadd(ctx: Context, key: bytes, *elements: bytes) -> Reply:
-    """Shows elements to a HyperLogLog."""
-    sketch, new = _made_or_writable(ctx, key)
+    """Records elements in a HyperLogLog, creating it if needed."""
+    sketch, new = _get_or_create(ctx, key)
     sparse_bytes_max = ctx.server.options.hll_sparse_max_bytes
     updates = int(new)
     try:
@@ -62,7 +62,8 @@ def pfadd(ctx: Context, key: bytes, *elements: bytes) -> Reply:
             updates += hyperloglog.add(sketch, element, sparse_bytes_max)
     except CorruptSketch:
         if updates:
-            # What is before the corrupt part has changed, of which Redis tells nobody. Replicas must see it.
+            # Registers before the corrupt part have changed. Redis does not propagate that, but replicas need
+            # it to stay in sync.
             ctx.propagate_instead([ctx.argv])
         return CommandError(CORRUPT).reply
     if updates:
@@ -71,10 +72,10 @@ def pfadd(ctx: Context, key: bytes, *elements: bytes) -> Reply:
 
 
 @command("PFCOUNT", "key+", group="hyperloglog", since="2.8.9", flags="READONLY MAY_REPLICATE",
-         keys="RW ACCESS # It may note the estimate in the value, and tell replicas",
-         complexity="O(1) for one key, as a rule; O(N) for N keys")  # fmt: skip
+         keys="RW ACCESS # May cache the estimate in the value and propagate that",
+         complexity="Usually O(1) for one key; O(N) for N keys")  # fmt: skip
 def pfcount(ctx: Context, *keys: bytes) -> Reply:
-    """Estimates how many different elements HyperLogLogs have seen together."""
+    """Estimates the number of distinct elements in the union of HyperLogLogs."""
     if len(keys) > 1:
         return _signed(hyperloglog.estimate_registers(_merged(ctx, keys)[0]))
     entry = ctx.db.entry(keys[0])
@@ -89,17 +90,17 @@ def pfcount(ctx: Context, *keys: bytes) -> Reply:
             raise CommandError(CORRUPT) from None
         hyperloglog.note_estimate(sketch, known)
         ctx.server.watches.touch((ctx.db.index, keys[0]))
-        ctx.server.tracking.changed(keys[0], ctx.session)  # its bytes are others now
-        _rewritten(ctx)
+        ctx.server.tracking.changed(keys[0], ctx.session)  # caching the estimate changed the value's bytes
+        _mark_dirty(ctx)
     return _signed(known)
 
 
 @command("PFMERGE", "destkey sourcekey+", group="hyperloglog", since="2.8.9", flags="WRITE DENYOOM", arity=-2,
          keys="RW ACCESS INSERT; RO ACCESS", complexity="O(N) for N HyperLogLogs")  # fmt: skip
 def pfmerge(ctx: Context, destination: bytes, *sources: bytes) -> Reply:
-    """Keeps under a key what HyperLogLogs have seen together, its own among them."""
+    """Merges HyperLogLogs into a destination key, including its current contents."""
     registers, dense = _merged(ctx, (destination, *sources))
-    sketch, _ = _made_or_writable(ctx, destination)
+    sketch, _ = _get_or_create(ctx, destination)
     if dense and is_sparse(sketch):
         hyperloglog.to_dense(sketch)
     hyperloglog.raise_all(sketch, registers, ctx.server.options.hll_sparse_max_bytes)
@@ -108,7 +109,7 @@ def pfmerge(ctx: Context, destination: bytes, *sources: bytes) -> Reply:
 
 
 def _merged(ctx: Context, keys: tuple[bytes, ...]) -> tuple[bytes, bool]:
-    """Each register's highest value, and whether any of the sketches is dense. Raises CommandError."""
+    """Returns the maximum of each register, and whether any input is dense. Raises CommandError."""
     merged, dense = b"", False
     for key in keys:
         value = ctx.db.get(key)
@@ -125,14 +126,14 @@ def _merged(ctx: Context, keys: tuple[bytes, ...]) -> tuple[bytes, bool]:
 
 
 def _signed(count: int) -> int:
-    """Redis replies with a signed number also where a corrupt value makes the count 2**63 or more."""
+    """Converts a count to a signed int64, as Redis does if a corrupt value gives 2**63 or more."""
     return count - (1 << 64) if count >> 63 else count
 
 
 @command("PFDEBUG", "subcommand key", group="hyperloglog", since="2.8.9", flags="WRITE DENYOOM ADMIN",
          keys="RW ACCESS", complexity="O(N) for N registers", doc_flags=("syscmd",))  # fmt: skip
 def pfdebug(ctx: Context, name: bytes, key: bytes) -> Reply:
-    """Shows how a HyperLogLog is kept, for tests."""
+    """Inspects the internal representation of a HyperLogLog, for testing."""
     entry = ctx.db.lookup_for_write(key)
     if entry is None:
         raise CommandError("ERR The specified key does not exist")
@@ -153,19 +154,19 @@ def pfdebug(ctx: Context, name: bytes, key: bytes) -> Reply:
 
 
 def _ensure_dense(ctx: Context, sketch: EditableSketch) -> bool:
-    """Whether it was sparse. Raises CommandError."""
+    """Converts a HyperLogLog to the dense encoding and returns whether it was sparse. Raises CommandError."""
     if not is_sparse(sketch):
         return False
     try:
         hyperloglog.to_dense(sketch)
     except CorruptSketch:
         raise CommandError(CORRUPT) from None
-    _rewritten(ctx)
+    _mark_dirty(ctx)
     return True
 
 
-def _rewritten(ctx: Context) -> None:
-    """Has the command propagated, though it causes no event: what was seen is the same, its bytes are not."""
+def _mark_dirty(ctx: Context) -> None:
+    """Propagates the command without a keyspace event, for changes that affect only the representation."""
     ctx.server.dirty += 1
 
 
@@ -180,9 +181,10 @@ def pfselftest(ctx: Context) -> Reply:
 
 
 def self_test(source: Random, sparse_bytes_max: int) -> str:
-    """Shows random elements to a dense sketch and to one that begins sparse. What went wrong; "" for nothing.
+    """Feeds the same random elements to a dense and a sparse HyperLogLog. Returns the failure, or "".
 
-    An estimate may be off by six times its standard error, which happens once in a billion runs.
+    An estimate fails if it is off by more than six standard errors, which happens about once in a billion
+    runs.
     """
     sparse, dense = hyperloglog.new_sketch(), hyperloglog.new_sketch()
     hyperloglog.to_dense(dense)

@@ -33,7 +33,7 @@ class _Options:
 
 @dataclass(slots=True)
 class _Range:
-    """A run of equal bytes: where it begins in each string, and how long it is."""
+    """A run of equal bytes: its start index in each string, and its length."""
 
     first: int
     second: int
@@ -49,10 +49,10 @@ class _Range:
     keys="RO ACCESS @ index:1 range:1,1,0",
     complexity="O(N*M) where N and M are the lengths of the strings.",
 )
-def lcs(ctx: Context, key1: bytes, key2: bytes, *words: bytes) -> Reply:
+def lcs(ctx: Context, key1: bytes, key2: bytes, *args: bytes) -> Reply:
     """Finds the longest subsequence that two strings have in common."""
     first, second = map(_text, [ctx.db.get(key1), ctx.db.get(key2)])
-    options = _options(words)
+    options = _options(args)
     cells = (len(first) + 1) * (len(second) + 1)
     if cells * CELL_BYTES > ctx.server.options.proto_max_bulk_len:
         raise CommandError("ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len")
@@ -62,7 +62,7 @@ def lcs(ctx: Context, key1: bytes, key2: bytes, *words: bytes) -> Reply:
     if not options.ranges:
         return b"".join(first[run.first : run.first + run.length] for run in reversed(runs))
     matches: list[Reply] = [
-        _described(run, with_length=options.range_lengths)
+        _match_reply(run, with_length=options.range_lengths)
         for run in runs
         if run.length >= options.range_bytes_min
     ]
@@ -77,11 +77,11 @@ def _text(value: Value | None) -> bytes:
     raise CommandError("ERR The specified keys must contain string values")
 
 
-def _options(words: tuple[bytes, ...]) -> _Options:
+def _options(args: tuple[bytes, ...]) -> _Options:
     options = _Options()
-    rest = iter(words)
-    for word in rest:
-        name = word.upper()
+    rest = iter(args)
+    for arg in rest:
+        name = arg.upper()
         if name == b"LEN":
             options.length = True
         elif name == b"IDX":
@@ -98,11 +98,12 @@ def _options(words: tuple[bytes, ...]) -> _Options:
 
 
 def _rows(short: bytes, long: bytes) -> Iterator[tuple[int, int, int]]:
-    """One row of the table for each byte of `short`, as three bit vectors. Bit k stands for long[k]:
+    """Yields one row of the LCS table for each byte of `short`, as three bit vectors.
 
+    Bit k stands for long[k]:
     - equal: the two bytes are the same.
     - flat: the LCS of the two prefixes is just as long without long[k].
-    - carries: it is shorter without the byte of `short`.
+    - carries: that LCS is shorter without the current byte of `short`.
     """
     backwards = long[::-1]
     masks = {byte: int(backwards.translate(b"0" * byte + b"1" + b"0" * (255 - byte)), 2) for byte in {*short}}
@@ -155,9 +156,9 @@ def _runs(matches: Iterator[tuple[int, int]]) -> Iterator[_Range]:
         yield run
 
 
-def _described(run: _Range, *, with_length: bool) -> Reply:
-    places: list[Reply] = [
+def _match_reply(run: _Range, *, with_length: bool) -> Reply:
+    ranges: list[Reply] = [
         [run.first, run.first + run.length - 1],
         [run.second, run.second + run.length - 1],
     ]
-    return [*places, run.length] if with_length else places
+    return [*ranges, run.length] if with_length else ranges

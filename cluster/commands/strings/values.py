@@ -1,4 +1,4 @@
-"""Strings: GET, SET and their kin."""
+"""The basic string commands: GET, SET, their variants, APPEND and SETRANGE."""
 
 from __future__ import annotations
 
@@ -7,9 +7,9 @@ from starling.cluster.commands.expirations import (
     COMPARISONS,
     SECOND_MS,
     StringOptions,
-    expiry_of_value,
+    expires_now,
     getex_options,
-    is_over,
+    parse_set_expiry,
     set_options,
 )
 from starling.cluster.commands.strings.comparisons import compare
@@ -67,7 +67,7 @@ def strlen(ctx: Context, key: bytes) -> Reply:
     since="2.4.0",
     flags="READONLY",
     keys="RO ACCESS",
-    complexity="O(N) where N is the length of what is returned.",
+    complexity="O(N) where N is the length of the result.",
 )
 def getrange(ctx: Context, key: bytes, start_text: bytes, end_text: bytes) -> Reply:
     """Returns part of a string value, by offsets."""
@@ -91,7 +91,7 @@ def getrange(ctx: Context, key: bytes, start_text: bytes, end_text: bytes) -> Re
     doc_flags=("deprecated",),
     deprecated_since="2.0.0",
     replaced_by="`GETRANGE`",
-    complexity="O(N) where N is the length of what is returned.",
+    complexity="O(N) where N is the length of the result.",
 )
 def substr(ctx: Context, key: bytes, start_text: bytes, end_text: bytes) -> Reply:
     """Returns part of a string value, by offsets."""
@@ -114,24 +114,24 @@ def substr(ctx: Context, key: bytes, start_text: bytes, end_text: bytes) -> Repl
         "RW ACCESS UPDATE" if _READS.intersection(map(bytes.upper, argv[3:])) else "OW UPDATE"
     ),
     history=(
-        ("2.6.12", "The options EX, PX, NX and XX."),
-        ("6.0.0", "The option KEEPTTL."),
-        ("6.2.0", "The options GET, EXAT and PXAT."),
-        ("7.0.0", "NX and GET may stand together."),
-        ("8.4.0", "The options IFEQ, IFNE, IFDEQ and IFDNE."),
+        ("2.6.12", "Accepts EX, PX, NX and XX."),
+        ("6.0.0", "Accepts KEEPTTL."),
+        ("6.2.0", "Accepts GET, EXAT and PXAT."),
+        ("7.0.0", "NX and GET can be combined."),
+        ("8.4.0", "Accepts IFEQ, IFNE, IFDEQ and IFDNE."),
     ),
 )
-def set_(ctx: Context, key: bytes, value: bytes, *words: bytes) -> Reply:
-    """Sets the string value of a key, whatever was there before."""
-    if not words:
+def set_(ctx: Context, key: bytes, value: bytes, *args: bytes) -> Reply:
+    """Sets a key to a string value, replacing any previous value."""
+    if not args:
         _store(ctx, key, value)
         return OK
-    options = set_options(words)
+    options = set_options(args)
     expire_ms = options.expire_ms(ctx, "set")
     old = get(ctx, key) if options.get else None
     entry = ctx.db.peek(key)
     if not _may_set(options, entry):
-        ctx.db.lookup_for_write(key)  # it counts as used all the same
+        ctx.db.lookup_for_write(key)  # a failed condition still updates the key's LRU or LFU data
         return old
     _store(ctx, key, value, entry.expire_ms if entry and options.keep else expire_ms)
     if expire_ms:
@@ -142,12 +142,12 @@ def set_(ctx: Context, key: bytes, value: bytes, *words: bytes) -> Reply:
     elif compares:
         ctx.propagate_instead([[b"SET", key, value, *([b"KEEPTTL"] if options.keep else [])]])
     elif options.get:
-        ctx.propagate_instead([[*ctx.argv[:3], *(word for word in words if word.upper() != b"GET")]])
+        ctx.propagate_instead([[*ctx.argv[:3], *(arg for arg in args if arg.upper() != b"GET")]])
     return old if options.get else OK
 
 
 def _may_set(options: StringOptions, entry: KeyEntry | None) -> bool:
-    """Raises CommandError where a value is to be compared that is no string."""
+    """Evaluates SET's condition. Raises CommandError if it compares a value that is not a string."""
     if options.condition in COMPARISONS:
         if entry is None:
             return options.condition in (b"IFNE", b"IFDNE")
@@ -175,7 +175,7 @@ def setnx(ctx: Context, key: bytes, value: bytes) -> Reply:
 def setex(ctx: Context, key: bytes, seconds: bytes, value: bytes) -> Reply:
     """Sets the string value of a key and its time to live in seconds."""
     return _set_with_ttl(
-        ctx, key, value, expiry_of_value(ctx, seconds, "setex", unit_ms=SECOND_MS, relative=True)
+        ctx, key, value, parse_set_expiry(ctx, seconds, "setex", unit_ms=SECOND_MS, relative=True)
     )
 
 
@@ -190,7 +190,7 @@ def setex(ctx: Context, key: bytes, seconds: bytes, value: bytes) -> Reply:
 def psetex(ctx: Context, key: bytes, milliseconds: bytes, value: bytes) -> Reply:
     """Sets the string value of a key and its time to live in milliseconds."""
     return _set_with_ttl(
-        ctx, key, value, expiry_of_value(ctx, milliseconds, "psetex", unit_ms=1, relative=True)
+        ctx, key, value, parse_set_expiry(ctx, milliseconds, "psetex", unit_ms=1, relative=True)
     )
 
 
@@ -206,7 +206,7 @@ def psetex(ctx: Context, key: bytes, milliseconds: bytes, value: bytes) -> Reply
     replaced_by="`SET` with the `!GET` argument",
 )
 def getset(ctx: Context, key: bytes, value: bytes) -> Reply:
-    """Sets the string value of a key and returns the one before."""
+    """Sets a key to a string value and returns the previous value."""
     old = get(ctx, key)
     _store(ctx, key, value)
     ctx.propagate_instead([[b"SET", key, value]])
@@ -229,16 +229,16 @@ def getdel(ctx: Context, key: bytes) -> Reply:
     group="string",
     since="6.2.0",
     flags="WRITE FAST",
-    keys="RW ACCESS UPDATE # It may change the time to live",
+    keys="RW ACCESS UPDATE # May change the TTL",
 )
-def getex(ctx: Context, key: bytes, *words: bytes) -> Reply:
-    """Returns the string value of a key and may change its expiry."""
-    options = getex_options(words)
+def getex(ctx: Context, key: bytes, *args: bytes) -> Reply:
+    """Returns the string value of a key and optionally changes its expiry."""
+    options = getex_options(args)
     value = get(ctx, key)
     if value is None:
         return None
     expire_ms = options.expire_ms(ctx, "getex")
-    if expire_ms and is_over(ctx, expire_ms):
+    if expire_ms and expires_now(ctx, expire_ms):
         ctx.remove(key)
     elif expire_ms:
         ctx.db.set_expire(key, expire_ms)
@@ -301,27 +301,27 @@ def msetnx(ctx: Context, *pairs: bytes) -> Reply:
     tips=(*EACH_SHARD, "response_policy:all_succeeded"),
     complexity="O(N) where N is the number of keys.",
 )
-def msetex(ctx: Context, numkeys: bytes, *words: bytes) -> Reply:
-    """Sets the string values of several keys, and when they expire, if all or none of them exist."""
+def msetex(ctx: Context, numkeys: bytes, *args: bytes) -> Reply:
+    """Sets several string keys and their expiry, optionally only if all or none of them exist."""
     size = 2 * integer_between(numkeys, 1, _PAIRS_MAX, "ERR invalid numkeys value")
-    if size > len(words):
+    if size > len(args):
         raise CommandError("ERR wrong number of key-value pairs")
-    options = set_options(words[size:])
+    options = set_options(args[size:])
     if options.get or options.condition in COMPARISONS:
         raise CommandError(SYNTAX)
     expire_ms = options.expire_ms(ctx, "msetex")
-    keys = words[:size:2]
+    keys = args[:size:2]
     if not all(_may_set(options, ctx.db.lookup_for_write(key)) for key in keys):
         return 0
-    instead = []
-    for key, value in zip(keys, words[1:size:2], strict=True):
+    propagated = []
+    for key, value in zip(keys, args[1:size:2], strict=True):
         entry = ctx.db.lookup_for_write(key) if options.keep else None
         at_ms = entry.expire_ms if entry else expire_ms
         _store(ctx, key, value, at_ms)
         if expire_ms:
             ctx.changed(key, b"expire", 0)
-        instead.append([b"SET", key, value, *([b"PXAT", b"%d" % at_ms] if at_ms else [])])
-    ctx.propagate_instead(instead)
+        propagated.append([b"SET", key, value, *([b"PXAT", b"%d" % at_ms] if at_ms else [])])
+    ctx.propagate_instead(propagated)
     return 1
 
 
@@ -337,7 +337,7 @@ def msetex(ctx: Context, numkeys: bytes, *words: bytes) -> Reply:
     keys="RW INSERT",
 )
 def append(ctx: Context, key: bytes, value: bytes) -> Reply:
-    """Adds to the end of a string value, which an absent key begins."""
+    """Appends to a string value, creating the key if needed."""
     entry = ctx.db.lookup_for_write(key)
     if entry is None:
         ctx.db.put(key, value)
@@ -361,7 +361,7 @@ def append(ctx: Context, key: bytes, value: bytes) -> Reply:
     complexity="O(M) where M is the length of the value.",
 )
 def setrange(ctx: Context, key: bytes, offset_text: bytes, value: bytes) -> Reply:
-    """Overwrites part of a string value, from an offset on; zero bytes fill a gap."""
+    """Overwrites part of a string value at an offset, padding any gap with zero bytes."""
     offset = integer(offset_text)
     if offset < 0:
         raise CommandError("ERR offset is out of range")
@@ -380,8 +380,8 @@ def setrange(ctx: Context, key: bytes, offset_text: bytes, value: bytes) -> Repl
 
 
 def _store_all(ctx: Context, pairs: tuple[bytes, ...]) -> None:
-    for at in range(0, len(pairs), 2):
-        _store(ctx, pairs[at], pairs[at + 1])
+    for pos in range(0, len(pairs), 2):
+        _store(ctx, pairs[pos], pairs[pos + 1])
 
 
 def _store(ctx: Context, key: bytes, value: bytes, expire_ms: int = 0) -> None:
@@ -409,7 +409,7 @@ def _string(entry: KeyEntry) -> bytes | bytearray:
 
 
 def _buffer(entry: KeyEntry) -> bytearray:
-    """The entry's string in a form that can grow, which it keeps."""
+    """Converts the entry's string to a bytearray in place and returns it."""
     value = _string(entry)
     if type(value) is not bytearray:
         value = entry.value = bytearray(value)
@@ -417,7 +417,7 @@ def _buffer(entry: KeyEntry) -> bytearray:
 
 
 def _entry(ctx: Context, key: bytes) -> KeyEntry:
-    """The entry of a key that is there, and has been counted as used."""
+    """Returns the entry of a key that the caller has already looked up, without counting another access."""
     entry = ctx.db.peek(key)
     assert entry is not None
     return entry

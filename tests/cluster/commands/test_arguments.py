@@ -23,7 +23,7 @@ from starling.cluster.spec.errors import CommandError
 from starling.cluster.store.values.ranges import LexRange
 
 
-def refusal(read: Callable[[], object]) -> str:
+def error_from(read: Callable[[], object]) -> str:
     with pytest.raises(CommandError) as caught:
         read()
     return caught.value.reply.decode()
@@ -31,12 +31,12 @@ def refusal(read: Callable[[], object]) -> str:
 
 def test_integers_and_their_bounds() -> None:
     assert integer(b"-5") == -5
-    assert refusal(lambda: integer(b"05")) == "ERR value is not an integer or out of range"
-    assert refusal(lambda: integer(b"x", "ERR other")) == "ERR other"
+    assert error_from(lambda: integer(b"05")) == "ERR value is not an integer or out of range"
+    assert error_from(lambda: integer(b"x", "ERR other")) == "ERR other"
     assert integer_between(b"3", 3, 3, "ERR no") == 3
-    assert refusal(lambda: integer_between(b"4", 3, 3, "ERR no")) == "ERR no"
+    assert error_from(lambda: integer_between(b"4", 3, 3, "ERR no")) == "ERR no"
     assert positive(b"0") == 0
-    assert refusal(lambda: positive(b"-1")) == "ERR value is out of range, must be positive"
+    assert error_from(lambda: positive(b"-1")) == "ERR value is out of range, must be positive"
 
 
 @pytest.mark.parametrize(
@@ -62,12 +62,12 @@ def test_doubles(text: bytes, value: float) -> None:
 @pytest.mark.parametrize(
     "text", b"|nan|1e400|-1e400|1e-400|0x1p99999| 1|1 |1_0|x|1e|0x|--1|1\0|infin".split(b"|")
 )
-def test_what_is_no_double(text: bytes) -> None:
-    assert refusal(lambda: double(text)) == "ERR value is not a valid float"
+def test_invalid_doubles_are_rejected(text: bytes) -> None:
+    assert error_from(lambda: double(text)) == "ERR value is not a valid float"
 
 
 @given(st.floats(allow_nan=False))
-def test_a_double_survives_being_written(value: float) -> None:
+def test_doubles_round_trip_through_text(value: float) -> None:
     assert double(format_double(value)) == value
 
 
@@ -92,10 +92,10 @@ def test_score_ranges(low: bytes, high: bytes, expected: tuple[float, float, boo
     assert (found.low, found.high, found.low_exclusive, found.high_exclusive) == expected
 
 
-def test_what_is_no_score_range() -> None:
+def test_invalid_score_ranges_are_rejected() -> None:
     for bad in (b"x", b"nan", b"1 ", b"((1"):
-        said = refusal(lambda bad=bad: score_range(b"1", bad))  # type: ignore[misc]
-        assert said == "ERR min or max is not a float"
+        message = error_from(lambda bad=bad: score_range(b"1", bad))  # type: ignore[misc]
+        assert message == "ERR min or max is not a float"
 
 
 def test_lex_ranges() -> None:
@@ -104,7 +104,7 @@ def test_lex_ranges() -> None:
     assert lex_range(b"+", b"[a").nowhere
     assert lex_range(b"[a", b"-").nowhere
     for bad in (b"", b"a", b"-1"):
-        text = refusal(lambda bad=bad: lex_range(b"-", bad))  # type: ignore[misc]
+        text = error_from(lambda bad=bad: lex_range(b"-", bad))  # type: ignore[misc]
         assert text == "ERR min or max not valid string range item"
 
 
@@ -113,7 +113,7 @@ def test_cursors() -> None:
     assert scan_cursor(b"") == 0
     assert scan_cursor(b"-1") == (1 << 64) - 1
     for bad in (b"x", b" 1", b"+", b"18446744073709551616"):
-        assert refusal(lambda bad=bad: scan_cursor(bad)) == "ERR invalid cursor"  # type: ignore[misc]
+        assert error_from(lambda bad=bad: scan_cursor(bad)) == "ERR invalid cursor"  # type: ignore[misc]
 
 
 def test_scan_options() -> None:
@@ -122,5 +122,5 @@ def test_scan_options() -> None:
     assert scan_options([b"match", b"*"]).pattern is None
     assert scan_options([b"TYPE", b"List"], takes_type=True).kind == b"list"
     for bad in ([b"TYPE", b"list"], [b"COUNT", b"0"], [b"COUNT"], [b"x", b"1"]):
-        assert refusal(lambda bad=bad: scan_options(bad)) == "ERR syntax error"  # type: ignore[misc]
-    assert refusal(lambda: scan_options([b"COUNT", b"x"])) == "ERR value is not an integer or out of range"
+        assert error_from(lambda bad=bad: scan_options(bad)) == "ERR syntax error"  # type: ignore[misc]
+    assert error_from(lambda: scan_options([b"COUNT", b"x"])) == "ERR value is not an integer or out of range"

@@ -1,4 +1,4 @@
-"""Timeouts, and where nothing can wait."""
+"""Tests timeout parsing and the behaviour shared by all blocking commands."""
 
 from __future__ import annotations
 
@@ -20,13 +20,13 @@ def test_seconds(text: str, left_ms: int) -> None:
 
 
 @pytest.mark.parametrize("text", [b"-1", b"inf", b"-inf", b"1e20", b"9223372036854776"])
-def test_redis_calls_all_of_these_negative(text: bytes) -> None:
+def test_negative_infinite_and_huge_timeouts_are_reported_as_negative(text: bytes) -> None:
     with pytest.raises(CommandError, match=NEGATIVE_TIMEOUT):
         timeout_s(EngineHarness().client.session.context, text)
 
 
 @pytest.mark.parametrize("text", [b"x", b"", b"nan", b"1e-5000"])
-def test_what_is_no_number(text: bytes) -> None:
+def test_non_numeric_timeouts_are_rejected(text: bytes) -> None:
     with pytest.raises(CommandError, match=NOT_A_FLOAT_TIMEOUT):
         timeout_s(EngineHarness().client.session.context, text)
 
@@ -39,7 +39,7 @@ def test_milliseconds() -> None:
         timeout_ms(context, b"-1")
 
 
-def test_nothing_waits_in_a_transaction() -> None:
+def test_commands_do_not_block_in_a_transaction() -> None:
     harness = EngineHarness()
     harness.call("MULTI")
     harness.call("BLPOP", "k", 0)
@@ -48,7 +48,7 @@ def test_nothing_waits_in_a_transaction() -> None:
     assert not harness.server.waiters
 
 
-def test_info_and_client_list_tell_who_waits() -> None:
+def test_info_and_client_list_show_blocked_clients() -> None:
     harness = EngineHarness()
     waiting = Client(harness)
     assert waiting.call("BZPOPMIN", "k", 0) is LATER

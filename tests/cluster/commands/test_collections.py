@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from starling.cluster.commands.collections import REPEATS_MAX, first_of_several, random_count, random_places
+from starling.cluster.commands.collections import REPEATS_MAX, parse_mpop_args, random_count, random_indexes
 from starling.cluster.spec.errors import CommandError
 from starling.cluster.store.values.hash import Hash
 from starling.cluster.store.values.list import List
@@ -21,43 +21,43 @@ number = st.sampled_from([b"0", b"1", b"2", b"-1", b"0.1"])
 side = st.sampled_from([b"LEFT", b"RIGHT"])
 
 
-def words(*parts: bytes | st.SearchStrategy[bytes]) -> st.SearchStrategy[tuple[bytes, ...]]:
+def requests(*parts: bytes | st.SearchStrategy[bytes]) -> st.SearchStrategy[tuple[bytes, ...]]:
     return st.tuples(*(st.just(part) if isinstance(part, bytes) else part for part in parts))
 
 
 writes = st.one_of(
-    words(b"HSET", key, member, number),
-    words(b"HINCRBYFLOAT", key, member, number),
-    words(b"HDEL", key, member),
-    words(b"RPUSH", key, member, member, member),
-    words(b"LMOVE", key, key, side, side),
-    words(b"LMPOP", b"2", key, key, side, b"COUNT", b"2"),
-    words(b"LREM", key, number, member),
-    words(b"LTRIM", key, number, number),
-    words(b"SADD", key, member, member, member),
-    words(b"SPOP", key),
-    words(b"SPOP", key, number),
-    words(b"SMOVE", key, key, member),
-    words(b"SUNIONSTORE", key, key, key),
-    words(b"SDIFFSTORE", key, key, key),
-    words(b"ZADD", key, number, member, number, member),
-    words(b"ZINCRBY", key, number, member),
-    words(b"ZMPOP", b"2", key, key, b"MIN", b"COUNT", b"2"),
-    words(b"ZPOPMAX", key, number),
-    words(b"ZUNIONSTORE", key, b"2", key, key),
-    words(b"ZRANGESTORE", key, key, number, number),
-    words(b"ZREMRANGEBYRANK", key, number, number),
-    words(b"DEL", key),
+    requests(b"HSET", key, member, number),
+    requests(b"HINCRBYFLOAT", key, member, number),
+    requests(b"HDEL", key, member),
+    requests(b"RPUSH", key, member, member, member),
+    requests(b"LMOVE", key, key, side, side),
+    requests(b"LMPOP", b"2", key, key, side, b"COUNT", b"2"),
+    requests(b"LREM", key, number, member),
+    requests(b"LTRIM", key, number, number),
+    requests(b"SADD", key, member, member, member),
+    requests(b"SPOP", key),
+    requests(b"SPOP", key, number),
+    requests(b"SMOVE", key, key, member),
+    requests(b"SUNIONSTORE", key, key, key),
+    requests(b"SDIFFSTORE", key, key, key),
+    requests(b"ZADD", key, number, member, number, member),
+    requests(b"ZINCRBY", key, number, member),
+    requests(b"ZMPOP", b"2", key, key, b"MIN", b"COUNT", b"2"),
+    requests(b"ZPOPMAX", key, number),
+    requests(b"ZUNIONSTORE", key, b"2", key, key),
+    requests(b"ZRANGESTORE", key, key, number, number),
+    requests(b"ZREMRANGEBYRANK", key, number, number),
+    requests(b"DEL", key),
 )
 
 
 def contents(local: Local) -> Iterator[tuple[bytes, object]]:
-    """Every key with what it holds: lists and sorted sets in order."""
+    """Yields every key with its contents. Lists and sorted sets keep their order."""
     keyspace = local.server.databases[0]
     for name in sorted(keyspace.keys()):
         value = keyspace.get(name)
         assert isinstance(value, Hash | List | Set | SortedSet)
-        assert len(value), "an empty collection is no key"
+        assert len(value), "an empty collection must be deleted"
         yield name, dict(value.items()) if isinstance(value, Hash) else _plain(value)
 
 
@@ -67,7 +67,7 @@ def _plain(value: List | Set | SortedSet) -> object:
 
 @settings(max_examples=50)
 @given(st.lists(writes, max_size=30))
-def test_a_replica_that_applies_what_is_propagated_holds_the_same(script: list[tuple[bytes, ...]]) -> None:
+def test_propagated_commands_reproduce_the_data_on_a_replica(script: list[tuple[bytes, ...]]) -> None:
     primary, replica = Local(cluster=True), Local(cluster=True)
     replica.server.random.seed(2)
     for command in script:
@@ -78,13 +78,13 @@ def test_a_replica_that_applies_what_is_propagated_holds_the_same(script: list[t
 
 
 @given(st.integers(1, 20), st.integers(-30, 30))
-def test_random_places(size: int, count: int) -> None:
-    places = random_places(random.Random(1), size, count)
-    assert all(0 <= place < size for place in places)
+def test_random_indexes(size: int, count: int) -> None:
+    indexes = random_indexes(random.Random(1), size, count)
+    assert all(0 <= index < size for index in indexes)
     if count < 0:
-        assert len(places) == -count
+        assert len(indexes) == -count
     else:
-        assert len(places) == len(set(places)) == min(size, count)
+        assert len(indexes) == len(set(indexes)) == min(size, count)
 
 
 def test_counts_of_random_members_are_bounded() -> None:
@@ -95,17 +95,17 @@ def test_counts_of_random_members_are_bounded() -> None:
             random_count(text, doubled=doubled)
 
 
-def test_keys_side_and_count_of_a_pop() -> None:
+def test_parse_mpop_args() -> None:
     sides = (b"left", b"right")
-    assert first_of_several(b"2", [b"a", b"b", b"LEFT"], sides) == ([b"a", b"b"], True, 1)
-    assert first_of_several(b"1", [b"a", b"right", b"count", b"7"], sides) == ([b"a"], False, 7)
+    assert parse_mpop_args(b"2", [b"a", b"b", b"LEFT"], sides) == ([b"a", b"b"], True, 1)
+    assert parse_mpop_args(b"1", [b"a", b"right", b"count", b"7"], sides) == ([b"a"], False, 7)
     for numkeys, rest in ((b"2", [b"a", b"LEFT"]), (b"1", [b"a", b"x"]), (b"1", [b"a", b"LEFT", b"COUNT"])):
         with pytest.raises(CommandError, match="syntax error"):
-            first_of_several(numkeys, rest, sides)
+            parse_mpop_args(numkeys, rest, sides)
     with pytest.raises(CommandError, match="numkeys should be greater than 0"):
-        first_of_several(b"0", [b"a", b"LEFT"], sides)
+        parse_mpop_args(b"0", [b"a", b"LEFT"], sides)
     with pytest.raises(CommandError, match="count should be greater than 0"):
-        first_of_several(b"1", [b"a", b"LEFT", b"COUNT", b"0"], sides)
+        parse_mpop_args(b"1", [b"a", b"LEFT", b"COUNT", b"0"], sides)
 
 
 def test_a_write_counts_neither_hit_nor_miss() -> None:
@@ -122,7 +122,7 @@ def test_a_write_counts_neither_hit_nor_miss() -> None:
     assert (keyspace.hits, keyspace.misses) == (0, 0)
 
 
-def test_a_read_does() -> None:
+def test_a_read_counts_a_hit_or_a_miss() -> None:
     local = Local()
     local.call("RPUSH", "l", "a")
     local.call("LLEN", "l")
@@ -141,7 +141,7 @@ def test_a_read_does() -> None:
         ("zset-max-listpack-value", "3", "ZADD k 1 long", b"skiplist"),
     ],
 )
-def test_a_node_packs_as_far_as_its_options_say(
+def test_compact_encodings_respect_the_configured_limits(
     directive: str, value: str, request_line: str, encoding: bytes
 ) -> None:
     local = Local(cluster=True)
@@ -159,7 +159,7 @@ def test_a_node_packs_as_far_as_its_options_say(
     "request_",
     ["SUNIONSTORE d none", "ZRANGESTORE d none 0 -1", "SORT none STORE d", "BITOP AND d none"],
 )
-def test_an_empty_result_takes_away_even_what_is_over(request_: str) -> None:
+def test_an_empty_result_deletes_an_expired_destination(request_: str) -> None:
     local = Local()
     local.call("SET", "d", "1", "PX", "100")
     local.now_ms += 101

@@ -1,7 +1,7 @@
-"""One command's work does not grow with the size of what it works on, or as a logarithm: counted, not timed.
+"""Checks that a command's cost grows at most logarithmically with the size of the collection.
 
-What Python runs is counted as instructions, what the C library's functions copy as bytes allocated at the
-highest. The median request counts: that a table doubles now and then is paid for by the requests between.
+The cost is counted, not timed: bytecode instructions for Python code, and peak allocated bytes for copies
+made in C. The median request is used, because an occasional table resize is amortized over the others.
 """
 
 from __future__ import annotations
@@ -21,23 +21,23 @@ from starling.cluster.store.values import large
 from tests.cluster.commands.complexity import CASES, Case, filled
 from tests.support.local import Local
 
-pytestmark = pytest.mark.skipif(starling.IS_COMPILED, reason="Python executes no instructions there")
+pytestmark = pytest.mark.skipif(starling.IS_COMPILED, reason="the compiled build runs no bytecode to count")
 
 SIZES = (2_000, 20_000)
 WHOLE_MAX = 1_000
-"""So that the smaller one has parts too: to choose one takes so many steps whatever its size."""
+"""A low split threshold, so that both sizes use several dicts and pay the same fixed cost to pick one."""
 SCANS = {"set": "SSCAN", "hash": "HSCAN", "zset": "ZSCAN"}
 REQUESTS = 11
 STEPS_RATIO_MAX = 1.5
-"""log 20,000 / log 2,000 is 1.30."""
+"""Logarithmic growth gives log 20,000 / log 2,000 = 1.30, which is within this limit."""
 STEPS_SLACK = 60
 BYTES_RATIO_MAX = 2.0
 BYTES_SLACK = 4000
-"""The small size holds 16,000 bytes of pointers, the large 160,000: no copy of either goes unnoticed."""
+"""The collections hold 16,000 and 160,000 bytes of pointers, so this slack cannot hide a full copy."""
 
 
 class Instructions:
-    """Counts what Python executes while it is entered."""
+    """A context manager that counts the bytecode instructions and calls that Python executes."""
 
     def __init__(self) -> None:
         self.count = 0
@@ -59,18 +59,18 @@ class Instructions:
 
 def steps(node: Local, case: Case, size: int, first: int) -> float:
     found = []
-    for at in range(first, first + REQUESTS):
-        request = case.request(at, size)
+    for n in range(first, first + REQUESTS):
+        request = case.request(n, size)
         with Instructions() as ran:
             node.call(*request)
         found.append(ran.count)
     return statistics.median(found)
 
 
-def most_bytes(node: Local, case: Case, size: int, first: int) -> float:
+def peak_bytes(node: Local, case: Case, size: int, first: int) -> float:
     found = []
-    for at in range(first, first + REQUESTS):
-        request = case.request(at, size)
+    for n in range(first, first + REQUESTS):
+        request = case.request(n, size)
         before, _ = tracemalloc.get_traced_memory()
         tracemalloc.reset_peak()
         node.call(*request)
@@ -80,7 +80,7 @@ def most_bytes(node: Local, case: Case, size: int, first: int) -> float:
 
 @pytest.fixture(scope="module")
 def nodes() -> dict[tuple[str, int], Local]:
-    """Each kind at each size, made once, with the lists that are made when one is first scanned."""
+    """Builds one node per type and size, and scans it once so that lazily built scan indexes exist."""
     found = {}
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(large, "WHOLE_MAX", WHOLE_MAX)
@@ -99,24 +99,24 @@ def traced() -> Iterator[None]:
 
 
 @pytest.mark.parametrize("case", CASES, ids=lambda case: case.name)
-def test_work_does_not_follow_the_size(nodes: dict[tuple[str, int], Local], traced: None, case: Case) -> None:
+def test_cost_does_not_grow_with_size(nodes: dict[tuple[str, int], Local], traced: None, case: Case) -> None:
     counted = []
     for size in SIZES:
         node = nodes[case.kind, size]
-        node.call(*case.request(0, size))  # the first makes what the others use
-        counted.append((steps(node, case, size, 1), most_bytes(node, case, size, 1 + REQUESTS)))
+        node.call(*case.request(0, size))  # warm up any lazily built structures
+        counted.append((steps(node, case, size, 1), peak_bytes(node, case, size, 1 + REQUESTS)))
     (steps_small, bytes_small), (steps_large, bytes_large) = counted
     assert steps_large <= steps_small * STEPS_RATIO_MAX + STEPS_SLACK
     assert bytes_large <= bytes_small * BYTES_RATIO_MAX + BYTES_SLACK
 
 
-def test_a_walk_and_a_copy_are_found() -> None:
-    """The measure measures."""
-    walk = Case("HGETALL", "hash", lambda at, size: ("HGETALL", "k"))
-    scan = Case("LPOS", "list", lambda at, size: ("LPOS", "k", "absent"))
+def test_the_counters_detect_linear_work() -> None:
+    """Guards the test above: HGETALL's copy and LPOS's walk must show up in the measurements."""
+    walk = Case("HGETALL", "hash", lambda n, size: ("HGETALL", "k"))
+    scan = Case("LPOS", "list", lambda n, size: ("LPOS", "k", "absent"))
     node = filled("hash", 5000)
     tracemalloc.start()
-    assert most_bytes(node, walk, 0, 0) > 40_000
+    assert peak_bytes(node, walk, 0, 0) > 40_000
     tracemalloc.stop()
     few, many = (steps(filled("list", size), scan, size, 0) for size in (100, 1000))
     assert many > 5 * few

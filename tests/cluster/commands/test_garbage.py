@@ -1,5 +1,8 @@
-"""Nothing that commands leave behind waits for the cyclic collector, which comes seldom: memory that is still
-counted would have keys evicted, or writes refused."""
+"""Checks that commands create no reference cycles.
+
+The cyclic garbage collector runs rarely. Until then, garbage counts as used memory and could cause evictions
+or OOM errors.
+"""
 
 from __future__ import annotations
 
@@ -35,7 +38,7 @@ GROUPS = {
 
 @pytest.fixture
 def collector() -> Iterator[None]:
-    """Keeps what it finds, and comes only when it is called."""
+    """Disables automatic garbage collection for a test, and restores the collector's state afterwards."""
     gc.disable()
     yield
     gc.set_debug(0)
@@ -45,9 +48,9 @@ def collector() -> Iterator[None]:
 
 @pytest.mark.usefixtures("collector")
 @pytest.mark.parametrize("group", GROUPS)
-def test_commands_leave_nothing_to_the_collector(group: str) -> None:
+def test_commands_create_no_cyclic_garbage(group: str) -> None:
     local = Local()
-    for _ in range(2):  # the first time things are made that stay
+    for _ in range(2):  # the first round creates long-lived objects
         gc.collect()
         gc.set_debug(gc.DEBUG_SAVEALL)
         for request in GROUPS[group]:

@@ -1,4 +1,4 @@
-"""The twin of cluster/commands/helptext.py."""
+"""Tests the HELP replies that are generated from command declarations."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from tests.support.engine_harness import EngineHarness
 
 
 @pytest.mark.parametrize(
-    ("text", "shown"),
+    ("text", "expected"),
     [
         ("key", "<key>"),
         ("key+", "<key> [<key> ...]"),
@@ -21,8 +21,8 @@ from tests.support.engine_harness import EngineHarness
         ("[expiry={EX seconds:integer | KEEPTTL}]", "[EX <seconds> | KEEPTTL]"),
     ],
 )
-def test_usage_as_a_manual_shows_it(text: str, shown: str) -> None:
-    assert " ".join(map(usage, syntax.parse(text))) == shown
+def test_usage_formats_arguments_like_the_redis_docs(text: str, expected: str) -> None:
+    assert " ".join(map(usage, syntax.parse(text))) == expected
 
 
 def test_help_names_every_subcommand() -> None:

@@ -1,4 +1,4 @@
-"""The twin of cluster/commands/long_doubles.py."""
+"""Tests parsing, adding and formatting of emulated x86 long doubles."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from starling.cluster.commands.long_doubles import (
     format_long_double,
     long_double,
 )
-from tests.cluster.commands.test_arguments import refusal
+from tests.cluster.commands.test_arguments import error_from
 
 
 @pytest.mark.parametrize(
@@ -33,18 +33,18 @@ def test_sums_of_long_doubles(left: bytes, right: bytes, total: bytes) -> None:
     assert format_long_double(made) == total
 
 
-def test_sums_that_are_no_number() -> None:
+def test_infinite_sums_return_none() -> None:
     assert add_long_doubles(long_double(b"inf"), LONG_ZERO) is None
     assert add_long_doubles(long_double(b"1e4932"), long_double(b"1e4932")) is None
 
 
 @pytest.mark.parametrize("text", b"|nan|1e5000|1e-5000|1e999999999999| 1|x|0x".split(b"|"))
-def test_what_is_no_long_double(text: bytes) -> None:
-    assert refusal(lambda: long_double(text)) == "ERR value is not a valid float"
-    assert refusal(lambda: long_double(b"1" * 6000)) == "ERR value is not a valid float"
+def test_invalid_long_doubles_are_rejected(text: bytes) -> None:
+    assert error_from(lambda: long_double(text)) == "ERR value is not a valid float"
+    assert error_from(lambda: long_double(b"1" * 6000)) == "ERR value is not a valid float"
 
 
-def test_a_great_long_double_is_written_in_full() -> None:
+def test_a_large_long_double_is_formatted_without_an_exponent() -> None:
     value = long_double(b"1e4900")
     assert value is not None
     assert len(format_long_double(value)) == 4901

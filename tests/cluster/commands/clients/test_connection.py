@@ -12,7 +12,7 @@ def text(reply: object) -> str:
     return reply.text.decode()
 
 
-def test_hello_tells_and_changes_the_protocol() -> None:
+def test_hello_reports_server_details_and_switches_protocol() -> None:
     harness = EngineHarness()
     reply = harness.call("HELLO", 3, "SETNAME", "me")
     assert isinstance(reply, dict)
@@ -30,7 +30,7 @@ def test_hello_with_a_password() -> None:
     assert harness.call("PING") == b"PONG"
 
 
-def test_a_refused_hello_changes_nothing() -> None:
+def test_failed_hello_changes_nothing() -> None:
     harness = EngineHarness()
     assert harness.call("HELLO", 3, "SETNAME", "a b") == (
         b"ERR Client names cannot contain spaces, newlines or special characters."
@@ -38,7 +38,7 @@ def test_a_refused_hello_changes_nothing() -> None:
     assert harness.client.session.protocol == 2
 
 
-def test_reset_makes_a_connection_new() -> None:
+def test_reset_restores_the_initial_connection_state() -> None:
     harness = EngineHarness()
     for argv in (("HELLO", 3, "SETNAME", "x"), ("SELECT", 3), ("WATCH", "k"), ("SUBSCRIBE", "c"), ("MULTI",)):
         harness.call(*argv)
@@ -50,7 +50,7 @@ def test_reset_makes_a_connection_new() -> None:
     assert len(harness.server.databases[0]) == 1
 
 
-def test_quit_says_ok_first() -> None:
+def test_quit_replies_before_closing() -> None:
     harness = EngineHarness()
     assert harness.call("QUIT") == OK
     assert harness.client.session.close_after_reply
@@ -63,7 +63,7 @@ def test_client_list_and_its_filters() -> None:
     other.call("MULTI")
     lines = text(harness.call("CLIENT", "LIST")).splitlines()
     assert len(lines) == 2
-    fields = dict(word.split("=", 1) for word in lines[1].split(" "))
+    fields = dict(field.split("=", 1) for field in lines[1].split(" "))
     assert (fields["id"], fields["name"], fields["flags"], fields["multi"]) == ("2", "worker", "x", "0")
     assert fields["cmd"] == "multi"
     assert text(harness.call("CLIENT", "LIST", "ID", 2, 99)) == lines[1] + "\n"
@@ -73,7 +73,7 @@ def test_client_list_and_its_filters() -> None:
 
 
 @pytest.mark.parametrize(
-    ("words", "killed"),
+    ("args", "killed"),
     [
         (("ID", "2"), 1),
         (("ID", "1"), 0),
@@ -85,16 +85,16 @@ def test_client_list_and_its_filters() -> None:
         (("LADDR", "1.1.1.1:1"), 0),
     ],
 )
-def test_client_kill(words: tuple[str, ...], killed: int) -> None:
+def test_client_kill(args: tuple[str, ...], killed: int) -> None:
     harness = EngineHarness()
     other = Client(harness)
-    assert harness.call("CLIENT", "KILL", *words) == killed
+    assert harness.call("CLIENT", "KILL", *args) == killed
     me = harness.client
     assert other.closed + me.closed + me.session.close_after_reply == killed
     assert not me.closed
 
 
-def test_client_pause_holds_everything_and_unpause_lets_go() -> None:
+def test_client_pause_postpones_commands_until_unpaused() -> None:
     harness = EngineHarness()
     other = Client(harness)
     harness.call("CLIENT", "PAUSE", 100000)

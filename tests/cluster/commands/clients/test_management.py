@@ -1,4 +1,4 @@
-"""The twin of cluster/commands/client.py."""
+"""Tests the CLIENT subcommands that name, list, kill and unblock connections."""
 
 from __future__ import annotations
 
@@ -16,26 +16,26 @@ def harness() -> EngineHarness:
 def _fields(harness: EngineHarness) -> dict[str, str]:
     reply = harness.call("CLIENT", "INFO")
     assert isinstance(reply, Verbatim)
-    return dict(word.split("=", 1) for word in reply.text.decode().split())
+    return dict(field.split("=", 1) for field in reply.text.decode().split())
 
 
-def test_names(harness: EngineHarness) -> None:
+def test_setname_and_getname(harness: EngineHarness) -> None:
     assert harness.call("CLIENT", "GETNAME") is None
     assert harness.call("CLIENT", "SETNAME", "me") == OK
     assert (harness.call("CLIENT", "GETNAME"), _fields(harness)["name"]) == (b"me", "me")
-    refusal = harness.call("CLIENT", "SETNAME", "a b")
-    assert refusal == b"ERR Client names cannot contain spaces, newlines or special characters."
+    error_reply = harness.call("CLIENT", "SETNAME", "a b")
+    assert error_reply == b"ERR Client names cannot contain spaces, newlines or special characters."
     assert harness.call("CLIENT", "GETNAME") == b"me"
 
 
-def test_a_library_is_shown_once_it_has_told(harness: EngineHarness) -> None:
+def test_client_info_shows_the_library_after_setinfo(harness: EngineHarness) -> None:
     assert "lib-name" not in _fields(harness)
     assert harness.call("CLIENT", "SETINFO", "lib-name", "redis-py") == OK
     assert (_fields(harness)["lib-name"], _fields(harness)["lib-ver"]) == ("redis-py", "")
     assert isinstance(harness.call("CLIENT", "SETINFO", "nosuch", "x"), ErrorReply)
 
 
-def test_the_line_follows_the_client(harness: EngineHarness) -> None:
+def test_client_info_reflects_the_connection_state(harness: EngineHarness) -> None:
     fields = _fields(harness)
     assert (fields["flags"], fields["db"], fields["multi"], fields["cmd"]) == ("N", "0", "-1", "client|info")
     harness.call("SELECT", "2")
@@ -46,7 +46,7 @@ def test_the_line_follows_the_client(harness: EngineHarness) -> None:
 
 
 @pytest.mark.parametrize(
-    ("words", "error"),
+    ("args", "error"),
     [
         (("LIST", "TYPE", "nosuch"), b"ERR Unknown client type 'nosuch'"),
         (("LIST", "ID", "x"), b"ERR Invalid client ID"),
@@ -60,21 +60,21 @@ def test_the_line_follows_the_client(harness: EngineHarness) -> None:
         (("REPLY", "maybe"), b"ERR syntax error"),
     ],
 )
-def test_refusals(harness: EngineHarness, words: tuple[str, ...], error: bytes) -> None:
-    refusal = harness.call("CLIENT", *words)
-    assert isinstance(refusal, ErrorReply)
-    assert refusal == error
+def test_invalid_arguments_are_rejected(harness: EngineHarness, args: tuple[str, ...], error: bytes) -> None:
+    error_reply = harness.call("CLIENT", *args)
+    assert isinstance(error_reply, ErrorReply)
+    assert error_reply == error
 
 
-def test_filters_of_kill_must_all_hold(harness: EngineHarness) -> None:
+def test_client_kill_requires_all_filters_to_match(harness: EngineHarness) -> None:
     other = Client(harness)
     own, id_ = str(harness.client.session.id), str(other.session.id)
     assert harness.call("CLIENT", "KILL", "ID", id_, "TYPE", "pubsub") == 0
-    assert harness.call("CLIENT", "KILL", "ID", own) == 0, "nobody kills himself unless he says so"
+    assert harness.call("CLIENT", "KILL", "ID", own) == 0, "SKIPME defaults to yes"
     assert harness.call("CLIENT", "KILL", "ID", id_, "TYPE", "normal") == 1
     assert (other.closed, harness.client.closed) == (True, False)
 
 
-def test_unblocking_who_does_not_wait(harness: EngineHarness) -> None:
+def test_unblocking_a_client_that_is_not_blocked_returns_zero(harness: EngineHarness) -> None:
     assert harness.call("CLIENT", "UNBLOCK", str(harness.client.session.id)) == 0
     assert harness.call("CLIENT", "UNBLOCK", "99") == 0

@@ -1,4 +1,4 @@
-"""Shard channels on one node."""
+"""Tests sharded pub/sub on a single node."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from tests.support.engine_harness import NOW_MS, Client, EngineHarness
 from tests.support.local import _owner_of_every_slot
 
 
-def test_a_message_reaches_who_listens_and_nobody_else() -> None:
+def test_spublish_reaches_only_shard_channel_subscribers() -> None:
     harness = EngineHarness()
     listener, other = Client(harness), Client(harness)
     listener.call("SSUBSCRIBE", "a", "b")
@@ -28,14 +28,14 @@ def test_a_message_reaches_who_listens_and_nobody_else() -> None:
     assert b" ssub=2 " in harness.client.raw("CLIENT", "LIST", "ID", listener.session.id)
 
 
-def test_without_a_cluster_replicas_hear_of_it_by_the_stream() -> None:
+def test_spublish_is_replicated_in_standalone_mode() -> None:
     harness = EngineHarness()
     harness.feeds()
     harness.call("SPUBLISH", "a", "hi")
     assert b"SPUBLISH" in harness.feeds()
 
 
-def test_who_listens_in_a_slot_that_leaves_is_told() -> None:
+def test_subscribers_are_unsubscribed_when_their_slot_leaves() -> None:
     core = _owner_of_every_slot(NOW_MS)
     harness = EngineHarness(core=core)
     listener = Client(harness)

@@ -6,7 +6,7 @@ from starling.protocol.resp.types import NULL_ARRAY, OK, QUEUED, ErrorReply, Ver
 from tests.support.engine_harness import Client, EngineHarness
 
 
-def test_what_is_queued_runs_at_once() -> None:
+def test_queued_commands_run_together_at_exec() -> None:
     harness = EngineHarness()
     assert harness.call("MULTI") == OK
     assert harness.call("SET", "k", "1") == QUEUED
@@ -16,7 +16,7 @@ def test_what_is_queued_runs_at_once() -> None:
     assert harness.call("GET", "k") == b"2"
 
 
-def test_an_error_within_does_not_stop_the_rest() -> None:
+def test_a_runtime_error_does_not_stop_later_commands() -> None:
     harness = EngineHarness()
     for argv in (("MULTI",), ("SET", "k", "x"), ("INCR", "k"), ("GET", "k")):
         harness.call(*argv)
@@ -24,7 +24,7 @@ def test_an_error_within_does_not_stop_the_rest() -> None:
 
 
 @pytest.mark.parametrize("argv", [("nosuch",), ("GET",), ("CONFIG", "nosuch"), ("SAVE",)])
-def test_a_refused_request_aborts(argv: tuple[str, ...]) -> None:
+def test_an_error_while_queueing_aborts_exec(argv: tuple[str, ...]) -> None:
     harness = EngineHarness()
     harness.call("MULTI")
     assert isinstance(harness.call(*argv), ErrorReply)
@@ -32,7 +32,7 @@ def test_a_refused_request_aborts(argv: tuple[str, ...]) -> None:
     assert harness.call("EXEC") == b"ERR EXEC without MULTI"
 
 
-def test_what_multi_does_not_allow() -> None:
+def test_misplaced_transaction_commands_are_rejected() -> None:
     harness = EngineHarness()
     assert harness.call("DISCARD") == b"ERR DISCARD without MULTI"
     harness.call("MULTI")
@@ -65,15 +65,15 @@ def test_a_watched_key_that_changes_stops_exec(argv: tuple[str, ...]) -> None:
     assert harness.call("EXEC") == []
 
 
-def test_what_a_client_tells_itself_stands_where_it_was_told() -> None:
+def test_subscribe_confirmations_keep_their_position_in_the_exec_reply() -> None:
     harness = EngineHarness()
     for line in ("MULTI", "PING", "SUBSCRIBE a b", "PING"):
         harness.call(*line.split())
-    told = b"".join(
-        b"*3\r\n$9\r\nsubscribe\r\n$1\r\n%b\r\n:%d\r\n" % (b"ab"[at : at + 1], at + 1) for at in (0, 1)
+    confirmations = b"".join(
+        b"*3\r\n$9\r\nsubscribe\r\n$1\r\n%b\r\n:%d\r\n" % (b"ab"[n : n + 1], n + 1) for n in (0, 1)
     )
     pong = b"*2\r\n$4\r\npong\r\n$0\r\n\r\n"
-    assert harness.client.raw("EXEC") == b"*3\r\n+PONG\r\n" + told + pong
+    assert harness.client.raw("EXEC") == b"*3\r\n+PONG\r\n" + confirmations + pong
 
 
 def test_a_watched_key_that_expires_stops_exec() -> None:
@@ -85,7 +85,7 @@ def test_a_watched_key_that_expires_stops_exec() -> None:
     assert harness.call("EXEC") is NULL_ARRAY
 
 
-def test_a_key_that_was_over_when_watched_has_not_changed() -> None:
+def test_a_key_already_expired_at_watch_does_not_abort_exec() -> None:
     harness = EngineHarness()
     harness.server.active_expiry = False
     harness.call("SET", "k", "v", "PX", 5)
@@ -96,7 +96,7 @@ def test_a_key_that_was_over_when_watched_has_not_changed() -> None:
     assert harness.call("EXEC") == []
 
 
-def test_reading_and_other_keys_do_not_disturb() -> None:
+def test_reads_and_writes_to_other_keys_do_not_abort_exec() -> None:
     harness = EngineHarness()
     harness.call("WATCH", "k", "k")
     other = Client(harness)
@@ -115,13 +115,13 @@ def test_unwatch() -> None:
     assert harness.call("EXEC") == []
 
 
-def test_while_it_runs_it_is_told_of() -> None:
+def test_client_info_inside_exec_shows_the_transaction() -> None:
     harness = EngineHarness()
     for command in ("MULTI", "CLIENT INFO", "PING"):
         harness.call(*command.split())
-    within, behind = harness.call("EXEC"), harness.call("CLIENT", "INFO")
+    within, after = harness.call("EXEC"), harness.call("CLIENT", "INFO")
     assert isinstance(within, list)
     assert isinstance(within[0], Verbatim)
-    assert isinstance(behind, Verbatim)
+    assert isinstance(after, Verbatim)
     assert (b"flags=x" in within[0].text, b"multi=2" in within[0].text) == (True, True)
-    assert b"multi=-1" in behind.text
+    assert b"multi=-1" in after.text

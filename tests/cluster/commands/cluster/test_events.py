@@ -26,28 +26,28 @@ def node() -> Local:
     return local
 
 
-def events(node: Local, *words: str) -> Any:
-    return node.call("CLUSTER", "EVENTS", *words)
+def events(node: Local, *args: str) -> Any:
+    return node.call("CLUSTER", "EVENTS", *args)
 
 
-def test_each_tells_what_there_is_to_say(node: Local) -> None:
-    told = events(node)
-    first = told[0][b"id"]
+def test_each_event_has_only_its_non_empty_fields(node: Local) -> None:
+    reply = events(node)
+    first = reply[0][b"id"]
     a, b = A.encode(), B.encode()
-    wanted: list[tuple[int, bytes, dict[bytes, Any]]] = [
+    expected: list[tuple[int, bytes, dict[bytes, Any]]] = [
         (7, b"fail", {b"node": a, b"voters": [b]}),
         (8, b"election", {b"node": b, b"primary": a}),
         (7, b"slots", {b"node": b, b"from": a, b"slots": [0, 1, 3, 3]}),
         (7, b"address", {b"node": a, b"address": b"10.0.0.1:7000"}),
         (7, b"cluster-ok", {}),
     ]
-    assert told == [
+    assert reply == [
         {b"id": first + number, b"time": NOW_MS, b"epoch": epoch, b"event": kind, **details}
-        for number, (epoch, kind, details) in enumerate(wanted)
+        for number, (epoch, kind, details) in enumerate(expected)
     ]
 
 
-def test_the_latest_and_those_after_an_id(node: Local) -> None:
+def test_count_and_since_select_events(node: Local) -> None:
     every = events(node)
     assert events(node, "COUNT", "2") == every[-2:]
     since = str(every[1][b"id"])
@@ -56,7 +56,7 @@ def test_the_latest_and_those_after_an_id(node: Local) -> None:
 
 
 @pytest.mark.parametrize(
-    ("words", "error"),
+    ("args", "error"),
     [
         (("COUNT",), "ERR syntax error"),
         (("LIMIT", "1"), "ERR syntax error"),
@@ -64,9 +64,9 @@ def test_the_latest_and_those_after_an_id(node: Local) -> None:
         (("SINCE", "x"), "ERR value is not an integer or out of range"),
     ],
 )
-def test_refusals(node: Local, words: tuple[str, ...], error: str) -> None:
-    assert events(node, *words) == ErrorReply(error.encode())
+def test_invalid_arguments_are_rejected(node: Local, args: tuple[str, ...], error: str) -> None:
+    assert events(node, *args) == ErrorReply(error.encode())
 
 
-def test_a_node_in_no_cluster_has_none() -> None:
+def test_cluster_events_requires_cluster_mode() -> None:
     assert events(Local()) == ErrorReply(b"ERR This instance has cluster support disabled")

@@ -1,4 +1,4 @@
-"""CLUSTER's subcommands: texts are those of a redis-server 7.0.15 in the same place."""
+"""Tests the CLUSTER membership subcommands. The expected error messages are those of Redis 7.0.15."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ SETSLOT_MISUSED = "ERR Invalid CLUSTER SETSLOT action or number of arguments. Tr
 
 
 @pytest.mark.parametrize(
-    ("words", "error"),
+    ("args", "error"),
     [
         ("FOO", "ERR unknown subcommand 'FOO'. Try CLUSTER HELP."),
         ("MEET", "ERR wrong number of arguments for 'cluster|meet' command"),
@@ -69,13 +69,13 @@ SETSLOT_MISUSED = "ERR Invalid CLUSTER SETSLOT action or number of arguments. Tr
         ("SLOTS x", "ERR wrong number of arguments for 'cluster|slots' command"),
     ],
 )
-def test_refusals(words: str, error: str) -> None:
+def test_invalid_arguments_are_rejected(args: str, error: str) -> None:
     local = Local(cluster=True)
-    assert local.call("CLUSTER", *words.split()) == ErrorReply(error.encode())
+    assert local.call("CLUSTER", *args.split()) == ErrorReply(error.encode())
 
 
 @pytest.mark.parametrize(
-    "words",
+    "args",
     [
         "INFO",
         "NODES",
@@ -91,16 +91,16 @@ def test_refusals(words: str, error: str) -> None:
         "FAILOVER x y",
     ],
 )
-def test_nothing_works_without_a_cluster(words: str) -> None:
+def test_subcommands_require_cluster_mode(args: str) -> None:
     expected = ErrorReply(b"ERR This instance has cluster support disabled")
-    assert Local().call("CLUSTER", *words.split()) == expected
+    assert Local().call("CLUSTER", *args.split()) == expected
 
 
 def test_a_primary_with_keys_cannot_be_reset() -> None:
     local = Local(cluster=True)
     local.call("SET", "k", "v")
-    refusal = ErrorReply(b"ERR CLUSTER RESET can't be called with master nodes containing keys")
-    assert local.call("CLUSTER", "RESET") == refusal
+    error_reply = ErrorReply(b"ERR CLUSTER RESET can't be called with master nodes containing keys")
+    assert local.call("CLUSTER", "RESET") == error_reply
     local.call("DEL", "k")
     before = local.call("CLUSTER", "MYID")
     assert local.call("CLUSTER", "RESET", "soft") == b"OK"
@@ -109,11 +109,11 @@ def test_a_primary_with_keys_cannot_be_reset() -> None:
     assert local.call("CLUSTER", "MYID") != before
 
 
-def test_epochs() -> None:
+def test_config_epoch_can_be_set_once_and_then_bumped() -> None:
     local = Local(cluster=True)
     assert local.call("CLUSTER", "SET-CONFIG-EPOCH", "7") == b"OK"
-    refusal = ErrorReply(b"ERR Node config epoch is already non-zero")
-    assert local.call("CLUSTER", "SET-CONFIG-EPOCH", "8") == refusal
+    error_reply = ErrorReply(b"ERR Node config epoch is already non-zero")
+    assert local.call("CLUSTER", "SET-CONFIG-EPOCH", "8") == error_reply
     assert local.call("CLUSTER", "BUMPEPOCH") in (b"STILL 7", b"BUMPED 8")
     assert local.call("CLUSTER", "SAVECONFIG") == b"OK"
 
@@ -127,7 +127,7 @@ def test_help_names_every_subcommand() -> None:
         assert b"\n" + name in text
 
 
-def test_views_are_text_in_resp3() -> None:
+def test_nodes_and_info_are_verbatim_strings_in_resp3() -> None:
     local = Local(cluster=True, protocol=3)
     for name in ("NODES", "INFO"):
         assert isinstance(local.call("CLUSTER", name), Verbatim)

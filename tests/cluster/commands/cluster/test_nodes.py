@@ -1,4 +1,4 @@
-"""The maps that clients route by, for a primary with a replica beside it."""
+"""Tests CLUSTER SLOTS, SHARDS, REPLICAS, INFO and LINKS on a primary with one replica."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ REPLICA_ID = "e" * 40
 
 
 class Pair(Local):
-    """A primary that owns every slot, and knows of a replica."""
+    """A primary that owns every slot and knows one replica."""
 
     def __init__(self, *, protocol: int = 2) -> None:
         super().__init__(cluster=True, protocol=protocol)
@@ -33,9 +33,9 @@ class Pair(Local):
         self.core.set_primary(self.replica, self.core.me.node_id)
         self.me = self.core.me.node_id.encode()
 
-    def rows(self, *words: str | bytes) -> list[Any]:
-        """What a subcommand of CLUSTER lists."""
-        reply = self.call("CLUSTER", *words)
+    def rows(self, *args: str | bytes) -> list[Any]:
+        """Runs a CLUSTER subcommand that replies with an array, and returns the array."""
+        reply = self.call("CLUSTER", *args)
         assert isinstance(reply, list)
         return reply
 
@@ -53,12 +53,12 @@ def test_replicas_are_in_the_same_order_on_each_node() -> None:
     for first in "fda":
         peer = pair.core.peers[first * 40] = Peer(first * 40, "10.0.0.3", 7003, 17003)
         pair.core.set_primary(peer, pair.core.me.node_id)
-    wanted = ["a" * 40, "d" * 40, REPLICA_ID, "f" * 40]
+    expected = ["a" * 40, "d" * 40, REPLICA_ID, "f" * 40]
     (row,) = pair.rows("SLOTS")
-    assert [node[2].decode() for node in row[3:]] == wanted
+    assert [node[2].decode() for node in row[3:]] == expected
     (shard,) = pair.rows("SHARDS")
-    assert [node[b"id"].decode() for node in shard[b"nodes"][1:]] == wanted
-    assert [line[:40].decode() for line in pair.rows("REPLICAS", pair.me)] == wanted
+    assert [node[b"id"].decode() for node in shard[b"nodes"][1:]] == expected
+    assert [line[:40].decode() for line in pair.rows("REPLICAS", pair.me)] == expected
 
 
 def test_slots_leaves_out_a_failed_replica() -> None:
@@ -77,7 +77,7 @@ def test_slots_leaves_out_a_failed_replica() -> None:
         ("unknown-endpoint", "h.example", [None, {b"ip": b"127.0.0.1", b"hostname": b"h.example"}]),
     ],
 )
-def test_slots_tells_the_preferred_endpoint_first(kind: str, hostname: str, expected: list[Reply]) -> None:
+def test_slots_puts_the_preferred_endpoint_first(kind: str, hostname: str, expected: list[Reply]) -> None:
     pair = Pair()
     pair.core.settings.preferred_endpoint = kind
     pair.core.me.hostname = hostname
@@ -89,7 +89,7 @@ def test_slots_tells_the_preferred_endpoint_first(kind: str, hostname: str, expe
     assert [me[0], me[3]] == expected
 
 
-def test_shards_tells_roles_offsets_and_health() -> None:
+def test_shards_reports_roles_offsets_and_health() -> None:
     pair = Pair()
     pair.core.me.hostname = "h.example"
     own: dict[bytes, Reply] = {
@@ -129,8 +129,8 @@ def test_replicas_are_listed_by_their_primary() -> None:
         lines = pair.call("CLUSTER", name, pair.me)
         assert isinstance(lines, list)
         assert [bytes(line)[:40] for line in lines if isinstance(line, bytes)] == [REPLICA_ID.encode()]
-    refusal = ErrorReply(b"ERR The specified node is not a master")
-    assert pair.call("CLUSTER", "REPLICAS", REPLICA_ID) == refusal
+    error_reply = ErrorReply(b"ERR The specified node is not a master")
+    assert pair.call("CLUSTER", "REPLICAS", REPLICA_ID) == error_reply
 
 
 def test_info_has_redis_fields_in_redis_order() -> None:
@@ -163,8 +163,8 @@ def test_info_has_redis_fields_in_redis_order() -> None:
     assert values[b"cluster_stats_messages_sent"] == b"7"
 
 
-def test_links_are_named_by_the_node_at_their_end() -> None:
-    """Where a link comes from says little: a member may have several addresses."""
+def test_links_are_identified_by_peer_node_id() -> None:
+    """An inbound link's source address does not identify the peer, which may have several addresses."""
     pair = Pair()
     links = [
         BusLink(True, "10.0.0.2", 17002, 5000, 7),
@@ -174,7 +174,7 @@ def test_links_are_named_by_the_node_at_their_end() -> None:
     ]
     setattr(pair.host, "bus_links", lambda: links)  # noqa: B010
 
-    def shown(direction: bytes, opened_ms: int, unsent_bytes: int) -> dict[bytes, object]:
+    def link_reply(direction: bytes, opened_ms: int, unsent_bytes: int) -> dict[bytes, object]:
         return {
             b"direction": direction,
             b"node": REPLICA_ID.encode(),
@@ -184,9 +184,9 @@ def test_links_are_named_by_the_node_at_their_end() -> None:
             b"send-buffer-used": unsent_bytes,
         }
 
-    assert pair.call("CLUSTER", "LINKS") == [shown(b"to", 5000, 7), shown(b"from", 6000, 0)]
+    assert pair.call("CLUSTER", "LINKS") == [link_reply(b"to", 5000, 7), link_reply(b"from", 6000, 0)]
 
 
-def test_failure_reports_are_counted() -> None:
+def test_a_healthy_node_has_no_failure_reports() -> None:
     pair = Pair()
     assert pair.call("CLUSTER", "COUNT-FAILURE-REPORTS", REPLICA_ID) == 0

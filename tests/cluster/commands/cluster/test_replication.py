@@ -1,4 +1,4 @@
-"""REPLICAOF, ROLE, WAIT and the switches of a cluster client."""
+"""Tests REPLICAOF, ROLE, WAIT, WAITAOF, FAILOVER, READONLY, READWRITE and ASKING."""
 
 from __future__ import annotations
 
@@ -8,20 +8,19 @@ from starling.cluster.replication.primary import ONLINE, Replica
 from starling.protocol.resp.types import LATER, ErrorReply, Reply
 from tests.support.local import Local
 
-UNFORCED = "FAILOVER with force option requires both a timeout and target HOST and IP."
 DISABLED = b"ERR This instance has cluster support disabled"
 
 
-class Followed(Local):
-    """A node that notes whom it was told to follow."""
+class RecordingNode(Local):
+    """A node that records each primary that it is asked to replicate from."""
 
     def __init__(self, *, cluster: bool = False) -> None:
         super().__init__(cluster=cluster)
-        self.followed: list[tuple[str, int] | None] = []
-        setattr(self.host, "replicate_from", self._follow)  # noqa: B010
+        self.primaries: list[tuple[str, int] | None] = []
+        setattr(self.host, "replicate_from", self._replicate_from)  # noqa: B010
 
-    def _follow(self, primary: tuple[str, int] | None) -> None:
-        self.followed.append(primary)
+    def _replicate_from(self, primary: tuple[str, int] | None) -> None:
+        self.primaries.append(primary)
         if primary is None:
             self.replication.promote(self.now_ms)
         else:
@@ -35,25 +34,25 @@ def with_replica(local: Local, *, ack_offset: int = 0) -> Replica:
     return replica
 
 
-def test_replicaof_follows_and_no_one_ends_it() -> None:
-    local = Followed()
+def test_replicaof_starts_replication_and_no_one_stops_it() -> None:
+    local = RecordingNode()
     assert local.call("REPLICAOF", "10.0.0.1", "6379") == b"OK"
     assert local.call("SLAVEOF", "10.0.0.1", "6379") == b"OK Already connected to specified master"
     assert local.call("replicaof", "no", "ONE") == b"OK"
     assert local.call("REPLICAOF", "NO", "ONE") == b"OK"
-    assert local.followed == [("10.0.0.1", 6379), None]
+    assert local.primaries == [("10.0.0.1", 6379), None]
 
 
 @pytest.mark.parametrize("port", ["x", "-1", "65536"])
 def test_replicaof_refuses_a_bad_port(port: str) -> None:
-    local = Followed()
+    local = RecordingNode()
     assert local.call("REPLICAOF", "h", port) == ErrorReply(b"ERR Invalid master port")
-    assert local.followed == []
+    assert local.primaries == []
 
 
 def test_replicaof_is_refused_in_cluster_mode() -> None:
-    refusal = ErrorReply(b"ERR REPLICAOF not allowed in cluster mode.")
-    assert Followed(cluster=True).call("REPLICAOF", "NO", "ONE") == refusal
+    error_reply = ErrorReply(b"ERR REPLICAOF not allowed in cluster mode.")
+    assert RecordingNode(cluster=True).call("REPLICAOF", "NO", "ONE") == error_reply
 
 
 def test_role_of_a_primary_lists_replicas_that_are_online() -> None:
@@ -67,8 +66,8 @@ def test_role_of_a_primary_lists_replicas_that_are_online() -> None:
     assert local.call("ROLE") == [b"master", 0, []]
 
 
-def test_role_of_a_replica_tells_its_link() -> None:
-    local = Followed()
+def test_role_of_a_replica_reports_the_link_state() -> None:
+    local = RecordingNode()
     local.call("REPLICAOF", "10.0.0.1", "6379")
     assert local.call("ROLE") == [b"slave", b"10.0.0.1", 6379, b"connect", -1]
     local.replication.link.state = "connected"
@@ -77,18 +76,18 @@ def test_role_of_a_replica_tells_its_link() -> None:
 
 
 @pytest.mark.parametrize(
-    ("words", "error"),
+    ("args", "error"),
     [
         (("x", "0"), b"ERR value is not an integer or out of range"),
         (("1", "x"), b"ERR timeout is not an integer or out of range"),
         (("1", "-1"), b"ERR timeout is negative"),
     ],
 )
-def test_wait_refuses_bad_numbers(words: tuple[str, str], error: bytes) -> None:
-    assert Local().call("WAIT", *words) == ErrorReply(error)
+def test_wait_refuses_bad_numbers(args: tuple[str, str], error: bytes) -> None:
+    assert Local().call("WAIT", *args) == ErrorReply(error)
 
 
-def test_wait_answers_at_once_when_enough_have_it() -> None:
+def test_wait_returns_immediately_when_enough_replicas_have_acked() -> None:
     local = Local()
     assert local.call("WAIT", "0", "0") == 0
     with_replica(local, ack_offset=10)
@@ -127,7 +126,7 @@ def test_wait_ends_at_its_timeout() -> None:
     assert replies == [0]
 
 
-def test_wait_of_a_client_that_has_gone_is_forgotten() -> None:
+def test_wait_is_cancelled_when_the_client_disconnects() -> None:
     local = Local()
     local.call("WAIT", "1", "0")
     local.engine.close(local.session)
@@ -143,7 +142,7 @@ def test_wait_does_not_wait_in_a_transaction() -> None:
 
 
 def test_wait_is_refused_on_a_replica() -> None:
-    local = Followed()
+    local = RecordingNode()
     local.call("REPLICAOF", "10.0.0.1", "6379")
     reply = local.call("WAIT", "0", "0")
     assert isinstance(reply, ErrorReply)
@@ -151,11 +150,11 @@ def test_wait_is_refused_on_a_replica() -> None:
 
 
 @pytest.mark.parametrize("name", ["READONLY", "READWRITE", "ASKING"])
-def test_a_cluster_clients_switches_need_a_cluster(name: str) -> None:
+def test_routing_flags_require_cluster_mode(name: str) -> None:
     assert Local().call(name) == ErrorReply(DISABLED)
 
 
-def test_a_cluster_clients_switches() -> None:
+def test_readonly_readwrite_and_asking_set_session_flags() -> None:
     local = Local(cluster=True)
     assert local.call("READONLY") == b"OK"
     readonly = [local.session.readonly]
@@ -169,7 +168,7 @@ def test_a_cluster_clients_switches() -> None:
 
 def test_waitaof_refuses_bad_numbers() -> None:
     local = Local()
-    refused = [local.call("WAITAOF", *words) for words in (("x", 0, 0), (2, 0, 0), (0, -1, 0), (0, 0, -1))]
+    refused = [local.call("WAITAOF", *args) for args in (("x", 0, 0), (2, 0, 0), (0, -1, 0), (0, 0, -1))]
     assert refused == [
         ErrorReply(b"ERR value is not an integer or out of range"),
         ErrorReply(b"ERR value is out of range, value must between 0 and 1"),
@@ -180,7 +179,7 @@ def test_waitaof_refuses_bad_numbers() -> None:
 
 
 @pytest.mark.parametrize(
-    ("words", "error"),
+    ("args", "error"),
     [
         ("ABORT", "No failover in progress."),
         ("TO a", "syntax error"),
@@ -190,12 +189,12 @@ def test_waitaof_refuses_bad_numbers() -> None:
         ("", "FAILOVER requires connected replicas."),
     ],
 )
-def test_failover_refuses(words: str, error: str) -> None:
-    assert Local().call("FAILOVER", *words.split()) == ErrorReply(b"ERR " + error.encode())
+def test_failover_rejects_invalid_requests(args: str, error: str) -> None:
+    assert Local().call("FAILOVER", *args.split()) == ErrorReply(b"ERR " + error.encode())
 
 
 @pytest.mark.parametrize(
-    ("words", "error"),
+    ("args", "error"),
     [
         ("FORCE", "FAILOVER with force option requires both a timeout and target HOST and IP."),
         (
@@ -205,10 +204,10 @@ def test_failover_refuses(words: str, error: str) -> None:
         ("TO 10.0.0.2 6381", "FAILOVER target HOST and PORT is not a replica."),
     ],
 )
-def test_failover_refuses_wrong_targets(words: str, error: str) -> None:
+def test_failover_refuses_wrong_targets(args: str, error: str) -> None:
     local = Local()
     with_replica(local)
-    assert local.call("FAILOVER", *words.split()) == ErrorReply(b"ERR " + error.encode())
+    assert local.call("FAILOVER", *args.split()) == ErrorReply(b"ERR " + error.encode())
     local.replication.replicas[0].state = "send_bulk"
     target = ErrorReply(b"ERR FAILOVER target replica is not online.")
     assert local.call("FAILOVER", "TIMEOUT", 5, "TO", "10.0.0.2", 6380) == target

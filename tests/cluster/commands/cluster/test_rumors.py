@@ -13,7 +13,7 @@ def rumors(node: Local, since: int | str = 0) -> Any:
     return node.call("CLUSTER", "RUMORS", since)
 
 
-def test_each_tells_what_there_is_to_say() -> None:
+def test_each_rumor_type_has_its_own_fields() -> None:
     node = Local(cluster=True)
     core = node.server.core
     assert core is not None
@@ -26,18 +26,18 @@ def test_each_tells_what_there_is_to_say() -> None:
         FailFact(A, 7, 3, 1, 3),
     ):
         core.rumor_trace.add(core.now_ms, fact, B if fact.version == 3 else "")
-    told = rumors(node)
-    first, about = told[0][b"id"], {b"time": core.now_ms, b"node": A.encode()}
-    assert told == [
+    reply = rumors(node)
+    first, about = reply[0][b"id"], {b"time": core.now_ms, b"node": A.encode()}
+    assert reply == [
         {b"id": first, b"rumor": b"member", b"version": 3, b"from": B.encode(), **about},
         {b"id": first + 1, b"rumor": b"claim", b"version": 4, b"slots": 3, **about},
         {b"id": first + 2, b"rumor": b"claim", b"version": 5, b"primary": B.encode(), **about},
         {b"id": first + 3, b"rumor": b"doubt", b"version": 6, **about},
         {b"id": first + 4, b"rumor": b"fail", b"version": 7, **about},
     ]
-    assert rumors(node, first + 2) == told[3:]
+    assert rumors(node, first + 2) == reply[3:]
 
 
-def test_refusals() -> None:
+def test_cluster_rumors_rejects_a_bad_id_and_standalone_mode() -> None:
     assert rumors(Local(cluster=True), "x") == ErrorReply(b"ERR value is not an integer or out of range")
     assert rumors(Local()) == ErrorReply(b"ERR This instance has cluster support disabled")

@@ -1,4 +1,4 @@
-"""What is expected here is what https://valkey.io/commands/clusterscan/ says."""
+"""Tests CLUSTERSCAN against its documentation, https://valkey.io/commands/clusterscan/."""
 
 from __future__ import annotations
 
@@ -19,17 +19,17 @@ def local() -> Local:
 def scan(local: Local, cursor: str, *options: str | int) -> tuple[str, set[str]]:
     reply = local.call("CLUSTERSCAN", cursor, *options)
     assert isinstance(reply, list), reply
-    following, found = reply
-    assert isinstance(following, bytes)
+    next_cursor, found = reply
+    assert isinstance(next_cursor, bytes)
     assert isinstance(found, list)
-    return following.decode(), {bytes(key).decode() for key in found}  # type: ignore[arg-type]
+    return next_cursor.decode(), {bytes(key).decode() for key in found}  # type: ignore[arg-type]
 
 
 def scan_all(local: Local, cursor: str = "0", *options: str | int) -> set[str]:
     found: set[str] = set()
     for _ in range(SLOTS):
-        cursor, piece = scan(local, cursor, *options)
-        found |= piece
+        cursor, batch = scan(local, cursor, *options)
+        found |= batch
         if cursor == "0":
             return found
     raise AssertionError("the scan does not end")
@@ -53,27 +53,27 @@ def test_all_keys_are_found(local: Local, count: int) -> None:
     assert scan_all(local, "0", "SLOT", key_slot(b"big"), "COUNT", count) == big
 
 
-def test_a_cursor_of_another_node_begins_with_its_slot_anew(local: Local) -> None:
+def test_a_cursor_from_another_node_restarts_its_slot(local: Local) -> None:
     keys = {f"{{06S}}{number}" for number in range(50)}
     for key in keys:
         local.call("SET", key, "v")
     cursor, first = scan(local, "0-{06S}-0", "COUNT", 5, "SLOT", 0)
     assert first < keys
     assert scan(local, cursor, "COUNT", 100, "SLOT", 0) == ("0", keys - first)
-    strange = "deadbeef" + cursor[cursor.index("-") :]
-    assert scan(local, strange, "COUNT", 100, "SLOT", 0) == ("0", keys)
+    foreign = "deadbeef" + cursor[cursor.index("-") :]
+    assert scan(local, foreign, "COUNT", 100, "SLOT", 0) == ("0", keys)
 
 
-def test_types(local: Local) -> None:
+def test_type_filter(local: Local) -> None:
     local.call("SET", "s", "v")
     local.call("RPUSH", "l", "v")
     assert scan_all(local, "0", "TYPE", "list") == {"l"}
-    refusal = ErrorReply(b"ERR unknown type name 'nothing'")
-    assert local.call("CLUSTERSCAN", "0", "TYPE", "nothing") == refusal
+    error_reply = ErrorReply(b"ERR unknown type name 'nothing'")
+    assert local.call("CLUSTERSCAN", "0", "TYPE", "nothing") == error_reply
 
 
 @pytest.mark.parametrize(
-    ("cursor", "options", "following"),
+    ("cursor", "options", "next_cursor"),
     [
         ("0", ["MATCH", "{Qi}-*"], "0-{Qi}-0"),
         ("0-{06S}-0", ["MATCH", "{Qi}-*"], "0-{Qi}-0"),
@@ -83,12 +83,14 @@ def test_types(local: Local) -> None:
         ("0", ["SLOT", "1"], "0-{Qi}-0"),
     ],
 )
-def test_a_pattern_may_name_its_slot(local: Local, cursor: str, options: list[str], following: str) -> None:
-    assert scan(local, cursor, *options) == (following, set())
+def test_a_hash_tag_in_the_pattern_limits_the_scan_to_one_slot(
+    local: Local, cursor: str, options: list[str], next_cursor: str
+) -> None:
+    assert scan(local, cursor, *options) == (next_cursor, set())
 
 
 @pytest.mark.parametrize(
-    ("words", "error"),
+    ("args", "error"),
     [
         (["invalid"], "ERR Invalid cursor"),
         (["0-{0}"], "ERR Invalid cursor"),
@@ -99,19 +101,19 @@ def test_a_pattern_may_name_its_slot(local: Local, cursor: str, options: list[st
         (["0", "SLOT", "0", "SLOT", "0"], "ERR SLOT option can only be specified once"),
     ],
 )
-def test_refusals(local: Local, words: list[str], error: str) -> None:
-    assert local.call("CLUSTERSCAN", *words) == ErrorReply(error.encode())
+def test_invalid_arguments_are_rejected(local: Local, args: list[str], error: str) -> None:
+    assert local.call("CLUSTERSCAN", *args) == ErrorReply(error.encode())
 
 
-def test_slots_of_others(local: Local) -> None:
+def test_the_scan_stops_at_slots_that_the_node_does_not_own(local: Local) -> None:
     assert local.server.core is not None
     local.server.core.settings.require_full_coverage = False
     local.call("CLUSTER", "DELSLOTSRANGE", 100, 16383)
     assert scan(local, "0-{06S}-0") == (f"0-{{{slot_tags()[100].decode()}}}-0", set())
-    refusal = ErrorReply(b"CLUSTERDOWN Hash slot not served")
-    assert local.call("CLUSTERSCAN", f"0-{{{slot_tags()[100].decode()}}}-0") == refusal
+    error_reply = ErrorReply(b"CLUSTERDOWN Hash slot not served")
+    assert local.call("CLUSTERSCAN", f"0-{{{slot_tags()[100].decode()}}}-0") == error_reply
 
 
-def test_a_single_server_has_no_cluster_to_scan() -> None:
-    refusal = ErrorReply(b"ERR This instance has cluster support disabled")
-    assert Local().call("CLUSTERSCAN", "0") == refusal
+def test_clusterscan_requires_cluster_mode() -> None:
+    error_reply = ErrorReply(b"ERR This instance has cluster support disabled")
+    assert Local().call("CLUSTERSCAN", "0") == error_reply

@@ -1,4 +1,4 @@
-"""CLUSTER: slots that change hands, and the keys in them."""
+"""Tests the CLUSTER subcommands for slot assignment and for the keys in a slot."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from starling.protocol.resp.types import ErrorReply
 from tests.support.local import Local
 
 
-def test_slots_are_given_up_and_taken() -> None:
+def test_slots_can_be_unassigned_and_assigned() -> None:
     local = Local(cluster=True)
     core = local.server.core
     assert core is not None
@@ -23,18 +23,18 @@ def test_slots_are_given_up_and_taken() -> None:
     assert core.slots_assigned() == 0
 
 
-def test_a_slot_named_over_and_over_costs_no_more_than_twice() -> None:
+def test_repeated_slot_ranges_fail_at_the_first_duplicate() -> None:
     local = Local(cluster=True)
     everything = ["0", "16383"] * 2000
-    refusal = ErrorReply(b"ERR Slot 0 specified multiple times")
-    assert local.call("CLUSTER", "DELSLOTSRANGE", *everything) == refusal
+    error_reply = ErrorReply(b"ERR Slot 0 specified multiple times")
+    assert local.call("CLUSTER", "DELSLOTSRANGE", *everything) == error_reply
 
 
 def test_slots_are_not_flushed_while_there_are_keys() -> None:
     local = Local(cluster=True)
     local.call("SET", "k", "v")
-    refusal = ErrorReply(b"ERR DB must be empty to perform CLUSTER FLUSHSLOTS.")
-    assert local.call("CLUSTER", "FLUSHSLOTS") == refusal
+    error_reply = ErrorReply(b"ERR DB must be empty to perform CLUSTER FLUSHSLOTS.")
+    assert local.call("CLUSTER", "FLUSHSLOTS") == error_reply
 
 
 def test_keys_of_a_slot() -> None:
@@ -51,7 +51,7 @@ def test_keys_of_a_slot() -> None:
     assert local.call("CLUSTER", "GETKEYSINSLOT", slot, 0) == []
 
 
-def test_how_full_slots_are() -> None:
+def test_slot_stats_reports_key_counts() -> None:
     local = Local(cluster=True)
     for name in ("{06S}1", "{06S}2", "{5L5}1"):
         local.call("SET", name, "v")
@@ -66,7 +66,7 @@ def test_how_full_slots_are() -> None:
 
 
 @pytest.mark.parametrize(
-    ("words", "error"),
+    ("args", "error"),
     [
         ("SLOTSRANGE 2 1", "Start slot number 2 is greater than end slot number 1"),
         ("SLOTSRANGE 0 16384", "Invalid or out of range slot"),
@@ -78,6 +78,6 @@ def test_how_full_slots_are() -> None:
         ("WHAT key-count", "syntax error"),
     ],
 )
-def test_what_slot_stats_refuses(words: str, error: str) -> None:
-    reply = Local(cluster=True).call("CLUSTER", "SLOT-STATS", *words.split())
+def test_slot_stats_rejects_invalid_arguments(args: str, error: str) -> None:
+    reply = Local(cluster=True).call("CLUSTER", "SLOT-STATS", *args.split())
     assert reply == ErrorReply(f"ERR {error}".encode())

@@ -1,5 +1,4 @@
-"""The twin of cluster/commands/geosearch.py: what is propagated and notified, and what a search looks at.
-Replies are compared in tests/parity."""
+"""Tests propagation, keyspace events and efficiency of geo searches. tests/parity checks the replies."""
 
 from __future__ import annotations
 
@@ -18,18 +17,18 @@ STORES = [
 
 @pytest.fixture
 def local() -> Local:
-    made = Local()
-    made.call("GEOADD", "k", "13.361389", "38.115556", "Palermo", "15.087269", "37.502669", "Catania")
-    made.events.clear()
-    made.written.clear()
-    return made
+    node = Local()
+    node.call("GEOADD", "k", "13.361389", "38.115556", "Palermo", "15.087269", "37.502669", "Catania")
+    node.events.clear()
+    node.written.clear()
+    return node
 
 
 @pytest.mark.parametrize("request_", STORES)
-def test_a_stored_search_is_told_and_propagated(local: Local, request_: bytes) -> None:
+def test_a_stored_search_fires_an_event_and_is_propagated(local: Local, request_: bytes) -> None:
     event = b"geosearchstore" if request_.startswith(b"GEOSEARCH") else b"georadiusstore"
     assert local.call(*request_.split()) == 2
-    assert [(key, told) for key, told, _ in local.events] == [(b"near", event)]
+    assert [(key, name) for key, name, _ in local.events] == [(b"near", event)]
     assert local.written == [request_.split()]
 
 
@@ -50,13 +49,13 @@ def test_a_search_writes_nothing(local: Local) -> None:
     assert local.written == []
 
 
-def test_distances_are_kept_in_the_unit_asked_for(local: Local) -> None:
+def test_storedist_uses_the_requested_unit(local: Local) -> None:
     local.call("GEOSEARCHSTORE", "near", "k", "FROMMEMBER", "Catania", "BYRADIUS", 200, "km", "STOREDIST")
     assert local.call("ZSCORE", "near", "Palermo") == pytest.approx(166.2742, abs=1e-4)
 
 
-@pytest.mark.skipif(starling.IS_COMPILED, reason="a compiled method can't be replaced by one that counts")
-def test_only_members_in_the_cells_around_are_read(local: Local, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.skipif(starling.IS_COMPILED, reason="methods cannot be patched in the compiled build")
+def test_only_members_in_nearby_cells_are_read(local: Local, monkeypatch: pytest.MonkeyPatch) -> None:
     for number in range(2000):
         local.call("GEOADD", "k", number % 170 - 85, number // 170 * 5 - 30, f"m{number}")
     read: list[int] = []

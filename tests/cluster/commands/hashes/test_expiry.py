@@ -1,8 +1,7 @@
-"""The twin of cluster/commands/hash_expiry.py.
+"""Tests hash field expiry.
 
-The real server that other tests compare with is 7.0 and knows none of these commands. What is expected
-here is what https://redis.io/docs/latest/commands/hexpire/ and its neighbours say, and the errors as
-clients of 7.4 see them.
+The parity tests use Redis 7.0, which lacks these commands. The expected results come from
+https://redis.io/docs/latest/commands/hexpire/ and related pages, and the error messages from Redis 7.4.
 """
 
 from __future__ import annotations
@@ -21,33 +20,33 @@ OTHER_COUNT = "ERR The `numfields` parameter must match the number of arguments"
 
 @pytest.fixture
 def local() -> Local:
-    made = Local()
-    made.call("HSET", "h", "a", "1", "b", "2", "c", "3")
-    made.written.clear()
-    made.events.clear()
-    return made
+    node = Local()
+    node.call("HSET", "h", "a", "1", "b", "2", "c", "3")
+    node.written.clear()
+    node.events.clear()
+    return node
 
 
-def ask(local: Local, text: str) -> Reply:
+def run(local: Local, text: str) -> Reply:
     return local.call(*text.split())
 
 
-def test_a_field_lives_as_long_as_it_is_told(local: Local) -> None:
-    assert ask(local, "HEXPIRE h 10 FIELDS 2 a nothing") == [1, -2]
-    assert ask(local, "HTTL h FIELDS 3 a b nothing") == [10, -1, -2]
-    assert ask(local, "HPTTL h FIELDS 1 a") == [10_000]
-    assert ask(local, "HEXPIRETIME h FIELDS 1 a") == [NOW_MS // 1000 + 10]
-    assert ask(local, "HPEXPIRETIME h FIELDS 2 a b") == [NOW_MS + 10_000, -1]
+def test_a_field_expires_after_its_ttl(local: Local) -> None:
+    assert run(local, "HEXPIRE h 10 FIELDS 2 a nothing") == [1, -2]
+    assert run(local, "HTTL h FIELDS 3 a b nothing") == [10, -1, -2]
+    assert run(local, "HPTTL h FIELDS 1 a") == [10_000]
+    assert run(local, "HEXPIRETIME h FIELDS 1 a") == [NOW_MS // 1000 + 10]
+    assert run(local, "HPEXPIRETIME h FIELDS 2 a b") == [NOW_MS + 10_000, -1]
     local.now_ms += 9_500
-    assert ask(local, "HTTL h FIELDS 1 a") == [1]
-    assert ask(local, "HGET h a") == b"1"
+    assert run(local, "HTTL h FIELDS 1 a") == [1]
+    assert run(local, "HGET h a") == b"1"
     local.now_ms += 500
-    assert ask(local, "HGET h a") is None
-    assert ask(local, "HLEN h") == 2
+    assert run(local, "HGET h a") is None
+    assert run(local, "HLEN h") == 2
 
 
 @pytest.mark.parametrize(
-    ("command", "end_ms"),
+    ("command", "expire_ms"),
     [
         ("HEXPIRE h 5 FIELDS 1 a", NOW_MS + 5000),
         ("HPEXPIRE h 5 FIELDS 1 a", NOW_MS + 5),
@@ -55,10 +54,10 @@ def test_a_field_lives_as_long_as_it_is_told(local: Local) -> None:
         (f"HPEXPIREAT h {NOW_MS + 7} fields 1 a", NOW_MS + 7),
     ],
 )
-def test_the_four_ways_to_say_when(local: Local, command: str, end_ms: int) -> None:
-    assert ask(local, command) == [1]
-    assert ask(local, "HPEXPIRETIME h FIELDS 1 a") == [end_ms]
-    assert local.written == [[b"HPEXPIREAT", b"h", b"%d" % end_ms, b"FIELDS", b"1", b"a"]]
+def test_every_expire_variant_is_propagated_as_hpexpireat(local: Local, command: str, expire_ms: int) -> None:
+    assert run(local, command) == [1]
+    assert run(local, "HPEXPIRETIME h FIELDS 1 a") == [expire_ms]
+    assert local.written == [[b"HPEXPIREAT", b"h", b"%d" % expire_ms, b"FIELDS", b"1", b"a"]]
     assert local.events == [(b"h", b"hexpire", 1)]
 
 
@@ -66,28 +65,28 @@ def test_the_four_ways_to_say_when(local: Local, command: str, end_ms: int) -> N
     ("condition", "replies"), [("NX", [0, 1]), ("XX", [1, 0]), ("GT", [0, 0]), ("LT", [1, 1]), ("gt", [0, 0])]
 )
 def test_conditions(local: Local, condition: str, replies: list[int]) -> None:
-    """`a` ends later than what is asked for; `b`, without an end, counts as ending later than all."""
-    ask(local, "HPEXPIRE h 2000 FIELDS 1 a")
-    assert ask(local, f"HPEXPIRE h 1000 {condition} FIELDS 2 a b") == replies
+    """Field `a` expires later than the requested time. Field `b` has no expiry, which counts as infinite."""
+    run(local, "HPEXPIRE h 2000 FIELDS 1 a")
+    assert run(local, f"HPEXPIRE h 1000 {condition} FIELDS 2 a b") == replies
 
 
-def test_a_later_end_is_greater(local: Local) -> None:
-    ask(local, "HPEXPIRE h 2000 FIELDS 1 a")
-    assert ask(local, "HPEXPIRE h 3000 LT FIELDS 1 a") == [0]
-    assert ask(local, "HPEXPIRE h 3000 GT FIELDS 1 a") == [1]
-    assert ask(local, "HPTTL h FIELDS 1 a") == [3000]
+def test_gt_accepts_and_lt_rejects_a_later_expiry(local: Local) -> None:
+    run(local, "HPEXPIRE h 2000 FIELDS 1 a")
+    assert run(local, "HPEXPIRE h 3000 LT FIELDS 1 a") == [0]
+    assert run(local, "HPEXPIRE h 3000 GT FIELDS 1 a") == [1]
+    assert run(local, "HPTTL h FIELDS 1 a") == [3000]
 
 
 @pytest.mark.parametrize("command", ["HEXPIRE h 0", "HPEXPIRE h 0", "HEXPIREAT h 1", "HPEXPIREAT h 999"])
-def test_a_time_that_is_over_deletes(local: Local, command: str) -> None:
-    assert ask(local, f"{command} FIELDS 2 a nothing") == [2, -2]
+def test_an_expiry_in_the_past_deletes_the_field(local: Local, command: str) -> None:
+    assert run(local, f"{command} FIELDS 2 a nothing") == [2, -2]
     assert local.written == [[b"HDEL", b"h", b"a"]]
-    assert ask(local, f"{command} FIELDS 2 b c") == [2, 2]
-    assert ask(local, "EXISTS h") == 0
+    assert run(local, f"{command} FIELDS 2 b c") == [2, 2]
+    assert run(local, "EXISTS h") == 0
     assert local.events[-2:] == [(b"h", b"hdel", 2), (b"h", b"del", 0)]
 
 
-def test_no_key(local: Local) -> None:
+def test_a_missing_key_reports_every_field_missing(local: Local) -> None:
     for command in (
         "HEXPIRE no 1",
         "HTTL no",
@@ -96,18 +95,18 @@ def test_no_key(local: Local) -> None:
         "HPEXPIRETIME no",
         "HPERSIST no",
     ):
-        assert ask(local, f"{command} FIELDS 2 a b") == [-2, -2]
+        assert run(local, f"{command} FIELDS 2 a b") == [-2, -2]
     assert local.written == []
 
 
 def test_persist(local: Local) -> None:
-    ask(local, "HEXPIRE h 10 FIELDS 1 a")
+    run(local, "HEXPIRE h 10 FIELDS 1 a")
     local.written.clear()
-    assert ask(local, "HPERSIST h FIELDS 3 a b nothing") == [1, -1, -2]
+    assert run(local, "HPERSIST h FIELDS 3 a b nothing") == [1, -1, -2]
     assert local.written == [b"HPERSIST h FIELDS 3 a b nothing".split()]
-    assert ask(local, "HTTL h FIELDS 1 a") == [-1]
+    assert run(local, "HTTL h FIELDS 1 a") == [-1]
     local.written.clear()
-    assert ask(local, "HPERSIST h FIELDS 1 a") == [-1]
+    assert run(local, "HPERSIST h FIELDS 1 a") == [-1]
     assert local.written == []
 
 
@@ -142,20 +141,20 @@ def test_persist(local: Local) -> None:
         ("HTTL h FIELDS 1", "ERR wrong number of arguments for 'httl' command"),
     ],
 )
-def test_refusals(local: Local, command: str, error: str) -> None:
+def test_invalid_arguments_are_rejected(local: Local, command: str, error: str) -> None:
     local.call("SET", "s", "v")
     local.written.clear()
-    assert ask(local, command) == error.encode()
+    assert run(local, command) == error.encode()
     assert local.written == []
 
 
-def test_a_new_value_drops_the_end_and_sums_keep_it(local: Local) -> None:
-    ask(local, "HEXPIRE h 10 FIELDS 3 a b c")
-    ask(local, "HSET h a new")
-    ask(local, "HINCRBY h b 1")
+def test_hset_clears_the_expiry_and_increments_keep_it(local: Local) -> None:
+    run(local, "HEXPIRE h 10 FIELDS 3 a b c")
+    run(local, "HSET h a new")
+    run(local, "HINCRBY h b 1")
     local.written.clear()
-    ask(local, "HINCRBYFLOAT h c 0.5")
-    assert ask(local, "HTTL h FIELDS 3 a b c") == [-1, 10, 10]
+    run(local, "HINCRBYFLOAT h c 0.5")
+    assert run(local, "HTTL h FIELDS 3 a b c") == [-1, 10, 10]
     assert local.written == [
         [b"MULTI"],
         [b"HSET", b"h", b"c", b"3.5"],
@@ -164,95 +163,95 @@ def test_a_new_value_drops_the_end_and_sums_keep_it(local: Local) -> None:
     ]
 
 
-def test_expired_fields_go_by_themselves(local: Local) -> None:
-    ask(local, "HPEXPIRE h 100 FIELDS 2 a b")
+def test_active_expiry_deletes_fields(local: Local) -> None:
+    run(local, "HPEXPIRE h 100 FIELDS 2 a b")
     local.written.clear()
     local.now_ms += 100
     local.engine.tick()
     assert local.written == [[b"HDEL", b"h", b"a", b"b"]]
-    assert ask(local, "HKEYS h") == [b"c"]
+    assert run(local, "HKEYS h") == [b"c"]
 
 
-def test_with_its_last_field_the_key_goes(local: Local) -> None:
-    ask(local, "HPEXPIRE h 100 FIELDS 3 a b c")
+def test_the_key_is_deleted_when_its_last_field_expires(local: Local) -> None:
+    run(local, "HPEXPIRE h 100 FIELDS 3 a b c")
     local.now_ms += 100
-    assert ask(local, "HGETALL h") == []
-    assert ask(local, "EXISTS h") == 0
-    assert ask(local, "HSET h a 1") == 1
-    assert ask(local, "HTTL h FIELDS 1 a") == [-1]
+    assert run(local, "HGETALL h") == []
+    assert run(local, "EXISTS h") == 0
+    assert run(local, "HSET h a 1") == 1
+    assert run(local, "HTTL h FIELDS 1 a") == [-1]
 
 
 def test_a_write_finds_expired_fields_gone(local: Local) -> None:
-    ask(local, "HPEXPIRE h 100 FIELDS 3 a b c")
+    run(local, "HPEXPIRE h 100 FIELDS 3 a b c")
     local.now_ms += 100
-    assert ask(local, "HSETNX h a 9") == 1
-    assert ask(local, "HGETALL h") == [b"a", b"9"]
+    assert run(local, "HSETNX h a 9") == 1
+    assert run(local, "HGETALL h") == [b"a", b"9"]
 
 
-def test_an_end_breaks_a_watch(local: Local) -> None:
-    ask(local, "HPEXPIRE h 100 FIELDS 1 a")
-    ask(local, "WATCH h")
+def test_field_expiry_aborts_a_watching_transaction(local: Local) -> None:
+    run(local, "HPEXPIRE h 100 FIELDS 1 a")
+    run(local, "WATCH h")
     local.now_ms += 100
     local.engine.tick()
-    ask(local, "MULTI")
-    ask(local, "PING")
-    assert ask(local, "EXEC") != [b"PONG"]
+    run(local, "MULTI")
+    run(local, "PING")
+    assert run(local, "EXEC") != [b"PONG"]
 
 
 @pytest.mark.parametrize("command", ["RENAME h new", "COPY h new", "RESTORE new 0 payload"])
-def test_ends_come_along(local: Local, command: str) -> None:
-    ask(local, "HPEXPIRE h 100 FIELDS 1 a")
+def test_field_expiry_survives_rename_copy_and_restore(local: Local, command: str) -> None:
+    run(local, "HPEXPIRE h 100 FIELDS 1 a")
     payload = local.call("DUMP", "h")
     assert isinstance(payload, bytes)
-    assert local.call(*(payload if word == "payload" else word for word in command.split())) in (OK, 1)
-    assert ask(local, "HPTTL new FIELDS 2 a b") == [100, -1]
+    assert local.call(*(payload if arg == "payload" else arg for arg in command.split())) in (OK, 1)
+    assert run(local, "HPTTL new FIELDS 2 a b") == [100, -1]
     local.now_ms += 100
     local.engine.tick()
-    assert ask(local, "HKEYS new") == [b"b", b"c"]
+    assert run(local, "HKEYS new") == [b"b", b"c"]
 
 
 def test_encodings(local: Local) -> None:
-    assert ask(local, "OBJECT ENCODING h") == b"listpack"
-    ask(local, "HEXPIRE h 10 FIELDS 1 a")
-    assert ask(local, "OBJECT ENCODING h") == b"listpackex"
-    assert ask(local, "TYPE h") == b"hash"
+    assert run(local, "OBJECT ENCODING h") == b"listpack"
+    run(local, "HEXPIRE h 10 FIELDS 1 a")
+    assert run(local, "OBJECT ENCODING h") == b"listpackex"
+    assert run(local, "TYPE h") == b"hash"
     local.call("HSET", "h", "long", "x" * 65)
-    assert ask(local, "OBJECT ENCODING h") == b"hashtable"
+    assert run(local, "OBJECT ENCODING h") == b"hashtable"
 
 
-def test_a_replica_hides_what_has_ended_and_waits_for_its_primary(local: Local) -> None:
-    ask(local, "HPEXPIRE h 100 FIELDS 2 a b")
+def test_a_replica_hides_expired_fields_until_its_primary_deletes_them(local: Local) -> None:
+    run(local, "HPEXPIRE h 100 FIELDS 2 a b")
     local.replication.primary = ("127.0.0.1", 1)
     local.server.refresh()
     local.now_ms += 100
     local.engine.tick()
-    assert ask(local, "HKEYS h") == [b"c"]
+    assert run(local, "HKEYS h") == [b"c"]
     local.engine.apply([b"HPERSIST", b"h", b"FIELDS", b"1", b"a"])
-    assert ask(local, "HKEYS h") == [b"a", b"c"]
+    assert run(local, "HKEYS h") == [b"a", b"c"]
     local.engine.apply([b"HDEL", b"h", b"b"])
-    assert ask(local, "HLEN h") == 2
+    assert run(local, "HLEN h") == 2
 
 
-def test_a_replica_keeps_what_its_primary_has_given_an_end_just_now(local: Local) -> None:
+def test_a_replica_keeps_a_field_whose_replicated_expiry_has_passed(local: Local) -> None:
     local.replication.primary = ("127.0.0.1", 1)
     local.server.refresh()
     local.engine.apply([b"HPEXPIREAT", b"h", b"%d" % (NOW_MS - 5), b"FIELDS", b"1", b"a"])
-    assert ask(local, "HKEYS h") == [b"b", b"c"]
+    assert run(local, "HKEYS h") == [b"b", b"c"]
     local.engine.apply([b"HPERSIST", b"h", b"FIELDS", b"1", b"a"])
-    assert ask(local, "HLEN h") == 3
+    assert run(local, "HLEN h") == 3
 
 
-def test_no_field_goes_for_its_age_while_a_file_is_loaded(local: Local) -> None:
+def test_fields_do_not_expire_while_loading(local: Local) -> None:
     local.server.loading = True
     local.engine.replay([b"HPEXPIREAT", b"h", b"%d" % (NOW_MS - 5), b"FIELDS", b"2", b"a", b"b"])
     local.engine.replay([b"HPERSIST", b"h", b"FIELDS", b"1", b"a"])
     local.server.loading = False
-    assert ask(local, "HKEYS h") == [b"a", b"c"]
+    assert run(local, "HKEYS h") == [b"a", b"c"]
 
 
-def test_flushing_forgets_the_ends(local: Local) -> None:
-    ask(local, "HEXPIRE h 10 FIELDS 1 a")
-    notes: FieldExpiry = local.server.databases[0].field_expiry
-    assert len(notes) == 1
-    ask(local, "FLUSHALL")
-    assert len(notes) == 0
+def test_flushall_clears_the_field_expiry_index(local: Local) -> None:
+    run(local, "HEXPIRE h 10 FIELDS 1 a")
+    index: FieldExpiry = local.server.databases[0].field_expiry
+    assert len(index) == 1
+    run(local, "FLUSHALL")
+    assert len(index) == 0

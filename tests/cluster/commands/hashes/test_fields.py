@@ -4,7 +4,7 @@ from starling.protocol.resp.types import ErrorReply
 from tests.support.local import Local
 
 
-def test_what_changes_is_told() -> None:
+def test_changes_fire_keyspace_events() -> None:
     local = Local()
     local.call("HSET", "h", "a", 1, "b", 2)
     local.call("HINCRBY", "h", "a", 5)
@@ -20,7 +20,7 @@ def test_what_changes_is_told() -> None:
     assert local.call("EXISTS", "h") == 0
 
 
-def test_what_changes_nothing_tells_nothing() -> None:
+def test_no_op_commands_fire_no_events() -> None:
     local = Local()
     local.call("HSET", "h", "a", "text")
     local.events.clear()
@@ -34,14 +34,14 @@ def test_what_changes_nothing_tells_nothing() -> None:
     assert local.events == []
 
 
-def test_a_refused_sum_leaves_no_key_behind() -> None:
+def test_a_failed_write_does_not_create_the_key() -> None:
     local = Local()
     assert isinstance(local.call("HINCRBYFLOAT", "h", "f", "inf"), ErrorReply)
     assert isinstance(local.call("HSET", "h", "f"), ErrorReply)
     assert local.call("EXISTS", "h") == 0
 
 
-def test_a_sum_of_floats_is_propagated_as_its_outcome() -> None:
+def test_hincrbyfloat_is_propagated_as_hset() -> None:
     local = Local()
     assert local.call("HINCRBYFLOAT", "h", "f", "10.50") == b"10.5"
     assert local.call("HINCRBYFLOAT", "h", "f", "0.1") == b"10.6"
@@ -62,7 +62,7 @@ def test_random_fields() -> None:
     assert all(values[field] == value for field, value in pairs)  # type: ignore[index]
 
 
-def test_more_repeats_than_anyone_can_want_are_refused() -> None:
+def test_hrandfield_rejects_a_huge_negative_count() -> None:
     local = Local()
     local.call("HSET", "h", "a", 1)
     assert local.call("HRANDFIELD", "h", -(1 << 40)) == b"ERR value is out of range"

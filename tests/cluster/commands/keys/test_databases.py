@@ -1,4 +1,4 @@
-"""The twin of cluster/commands/databases.py."""
+"""Tests SCAN, RANDOMKEY, FLUSHDB, FLUSHALL and SWAPDB."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from starling.protocol.resp.types import OK, ErrorReply
 from tests.support.local import Local
 
 
-def test_a_scan_finds_what_matches_once() -> None:
+def test_scan_returns_each_matching_key_once() -> None:
     local = Local()
     for number in range(300):
         local.call("SET", f"key:{number}", "")
@@ -18,14 +18,14 @@ def test_a_scan_finds_what_matches_once() -> None:
     cursor = b"0"
     while True:
         reply = local.call("SCAN", cursor, "MATCH", "{tag}*", "COUNT", 20, "TYPE", "string")
-        cursor, piece = cast(tuple[bytes, list[bytes]], reply)
-        found += piece
+        cursor, batch = cast(tuple[bytes, list[bytes]], reply)
+        found += batch
         if cursor == b"0":
             break
     assert sorted(found) == sorted(b"{tag}%d" % number for number in range(300))
 
 
-def test_a_scan_shows_nothing_expired_and_removes_it() -> None:
+def test_scan_skips_and_deletes_expired_keys() -> None:
     local = Local()
     local.call("SET", "k", "v", "PX", 10)
     local.now_ms += 11
@@ -47,7 +47,7 @@ def test_a_flush_is_propagated_even_when_there_is_nothing_to_remove() -> None:
     local = Local()
     for command in (["FLUSHDB", "ASYNC"], ["FLUSHALL"]):
         assert local.call(*command) == OK
-        assert local.written[-1] == [word.encode() for word in command]
+        assert local.written[-1] == [arg.encode() for arg in command]
 
 
 def test_flushdb_removes_one_database_and_flushall_all() -> None:

@@ -1,4 +1,4 @@
-"""The twin of cluster/commands/expiry.py: propagation, and what time does. Replies are in tests/parity."""
+"""Tests how key expiry is propagated and how TTLs change over time. tests/parity checks the replies."""
 
 from __future__ import annotations
 
@@ -7,31 +7,31 @@ import pytest
 from starling.protocol.keyslot import key_slot
 from tests.support.local import NOW_MS, Local
 
-LATE = b"%d" % (NOW_MS + 10_000)
+EXPIRES_AT = b"%d" % (NOW_MS + 10_000)
 
 
 @pytest.mark.parametrize(
     ("request_", "written", "event"),
     [
-        (b"EXPIRE k 10", b"PEXPIREAT k " + LATE, b"expire"),
-        (b"PEXPIRE k 10000 NX", b"PEXPIREAT k " + LATE + b" NX", b"expire"),
-        (b"PEXPIREAT k " + LATE, b"PEXPIREAT k " + LATE, b"expire"),
+        (b"EXPIRE k 10", b"PEXPIREAT k " + EXPIRES_AT, b"expire"),
+        (b"PEXPIRE k 10000 NX", b"PEXPIREAT k " + EXPIRES_AT + b" NX", b"expire"),
+        (b"PEXPIREAT k " + EXPIRES_AT, b"PEXPIREAT k " + EXPIRES_AT, b"expire"),
         (b"EXPIRE k -1", b"DEL k", b"del"),
         (b"EXPIREAT k 1", b"DEL k", b"del"),
-        (b"PERSIST mortal", b"PERSIST mortal", b"persist"),
+        (b"PERSIST volatile", b"PERSIST volatile", b"persist"),
     ],
 )
-def test_what_is_propagated(request_: bytes, written: bytes, event: bytes) -> None:
+def test_propagation_and_events(request_: bytes, written: bytes, event: bytes) -> None:
     local = Local()
     local.call("SET", "k", "v")
-    local.call("SET", "mortal", "v", "PX", 1000)
+    local.call("SET", "volatile", "v", "PX", 1000)
     assert local.call(*request_.split()) == 1
     assert b" ".join(local.written[-1]) == written
     assert local.events[-1][1] == event
 
 
 @pytest.mark.parametrize("request_", ["EXPIRE none 10", "EXPIRE k 10 XX", "PERSIST k", "EXPIRE k x"])
-def test_what_changes_nothing_is_not_propagated(request_: str) -> None:
+def test_no_op_commands_are_not_propagated(request_: str) -> None:
     local = Local()
     local.call("SET", "k", "v")
     local.written.clear()
@@ -51,8 +51,8 @@ def test_time_left_is_rounded_to_the_nearest_second() -> None:
     ]
 
 
-def test_a_replica_keeps_a_key_whose_time_is_over_until_its_primary_says_so() -> None:
-    """Its clock may be ahead of the primary's."""
+def test_a_replica_keeps_an_expired_key_until_its_primary_deletes_it() -> None:
+    """The replica must not delete the key itself, because its clock may be ahead of the primary's."""
     local = Local()
     local.call("SET", "k", "v")
     local.replication.primary = ("127.0.0.1", 7001)

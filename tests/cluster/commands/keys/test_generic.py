@@ -1,5 +1,4 @@
-"""The twin of cluster/commands/keys.py: what is propagated and notified. Replies are compared in
-tests/parity."""
+"""Tests propagation and keyspace events of the generic key commands. tests/parity checks the replies."""
 
 from __future__ import annotations
 
@@ -23,7 +22,7 @@ from tests.support.local import NOW_MS, Local
         (b"TOUCH k", []),
     ],
 )
-def test_what_is_changed(request_: bytes, events: list[tuple[bytes, bytes, int]]) -> None:
+def test_propagation_and_events(request_: bytes, events: list[tuple[bytes, bytes, int]]) -> None:
     local = Local()
     local.call("SET", "k", "v")
     local.call("RPUSH", "list", "element")
@@ -34,7 +33,7 @@ def test_what_is_changed(request_: bytes, events: list[tuple[bytes, bytes, int]]
     assert local.written == ([request_.split()] if events else [])
 
 
-def test_a_renamed_key_keeps_its_expiry_and_takes_the_others_place() -> None:
+def test_rename_keeps_the_expiry_and_overwrites_the_destination() -> None:
     local = Local()
     local.call("SET", "k", "v", "PX", 1000)
     local.call("SET", "new", "old", "PX", 9000)
@@ -45,7 +44,7 @@ def test_a_renamed_key_keeps_its_expiry_and_takes_the_others_place() -> None:
     assert local.call("EXISTS", "k", "new") == 0
 
 
-def test_a_copy_is_a_value_of_its_own() -> None:
+def test_a_copy_is_independent_of_the_original() -> None:
     local = Local()
     local.call("RPUSH", "list", "one")
     local.call("APPEND", "text", "a")
@@ -59,7 +58,7 @@ def test_a_copy_is_a_value_of_its_own() -> None:
 
 
 @pytest.mark.parametrize("command", [b"MOVE k 1", b"COPY k k DB 1"])
-def test_who_watches_the_key_in_the_other_database_sees_it_come(command: bytes) -> None:
+def test_move_and_copy_abort_watchers_in_the_destination_database(command: bytes) -> None:
     local = Local()
     local.call("SET", "k", "v")
     watcher = local.connect()
@@ -71,7 +70,7 @@ def test_who_watches_the_key_in_the_other_database_sees_it_come(command: bytes) 
     assert local.call("EXEC", session=watcher) is NULL_ARRAY
 
 
-def test_who_watches_the_key_of_that_name_here_sees_no_copy_elsewhere() -> None:
+def test_copy_to_another_database_does_not_abort_watchers_of_the_source() -> None:
     local = Local()
     local.call("SET", "k", "v")
     local.call("WATCH", "k")
@@ -97,7 +96,7 @@ def test_a_cluster_has_one_database() -> None:
     assert local.call("COPY", "{k}", "{k}2") == 1
 
 
-def test_asking_about_a_key_is_no_use_of_it() -> None:
+def test_metadata_commands_do_not_reset_idle_time() -> None:
     local = Local()
     local.call("SET", "k", "v")
     local.now_ms += 5000
@@ -109,7 +108,7 @@ def test_asking_about_a_key_is_no_use_of_it() -> None:
     assert local.server.databases[0].hits == 7
 
 
-def test_a_copied_number_is_a_number_of_its_own() -> None:
+def test_a_copied_integer_is_not_shared() -> None:
     local = Local()
     local.call("SET", "a", "9999")
     assert local.call("COPY", "a", "b") == 1

@@ -1,4 +1,4 @@
-"""MIGRATE's words."""
+"""Tests how MIGRATE parses its arguments."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from tests.support.local import Local
 
 
 class Migrating(Local):
-    """A node that notes what it was asked to move."""
+    """A node that records migration requests instead of performing them."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -41,7 +41,7 @@ def migration(**changes: object) -> Migration:
 
 
 @pytest.mark.parametrize(
-    ("words", "expected"),
+    ("args", "expected"),
     [
         ("k 0 1000", migration()),
         ("k 3 5", migration(database=3, timeout_ms=5)),
@@ -54,18 +54,18 @@ def migration(**changes: object) -> Migration:
         ("'' 0 1000 AUTH keys KEYS KEYS", migration(keys=(b"KEYS",), password=b"keys")),
     ],
 )
-def test_what_is_asked_for(words: str, expected: Migration) -> None:
+def test_arguments_are_parsed_into_a_migration(args: str, expected: Migration) -> None:
     node = Migrating()
-    assert node.call("MIGRATE", "10.0.0.2", "6380", *_split(words)) is LATER
+    assert node.call("MIGRATE", "10.0.0.2", "6380", *_split(args)) is LATER
     assert node.requests == [expected]
 
 
-def _split(words: str) -> list[str]:
-    return ["" if word == "''" else word for word in words.split()]
+def _split(args: str) -> list[str]:
+    return ["" if arg == "''" else arg for arg in args.split()]
 
 
 @pytest.mark.parametrize(
-    ("words", "error"),
+    ("args", "error"),
     [
         ("k 0 x", b"ERR value is not an integer or out of range"),
         ("k x 0", b"ERR value is not an integer or out of range"),
@@ -78,20 +78,20 @@ def _split(words: str) -> list[str]:
         ),
     ],
 )
-def test_what_is_refused(words: str, error: bytes) -> None:
+def test_invalid_arguments_are_rejected(args: str, error: bytes) -> None:
     node = Migrating()
-    assert node.call("MIGRATE", "10.0.0.2", "6380", *_split(words)) == ErrorReply(error)
+    assert node.call("MIGRATE", "10.0.0.2", "6380", *_split(args)) == ErrorReply(error)
     assert node.requests == []
 
 
-def test_nothing_is_done_for_keys_that_are_not_there() -> None:
+def test_missing_keys_return_nokey() -> None:
     node = Migrating()
     assert node.call("MIGRATE", "h", "1", "none", "0", "10") == b"NOKEY"
     assert node.call("MIGRATE", "h", "1", "", "0", "10", "KEYS", "none") == b"NOKEY"
     assert node.requests == []
 
 
-def test_it_cannot_wait_inside_a_transaction() -> None:
+def test_migrate_is_rejected_in_a_transaction() -> None:
     node = Migrating()
     node.call("MULTI")
     node.call("MIGRATE", "h", "1", "k", "0", "10")
@@ -100,7 +100,7 @@ def test_it_cannot_wait_inside_a_transaction() -> None:
 
 
 @pytest.mark.parametrize(
-    ("request_words", "keys"),
+    ("request_line", "keys"),
     [
         ("MIGRATE h 1 k 0 10", [3]),
         ("MIGRATE h 1 '' 0 10 COPY KEYS a b", [8, 9]),
@@ -111,5 +111,5 @@ def test_it_cannot_wait_inside_a_transaction() -> None:
         ("MIGRATE h", []),
     ],
 )
-def test_where_its_keys_stand(request_words: str, keys: list[int]) -> None:
-    assert migrate_keys([word.encode() for word in _split(request_words)]) == keys
+def test_key_indexes(request_line: str, keys: list[int]) -> None:
+    assert migrate_keys([arg.encode() for arg in _split(request_line)]) == keys

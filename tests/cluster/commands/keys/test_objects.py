@@ -1,10 +1,10 @@
-"""The twin of cluster/commands/objects.py. Encodings of all types are compared in tests/parity."""
+"""Tests the OBJECT subcommands. tests/parity checks the encodings of all types against Redis."""
 
 from __future__ import annotations
 
 import pytest
 
-from starling.protocol.resp.types import ErrorReply, Status
+from starling.protocol.resp.types import Status
 from tests.support.local import Local
 
 
@@ -20,7 +20,7 @@ from tests.support.local import Local
         ("x" * 45, b"raw", 1),
     ],
 )
-def test_strings(value: str, encoding: bytes, references: int) -> None:
+def test_string_encodings_and_reference_counts(value: str, encoding: bytes, references: int) -> None:
     local = Local()
     local.call("SET", "k", value)
     assert local.call("OBJECT", "ENCODING", "k") == encoding
@@ -42,7 +42,7 @@ ADVICE = (
 )
 
 
-def test_frequency_is_known_under_an_lfu_policy_and_idle_time_under_the_others() -> None:
+def test_freq_needs_an_lfu_policy_and_idletime_needs_another() -> None:
     local = Local()
     local.call("SET", "k", "v")
     assert local.call("OBJECT", "FREQ", "k") == (
@@ -60,16 +60,8 @@ def test_frequency_is_known_under_an_lfu_policy_and_idle_time_under_the_others()
 
 
 @pytest.mark.parametrize("name", ["ENCODING", "REFCOUNT", "IDLETIME", "FREQ"])
-def test_no_key(name: str) -> None:
+def test_a_missing_key_returns_null(name: str) -> None:
     assert Local().call("OBJECT", name, "none") is None
-
-
-def test_frequency_is_for_another_policy() -> None:
-    local = Local()
-    local.call("SET", "k", "v")
-    reply = local.call("OBJECT", "FREQ", "k")
-    assert isinstance(reply, ErrorReply)
-    assert reply.startswith(b"ERR An LFU maxmemory policy is not selected")
 
 
 def test_help_names_each_subcommand() -> None:
@@ -77,5 +69,5 @@ def test_help_names_each_subcommand() -> None:
     assert isinstance(lines, list)
     statuses = [line for line in lines if isinstance(line, Status)]
     assert statuses == lines
-    words = {line.split()[0] for line in statuses if not line.startswith(b" ")}
-    assert words >= {b"ENCODING", b"FREQ", b"IDLETIME", b"REFCOUNT", b"HELP"}
+    names = {line.split()[0] for line in statuses if not line.startswith(b" ")}
+    assert names >= {b"ENCODING", b"FREQ", b"IDLETIME", b"REFCOUNT", b"HELP"}

@@ -1,4 +1,4 @@
-"""The twin of cluster/commands/payloads.py. Payloads and errors are compared in tests/parity/test_keys.py."""
+"""Tests DUMP and RESTORE. tests/parity/test_keys.py checks the payloads and errors against Redis."""
 
 from __future__ import annotations
 
@@ -19,23 +19,23 @@ FILL = [
 
 
 @pytest.mark.parametrize("fill", FILL)
-def test_what_is_dumped_is_restored(fill: str) -> None:
+def test_dump_and_restore_round_trip(fill: str) -> None:
     local = Local()
     key = fill.split()[1]
     local.call(*fill.split())
     payload = local.call("DUMP", key)
     assert isinstance(payload, bytes)
-    assert local.call("RESTORE", "twin", 0, payload) == OK
-    assert local.call("DUMP", "twin") == payload
-    encodings = [local.call("OBJECT", "ENCODING", name) for name in (key, "twin")]
+    assert local.call("RESTORE", "copy", 0, payload) == OK
+    assert local.call("DUMP", "copy") == payload
+    encodings = [local.call("OBJECT", "ENCODING", name) for name in (key, "copy")]
     assert encodings[0] == encodings[1]
 
 
 @pytest.fixture
 def local() -> Local:
-    made = Local()
-    made.call("SET", "k", "v")
-    return made
+    node = Local()
+    node.call("SET", "k", "v")
+    return node
 
 
 @pytest.fixture
@@ -45,7 +45,7 @@ def payload(local: Local) -> bytes:
     return dumped
 
 
-def test_a_time_to_live_travels_as_a_moment(local: Local, payload: bytes) -> None:
+def test_a_relative_ttl_is_propagated_as_absttl(local: Local, payload: bytes) -> None:
     local.call("RESTORE", "new", 1000, payload)
     assert local.call("PTTL", "new") == 1000
     assert local.written[-1] == [b"RESTORE", b"new", b"%d" % (NOW_MS + 1000), payload, b"ABSTTL"]
@@ -54,7 +54,7 @@ def test_a_time_to_live_travels_as_a_moment(local: Local, payload: bytes) -> Non
     assert local.written[-1][-1] == b"ABSTTL"
 
 
-def test_what_has_expired_meanwhile_is_not_restored(local: Local, payload: bytes) -> None:
+def test_an_already_expired_key_is_not_restored(local: Local, payload: bytes) -> None:
     local.written.clear()
     assert local.call("RESTORE", "new", 1, payload, "ABSTTL") == OK
     assert local.written == []
@@ -74,14 +74,14 @@ def test_idle_time_is_restored(local: Local, payload: bytes) -> None:
 
 
 def test_every_flipped_bit_is_noticed(local: Local, payload: bytes) -> None:
-    for at in range(len(payload) * 8):
+    for n in range(len(payload) * 8):
         broken = bytearray(payload)
-        broken[at // 8] ^= 1 << at % 8
+        broken[n // 8] ^= 1 << n % 8
         reply = local.call("RESTORE", "new", 0, bytes(broken))
         assert isinstance(reply, ErrorReply)
     assert local.call("EXISTS", "new") == 0
 
 
-def test_a_key_in_the_way_stays(local: Local, payload: bytes) -> None:
+def test_restore_overwrites_a_key_only_with_replace(local: Local, payload: bytes) -> None:
     assert local.call("RESTORE", "k", 0, payload) == ErrorReply(b"BUSYKEY Target key name already exists.")
     assert local.call("RESTORE", "k", 0, payload, "REPLACE") == OK

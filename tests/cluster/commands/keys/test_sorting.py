@@ -1,5 +1,4 @@
-"""The twin of cluster/commands/sorting.py: what is propagated and notified, and what a cluster refuses.
-Replies are compared in tests/parity."""
+"""Tests SORT's propagation, keyspace events and cluster restrictions. tests/parity checks the replies."""
 
 from __future__ import annotations
 
@@ -11,14 +10,14 @@ from tests.support.local import Local
 
 @pytest.fixture
 def local() -> Local:
-    made = Local()
-    made.call("RPUSH", "k", "3", "1", "2")
-    made.events.clear()
-    made.written.clear()
-    return made
+    node = Local()
+    node.call("RPUSH", "k", "3", "1", "2")
+    node.events.clear()
+    node.written.clear()
+    return node
 
 
-def test_what_is_kept_is_told_and_propagated(local: Local) -> None:
+def test_sort_store_fires_an_event_and_is_propagated(local: Local) -> None:
     assert local.call("SORT", "k", "STORE", "made") == 3
     assert local.events == [(b"made", b"sortstore", 3)]
     assert local.written == [[b"SORT", b"k", b"STORE", b"made"]]
@@ -26,18 +25,18 @@ def test_what_is_kept_is_told_and_propagated(local: Local) -> None:
     assert local.events[1:] == [(b"made", b"del", 1)]
 
 
-def test_sorting_alone_writes_nothing(local: Local) -> None:
+def test_sort_without_store_is_not_propagated(local: Local) -> None:
     assert local.call("SORT", "k", "DESC") == [b"3", b"2", b"1"]
     assert local.written == []
 
 
-def test_an_expiry_goes_with_what_was_there(local: Local) -> None:
+def test_sort_store_clears_the_destination_ttl(local: Local) -> None:
     local.call("SET", "made", "x", "EX", 1000)
     local.call("SORT", "k", "STORE", "made")
     assert local.call("TTL", "made") == -1
 
 
-def test_a_cluster_refuses_what_may_be_elsewhere() -> None:
+def test_cluster_mode_rejects_patterns_and_cross_slot_stores() -> None:
     local = Local(cluster=True)
     local.call("RPUSH", "k", "2", "1")
     assert local.call("SORT", "k", "BY", "w_*") == ErrorReply(
@@ -53,7 +52,7 @@ def test_a_cluster_refuses_what_may_be_elsewhere() -> None:
     )
 
 
-def test_what_is_kept_is_sorted_by_all_bytes(local: Local) -> None:
+def test_a_stored_alpha_sort_compares_past_nul_bytes(local: Local) -> None:
     local.call("RPUSH", "zeros", b"\0b", b"\0a", b"")
     assert local.call("SORT", "zeros", "ALPHA") == [b"\0b", b"\0a", b""]
     local.call("SORT", "zeros", "ALPHA", "STORE", "made")

@@ -1,4 +1,4 @@
-"""Lists: waiting for an element. Who gets what is compared with a real server in tests/parity."""
+"""Tests the blocking list commands. tests/parity checks the order of served clients against Redis."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from starling.protocol.resp.types import LATER
 from tests.support.engine_harness import Client, EngineHarness
 
 
-def test_a_full_list_is_served_at_once_and_propagated_as_a_plain_pop() -> None:
+def test_a_non_empty_list_is_popped_immediately_and_propagated_as_a_plain_pop() -> None:
     harness = EngineHarness()
     harness.feeds()
     harness.call("RPUSH", "k", "1", "2", "3", "4")
@@ -19,7 +19,7 @@ def test_a_full_list_is_served_at_once_and_propagated_as_a_plain_pop() -> None:
     assert b"RPOPLPUSH" in harness.feeds()
 
 
-def test_a_moved_element_serves_who_waits_at_the_destination() -> None:
+def test_a_moved_element_unblocks_a_client_on_the_destination() -> None:
     harness = EngineHarness()
     last, between = Client(harness), Client(harness)
     assert last.call("BLPOP", "b", 0) is LATER

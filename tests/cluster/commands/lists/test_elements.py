@@ -3,7 +3,7 @@ from __future__ import annotations
 from tests.support.local import Local
 
 
-def test_what_changes_is_told() -> None:
+def test_changes_fire_keyspace_events() -> None:
     local = Local()
     local.call("RPUSH", "l", "a", "b", "c", "d", "e")
     local.call("LTRIM", "l", 1, -1)
@@ -24,7 +24,7 @@ def test_what_changes_is_told() -> None:
     ]
 
 
-def test_what_changes_nothing_tells_nothing() -> None:
+def test_no_op_commands_fire_no_events() -> None:
     local = Local()
     local.call("RPUSH", "l", "a", "b")
     local.events.clear()
@@ -40,7 +40,7 @@ def test_what_changes_nothing_tells_nothing() -> None:
     assert local.events == []
 
 
-def test_positions_are_looked_for_from_either_end() -> None:
+def test_lpos_searches_from_either_end() -> None:
     local = Local()
     local.call("RPUSH", "l", *"abcabcab")
     assert local.call("LPOS", "l", "a", "RANK", 2) == 3

@@ -4,7 +4,7 @@ from starling.protocol.resp.types import NULL_ARRAY
 from tests.support.local import Local
 
 
-def test_an_element_moves_and_both_lists_tell_of_it() -> None:
+def test_lmove_fires_events_on_both_lists() -> None:
     local = Local()
     local.call("RPUSH", "a", "1")
     local.events.clear()
@@ -13,7 +13,7 @@ def test_an_element_moves_and_both_lists_tell_of_it() -> None:
     assert local.call("LRANGE", "b", 0, -1) == [b"1"]
 
 
-def test_a_list_turned_round_keeps_its_last_element() -> None:
+def test_rotating_a_list_keeps_its_only_element() -> None:
     local = Local()
     local.call("RPUSH", "a", "1")
     assert local.call("RPOPLPUSH", "a", "a") == b"1"
@@ -23,7 +23,7 @@ def test_a_list_turned_round_keeps_its_last_element() -> None:
     assert local.call("LRANGE", "a", 0, -1) == [b"2", b"3", b"1"]
 
 
-def test_an_element_is_not_lost_where_it_cannot_go() -> None:
+def test_a_wrong_type_destination_leaves_the_source_unchanged() -> None:
     local = Local()
     local.call("RPUSH", "a", "1")
     local.call("SET", "b", "string")
@@ -33,7 +33,7 @@ def test_an_element_is_not_lost_where_it_cannot_go() -> None:
     assert local.call("LLEN", "a") == 1
 
 
-def test_lmpop_is_propagated_as_the_pop_that_it_became() -> None:
+def test_lmpop_is_propagated_as_a_plain_pop() -> None:
     local = Local()
     local.call("RPUSH", "b", "1", "2", "3")
     assert local.call("LMPOP", 2, "a", "b", "RIGHT", "COUNT", 9) == [b"b", [b"3", b"2", b"1"]]

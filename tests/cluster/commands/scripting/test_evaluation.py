@@ -1,4 +1,4 @@
-"""EVAL and SCRIPT are compared with a real server's in tests/parity; here is where we differ."""
+"""Tests where EVAL and SCRIPT differ from Redis. tests/parity covers the behaviour that is the same."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ def test_there_is_no_debugger() -> None:
     assert local.call("SCRIPT", "DEBUG", "YES") == ErrorReply(b"ERR The Lua debugger is not supported")
 
 
-def test_what_redis_server_dies_of_is_an_error() -> None:
+def test_an_empty_error_table_which_crashes_redis_is_an_error_reply() -> None:
     reply = Local().call("EVAL", "error({})", 0)
     assert type(reply) is ErrorReply
     assert reply.startswith(b"ERR unknown error script: ")

@@ -1,5 +1,4 @@
-"""Libraries of functions belong to the data. FUNCTION's replies are compared with a real server's in
-tests/parity."""
+"""Tests that function libraries are persisted with the data. tests/parity checks FUNCTION's replies."""
 
 from __future__ import annotations
 
@@ -14,7 +13,7 @@ APPEND_ONLY = {"appendonly": "yes"}
 
 
 @pytest.mark.parametrize("settings", [{}, APPEND_ONLY, APPEND_ONLY | {"aof_use_rdb_preamble": "no"}])
-def test_they_come_back_with_the_data(settings: dict[str, str]) -> None:
+def test_libraries_survive_a_restart(settings: dict[str, str]) -> None:
     single = SingleNode(**settings)
     raw = single.connect()
     raw.send(f'FUNCTION LOAD "{LIBRARY}"\r\nFCALL f 0\r\n'.encode())

@@ -14,8 +14,8 @@ from tests.support.engine_harness import EngineHarness
 def harness() -> Iterator[EngineHarness]:
     @function()
     def increase(redis: Redis, keys: list[bytes], args: list[bytes]) -> Reply:
-        for word in args:
-            redis.call("INCRBY", keys[0], word)
+        for arg in args:
+            redis.call("INCRBY", keys[0], arg)
         return redis.call("GET", keys[0])
 
     @function("no-writes")
@@ -38,14 +38,14 @@ def test_a_function_calls_commands(harness: EngineHarness) -> None:
     assert isinstance(harness.call("FCALL_RO", "increase", 1, "k", 1), ErrorReply)
 
 
-def test_an_error_counts_once_and_leaves_what_was_written(harness: EngineHarness) -> None:
+def test_an_error_counts_once_and_keeps_earlier_writes(harness: EngineHarness) -> None:
     refused = harness.call("FCALL", "increase", 1, "k", 2, "x", 3)
     assert refused == b"ERR value is not an integer or out of range"
     assert harness.server.statistics.errors == {"ERR": 1}
     assert harness.call("GET", "k") == b"2"
 
 
-def test_a_library_of_clients_cannot_take_the_name(harness: EngineHarness) -> None:
+def test_function_load_cannot_shadow_a_python_library(harness: EngineHarness) -> None:
     code = "#!lua name=mine\nredis.register_function('increase', function() return 1 end)"
     assert harness.call("FUNCTION", "LOAD", code) == b"ERR Function increase already exists"
     code = "#!lua name=test_python_calls\nredis.register_function('f', function() end)"

@@ -9,16 +9,13 @@ from tests.support.oracle import Oracle
 @pytest.mark.parity
 @pytest.mark.parametrize("protocol", [2, 3])
 @pytest.mark.parametrize("password", ["", "secret"])
-def test_the_default_user_is_told_of_as_by_redis(oracle: Oracle, protocol: int, password: str) -> None:
+def test_the_default_user_is_reported_as_in_redis(oracle: Oracle, protocol: int, password: str) -> None:
     harness = EngineHarness()
     if protocol == 3:
         harness.client.raw("HELLO", 3)
     requests = [
         ("CONFIG", "SET", "requirepass", password),
-        *(
-            ("ACL", *words.split())
-            for words in ("WHOAMI", "USERS", "LIST", "GETUSER default", "GETUSER other")
-        ),
+        *(("ACL", *args.split()) for args in ("WHOAMI", "USERS", "LIST", "GETUSER default", "GETUSER other")),
         ("ACL", "CAT", "nosuch"),
         ("ACL", "CAT", "a", "b"),
         ("CONFIG", "SET", "requirepass", ""),
@@ -29,12 +26,12 @@ def test_the_default_user_is_told_of_as_by_redis(oracle: Oracle, protocol: int, 
 
 @pytest.mark.parity
 def test_categories(oracle: Oracle) -> None:
-    def told(*words: str) -> tuple[set[object], set[object]]:
-        ours = EngineHarness().call("ACL", "CAT", *words)
+    def categories(*args: str) -> tuple[set[object], set[object]]:
+        ours = EngineHarness().call("ACL", "CAT", *args)
         assert isinstance(ours, list)
-        return set(ours), {each.text for each in oracle.call("ACL", "CAT", *words).children}
+        return set(ours), {each.text for each in oracle.call("ACL", "CAT", *args).children}
 
-    ours, theirs = told()
+    ours, theirs = categories()
     assert ours == theirs
-    ours, theirs = told("hyperloglog")
+    ours, theirs = categories("hyperloglog")
     assert ours == theirs

@@ -1,4 +1,4 @@
-"""The twin of cluster/commands/debug.py. Digests and objects are compared in tests/parity."""
+"""Tests the DEBUG subcommands. tests/parity checks DEBUG DIGEST and DEBUG OBJECT against Redis."""
 
 from __future__ import annotations
 
@@ -12,12 +12,12 @@ from tests.support.local import Local
 
 @pytest.fixture
 def local() -> Local:
-    made = Local()
-    made.options.enable_debug_command = "yes"
-    return made
+    node = Local()
+    node.options.enable_debug_command = "yes"
+    return node
 
 
-def test_populate_fills_up_and_tells_no_replica(local: Local) -> None:
+def test_populate_adds_missing_keys_without_replicating(local: Local) -> None:
     local.call("SET", "key:1", "mine")
     local.written.clear()
     assert local.call("DEBUG", "POPULATE", 3) == OK
@@ -27,7 +27,7 @@ def test_populate_fills_up_and_tells_no_replica(local: Local) -> None:
     assert local.written == []
 
 
-def test_whoever_watches_a_populated_key_is_told(local: Local) -> None:
+def test_populate_aborts_a_watching_transaction(local: Local) -> None:
     watcher = local.connect()
     local.call("WATCH", "key:0", session=watcher)
     local.call("DEBUG", "POPULATE", 1)
@@ -36,28 +36,28 @@ def test_whoever_watches_a_populated_key_is_told(local: Local) -> None:
     assert local.call("EXEC", session=watcher) is NULL_ARRAY
 
 
-def test_an_error_and_a_line_in_the_log(local: Local) -> None:
+def test_debug_error_and_debug_log(local: Local) -> None:
     assert local.call("DEBUG", "ERROR", "MINE of my own") == ErrorReply(b"MINE of my own")
     assert local.call("DEBUG", "LOG", "a line") == OK
     assert ("warning", "DEBUG LOG: a line") in local.host.lines
 
 
-def test_a_new_history(local: Local) -> None:
+def test_change_repl_id(local: Local) -> None:
     before = local.replication.id
     assert local.call("DEBUG", "CHANGE-REPL-ID") == OK
     assert local.replication.id != before
     assert local.replication.id2 == "0" * 40
 
 
-def test_what_is_not_there(local: Local) -> None:
+def test_missing_keys_and_bad_subcommands_are_rejected(local: Local) -> None:
     assert local.call("DEBUG", "OBJECT", "none") == ErrorReply(b"ERR no such key")
-    for words in (("WHAT",), ("OBJECT",), ("DIGEST", "x"), ("POPULATE", 1, "p", 1, 1)):
-        reply = local.call("DEBUG", *words)
+    for args in (("WHAT",), ("OBJECT",), ("DIGEST", "x"), ("POPULATE", 1, "p", 1, 1)):
+        reply = local.call("DEBUG", *args)
         assert isinstance(reply, ErrorReply)
         assert reply.startswith(b"ERR unknown subcommand or wrong number of arguments for")
 
 
-def test_reload_and_loadaof_load_all_data_anew() -> None:
+def test_reload_and_loadaof_abort_watchers_and_report_errors() -> None:
     harness = EngineHarness()
     harness.options.enable_debug_command = "yes"
     other = Client(harness)
@@ -73,7 +73,7 @@ def test_reload_and_loadaof_load_all_data_anew() -> None:
     assert b"check server logs" in harness.client.raw("DEBUG", "LOADAOF")
 
 
-def test_asleep_the_whole_process_stands_still() -> None:
+def test_debug_sleep_stalls_the_process() -> None:
     harness = EngineHarness()
     harness.options.enable_debug_command = "yes"
     now_ms = harness.clock.now_ms
@@ -85,8 +85,8 @@ def test_asleep_the_whole_process_stands_still() -> None:
 
 
 def test_active_expiry_can_be_stopped(local: Local) -> None:
-    for word, active in (("0", False), ("1", True)):
-        assert local.call("DEBUG", "SET-ACTIVE-EXPIRE", word) == OK
+    for arg, active in (("0", False), ("1", True)):
+        assert local.call("DEBUG", "SET-ACTIVE-EXPIRE", arg) == OK
         assert local.server.active_expiry is active
     assert local.call("DEBUG", "JMAP") == OK
 
@@ -101,13 +101,13 @@ def test_a_push_comes_before_the_reply() -> None:
 
 
 def test_help_names_each_subcommand(local: Local) -> None:
-    told = local.call("DEBUG", "HELP")
-    assert isinstance(told, list)
-    names = {line.split()[0] for line in told[1:] if isinstance(line, bytes) and line[:1] != b" "}
+    reply = local.call("DEBUG", "HELP")
+    assert isinstance(reply, list)
+    names = {line.split()[0] for line in reply[1:] if isinstance(line, bytes) and line[:1] != b" "}
     assert names == set(_SUBCOMMANDS)
 
 
 def test_a_listpack_is_described_in_the_log(local: Local) -> None:
     local.call("HSET", "key", "field", "value")
     assert local.call("DEBUG", "LISTPACK", "key") == b"Listpack structure printed on stdout"
-    assert ("notice", "A listpack: elements 1, bytes 22") in local.host.lines
+    assert ("notice", "Listpack: 1 elements, 22 bytes") in local.host.lines

@@ -1,11 +1,11 @@
-"""Errors are compared in tests/parity."""
+"""Tests the DEBUG subcommands that report memory layout. tests/parity checks their errors."""
 
 from __future__ import annotations
 
 from tests.support.engine_harness import EngineHarness
 
 
-def test_tables_lengths_and_clients() -> None:
+def test_layout_subcommands_report_sizes() -> None:
     harness = EngineHarness()
     harness.options.enable_debug_command = "yes"
     harness.call("MSET", "k", "text", "{k}2", "x")

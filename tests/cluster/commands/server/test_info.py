@@ -1,4 +1,4 @@
-"""The twin of cluster/commands/info.py; that the fields are Redis's is in test_server.py."""
+"""Tests INFO's sections and statistics. test_process.py checks its field names against Redis."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def _titles(text: str) -> list[str]:
     return [line[2:].lower() for line in text.split("\r\n") if line.startswith("# ")]
 
 
-def test_sections_come_once_and_in_order_whatever_order_is_asked_for(harness: EngineHarness) -> None:
+def test_sections_appear_once_in_a_fixed_order(harness: EngineHarness) -> None:
     assert _titles(_info(harness, "cpu", "server", "CPU")) == ["server", "cpu"]
     assert _titles(_info(harness, "everything")) == list(SECTIONS)
     assert _titles(_info(harness)) == [name for name in SECTIONS if name not in ON_REQUEST]
@@ -36,10 +36,10 @@ def test_every_line_is_a_title_or_a_field(harness: EngineHarness) -> None:
     assert not [line for line in lines if not line.startswith("# ") and ":" not in line]
 
 
-def test_commands_and_errors_are_told(harness: EngineHarness) -> None:
+def test_commandstats_and_errorstats(harness: EngineHarness) -> None:
     harness.stopwatch.step_usec = 10
-    for words in (("SET", "k", "v"), ("INCR", "k"), ("GET",), ("SET", "k", "w")):
-        harness.call(*words)
+    for args in (("SET", "k", "v"), ("INCR", "k"), ("GET",), ("SET", "k", "w")):
+        harness.call(*args)
     text = _info(harness, "commandstats", "errorstats")
     assert "cmdstat_set:calls=2,usec=20,usec_per_call=10.00,rejected_calls=0,failed_calls=0\r\n" in text
     assert "cmdstat_incr:calls=1,usec=10,usec_per_call=10.00,rejected_calls=0,failed_calls=1\r\n" in text
@@ -47,7 +47,7 @@ def test_commands_and_errors_are_told(harness: EngineHarness) -> None:
     assert "errorstat_ERR:count=2\r\n" in text
 
 
-def test_only_databases_with_keys_are_told(harness: EngineHarness) -> None:
+def test_keyspace_section_omits_empty_databases(harness: EngineHarness) -> None:
     assert "db" not in _info(harness, "keyspace")
     harness.call("SET", "k", "v")
     harness.call("SELECT", "2")

@@ -28,7 +28,7 @@ def test_every_command_describes_itself() -> None:
         ("del", (1, -1, 1)),
     ],
 )
-def test_the_range_that_old_clients_understand(name: str, expected: tuple[int, int, int]) -> None:
+def test_legacy_first_key_last_key_and_step(name: str, expected: tuple[int, int, int]) -> None:
     reply = EngineHarness().call("COMMAND", "INFO", name)
     assert isinstance(reply, list)
     row = reply[0]

@@ -7,25 +7,25 @@ from tests.support.oracle import Oracle
 
 
 @pytest.mark.parity
-def test_redis_draws_the_same_of_the_same_spikes(oracle: Oracle) -> None:
+def test_the_graph_matches_redis(oracle: Oracle) -> None:
     oracle.raw("CONFIG", "SET", "latency-monitor-threshold", 1)
     for seconds in ("1.1", "0.3", "1.5"):
         oracle.raw("DEBUG", "SLEEP", seconds)
     while True:
         before, drawn, after = (
-            oracle.call(*words) for words in (("TIME",), ("LATENCY", "GRAPH", "command"), ("TIME",))
+            oracle.call(*args) for args in (("TIME",), ("LATENCY", "GRAPH", "command"), ("TIME",))
         )
         if before.children[0].text == after.children[0].text:
             break
-    told = oracle.call("LATENCY", "HISTORY", "command").children
-    samples = [(int(each.children[0].text), int(each.children[1].text)) for each in told]
+    history = oracle.call("LATENCY", "HISTORY", "command").children
+    samples = [(int(each.children[0].text), int(each.children[1].text)) for each in history]
     worst = max(ms for _, ms in samples)
     assert len(samples) > 1
     assert graph("command", samples, worst, int(before.children[0].text)) == drawn.text.decode()
 
 
-def test_more_spikes_than_a_line_has_columns_go_on_below() -> None:
-    lines = graph("e", [(100, at) for at in range(COLUMNS + 2)], 90, 100).split("\n")
+def test_the_graph_wraps_after_80_columns() -> None:
+    lines = graph("e", [(100, n) for n in range(COLUMNS + 2)], 90, 100).split("\n")
     assert lines[:2] == ["e - high 81 ms, low 0 ms (all time high 90 ms)", "-" * COLUMNS]
     assert lines[5] == "_" * 7 + "o" * 7 + "#" * 7 + "|" * 59
     assert lines[6:9] == [" " * COLUMNS, "0" * COLUMNS, "s" * COLUMNS]
@@ -33,7 +33,8 @@ def test_more_spikes_than_a_line_has_columns_go_on_below() -> None:
 
 
 @pytest.mark.parametrize(
-    ("seconds", "shown"), [(0, "0s"), (59, "59s"), (60, "1m"), (7199, "1h"), (86399, "23h"), (200000, "2d")]
+    ("seconds", "expected"),
+    [(0, "0s"), (59, "59s"), (60, "1m"), (7199, "1h"), (86399, "23h"), (200000, "2d")],
 )
-def test_ages(seconds: int, shown: str) -> None:
-    assert age(seconds) == shown
+def test_ages(seconds: int, expected: str) -> None:
+    assert age(seconds) == expected

@@ -1,4 +1,4 @@
-"""The twin of cluster/commands/memory.py."""
+"""Tests the MEMORY subcommands."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ def test_usage() -> None:
     assert harness.call("MEMORY", "USAGE", "absent") is None
 
 
-def test_usage_looks_at_as_many_members_as_it_is_told() -> None:
+def test_usage_samples_the_requested_number_of_members() -> None:
     harness = EngineHarness()
     harness.call("SADD", "set", *range(5), *[f"{number:01000}" for number in range(200)])
     sampled = harness.call("MEMORY", "USAGE", "set")
@@ -31,7 +31,7 @@ def test_usage_looks_at_as_many_members_as_it_is_told() -> None:
 
 
 @pytest.mark.parametrize(
-    ("words", "error"),
+    ("args", "error"),
     [
         (("SAMPLES",), b"ERR syntax error"),
         (("SAMPLES", "-1"), b"ERR syntax error"),
@@ -40,8 +40,8 @@ def test_usage_looks_at_as_many_members_as_it_is_told() -> None:
         (("SAMPLES", "1", "SAMPLES"), b"ERR syntax error"),
     ],
 )
-def test_usage_refuses(words: tuple[str, ...], error: bytes) -> None:
-    assert EngineHarness().call("MEMORY", "USAGE", "k", *words) == error
+def test_usage_rejects_invalid_arguments(args: tuple[str, ...], error: bytes) -> None:
+    assert EngineHarness().call("MEMORY", "USAGE", "k", *args) == error
 
 
 def test_stats() -> None:
@@ -59,7 +59,7 @@ def test_doctor() -> None:
     harness = EngineHarness()
     assert b"too little" in harness.client.raw("MEMORY", "DOCTOR")
     harness.host.rss_bytes += 100 << 20
-    assert b"Nothing wrong" in harness.client.raw("MEMORY", "DOCTOR")
+    assert b"No memory problems" in harness.client.raw("MEMORY", "DOCTOR")
     harness.host.rss_bytes -= 60 << 20
     harness.call("CONFIG", "SET", "maxmemory", "1mb")
     found = harness.client.raw("MEMORY", "DOCTOR")
@@ -67,7 +67,7 @@ def test_doctor() -> None:
     assert b"Limit" in found
 
 
-def test_the_rest() -> None:
+def test_purge_and_malloc_stats() -> None:
     harness = EngineHarness()
     assert harness.call("MEMORY", "PURGE") == OK
     assert b"c_library_bytes" in harness.client.raw("MEMORY", "MALLOC-STATS")

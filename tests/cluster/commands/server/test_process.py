@@ -29,22 +29,22 @@ def test_info_has_the_fields_of_redis_in_their_order(oracle: Oracle) -> None:
     ]
 
 
-def test_info_tells_what_has_happened() -> None:
+def test_info_reflects_executed_commands() -> None:
     harness = EngineHarness()
     for argv in (("SET", "k", "v"), ("SET", "j", "v", "EX", "9"), ("GET", "k"), ("GET", "no"), ("NOSUCH",)):
         harness.call(*argv)
-    told = fields(harness.call("INFO", "everything"))
-    assert told["db0"] == "keys=2,expires=1,avg_ttl=0"
-    assert (told["keyspace_hits"], told["keyspace_misses"]) == ("1", "1")
-    assert told["errorstat_ERR"] == "count=1"
-    assert told["cmdstat_set"].startswith("calls=2,")
-    assert (told["redis_mode"], told["cluster_enabled"], told["role"]) == ("standalone", "0", "master")
+    info = fields(harness.call("INFO", "everything"))
+    assert info["db0"] == "keys=2,expires=1,avg_ttl=0"
+    assert (info["keyspace_hits"], info["keyspace_misses"]) == ("1", "1")
+    assert info["errorstat_ERR"] == "count=1"
+    assert info["cmdstat_set"].startswith("calls=2,")
+    assert (info["redis_mode"], info["cluster_enabled"], info["role"]) == ("standalone", "0", "master")
     assert "cmdstat_set" not in fields(harness.call("INFO"))
     assert list(fields(harness.call("INFO", "cluster"))) == ["cluster_enabled"]
     assert fields(harness.call("INFO", "nosuch")) == {}
 
 
-def test_config_set_tells_the_process_and_is_all_or_nothing() -> None:
+def test_config_set_notifies_the_host_and_is_atomic() -> None:
     harness = EngineHarness()
     assert harness.call("CONFIG", "SET", "maxclients", "10", "hz", "20") == OK
     assert harness.host.changed == ["maxclients", "hz"]
@@ -57,7 +57,7 @@ def test_config_set_tells_the_process_and_is_all_or_nothing() -> None:
 
 
 @pytest.mark.parametrize(
-    ("words", "reply"),
+    ("args", "reply"),
     [
         (("nosuch", "1"), b"ERR Unknown option or number of arguments for CONFIG SET - 'nosuch'"),
         (("user", "x"), b"ERR Unknown option or number of arguments for CONFIG SET - 'user'"),
@@ -73,8 +73,8 @@ def test_config_set_tells_the_process_and_is_all_or_nothing() -> None:
         ),
     ],
 )
-def test_config_set_refuses(words: tuple[str, ...], reply: bytes) -> None:
-    assert EngineHarness().call("CONFIG", "SET", *words) == reply
+def test_config_set_rejects_invalid_arguments(args: tuple[str, ...], reply: bytes) -> None:
+    assert EngineHarness().call("CONFIG", "SET", *args) == reply
 
 
 def test_config_resetstat() -> None:
@@ -82,9 +82,9 @@ def test_config_resetstat() -> None:
     harness.call("GET", "k")
     harness.call("NOSUCH")
     harness.call("CONFIG", "RESETSTAT")
-    told = fields(harness.call("INFO", "everything"))
-    assert (told["keyspace_misses"], told["total_error_replies"]) == ("0", "0")
-    assert "cmdstat_get" not in told
+    info = fields(harness.call("INFO", "everything"))
+    assert (info["keyspace_misses"], info["total_error_replies"]) == ("0", "0")
+    assert "cmdstat_get" not in info
 
 
 def test_config_rewrite() -> None:
@@ -104,7 +104,7 @@ def test_time_and_saves() -> None:
 
 
 @pytest.mark.parametrize(
-    ("words", "asked"),
+    ("args", "expected"),
     [
         ((), (None, False, False, False)),
         (("NOSAVE",), (False, False, False, False)),
@@ -112,18 +112,18 @@ def test_time_and_saves() -> None:
         (("FORCE", "NOW"), (None, True, True, False)),
     ],
 )
-def test_shutdown(words: tuple[str, ...], asked: tuple[bool | None, bool, bool, bool]) -> None:
+def test_shutdown(args: tuple[str, ...], expected: tuple[bool | None, bool, bool, bool]) -> None:
     harness = EngineHarness()
-    assert harness.call("SHUTDOWN", *words) is NO_REPLY
-    assert harness.host.shutdowns == [asked]
+    assert harness.call("SHUTDOWN", *args) is NO_REPLY
+    assert harness.host.shutdowns == [expected]
 
 
 @pytest.mark.parametrize(
-    "words", [("X",), ("SAVE", "NOSAVE"), ("ABORT", "NOW"), ("ABORT",), ("FAILOVER", "ABORT"), ("FAILOVER",)]
+    "args", [("X",), ("SAVE", "NOSAVE"), ("ABORT", "NOW"), ("ABORT",), ("FAILOVER", "ABORT"), ("FAILOVER",)]
 )
-def test_a_shutdown_that_is_none(words: tuple[str, ...]) -> None:
+def test_invalid_shutdown_options_do_not_shut_down(args: tuple[str, ...]) -> None:
     harness = EngineHarness()
-    assert isinstance(harness.call("SHUTDOWN", *words), ErrorReply)
+    assert isinstance(harness.call("SHUTDOWN", *args), ErrorReply)
     assert harness.host.shutdowns == []
 
 

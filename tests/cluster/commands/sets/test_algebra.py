@@ -8,15 +8,15 @@ from tests.support.local import Local
 
 @pytest.fixture
 def local() -> Local:
-    made = Local()
-    made.call("SADD", "a", "1", "2", "3")
-    made.call("SADD", "b", "2", "3", "4")
-    made.events.clear()
-    made.written.clear()
-    return made
+    node = Local()
+    node.call("SADD", "a", "1", "2", "3")
+    node.call("SADD", "b", "2", "3", "4")
+    node.events.clear()
+    node.written.clear()
+    return node
 
 
-def test_results(local: Local) -> None:
+def test_intersection_union_and_difference(local: Local) -> None:
     assert local.call("SINTER", "a", "b") == [b"2", b"3"]
     assert local.call("SUNION", "a", "b", "none") == [b"1", b"2", b"3", b"4"]
     assert local.call("SDIFF", "a", "b") == [b"1"]
@@ -31,7 +31,7 @@ def test_a_stored_result_may_be_one_of_its_inputs(local: Local) -> None:
     assert local.call("SCARD", "a") == 4
 
 
-def test_an_empty_result_removes_what_was_there(local: Local) -> None:
+def test_an_empty_result_deletes_the_destination(local: Local) -> None:
     assert local.call("SDIFFSTORE", "a", "b", "b") == 0
     assert local.events == [(b"a", b"del", 1)]
     assert local.call("SINTERSTORE", "none", "a", "b") == 0
@@ -50,7 +50,7 @@ def test_storing_replaces_a_value_of_another_type(local: Local) -> None:
     assert local.call("SCARD", "text") == 3
 
 
-def test_only_counted(local: Local) -> None:
+def test_sunioncard_and_sdiffcard(local: Local) -> None:
     local.call("SADD", "one", "a", "b", "c")
     local.call("SADD", "two", "c", "d")
     assert local.call("SUNIONCARD", 3, "one", "two", "none") == 4

@@ -9,7 +9,7 @@ def members(local: Local, key: str) -> set[object]:
     return set(map(str, reply))
 
 
-def test_what_changes_is_told() -> None:
+def test_changes_fire_keyspace_events() -> None:
     local = Local()
     local.call("SADD", "s", "a", "b", "a")
     local.call("SADD", "s", "a")
@@ -24,7 +24,7 @@ def test_what_changes_is_told() -> None:
     ]
 
 
-def test_a_member_moved_onto_itself_stays() -> None:
+def test_smove_to_the_same_set_keeps_the_member() -> None:
     local = Local()
     local.call("SADD", "s", "a")
     assert local.call("SMOVE", "s", "s", "a") == 1
@@ -32,7 +32,7 @@ def test_a_member_moved_onto_itself_stays() -> None:
     assert local.call("SCARD", "s") == 1
 
 
-def test_a_pop_is_propagated_as_the_removal_of_what_it_took() -> None:
+def test_spop_is_propagated_as_srem_or_del() -> None:
     local = Local()
     local.call("SADD", "s", *range(10))
     taken = local.call("SPOP", "s", 4)
@@ -46,7 +46,7 @@ def test_a_pop_is_propagated_as_the_removal_of_what_it_took() -> None:
     assert local.events[-2:] == [(b"s", b"spop", 5), (b"s", b"del", 0)]
 
 
-def test_a_pop_of_nothing_is_no_change() -> None:
+def test_popping_nothing_fires_no_event() -> None:
     local = Local()
     local.call("SADD", "s", "a")
     local.events.clear()
@@ -55,7 +55,7 @@ def test_a_pop_of_nothing_is_no_change() -> None:
     assert local.events == []
 
 
-def test_every_member_comes_up_in_time() -> None:
+def test_srandmember_eventually_returns_every_member() -> None:
     local = Local()
     local.call("SADD", "s", *"abcdef")
     assert {local.call("SRANDMEMBER", "s") for _ in range(200)} == {bytes([code]) for code in b"abcdef"}

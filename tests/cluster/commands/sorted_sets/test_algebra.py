@@ -7,16 +7,16 @@ from tests.support.local import Local
 
 @pytest.fixture
 def local() -> Local:
-    made = Local()
-    made.call("ZADD", "a", 1, "x", 2, "y")
-    made.call("ZADD", "b", 10, "y", 20, "z")
-    made.call("SADD", "s", "x", "w")
-    made.events.clear()
-    made.written.clear()
-    return made
+    node = Local()
+    node.call("ZADD", "a", 1, "x", 2, "y")
+    node.call("ZADD", "b", 10, "y", 20, "z")
+    node.call("SADD", "s", "x", "w")
+    node.events.clear()
+    node.written.clear()
+    return node
 
 
-def test_scores_are_weighed_and_added(local: Local) -> None:
+def test_scores_are_weighted_and_aggregated(local: Local) -> None:
     assert local.call("ZUNION", 2, "a", "b", "WEIGHTS", 2, 1, "WITHSCORES") == [
         b"x", 2.0, b"y", 14.0, b"z", 20.0,
     ]  # fmt: skip
@@ -29,7 +29,7 @@ def test_members_of_a_set_score_one(local: Local) -> None:
     assert local.call("ZINTERCARD", 2, "a", "s") == 1
 
 
-def test_what_is_no_number_counts_as_zero(local: Local) -> None:
+def test_nan_scores_become_zero(local: Local) -> None:
     local.call("ZADD", "up", "inf", "m")
     local.call("ZADD", "down", "-inf", "m")
     assert local.call("ZUNION", 2, "up", "down", "WITHSCORES") == [b"m", 0.0]
@@ -48,7 +48,7 @@ def test_stored_results(local: Local) -> None:
     ]
 
 
-def test_how_many_inputs_have_a_member(local: Local) -> None:
+def test_aggregate_count_counts_the_inputs_with_a_member(local: Local) -> None:
     local.call("ZADD", "one", 10, "a", 20, "b")
     local.call("ZADD", "two", 30, "b")
     assert local.call("ZUNION", 2, "one", "two", "AGGREGATE", "COUNT", "WITHSCORES") == [b"a", 1.0, b"b", 2.0]
@@ -56,5 +56,5 @@ def test_how_many_inputs_have_a_member(local: Local) -> None:
     local.written.clear()
     assert local.call(*weighted) == 2
     assert local.call("ZRANGE", "d", 0, -1, "WITHSCORES") == [b"a", 2.0, b"b", 5.0]
-    told = [argv for argv in local.written if argv[0] not in (b"MULTI", b"EXEC")]
-    assert told == [[b"DEL", b"d"], [b"ZADD", b"d", b"5", b"b", b"2", b"a"]]
+    propagated = [argv for argv in local.written if argv[0] not in (b"MULTI", b"EXEC")]
+    assert propagated == [[b"DEL", b"d"], [b"ZADD", b"d", b"5", b"b", b"2", b"a"]]

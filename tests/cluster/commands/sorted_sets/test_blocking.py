@@ -1,4 +1,4 @@
-"""Sorted sets: waiting for a member. Who gets what is compared with a real server in tests/parity."""
+"""Tests the blocking sorted set commands. tests/parity checks the order of served clients against Redis."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from starling.protocol.resp.types import LATER
 from tests.support.engine_harness import Client, EngineHarness
 
 
-def test_a_full_sorted_set_is_served_at_once_and_propagated_as_a_plain_pop() -> None:
+def test_a_non_empty_sorted_set_is_popped_immediately_and_propagated_as_a_plain_pop() -> None:
     harness = EngineHarness()
     harness.feeds()
     harness.call("ZADD", "k", 1, "a", 2, "b", 3, "c")
@@ -17,7 +17,7 @@ def test_a_full_sorted_set_is_served_at_once_and_propagated_as_a_plain_pop() -> 
     assert b"$7\r\nZPOPMIN\r\n$1\r\nk\r\n$1\r\n2\r\n" in harness.feeds()
 
 
-def test_a_list_serves_nobody_who_waits_for_a_sorted_set() -> None:
+def test_a_list_does_not_unblock_a_sorted_set_client() -> None:
     harness = EngineHarness()
     waiting = Client(harness)
     assert waiting.call("BZPOPMIN", "k", 0) is LATER

@@ -3,7 +3,7 @@ from __future__ import annotations
 from tests.support.local import Local
 
 
-def test_what_changes_is_told() -> None:
+def test_changes_fire_keyspace_events() -> None:
     local = Local()
     local.call("ZADD", "z", 1, "a", 2, "b")
     local.call("ZADD", "z", 5, "a", 3, "c")
@@ -18,7 +18,7 @@ def test_what_changes_is_told() -> None:
     ]
 
 
-def test_what_changes_nothing_tells_nothing() -> None:
+def test_no_op_commands_fire_no_events() -> None:
     local = Local()
     local.call("ZADD", "z", 1, "a")
     local.events.clear()
@@ -45,7 +45,7 @@ def test_flags_of_zadd() -> None:
     assert local.call("ZRANGE", "z", 0, -1, "WITHSCORES") == [b"b", 1.0, b"a", 4.0]
 
 
-def test_a_score_that_is_no_number_is_refused() -> None:
+def test_a_nan_score_is_rejected() -> None:
     local = Local()
     local.call("ZADD", "z", "inf", "a")
     assert local.call("ZINCRBY", "z", "-inf", "a") == b"ERR resulting score is not a number (NaN)"
@@ -62,9 +62,9 @@ def test_random_members() -> None:
     assert all(pair in ([b"a", 1.0], [b"b", 2.0], [b"c", 3.0]) for pair in pairs)
 
 
-def test_a_scan_of_a_big_one_brings_scores() -> None:
+def test_zscan_of_a_large_sorted_set_returns_scores() -> None:
     local = Local()
-    local.call("ZADD", "z", *(word for number in range(300) for word in (number, f"m{number}")))
+    local.call("ZADD", "z", *(arg for number in range(300) for arg in (number, f"m{number}")))
     reply = local.call("ZSCAN", "z", 0, "COUNT", 1000)
     assert isinstance(reply, list)
     assert isinstance(reply[1], list)

@@ -7,13 +7,13 @@ from tests.support.local import Local
 
 @pytest.fixture
 def local() -> Local:
-    made = Local()
-    made.call("ZADD", "z", 1, "a", 2, "b", 3, "c", 4, "d")
-    made.events.clear()
-    return made
+    node = Local()
+    node.call("ZADD", "z", 1, "a", 2, "b", 3, "c", 4, "d")
+    node.events.clear()
+    return node
 
 
-def test_limits_count_from_the_end_that_comes_first(local: Local) -> None:
+def test_limit_counts_in_the_direction_of_the_range(local: Local) -> None:
     assert local.call("ZRANGE", "z", "-inf", "+inf", "BYSCORE", "LIMIT", 1, 2) == [b"b", b"c"]
     assert local.call("ZRANGE", "z", "+inf", "-inf", "BYSCORE", "REV", "LIMIT", 1, 2) == [b"c", b"b"]
     assert local.call("ZREVRANGEBYSCORE", "z", 3, "(1", "LIMIT", 0, -1) == [b"c", b"b"]
@@ -22,7 +22,7 @@ def test_limits_count_from_the_end_that_comes_first(local: Local) -> None:
     assert local.call("ZRANGEBYSCORE", "z", 2, 4, "LIMIT", 2**63 - 1, 9) == []
 
 
-def test_ranks_count_from_the_end_that_comes_first(local: Local) -> None:
+def test_reversed_ranks_count_from_the_highest_score(local: Local) -> None:
     assert local.call("ZREVRANGE", "z", 0, 1) == [b"d", b"c"]
     assert local.call("ZRANGE", "z", -2, -1, "REV") == [b"b", b"a"]
 

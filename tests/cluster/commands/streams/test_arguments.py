@@ -4,9 +4,9 @@ import pytest
 
 from starling.cluster.commands.streams.arguments import (
     count_option,
+    equals_token,
     first_id,
     group_of,
-    is_word,
     last_id,
     loose_id,
     stream_id,
@@ -25,36 +25,36 @@ def test_intervals() -> None:
 
 
 @pytest.mark.parametrize("text", [b"(%d-%d" % (HALF_MAX, HALF_MAX), b"(-", b"(", b"x"])
-def test_no_beginning(text: bytes) -> None:
+def test_an_invalid_range_start_is_rejected(text: bytes) -> None:
     with pytest.raises(CommandError, match=r"invalid start ID|Invalid stream ID"):
         first_id(text)
 
 
 @pytest.mark.parametrize("text", [b"(0-0", b"(+", b"(", b""])
-def test_no_end(text: bytes) -> None:
+def test_an_invalid_range_end_is_rejected(text: bytes) -> None:
     with pytest.raises(CommandError, match=r"invalid end ID|Invalid stream ID"):
         last_id(text)
 
 
-def test_signs_stand_for_ids_only_where_they_may() -> None:
+def test_plus_is_accepted_only_as_a_loose_id() -> None:
     assert loose_id(b"+") == ID_MAX
     with pytest.raises(CommandError, match="Invalid stream ID"):
         stream_id(b"+")
 
 
-def test_the_last_count_is_the_one() -> None:
+def test_the_last_count_option_wins() -> None:
     assert count_option(()) is None
     assert count_option((b"COUNT", b"3", b"count", b"-1")) == 0
-    for words in ((b"COUNT",), (b"x", b"1")):
+    for args in ((b"COUNT",), (b"x", b"1")):
         with pytest.raises(CommandError, match="syntax error"):
-            count_option(words)
+            count_option(args)
 
 
-def test_texts_end_at_a_nul_as_in_c() -> None:
-    assert is_word(b"$\0x", b"$")
+def test_tokens_are_compared_up_to_the_first_nul() -> None:
+    assert equals_token(b"$\0x", b"$")
 
 
-def test_a_group_that_is_not_there() -> None:
+def test_a_missing_group_raises_nogroup() -> None:
     stream = Stream()
     for missing in (None, stream):
         with pytest.raises(CommandError, match="NOGROUP No such key 'k' or consumer group 'g' here"):

@@ -3,11 +3,11 @@ from __future__ import annotations
 from tests.support.local import NOW_MS, Local
 
 
-def pending() -> Local:
-    """Ann has 1-1 to 3-1 pending, delivered a minute ago."""
+def with_pending_entries() -> Local:
+    """Returns a node where consumer "ann" has had entries 1-1 to 3-1 pending for one minute."""
     local = Local()
-    for at in (1, 2, 3):
-        local.call("XADD", "s", f"{at}-1", "f", f"v{at}")
+    for n in (1, 2, 3):
+        local.call("XADD", "s", f"{n}-1", "f", f"v{n}")
     local.call("XGROUP", "CREATE", "s", "g", 0)
     local.call("XREADGROUP", "GROUP", "g", "ann", "STREAMS", "s", ">")
     local.now_ms += 60_000
@@ -21,55 +21,55 @@ def claim(owner: str, id_: str, at_ms: int, count: int, last: str = "3-1") -> li
     return text.encode().split()
 
 
-def test_the_summary_and_the_list() -> None:
-    local = pending()
+def test_xpending_summary_and_extended_forms() -> None:
+    local = with_pending_entries()
     assert local.call("XPENDING", "s", "g") == [3, b"1-1", b"3-1", [[b"ann", b"3"]]]
     assert local.call("XPENDING", "s", "g", "(1-1", "+", 1) == [[b"2-1", b"ann", 60_000, 1]]
     assert local.call("XPENDING", "s", "g", "IDLE", 60_001, "-", "+", 9) == []
     assert local.call("XPENDING", "s", "g", "-", "+", 9, "nobody") == []
 
 
-def test_a_claim_is_propagated_as_what_came_of_it() -> None:
-    local = pending()
+def test_xclaim_is_propagated_with_its_resulting_state() -> None:
+    local = with_pending_entries()
     assert local.call("XCLAIM", "s", "g", "bob", 60_000, "2-1", "9-9") == [[b"2-1", [b"f", b"v2"]]]
     assert local.written == [claim("bob", "2-1", NOW_MS + 60_000, 2)]
     assert local.events == [(b"s", b"xgroup-createconsumer", 1)]
 
 
-def test_what_is_not_idle_for_long_enough_stays() -> None:
-    local = pending()
+def test_recently_delivered_entries_are_not_claimed() -> None:
+    local = with_pending_entries()
     assert local.call("XCLAIM", "s", "g", "bob", 60_001, "2-1", "LASTID", "5-1") == []
     assert local.written == [b"XGROUP SETID s g 5-1 ENTRIESREAD 3".split()]
 
 
-def test_who_claims_nothing_is_no_consumer() -> None:
-    local = pending()
+def test_claiming_nothing_does_not_create_the_consumer() -> None:
+    local = with_pending_entries()
     local.call("XCLAIM", "s", "g", "bob", 60_001, "2-1")
     local.call("XAUTOCLAIM", "s", "g", "bob", 60_001, 0)
     assert local.call("XGROUP", "CREATECONSUMER", "s", "g", "bob") == 1
 
 
-def test_force_makes_an_entry_pending_that_is_in_the_stream() -> None:
-    local = pending()
+def test_force_makes_an_existing_entry_pending() -> None:
+    local = with_pending_entries()
     local.call("XACK", "s", "g", "1-1")
     local.written.clear()
     assert local.call("XCLAIM", "s", "g", "bob", 99, "1-1", "8-8", "FORCE", "JUSTID", "IDLE", 7) == [b"1-1"]
     assert local.written == [claim("bob", "1-1", NOW_MS + 60_000 - 7, 1)]
 
 
-def test_a_time_in_the_future_is_now() -> None:
-    local = pending()
+def test_a_future_delivery_time_is_clamped_to_now() -> None:
+    local = with_pending_entries()
     local.call("XCLAIM", "s", "g", "ann", 0, "1-1", "TIME", NOW_MS * 2, "RETRYCOUNT", 7)
     assert local.call("XPENDING", "s", "g", "1", "1", 1) == [[b"1-1", b"ann", 0, 7]]
 
 
-def test_what_is_gone_from_the_stream_is_no_longer_pending() -> None:
-    local = pending()
+def test_claiming_a_deleted_entry_removes_it_from_the_pending_list() -> None:
+    local = with_pending_entries()
     local.call("XDEL", "s", "1-1", "2-1")
     local.written.clear()
     assert local.call("XCLAIM", "s", "g", "bob", 0, "1-1") == []
     assert local.call("XAUTOCLAIM", "s", "g", "bob", 0, 0, "JUSTID") == [b"0-0", [b"3-1"], [b"2-1"]]
-    # Several commands of one request travel as a transaction.
+    # Skip the MULTI and EXEC that wrap several commands propagated by one request.
     assert [argv for argv in local.written if len(argv) > 1] == [
         claim("ann", "1-1", NOW_MS, 1),
         claim("ann", "2-1", NOW_MS, 1),
@@ -77,8 +77,8 @@ def test_what_is_gone_from_the_stream_is_no_longer_pending() -> None:
     ]
 
 
-def test_claiming_goes_on_where_it_stopped() -> None:
-    local = pending()
+def test_xautoclaim_resumes_from_its_cursor() -> None:
+    local = with_pending_entries()
     reply = local.call("XAUTOCLAIM", "s", "g", "bob", 60_000, "-", "COUNT", 2, "JUSTID")
     assert reply == [b"3-1", [b"1-1", b"2-1"], []]
     assert local.call("XAUTOCLAIM", "s", "g", "bob", 60_000, "3-1", "COUNT", 2, "JUSTID") == [
@@ -88,7 +88,7 @@ def test_claiming_goes_on_where_it_stopped() -> None:
     ]
 
 
-def test_a_replica_has_the_same_pending() -> None:
+def test_a_replica_has_the_same_pending_entries() -> None:
     primary, replica = Local(), Local()
     for request in (
         "XADD s 1-1 f v", "XADD s 2-1 f v", "XGROUP CREATE s g 0",
@@ -98,5 +98,5 @@ def test_a_replica_has_the_same_pending() -> None:
         primary.call(*request.split())
     for argv in primary.written:
         replica.engine.apply(argv)
-    question = ("XPENDING", "s", "g", "-", "+", 9)
-    assert primary.call(*question) == replica.call(*question) == [[b"1-1", b"eve", 0, 2]]
+    request_ = ("XPENDING", "s", "g", "-", "+", 9)
+    assert primary.call(*request_) == replica.call(*request_) == [[b"1-1", b"eve", 0, 2]]

@@ -1,4 +1,4 @@
-"""What XREADGROUP claims for its consumer of what others have left. The rest is in test_reads.py."""
+"""Tests the CLAIM option of XREADGROUP. test_reads.py covers the rest of the command."""
 
 from __future__ import annotations
 
@@ -7,14 +7,14 @@ from tests.support.engine_harness import Client, EngineHarness
 from tests.support.local import NOW_MS, Local
 
 CONTENT: Reply = [b"f", b"v"]
-WAITS = "XREADGROUP GROUP g bob BLOCK 0 CLAIM 1000 STREAMS s >"
+BLOCKING_READ = "XREADGROUP GROUP g bob BLOCK 0 CLAIM 1000 STREAMS s >"
 
 
-def left() -> Local:
-    """Ann has had 2-1 for two minutes and 1-1 for one; 3-1 is new."""
+def with_idle_entries() -> Local:
+    """Returns a node where "ann" has had 2-1 pending for two minutes and 1-1 for one; 3-1 is undelivered."""
     local = Local()
-    for at in (1, 2, 3):
-        local.call("XADD", "s", f"{at}-1", "f", "v")
+    for n in (1, 2, 3):
+        local.call("XADD", "s", f"{n}-1", "f", "v")
     local.call("XGROUP", "CREATE", "s", "g", 0)
     local.call("XREADGROUP", "GROUP", "g", "ann", "COUNT", 2, "STREAMS", "s", ">")
     local.now_ms += 60_000
@@ -28,8 +28,8 @@ def claim(local: Local, options: str, id_: str = ">") -> Reply:
     return local.call("XREADGROUP", "GROUP", "g", "bob", *options.split(), "STREAMS", "s", id_)
 
 
-def test_what_was_left_comes_before_what_is_new() -> None:
-    local = left()
+def test_claimed_entries_come_before_new_ones() -> None:
+    local = with_idle_entries()
     assert claim(local, "CLAIM 60000") == [
         [b"s", [[b"2-1", CONTENT, 120_000, 1], [b"1-1", CONTENT, 60_000, 1], [b"3-1", CONTENT, 0, 0]]]
     ]
@@ -41,32 +41,32 @@ def test_what_was_left_comes_before_what_is_new() -> None:
     ]
 
 
-def test_only_what_has_been_idle_for_so_long() -> None:
-    local = left()
+def test_only_entries_idle_long_enough_are_claimed() -> None:
+    local = with_idle_entries()
     assert claim(local, "CLAIM 60001 COUNT 1") == [[b"s", [[b"2-1", CONTENT, 120_000, 1]]]]
     assert claim(local, "CLAIM 60001 NOACK") == [[b"s", [[b"3-1", CONTENT, 0, 0]]]]
     assert claim(local, "CLAIM 60001") is NULL_ARRAY
     assert local.call("XPENDING", "s", "g") == [2, b"1-1", b"2-1", [[b"ann", b"1"], [b"bob", b"1"]]]
 
 
-def test_what_is_gone_from_the_stream_cannot_be_claimed() -> None:
-    local = left()
+def test_deleted_entries_cannot_be_claimed() -> None:
+    local = with_idle_entries()
     local.call("XDEL", "s", "2-1", "3-1")
     assert claim(local, "CLAIM 0") == [[b"s", [[b"1-1", CONTENT, 60_000, 1]]]]
 
 
-def test_the_history_has_nothing_to_do_with_it() -> None:
-    local = left()
+def test_claim_is_ignored_when_reading_history() -> None:
+    local = with_idle_entries()
     assert claim(local, "CLAIM 0", "0") == [[b"s", []]]
 
 
-def test_who_waits_is_given_what_has_been_idle_for_long_enough_meanwhile() -> None:
+def test_a_blocked_client_claims_an_entry_once_it_is_idle_long_enough() -> None:
     harness = EngineHarness()
     waiting = Client(harness)
     harness.call("XADD", "s", "1-1", "f", "v")
     harness.call("XGROUP", "CREATE", "s", "g", 0)
     harness.call("XREADGROUP", "GROUP", "g", "ann", "STREAMS", "s", ">")
-    assert waiting.call(*WAITS.split()) is LATER
+    assert waiting.call(*BLOCKING_READ.split()) is LATER
     harness.clock.now_ms += 999
     harness.engine.tick()
     harness.call("XCLAIM", "s", "g", "eve", 0, "1-1")
@@ -78,16 +78,16 @@ def test_who_waits_is_given_what_has_been_idle_for_long_enough_meanwhile() -> No
     assert waiting.got == [[[b"s", [[b"1-1", CONTENT, 1000, 2]]]]]
 
 
-def test_a_new_entry_ends_the_wait_too() -> None:
+def test_a_new_entry_also_unblocks_a_claiming_client() -> None:
     harness = EngineHarness()
     waiting = Client(harness)
     harness.call("XGROUP", "CREATE", "s", "g", 0, "MKSTREAM")
-    assert waiting.call(*WAITS.split()) is LATER
+    assert waiting.call(*BLOCKING_READ.split()) is LATER
     harness.call("XADD", "s", "1-1", "f", "v")
     assert waiting.got == [[[b"s", [[b"1-1", CONTENT, 0, 0]]]]]
 
 
-def test_what_is_left_can_be_claimed_in_a_group_that_is_at_the_highest_id() -> None:
+def test_claim_works_when_the_group_is_at_the_maximum_id() -> None:
     local = Local()
     local.call("XADD", "s", "1-1", "f", "v")
     local.call("XGROUP", "CREATE", "s", "g", 0)

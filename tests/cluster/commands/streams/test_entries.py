@@ -1,4 +1,4 @@
-"""What XADD makes of the clock; everything else is compared with a real server in tests/parity."""
+"""Tests the IDs that XADD generates and propagates. tests/parity checks the rest against Redis."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ def test_ids_follow_the_clock_and_never_go_back() -> None:
     assert local.call("XADD", "s", "*", "f", "v") == b"%d-0" % (NOW_MS + 1000)
 
 
-def test_the_id_is_propagated_as_it_has_come_out() -> None:
+def test_xadd_is_propagated_with_the_generated_id() -> None:
     local = Local()
     local.call("XADD", "s", "*", "f", "v")
     local.call("XADD", "s", "NOMKSTREAM", "9999999999999-*", "f", "v")
@@ -28,7 +28,7 @@ def test_the_id_is_propagated_as_it_has_come_out() -> None:
     ]
 
 
-def test_a_refused_entry_leaves_no_stream() -> None:
+def test_a_failed_xadd_does_not_create_the_stream() -> None:
     local = Local()
     assert isinstance(local.call("XADD", "s", "0-0", "f", "v"), ErrorReply)
     assert local.call("XADD", "s", "NOMKSTREAM", "*", "f", "v") is None

@@ -5,7 +5,7 @@ from tests.support.engine_harness import Client, EngineHarness
 from tests.support.local import Local
 
 
-def test_groups_and_consumers_come_and_go() -> None:
+def test_groups_and_consumers_can_be_created_and_deleted() -> None:
     local = Local()
     assert local.call("XGROUP", "CREATE", "s", "g", "$", "MKSTREAM") == OK
     assert local.call("XGROUP", "CREATECONSUMER", "s", "g", "ann") == 1
@@ -24,14 +24,14 @@ def test_groups_and_consumers_come_and_go() -> None:
     assert len(local.written) == 5
 
 
-def test_a_stream_outlives_its_last_entry_and_group() -> None:
+def test_an_empty_stream_is_not_deleted() -> None:
     local = Local()
     local.call("XADD", "s", "1-1", "f", "v")
     local.call("XDEL", "s", "1-1")
     assert local.call("EXISTS", "s") == 1
 
 
-def test_acknowledging_is_propagated_and_tells_of_no_event() -> None:
+def test_xack_is_propagated_without_a_keyspace_event() -> None:
     local = Local()
     local.call("XADD", "s", "1-1", "f", "v")
     local.call("XGROUP", "CREATE", "s", "g", 0)
@@ -45,7 +45,7 @@ def test_acknowledging_is_propagated_and_tells_of_no_event() -> None:
     assert local.written == [[b"XACK", b"s", b"g", b"1-1", b"1-1", b"9-9"]]
 
 
-def test_watchers_of_a_stream_do_not_mind_its_groups() -> None:
+def test_group_changes_do_not_abort_a_watching_transaction() -> None:
     harness = EngineHarness()
     other = Client(harness)
     harness.call("XADD", "s", "1-1", "f", "v")
@@ -56,7 +56,7 @@ def test_watchers_of_a_stream_do_not_mind_its_groups() -> None:
     assert isinstance(harness.call("EXEC"), list)
 
 
-def test_who_waits_for_a_group_is_told_that_it_is_gone() -> None:
+def test_destroying_a_group_unblocks_its_clients_with_an_error() -> None:
     harness = EngineHarness()
     waiting = Client(harness)
     harness.call("XGROUP", "CREATE", "s", "g", "$", "MKSTREAM")

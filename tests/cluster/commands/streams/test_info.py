@@ -11,7 +11,7 @@ keys = st.lists(digits, min_size=16, max_size=16).map(bytes)
 
 
 def branches(rows: list[bytes], depth: int = 0) -> int:
-    """The nodes of a radix tree, built by its definition: a run of bytes that all rows share is one node."""
+    """Counts radix tree nodes by direct recursion, as a reference. A run of shared bytes is one node."""
     if depth == 16:
         return 1
     shared = depth
@@ -32,7 +32,7 @@ def test_nodes_of_the_radix_tree(rows: set[bytes]) -> None:
     assert radix_tree_nodes([int.from_bytes(row, "big") for row in ordered]) == branches(ordered)
 
 
-def test_the_tree_of_nothing_has_its_root() -> None:
+def test_an_empty_radix_tree_has_one_node() -> None:
     assert radix_tree_nodes([]) == 1
 
 
@@ -51,11 +51,11 @@ def test_a_stream_with_a_group() -> None:
     assert group[b"pending"] == [[b"1-1", b"ann", NOW_MS, 1]]
 
 
-def test_full_tells_ten_of_each_unless_asked_for_more() -> None:
+def test_xinfo_stream_full_returns_ten_entries_by_default() -> None:
     local = Local()
-    for at in range(1, 31):
-        local.call("XADD", "s", f"{at}-1", "f", "v")
-    for count, told in (((), 10), (("COUNT", 0), 30), (("COUNT", 3), 3), (("COUNT", -1), 10)):
+    for n in range(1, 31):
+        local.call("XADD", "s", f"{n}-1", "f", "v")
+    for count, expected in (((), 10), (("COUNT", 0), 30), (("COUNT", 3), 3), (("COUNT", -1), 10)):
         full = local.call("XINFO", "STREAM", "s", "FULL", *count)
         assert isinstance(full, dict) and isinstance(full[b"entries"], list)
-        assert len(full[b"entries"]) == told
+        assert len(full[b"entries"]) == expected

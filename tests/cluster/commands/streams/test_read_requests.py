@@ -7,24 +7,24 @@ import pytest
 from starling.protocol.resp.types import ErrorReply, Reply
 from tests.support.local import Local
 
-BYTES = 31
-"""What an entry with its id takes in a reply: *2, $3 1-1, *2, $1 f, $1 v."""
+ENTRY_BYTES = 31
+"""The RESP size of one test entry with its ID: *2, $3 1-1, *2, $1 f, $1 v."""
 HEAD_BYTES = 15
-"""What a stream takes besides: *2, $1 a, *0."""
+"""The RESP size of a stream's header in the reply: *2, $1 a, *0."""
 
 
 def two_streams() -> Local:
-    """Streams a and b of three entries each, which the group g has not read."""
+    """Returns a node with streams "a" and "b", each with three entries that group "g" has not read."""
     local = Local()
     for key in "ab":
-        for at in (1, 2, 3):
-            local.call("XADD", key, f"{at}-1", "f", "v")
+        for n in (1, 2, 3):
+            local.call("XADD", key, f"{n}-1", "f", "v")
         local.call("XGROUP", "CREATE", key, "g", 0)
     return local
 
 
 def counts(reply: Reply) -> dict[bytes, int]:
-    """How many entries there are of each stream."""
+    """Returns the number of entries per stream in an XREAD reply."""
     found: Any = reply
     return {key: len(entries) for key, entries in found}
 
@@ -36,26 +36,26 @@ def counts(reply: Reply) -> dict[bytes, int]:
         ("MAXCOUNT 3", 3, 0),
         ("COUNT 2 MAXCOUNT 3", 2, 1),
         ("MAXSIZE 1", 1, 0),
-        (f"MAXSIZE {HEAD_BYTES + 2 * BYTES}", 2, 0),
-        (f"MAXSIZE {HEAD_BYTES + 2 * BYTES + 1}", 3, 0),
-        (f"MAXSIZE {2 * HEAD_BYTES + 3 * BYTES + 1}", 3, 1),
+        (f"MAXSIZE {HEAD_BYTES + 2 * ENTRY_BYTES}", 2, 0),
+        (f"MAXSIZE {HEAD_BYTES + 2 * ENTRY_BYTES + 1}", 3, 0),
+        (f"MAXSIZE {2 * HEAD_BYTES + 3 * ENTRY_BYTES + 1}", 3, 1),
         ("MAXSIZE 100000", 3, 3),
     ],
 )
-def test_limits_for_all_streams_together(options: str, a: int, b: int) -> None:
+def test_limits_apply_across_all_streams(options: str, a: int, b: int) -> None:
     local = two_streams()
-    wanted = {key: size for key, size in ((b"a", a), (b"b", b)) if size}
-    assert counts(local.call("XREAD", *options.split(), "STREAMS", "a", "b", 0, 0)) == wanted
+    expected = {key: size for key, size in ((b"a", a), (b"b", b)) if size}
+    assert counts(local.call("XREAD", *options.split(), "STREAMS", "a", "b", 0, 0)) == expected
     group = ("XREADGROUP", "GROUP", "g", "ann", *options.split(), "STREAMS", "a", "b")
-    assert counts(local.call(*group, ">", ">")) == wanted
-    # What did not fit has not been delivered.
+    assert counts(local.call(*group, ">", ">")) == expected
+    # Entries that did not fit in the reply must not be pending.
     pending = [local.call("XPENDING", key, "g") for key in "ab"]
-    assert [told[0] for told in pending if isinstance(told, list)] == [a, b]
+    assert [summary[0] for summary in pending if isinstance(summary, list)] == [a, b]
     assert sum(counts(local.call(*group, 0, 0)).values()) == a + b
 
 
 @pytest.mark.parametrize(
-    ("words", "error"),
+    ("args", "error"),
     [
         ("MAXCOUNT 0", "ERR MAXCOUNT must be a positive integer"),
         ("MAXSIZE -1", "ERR MAXSIZE must be a positive integer"),
@@ -63,9 +63,9 @@ def test_limits_for_all_streams_together(options: str, a: int, b: int) -> None:
         ("COUNT 3 MAXCOUNT 2", "ERR MAXCOUNT must be greater than or equal to COUNT"),
     ],
 )
-def test_limits_that_are_refused(words: str, error: str) -> None:
+def test_invalid_limits_are_rejected(args: str, error: str) -> None:
     for command in ("XREAD", "XREADGROUP GROUP g ann"):
-        reply = two_streams().call(*command.split(), *words.split(), "STREAMS", "a", 0)
+        reply = two_streams().call(*command.split(), *args.split(), "STREAMS", "a", 0)
         assert isinstance(reply, ErrorReply) and reply == error.encode()
 
 
@@ -77,6 +77,6 @@ def test_limits_that_are_refused(words: str, error: str) -> None:
         ("XREADGROUP GROUP g a CLAIM -5", "ERR min-idle-time must be a positive integer"),
     ],
 )
-def test_claims_that_are_refused(request_: str, error: str) -> None:
+def test_invalid_claim_options_are_rejected(request_: str, error: str) -> None:
     reply = two_streams().call(*request_.split(), "STREAMS", "a", 0)
     assert isinstance(reply, ErrorReply) and reply == error.encode()

@@ -1,5 +1,4 @@
-"""What XREAD and XREADGROUP wait for and propagate. Their replies are compared with a real server's in
-tests/parity."""
+"""Tests blocking and propagation of XREAD and XREADGROUP. tests/parity checks their replies."""
 
 from __future__ import annotations
 
@@ -11,12 +10,12 @@ from tests.support.engine_harness import Client, EngineHarness
 from tests.support.local import NOW_MS, Local
 
 ENTRY: Reply = [b"2-1", [b"f", b"v"]]
-WAITS = "XREAD BLOCK 0 STREAMS s $"
-GROUP_WAITS = "XREADGROUP GROUP g ann BLOCK 0 STREAMS s >"
+BLOCKING_READ = "XREAD BLOCK 0 STREAMS s $"
+BLOCKING_GROUP_READ = "XREADGROUP GROUP g ann BLOCK 0 STREAMS s >"
 
 
 def waiting(request: str) -> tuple[EngineHarness, Client]:
-    """A client that waits for a stream, which has 1-1 and a group that has read it."""
+    """Returns a server and a client blocked on `request`. The stream holds 1-1, and its group is past it."""
     harness = EngineHarness()
     client = Client(harness)
     harness.call("XADD", "s", "1-1", "f", "v")
@@ -25,8 +24,8 @@ def waiting(request: str) -> tuple[EngineHarness, Client]:
     return harness, client
 
 
-@pytest.mark.parametrize("request_", [WAITS, GROUP_WAITS])
-def test_a_new_entry_ends_the_wait(request_: str) -> None:
+@pytest.mark.parametrize("request_", [BLOCKING_READ, BLOCKING_GROUP_READ])
+def test_a_new_entry_unblocks_the_client(request_: str) -> None:
     harness, client = waiting(request_)
     harness.call("XDEL", "s", "1-1")
     assert client.got == []
@@ -34,34 +33,34 @@ def test_a_new_entry_ends_the_wait(request_: str) -> None:
     assert client.got == [[[b"s", [ENTRY]]]]
 
 
-def test_consumers_get_an_entry_each() -> None:
-    harness, client = waiting(GROUP_WAITS)
+def test_each_entry_goes_to_one_blocked_consumer() -> None:
+    harness, client = waiting(BLOCKING_GROUP_READ)
     second = Client(harness)
-    second.call(*GROUP_WAITS.replace("ann", "bob").split())
+    second.call(*BLOCKING_GROUP_READ.replace("ann", "bob").split())
     harness.call("XADD", "s", "2-1", "f", "v")
     assert (len(client.got), second.got) == (1, [])
     harness.call("XADD", "s", "3-1", "f", "v")
     assert second.got == [[[b"s", [[b"3-1", [b"f", b"v"]]]]]]
 
 
-def test_readers_all_get_an_entry() -> None:
-    harness, client = waiting(WAITS)
+def test_every_blocked_xread_client_gets_the_entry() -> None:
+    harness, client = waiting(BLOCKING_READ)
     second = Client(harness)
-    second.call(*WAITS.split())
+    second.call(*BLOCKING_READ.split())
     harness.call("XADD", "s", "2-1", "f", "v")
     assert client.got == second.got == [[[b"s", [ENTRY]]]]
 
 
 @pytest.mark.parametrize("request_", ["DEL s", "SET s x", "RENAME s t", "FLUSHALL"])
-def test_a_group_whose_stream_is_gone_is_not_waited_for(request_: str) -> None:
-    harness, client = waiting(GROUP_WAITS)
+def test_removing_the_stream_unblocks_xreadgroup_with_an_error(request_: str) -> None:
+    harness, client = waiting(BLOCKING_GROUP_READ)
     harness.call(*request_.split())
     [reply] = client.got
     assert isinstance(reply, ErrorReply) and reply == b"UNBLOCKED the stream key no longer exists"
 
 
-def test_a_reader_waits_for_the_stream_to_come_back() -> None:
-    harness, client = waiting(WAITS)
+def test_xread_stays_blocked_when_the_stream_is_deleted() -> None:
+    harness, client = waiting(BLOCKING_READ)
     harness.call("DEL", "s")
     harness.call("XADD", "s", "1-1", "f", "v")
     assert client.got == []
@@ -69,22 +68,22 @@ def test_a_reader_waits_for_the_stream_to_come_back() -> None:
     assert client.got == [[[b"s", [ENTRY]]]]
 
 
-def test_a_wait_is_over_in_time() -> None:
+def test_a_blocked_read_times_out() -> None:
     harness, client = waiting("XREAD BLOCK 100 STREAMS s none $ $")
     harness.clock.now_ms += 101
     harness.engine.tick()
     assert client.got == [NULL_ARRAY]
 
 
-def test_nothing_waits_inside_a_transaction() -> None:
+def test_xread_does_not_block_in_a_transaction() -> None:
     harness = EngineHarness()
     harness.call("MULTI")
     harness.call("XREAD", "BLOCK", 0, "STREAMS", "s", "$")
     assert harness.call("EXEC") == [NULL_ARRAY]
 
 
-def test_a_served_wait_is_propagated_as_a_claim() -> None:
-    harness, _client = waiting(GROUP_WAITS)
+def test_an_unblocked_xreadgroup_is_propagated_as_xclaim() -> None:
+    harness, _client = waiting(BLOCKING_GROUP_READ)
     harness.feeds()
     harness.call("XADD", "s", "2-1", "f", "v")
     fed = harness.feeds()
@@ -101,7 +100,7 @@ def test_deliveries_are_propagated_one_by_one() -> None:
     assert local.written == [claim.encode().split()]
 
 
-def test_what_needs_no_acknowledgement_moves_the_group_on() -> None:
+def test_noack_is_propagated_as_xgroup_setid() -> None:
     local = Local()
     local.call("XADD", "s", "1-1", "f", "v")
     local.call("XGROUP", "CREATE", "s", "g", 0)
@@ -130,6 +129,6 @@ def test_what_needs_no_acknowledgement_moves_the_group_on() -> None:
         ("XREAD COUNT 1 BLOCK", ""),
     ],
 )
-def test_where_the_keys_stand(request_: str, keys: str) -> None:
+def test_key_extraction(request_: str, keys: str) -> None:
     argv = request_.encode().split()
     assert COMMANDS[argv[0].lower()].keys(argv) == keys.encode().split()

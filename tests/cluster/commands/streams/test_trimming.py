@@ -8,8 +8,8 @@ from tests.support.local import Local
 
 def filled(count: int) -> Local:
     local = Local()
-    for at in range(count):
-        local.call("XADD", "s", f"{at + 1}-1", "f", "v")
+    for n in range(count):
+        local.call("XADD", "s", f"{n + 1}-1", "f", "v")
     local.written.clear()
     return local
 
@@ -19,7 +19,7 @@ def propagated(local: Local) -> list[str]:
 
 
 @pytest.mark.parametrize(
-    ("request_", "removed", "told"),
+    ("request_", "removed", "expected"),
     [
         ("XTRIM s MAXLEN ~ 150", 100, "XTRIM s MAXLEN = 150"),
         ("XTRIM s MINID ~ 205 LIMIT 1000", 200, "XTRIM s MINID = 201-1 LIMIT 1000"),
@@ -27,19 +27,19 @@ def propagated(local: Local) -> list[str]:
         ("XTRIM s MAXLEN ~ 0 LIMIT 150", 100, "XTRIM s MAXLEN = 150 LIMIT 150"),
     ],
 )
-def test_what_was_left_is_propagated(request_: str, removed: int, told: str) -> None:
+def test_trimming_is_propagated_as_an_exact_trim(request_: str, removed: int, expected: str) -> None:
     local = filled(250)
     assert local.call(*request_.split()) == removed
-    assert propagated(local) == [told]
+    assert propagated(local) == [expected]
 
 
-def test_nothing_removed_nothing_propagated() -> None:
+def test_a_no_op_xtrim_is_not_propagated() -> None:
     local = filled(50)
     assert local.call("XTRIM", "s", "MAXLEN", "~", 1) == 0
     assert local.written == []
 
 
-def test_an_addition_that_trims_says_what_is_left_even_when_nothing_went() -> None:
+def test_xadd_propagates_an_exact_trim_even_if_nothing_was_removed() -> None:
     local = filled(50)
     local.call("XADD", "s", "MAXLEN", "~", 10, "51-*", "f", "v")
     assert propagated(local) == ["XADD s MAXLEN = 51 51-0 f v"]
@@ -47,15 +47,15 @@ def test_an_addition_that_trims_says_what_is_left_even_when_nothing_went() -> No
     assert propagated(local)[1:] == ["XADD s MINID = 1-1 LIMIT 0 400-1 f v"]
 
 
-def test_the_limit_follows_the_size_of_nodes() -> None:
+def test_the_default_limit_depends_on_the_stream_node_size() -> None:
     local = Local()
     local.options.set("stream-node-max-entries", ["1"])
-    for at in range(150):
-        local.call("XADD", "s", f"{at + 1}-1", "f", "v")
+    for n in range(150):
+        local.call("XADD", "s", f"{n + 1}-1", "f", "v")
     assert local.call("XTRIM", "s", "MAXLEN", "~", 0) == 100
 
 
-def test_a_replica_does_what_its_primary_did_whatever_limit_came_with_it() -> None:
+def test_a_replica_ignores_a_replicated_limit() -> None:
     local = filled(250)
     local.engine.apply([b"XTRIM", b"s", b"MAXLEN", b"=", b"3", b"LIMIT", b"10"])
     assert local.call("XLEN", "s") == 3
@@ -74,13 +74,13 @@ def test_a_replica_does_what_its_primary_did_whatever_limit_came_with_it() -> No
         ("NOMKSTREAM 1", "syntax error"),
     ],
 )
-def test_options_that_do_not_go(options: str, error: str) -> None:
+def test_invalid_options_are_rejected(options: str, error: str) -> None:
     reply = filled(1).call("XTRIM", "s", *options.split())
     assert isinstance(reply, ErrorReply) and error in reply.decode()
 
 
-def test_the_same_xadd_trims_by_the_node_size_of_its_moment() -> None:
-    """Without LIMIT, a hundred times stream-node-max-entries go at the most."""
+def test_cached_xadd_options_use_the_current_stream_node_size() -> None:
+    """Without LIMIT, one command removes at most 100 times stream-node-max-entries entries."""
     local = filled(1000)
     for entries, length in ((1, 901), (3, 602)):
         local.call("CONFIG", "SET", "stream-node-max-entries", entries)

@@ -1,5 +1,4 @@
-"""The twin of cluster/commands/bitfields.py: what is propagated and notified. Replies are compared in
-tests/parity."""
+"""Tests propagation and keyspace events of BITFIELD. tests/parity checks the replies."""
 
 from __future__ import annotations
 
@@ -29,7 +28,7 @@ def test_changed_numbers_are_counted_and_propagated(request_: bytes, count: int)
 
 
 def test_a_string_that_only_grows_is_propagated() -> None:
-    """Redis is silent here, and its replicas never get the key."""
+    """Redis does not propagate this case, so its replicas never get the key. Starling does propagate it."""
     local = Local()
     assert local.call("BITFIELD", "k", "OVERFLOW", "FAIL", "SET", "u8", 0, 256) == [None]
     assert local.call("STRLEN", "k") == 1

@@ -1,5 +1,4 @@
-"""The twin of cluster/commands/bitmaps.py: what is propagated and notified. Replies are compared in
-tests/parity."""
+"""Tests propagation and keyspace events of the bitmap commands. tests/parity checks the replies."""
 
 from __future__ import annotations
 
@@ -33,20 +32,20 @@ def local() -> Local:
         (b"BITCOUNT k", b""),
     ],
 )
-def test_what_changes_is_told_and_propagated(local: Local, request_: bytes, event: bytes) -> None:
+def test_changes_fire_events_and_are_propagated(local: Local, request_: bytes, event: bytes) -> None:
     local.call(*request_.split())
-    assert [told for _, told, _ in local.events] == ([event] if event else [])
+    assert [name for _, name, _ in local.events] == ([event] if event else [])
     assert local.written == ([request_.split()] if event else [])
 
 
-def test_a_bit_keeps_the_expiry_and_a_result_has_none(local: Local) -> None:
+def test_setbit_keeps_the_ttl_and_bitop_clears_it(local: Local) -> None:
     local.call("SETBIT", "k", 9, 1)
     assert local.call("PEXPIRETIME", "k") == EXPIRES_MS
     local.call("BITOP", "NOT", "k", "k")
     assert local.call("PEXPIRETIME", "k") == -1
 
 
-def test_a_string_read_before_stays_as_it_was(local: Local) -> None:
+def test_setbit_does_not_alter_earlier_replies_or_copies(local: Local) -> None:
     before = local.call("GET", "k")
     local.call("SETBIT", "k", 0, 0)
     local.call("BITOP", "OR", "copy", "k")
@@ -58,7 +57,7 @@ def test_a_string_read_before_stays_as_it_was(local: Local) -> None:
     ("operation", "made"),
     [("DIFF", b"\x08\x00"), ("diff1", b"\x02\x01"), ("ANDOR", b"\x05\x00"), ("ONE", b"\x0a\x01")],
 )
-def test_bits_of_the_first_and_of_others(operation: str, made: bytes) -> None:
+def test_diff_andor_and_one_are_propagated_as_set(operation: str, made: bytes) -> None:
     local = Local()
     for key, value in (("x", b"\x0d"), ("y", b"\x07"), ("z", b"\x04\x01")):
         local.call("SET", key, value)
@@ -70,6 +69,6 @@ def test_bits_of_the_first_and_of_others(operation: str, made: bytes) -> None:
     assert local.written[1:] == [[b"DEL", b"d"]]
 
 
-def test_some_need_two_sources() -> None:
-    refusal = ErrorReply(b"ERR BITOP DIFF1 must be called with at least two source keys.")
-    assert Local().call("BITOP", "diff1", "d", "x") == refusal
+def test_diff1_requires_two_source_keys() -> None:
+    error_reply = ErrorReply(b"ERR BITOP DIFF1 must be called with at least two source keys.")
+    assert Local().call("BITOP", "diff1", "d", "x") == error_reply

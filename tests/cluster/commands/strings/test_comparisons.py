@@ -1,5 +1,8 @@
-"""What is expected here is what https://redis.io/docs/latest/commands/delex/ and its neighbours say: the real
-server that other tests compare with is 7.0 and knows none of it."""
+"""Tests DIGEST, DELEX and DELIFEQ.
+
+The parity tests use Redis 7.0, which lacks these commands. The expected results come from
+https://redis.io/docs/latest/commands/delex/ and related pages.
+"""
 
 from __future__ import annotations
 
@@ -9,17 +12,17 @@ from starling.protocol.resp.types import ErrorReply, Reply
 from tests.support.local import Local
 
 HELLO = "b6acb9d84a38ff74"
-"""The digest of "Hello world", as Redis's documentation has it."""
+"""The digest of "Hello world", from the Redis documentation."""
 WRONG = "0" * 16
 
 
 @pytest.fixture
 def local() -> Local:
-    made = Local()
-    made.call("SET", "k", "Hello world")
-    made.call("RPUSH", "list", "x")
-    made.written.clear()
-    return made
+    node = Local()
+    node.call("SET", "k", "Hello world")
+    node.call("RPUSH", "list", "x")
+    node.written.clear()
+    return node
 
 
 def test_digests(local: Local) -> None:
@@ -31,7 +34,7 @@ def test_digests(local: Local) -> None:
 
 
 @pytest.mark.parametrize(
-    ("words", "goes"),
+    ("args", "is_deleted"),
     [
         ([], True),
         (["IFEQ", "Hello world"], True),
@@ -45,15 +48,15 @@ def test_digests(local: Local) -> None:
         (["IFDNE", HELLO], False),
     ],
 )
-def test_a_key_goes_only_with_the_right_value(local: Local, words: list[str], goes: bool) -> None:
-    assert local.call("DELEX", "k", *words) == int(goes)
-    assert local.call("EXISTS", "k") == int(not goes)
-    assert local.written == ([[b"DEL", b"k"]] if goes else [])
-    assert local.call("DELEX", "none", *words) == 0
+def test_delex_deletes_only_if_the_condition_holds(local: Local, args: list[str], is_deleted: bool) -> None:
+    assert local.call("DELEX", "k", *args) == int(is_deleted)
+    assert local.call("EXISTS", "k") == int(not is_deleted)
+    assert local.written == ([[b"DEL", b"k"]] if is_deleted else [])
+    assert local.call("DELEX", "none", *args) == 0
 
 
 @pytest.mark.parametrize(
-    ("words", "error"),
+    ("args", "error"),
     [
         (["IFEQ"], "wrong number of arguments for 'delex' command"),
         (["IFEQ", "a", "b"], "wrong number of arguments for 'delex' command"),
@@ -62,17 +65,17 @@ def test_a_key_goes_only_with_the_right_value(local: Local, words: list[str], go
         (["IFDNE", ""], "must be exactly 16 hexadecimal characters"),
     ],
 )
-def test_refusals(local: Local, words: list[str], error: str) -> None:
-    assert local.call("DELEX", "k", *words) == ErrorReply(f"ERR {error}".encode())
+def test_invalid_arguments_are_rejected(local: Local, args: list[str], error: str) -> None:
+    assert local.call("DELEX", "k", *args) == ErrorReply(f"ERR {error}".encode())
 
 
-def test_a_value_of_another_type(local: Local) -> None:
-    refusal = ErrorReply(b"ERR Key should be of string type if conditions are specified")
-    assert local.call("DELEX", "list", "IFEQ", "x") == refusal
+def test_delex_conditions_require_a_string(local: Local) -> None:
+    error_reply = ErrorReply(b"ERR Key should be of string type if conditions are specified")
+    assert local.call("DELEX", "list", "IFEQ", "x") == error_reply
     assert local.call("DELEX", "list") == 1
 
 
-def test_a_lock_is_given_back_by_its_holder_only(local: Local) -> None:
+def test_delifeq_deletes_only_a_matching_value(local: Local) -> None:
     assert local.call("DELIFEQ", "k", "other") == 0
     assert local.call("DELIFEQ", "none", "x") == 0
     assert local.call("DELIFEQ", "k", "Hello world") == 1

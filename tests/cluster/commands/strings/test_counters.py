@@ -1,11 +1,11 @@
-"""The twin of cluster/commands/counters.py. Replies are compared in tests/parity/test_strings.py."""
+"""Tests propagation of the counter commands. tests/parity/test_strings.py checks the replies."""
 
 from __future__ import annotations
 
 from tests.support.local import Local
 
 
-def test_a_sum_of_whole_numbers_travels_as_the_command() -> None:
+def test_integer_increments_are_propagated_verbatim() -> None:
     local = Local()
     local.call("INCRBY", "k", 5)
     local.call("DECR", "k")
@@ -13,7 +13,7 @@ def test_a_sum_of_whole_numbers_travels_as_the_command() -> None:
     assert [event for _, event, _ in local.events] == [b"incrby", b"incrby"]
 
 
-def test_a_sum_of_fractions_travels_as_the_result() -> None:
+def test_incrbyfloat_is_propagated_as_set() -> None:
     local = Local()
     local.call("SET", "k", "10.5", "PX", 1000)
     assert local.call("INCRBYFLOAT", "k", "0.1") == b"10.6"
@@ -22,7 +22,7 @@ def test_a_sum_of_fractions_travels_as_the_result() -> None:
     assert local.call("PTTL", "k") == 1000
 
 
-def test_what_is_refused_changes_nothing() -> None:
+def test_a_failed_increment_changes_nothing() -> None:
     local = Local()
     local.call("SET", "k", "9223372036854775807")
     local.written.clear()

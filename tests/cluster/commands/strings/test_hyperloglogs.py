@@ -1,5 +1,4 @@
-"""The twin of cluster/commands/hyperloglogs.py: what is propagated and notified. Replies and the very bytes
-are compared in tests/parity."""
+"""Tests propagation and keyspace events of HyperLogLogs. tests/parity checks replies and stored bytes."""
 
 from __future__ import annotations
 
@@ -16,12 +15,12 @@ from tests.support.local import Local
 
 @pytest.fixture
 def local() -> Local:
-    made = Local()
-    made.call("PFADD", "k", "a", "b")
-    made.call("PFADD", "other", "c")
-    made.events.clear()
-    made.written.clear()
-    return made
+    node = Local()
+    node.call("PFADD", "k", "a", "b")
+    node.call("PFADD", "other", "c")
+    node.events.clear()
+    node.written.clear()
+    return node
 
 
 @pytest.mark.parametrize(
@@ -36,7 +35,7 @@ def local() -> Local:
         (b"PFDEBUG DECODE k", []),
     ],
 )
-def test_what_changes_is_told_and_propagated(
+def test_changes_fire_events_and_are_propagated(
     local: Local, request_: bytes, events: list[tuple[bytes, int]]
 ) -> None:
     local.call(*request_.split())
@@ -44,7 +43,7 @@ def test_what_changes_is_told_and_propagated(
     assert local.written == ([request_.split()] if events else [])
 
 
-def test_an_estimate_is_noted_in_the_value_and_by_replicas(local: Local) -> None:
+def test_pfcount_caches_the_estimate_and_propagates_it(local: Local) -> None:
     before = local.call("GET", "k")
     assert local.call("PFCOUNT", "k") == 2
     assert local.call("GET", "k") != before
@@ -53,14 +52,14 @@ def test_an_estimate_is_noted_in_the_value_and_by_replicas(local: Local) -> None
     assert len(local.written) == 1
 
 
-def test_a_change_of_form_is_propagated(local: Local) -> None:
+def test_conversion_to_dense_is_propagated(local: Local) -> None:
     assert local.call("PFDEBUG", "TODENSE", "k") == 1
     assert local.call("PFDEBUG", "TODENSE", "k") == 0
     assert local.written == [[b"PFDEBUG", b"TODENSE", b"k"]]
 
 
-def test_what_a_corrupt_sketch_has_taken_is_propagated(local: Local) -> None:
-    """Zeros for the first half of the registers, and nothing behind."""
+def test_a_partial_pfadd_to_a_corrupt_value_is_propagated(local: Local) -> None:
+    """The sparse value covers only the first half of the registers, so the second element fails."""
     local.call("SET", "k", b"HYLL\x01" + bytes(11) + b"\x5f\xff")
     local.written.clear()
     elements = sorted((b"%d" % number for number in range(20)), key=hash_element)
@@ -69,25 +68,25 @@ def test_what_a_corrupt_sketch_has_taken_is_propagated(local: Local) -> None:
     assert local.written == [[b"PFADD", b"k", elements[0], elements[-1]]]
 
 
-def test_the_self_test_finds_nothing_wrong() -> None:
+def test_the_self_test_passes() -> None:
     assert self_test(random.Random(5), 3000) == ""
 
 
 @pytest.mark.parametrize("by_bits", [False, True])
-def test_a_sketch_that_is_changed_as_a_string_is_read_anew(local: Local, by_bits: bool) -> None:
-    """What was remembered of the places of its registers no longer holds."""
+def test_a_hyperloglog_modified_as_a_string_is_parsed_again(local: Local, by_bits: bool) -> None:
+    """SETRANGE and BITFIELD must invalidate the cached positions of the sparse registers."""
     local.call("PFADD", "k", *range(100))
     local.call("PFADD", "other", *range(1000, 1300))
-    wanted = local.call("GET", "other")
-    assert isinstance(wanted, bytes)
+    expected = local.call("GET", "other")
+    assert isinstance(expected, bytes)
     if by_bits:
         local.call(
             "BITFIELD",
             "k",
-            *(word for at, byte in enumerate(wanted) for word in ("SET", "u8", f"#{at}", byte)),
+            *(arg for n, byte in enumerate(expected) for arg in ("SET", "u8", f"#{n}", byte)),
         )
     else:
-        local.call("SETRANGE", "k", 0, wanted)
+        local.call("SETRANGE", "k", 0, expected)
     for key in ("k", "other"):
         local.call("PFADD", key, *range(2000, 2100))
     assert local.call("GET", "k") == local.call("GET", "other")

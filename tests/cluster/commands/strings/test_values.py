@@ -1,5 +1,4 @@
-"""The twin of cluster/commands/strings.py: what is propagated and notified. Replies are compared in
-tests/parity."""
+"""Tests propagation, keyspace events and options of string commands. tests/parity checks the replies."""
 
 from __future__ import annotations
 
@@ -9,43 +8,43 @@ from starling.cluster.spec.errors import SYNTAX
 from starling.protocol.resp.types import OK, ErrorReply, Reply
 from tests.support.local import NOW_MS, Local
 
-LATE = b"%d" % (NOW_MS + 10_000)
+EXPIRES_AT = b"%d" % (NOW_MS + 10_000)
 
 
 @pytest.mark.parametrize(
     ("request_", "written"),
     [
         (b"SET k v", [b"SET k v"]),
-        (b"SET k v EX 10", [b"SET k v PXAT " + LATE]),
-        (b"SET k v PX 10000 GET", [b"SET k v PXAT " + LATE]),
-        (b"SET k v PXAT " + LATE, [b"SET k v PXAT " + LATE]),
-        (b"SET k v PXAT " + LATE + b" GET", [b"SET k v PXAT " + LATE]),
+        (b"SET k v EX 10", [b"SET k v PXAT " + EXPIRES_AT]),
+        (b"SET k v PX 10000 GET", [b"SET k v PXAT " + EXPIRES_AT]),
+        (b"SET k v PXAT " + EXPIRES_AT, [b"SET k v PXAT " + EXPIRES_AT]),
+        (b"SET k v PXAT " + EXPIRES_AT + b" GET", [b"SET k v PXAT " + EXPIRES_AT]),
         (b"SET k v GET", [b"SET k v"]),
         (b"SET k v get KEEPTTL", [b"SET k v KEEPTTL"]),
         (b"SET k v NX", []),
         (b"SET k v EX 0", []),
         (b"SETNX k v", []),
         (b"SETNX new v", [b"SETNX new v"]),
-        (b"SETEX k 10 v", [b"SET k v PXAT " + LATE]),
-        (b"PSETEX k 10000 v", [b"SET k v PXAT " + LATE]),
+        (b"SETEX k 10 v", [b"SET k v PXAT " + EXPIRES_AT]),
+        (b"PSETEX k 10000 v", [b"SET k v PXAT " + EXPIRES_AT]),
         (b"GETSET k v", [b"SET k v"]),
         (b"GETDEL k", [b"DEL k"]),
         (b"GETDEL none", []),
         (b"GETEX k", []),
-        (b"GETEX k EX 10", [b"PEXPIREAT k " + LATE]),
+        (b"GETEX k EX 10", [b"PEXPIREAT k " + EXPIRES_AT]),
         (b"GETEX k PXAT 1", [b"DEL k"]),
         (b"GETEX k PERSIST", []),
-        (b"GETEX mortal PERSIST", [b"PERSIST mortal"]),
+        (b"GETEX volatile PERSIST", [b"PERSIST volatile"]),
         (b"MSET k v other v", [b"MSET k v other v"]),
         (b"MSETNX k v new v", []),
         (b"APPEND k v", [b"APPEND k v"]),
         (b"SETRANGE k 1 v", [b"SETRANGE k 1 v"]),
     ],
 )
-def test_what_is_propagated(request_: bytes, written: list[bytes]) -> None:
+def test_propagation(request_: bytes, written: list[bytes]) -> None:
     local = Local()
     local.call("SET", "k", "old")
-    local.call("SET", "mortal", "old", "PX", 5000)
+    local.call("SET", "volatile", "old", "PX", 5000)
     local.written.clear()
     local.call(*request_.split())
     assert [b" ".join(argv) for argv in local.written] == written
@@ -63,7 +62,7 @@ def test_what_is_propagated(request_: bytes, written: list[bytes]) -> None:
         (b"MSET k v k w", [b"set", b"set"]),
     ],
 )
-def test_which_events_are_told(request_: bytes, events: list[bytes]) -> None:
+def test_keyspace_events(request_: bytes, events: list[bytes]) -> None:
     local = Local()
     local.call("SET", "k", "old")
     local.events.clear()
@@ -90,15 +89,15 @@ def test_keepttl_keeps_and_a_plain_set_does_not() -> None:
     assert local.call("PTTL", "k") == -1
 
 
-def test_a_reply_is_not_what_is_stored() -> None:
-    """A reply waits to be written, in MULTI for long: a later APPEND must not reach it."""
+def test_a_reply_does_not_alias_the_stored_value() -> None:
+    """Inside MULTI a reply is written only after EXEC, so a later APPEND must not modify it."""
     local = Local()
     for command in ("MULTI", "APPEND k one", "GET k", "APPEND k two", "GET k"):
         local.call(*command.split())
     assert local.call("EXEC") == [3, b"one", 6, b"onetwo"]
 
 
-def test_a_string_has_its_greatest_length() -> None:
+def test_strings_are_limited_to_proto_max_bulk_len() -> None:
     local = Local()
     local.options.change({"proto-max-bulk-len": "1mb"})
     long = b"x" * (1 << 20)
@@ -111,7 +110,7 @@ def test_a_string_has_its_greatest_length() -> None:
 
 
 @pytest.mark.parametrize(
-    ("words", "reply", "told"),
+    ("args", "reply", "propagated"),
     [
         ("IFEQ old", OK, ["SET k new"]),
         ("IFEQ other", None, []),
@@ -130,17 +129,17 @@ def test_a_string_has_its_greatest_length() -> None:
         ("IFDEQ 1", "ERR must be exactly 16 hexadecimal characters", []),
     ],
 )
-def test_set_if_the_value_is_right(words: str, reply: Reply | str, told: list[str]) -> None:
+def test_set_with_a_value_condition(args: str, reply: Reply | str, propagated: list[str]) -> None:
     local = Local()
     local.call("SET", "k", "old")
     local.written.clear()
-    assert local.call("SET", "k", "new", *words.split()) == (
+    assert local.call("SET", "k", "new", *args.split()) == (
         reply.encode() if isinstance(reply, str) else reply
     )
-    assert [b" ".join(argv).decode() for argv in local.written] == told
+    assert [b" ".join(argv).decode() for argv in local.written] == propagated
 
 
-def test_set_if_there_is_no_value_to_compare() -> None:
+def test_set_with_a_value_condition_on_a_missing_or_non_string_key() -> None:
     local = Local()
     assert local.call("SET", "k", "v", "IFEQ", "x") is None
     assert local.call("SET", "k", "v", "IFDEQ", "x") is None
@@ -152,7 +151,7 @@ def test_set_if_there_is_no_value_to_compare() -> None:
     assert reply.startswith(b"WRONGTYPE")
 
 
-def test_several_keys_at_once_with_an_expiry() -> None:
+def test_msetex_sets_keys_and_expiry_together() -> None:
     local = Local()
     assert local.call("MSETEX", 2, "a", 1, "b", 2, "NX", "EX", 10) == 1
     assert local.call("MSETEX", 2, "b", 5, "c", 5, "NX") == 0
@@ -162,13 +161,13 @@ def test_several_keys_at_once_with_an_expiry() -> None:
     assert [local.call("PTTL", key) for key in "abc"] == [10_000, 10_000, -1]
     local.written.clear()
     assert local.call("MSETEX", 2, "a", 5, "b", 6) == 1
-    told = [b" ".join(argv) for argv in local.written if argv[0] == b"SET"]
-    assert told == [b"SET a 5", b"SET b 6"]
+    propagated = [b" ".join(argv) for argv in local.written if argv[0] == b"SET"]
+    assert propagated == [b"SET a 5", b"SET b 6"]
     assert [local.call("PTTL", key) for key in "ab"] == [-1, -1]
 
 
 @pytest.mark.parametrize(
-    ("words", "error"),
+    ("args", "error"),
     [
         ("k v EX 10", "ERR invalid numkeys value"),
         ("2147483648 k v", "ERR invalid numkeys value"),
@@ -181,5 +180,5 @@ def test_several_keys_at_once_with_an_expiry() -> None:
         ("1 a 1 EX 0", "ERR invalid expire time in 'msetex' command"),
     ],
 )
-def test_what_msetex_refuses(words: str, error: str) -> None:
-    assert Local().call("MSETEX", *words.split()) == ErrorReply(error.encode())
+def test_msetex_rejects_invalid_arguments(args: str, error: str) -> None:
+    assert Local().call("MSETEX", *args.split()) == ErrorReply(error.encode())

@@ -1,8 +1,8 @@
-"""Messages that are sent again but added once: XADD's options IDMP and IDMPAUTO, and their settings.
+"""Idempotent XADD (the IDMP and IDMPAUTO options) and its settings (XCFGSET).
 
-A redis-server 7.0 does not know what a stream remembers of its producers, and one that meets an unknown
-command gives up a whole transaction, or the whole append only file. So replicas and files are told by an XACK
-for a group that no stream has: there it does nothing, and here it is understood.
+Redis 7.0 has no idempotency state, and an unknown command makes it abort the whole transaction or AOF load.
+So this state is propagated as an XACK for a reserved group name. Redis ignores that XACK, and Starling
+applies it.
 
 Source: https://redis.io/docs/latest/develop/data-types/streams/idempotency/
 """
@@ -21,34 +21,36 @@ from starling.cluster.store.values.stream_producers import Producers
 from starling.protocol.resp.types import OK, Reply
 from starling.protocol.stream_id import format_id, parse_id
 
-NOTE: Final = b"\0producers"
-"""The name of the group that no stream has."""
+RESERVED_GROUP: Final = b"\0producers"
+"""The reserved consumer group name that marks an XACK as an idempotency record."""
 
-_SETTINGS: Final = 2
-"""How many words a note of them has; one of a message has more."""
+_SETTINGS_ARG_COUNT: Final = 2
+"""The argument count of a settings record. A message record has more arguments."""
 _MESSAGE_ID_BYTES: Final = 16
 _DURATION_MAX_S: Final = 86_400
 _SIZE_MAX: Final = 10_000
 
 Message = tuple[bytes, bytes]
-"""A producer's id, and the id that it has given the message."""
+"""Identifies a message for deduplication: (producer ID, idempotent ID)."""
 
 
 def message_of(ids: tuple[bytes, bytes | None], items: tuple[bytes, ...]) -> Message:
-    """The message that XADD names. Without an id of its own it is known by its fields and values, in whatever
-    order they come."""
+    """Returns the (producer ID, idempotent ID) of an XADD.
+
+    For IDMPAUTO, the idempotent ID is a digest of the field-value pairs that ignores their order.
+    """
     producer, message = ids
     if message is None:
         pairs = sorted(zip(items[::2], items[1::2], strict=True))
         digest = blake2b(digest_size=_MESSAGE_ID_BYTES)
-        for word in (word for pair in pairs for word in pair):
-            digest.update(b"%d:%b" % (len(word), word))
+        for part in (part for pair in pairs for part in pair):
+            digest.update(b"%d:%b" % (len(part), part))
         message = digest.digest()
     return producer, message
 
 
 def earlier_entry(ctx: Context, stream: Stream, message: Message) -> int | None:
-    """The id of the entry that has come of this message before."""
+    """Returns the ID of the entry that this message already created, or None if it is not a duplicate."""
     if stream.producers is None:
         return None
     found = stream.producers.find(*message, ctx.now_ms)
@@ -57,22 +59,22 @@ def earlier_entry(ctx: Context, stream: Stream, message: Message) -> int | None:
 
 
 def remember(ctx: Context, key: bytes, stream: Stream, message: Message) -> list[list[bytes]]:
-    """Notes that the last entry has come of this message; what is to be propagated of it."""
-    told: list[list[bytes]] = []
+    """Records that this message created the stream's last entry. Returns the commands to propagate."""
+    propagated: list[list[bytes]] = []
     if stream.producers is None:
         stream.producers = _producers(ctx)
-        told.append(_settings_note(key, stream.producers))
+        propagated.append(_settings_record(key, stream.producers))
     stream.producers.remember(*message, stream.last_id, ctx.now_ms)
-    return [*told, [b"XACK", key, NOTE, *message, format_id(stream.last_id)]]
+    return [*propagated, [b"XACK", key, RESERVED_GROUP, *message, format_id(stream.last_id)]]
 
 
-def take_note(ctx: Context, stream: Stream, words: tuple[bytes, ...]) -> None:
-    """Does what remember() and XCFGSET have propagated."""
+def apply_record(ctx: Context, stream: Stream, args: tuple[bytes, ...]) -> None:
+    """Applies an idempotency record that remember() or XCFGSET has propagated."""
     stream.producers = stream.producers or _producers(ctx)
-    if len(words) == _SETTINGS:
-        stream.producers.configure(int(words[0]), int(words[1]))
+    if len(args) == _SETTINGS_ARG_COUNT:
+        stream.producers.configure(int(args[0]), int(args[1]))
     else:
-        producer, message, id_ = words
+        producer, message, id_ = args
         stream.producers.remember(producer, message, parse_id(id_), ctx.now_ms)
     ctx.server.dirty += 1
 
@@ -81,14 +83,14 @@ def _producers(ctx: Context) -> Producers:
     return Producers(ctx.server.options.stream_idmp_duration, ctx.server.options.stream_idmp_maxsize)
 
 
-def _settings_note(key: bytes, producers: Producers) -> list[bytes]:
-    return [b"XACK", key, NOTE, b"%d" % producers.duration_s, b"%d" % producers.size_max]
+def _settings_record(key: bytes, producers: Producers) -> list[bytes]:
+    return [b"XACK", key, RESERVED_GROUP, b"%d" % producers.duration_s, b"%d" % producers.size_max]
 
 
 @command("XCFGSET", "key duration=[IDMP-DURATION seconds:integer] maxsize=[IDMP-MAXSIZE count:integer]",
          group="stream", since="8.6.0", flags="WRITE FAST", keys="RW UPDATE")  # fmt: skip
-def xcfgset(ctx: Context, key: bytes, *words: bytes) -> Reply:
-    """Sets for how long, and how many, messages of each producer a stream remembers."""
+def xcfgset(ctx: Context, key: bytes, *args: bytes) -> Reply:
+    """Sets how long a stream remembers idempotent IDs, and how many per producer."""
     stream = ctx.db.typed_for_write(key, Stream)
     if stream is None:
         raise CommandError(NO_SUCH_KEY)
@@ -97,19 +99,19 @@ def xcfgset(ctx: Context, key: bytes, *words: bytes) -> Reply:
         b"idmp-duration": (producers.duration_s, _DURATION_MAX_S, "seconds"),
         b"idmp-maxsize": (producers.size_max, _SIZE_MAX, "entries"),
     }
-    chosen = {name: value for name, (value, _, _) in limits.items()}
-    if not words:
+    settings = {name: value for name, (value, _, _) in limits.items()}
+    if not args:
         raise CommandError("ERR At least one parameter must be specified")
-    for at in range(0, len(words), 2):
-        name = words[at].lower()
-        if name not in limits or at + 1 == len(words):
+    for pos in range(0, len(args), 2):
+        name = args[pos].lower()
+        if name not in limits or pos + 1 == len(args):
             raise CommandError(SYNTAX)
-        _, most, unit = limits[name]
-        chosen[name] = integer(words[at + 1])
-        if not 1 <= chosen[name] <= most:
-            raise CommandError(f"ERR {name.decode().upper()} must be between 1 and {most} {unit}")
-    if producers.configure(*chosen.values()) or stream.producers is None:
+        _, maximum, unit = limits[name]
+        settings[name] = integer(args[pos + 1])
+        if not 1 <= settings[name] <= maximum:
+            raise CommandError(f"ERR {name.decode().upper()} must be between 1 and {maximum} {unit}")
+    if producers.configure(*settings.values()) or stream.producers is None:
         stream.producers = producers
         ctx.server.dirty += 1
-        ctx.propagate_instead([_settings_note(key, producers)])
+        ctx.propagate_instead([_settings_record(key, producers)])
     return OK

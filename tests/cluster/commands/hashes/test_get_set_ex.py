@@ -1,6 +1,8 @@
-"""The real server that other tests compare with is 7.0 and knows none of these commands: what is expected
-here is what https://redis.io/docs/latest/commands/hsetex/ and its neighbours say, and the errors as clients
-see them."""
+"""Tests HGETDEL, HGETEX and HSETEX.
+
+The parity tests use Redis 7.0, which lacks these commands. The expected results come from
+https://redis.io/docs/latest/commands/hsetex/ and related pages.
+"""
 
 from __future__ import annotations
 
@@ -9,26 +11,26 @@ import pytest
 from starling.protocol.resp.types import ErrorReply, Reply
 from tests.support.local import NOW_MS, Local
 
-END = str(NOW_MS + 10_000)
+EXPIRES_AT = str(NOW_MS + 10_000)
 
 
-def ask(local: Local, text: str) -> Reply:
+def run(local: Local, text: str) -> Reply:
     local.written.clear()
     local.events.clear()
     return local.call(*text.split())
 
 
-def told(local: Local) -> tuple[str, str]:
-    """What others are told, and the keyspace events."""
+def effects(local: Local) -> tuple[str, str]:
+    """Returns the propagated commands and the keyspace events, each joined into one string."""
     commands = [b" ".join(argv).decode() for argv in local.written if argv[0] not in (b"MULTI", b"EXEC")]
     return "; ".join(commands), b" ".join(event for _, event, _ in local.events).decode()
 
 
 @pytest.fixture
 def local() -> Local:
-    made = Local()
-    made.call("HSET", "h", "a", "1", "b", "2", "c", "3")
-    return made
+    node = Local()
+    node.call("HSET", "h", "a", "1", "b", "2", "c", "3")
+    return node
 
 
 @pytest.mark.parametrize(
@@ -39,40 +41,47 @@ def local() -> Local:
         ("HGETDEL h FIELDS 1 none", [None], "", ""),
         ("HGETDEL none FIELDS 2 a b", [None, None], "", ""),
         ("HGETEX h FIELDS 2 a none", [b"1", None], "", ""),
-        ("HGETEX h EX 10 FIELDS 2 a none", [b"1", None], f"HPEXPIREAT h {END} FIELDS 1 a", "hexpire"),
+        ("HGETEX h EX 10 FIELDS 2 a none", [b"1", None], f"HPEXPIREAT h {EXPIRES_AT} FIELDS 1 a", "hexpire"),
         ("HGETEX h pxat 1 FIELDS 1 a", [b"1"], "HDEL h a", "hdel"),
         ("HGETEX h PX 0 FIELDS 3 a b c", [b"1", b"2", b"3"], "HDEL h a b c", "hdel del"),
         ("HGETEX h PERSIST FIELDS 1 a", [b"1"], "", ""),
         ("HGETEX none EX 10 FIELDS 1 a", [None], "", ""),
         ("HSETEX h FIELDS 2 a 5 d 6", 1, "HSET h a 5 d 6", "hset"),
-        ("HSETEX n PX 10000 FIELDS 1 a 5", 1, f"HSET n a 5; HPEXPIREAT n {END} FIELDS 1 a", "hset hexpire"),
+        (
+            "HSETEX n PX 10000 FIELDS 1 a 5",
+            1,
+            f"HSET n a 5; HPEXPIREAT n {EXPIRES_AT} FIELDS 1 a",
+            "hset hexpire",
+        ),
         ("HSETEX n PX 0 FIELDS 1 a 5", 1, "HSET n a 5; HDEL n a", "hset hdel del"),
         ("HSETEX h FNX EX 10 FIELDS 2 d 1 a 1", 0, "", ""),
         ("HSETEX h EX 10 fxx FIELDS 2 a 1 d 1", 0, "", ""),
         ("HSETEX none FXX FIELDS 1 a 1", 0, "", ""),
     ],
 )
-def test_what_they_do_and_tell(local: Local, command: str, reply: Reply, commands: str, events: str) -> None:
-    assert ask(local, command) == reply
-    assert told(local) == (commands, events)
+def test_replies_propagation_and_events(
+    local: Local, command: str, reply: Reply, commands: str, events: str
+) -> None:
+    assert run(local, command) == reply
+    assert effects(local) == (commands, events)
 
 
-def test_ends_that_stay_and_go(local: Local) -> None:
-    ask(local, "HSETEX h EX 10 FIELDS 2 a 1 b 2")
-    assert ask(local, "HSETEX h KEEPTTL FIELDS 2 a 5 d 6") == 1
-    assert told(local) == (f"HSET h a 5 d 6; HPEXPIREAT h {END} FIELDS 1 a", "hset")
-    assert ask(local, "HPTTL h FIELDS 3 a b d") == [10_000, 10_000, -1]
-    assert ask(local, "HGETEX h PERSIST FIELDS 2 a d") == [b"5", b"6"]
-    assert told(local) == ("HPERSIST h FIELDS 1 a", "hpersist")
-    ask(local, "HSETEX h FIELDS 1 b 7")
-    assert ask(local, "HPTTL h FIELDS 2 a b") == [-1, -1]
+def test_keepttl_keeps_field_expiry_and_persist_clears_it(local: Local) -> None:
+    run(local, "HSETEX h EX 10 FIELDS 2 a 1 b 2")
+    assert run(local, "HSETEX h KEEPTTL FIELDS 2 a 5 d 6") == 1
+    assert effects(local) == (f"HSET h a 5 d 6; HPEXPIREAT h {EXPIRES_AT} FIELDS 1 a", "hset")
+    assert run(local, "HPTTL h FIELDS 3 a b d") == [10_000, 10_000, -1]
+    assert run(local, "HGETEX h PERSIST FIELDS 2 a d") == [b"5", b"6"]
+    assert effects(local) == ("HPERSIST h FIELDS 1 a", "hpersist")
+    run(local, "HSETEX h FIELDS 1 b 7")
+    assert run(local, "HPTTL h FIELDS 2 a b") == [-1, -1]
 
 
-def test_a_field_whose_time_is_over_is_none(local: Local) -> None:
-    ask(local, "HSETEX h PX 5 FIELDS 1 a 1")
+def test_an_expired_field_counts_as_missing(local: Local) -> None:
+    run(local, "HSETEX h PX 5 FIELDS 1 a 1")
     local.now_ms += 10
-    assert ask(local, "HSETEX h FXX FIELDS 1 a 2") == 0
-    assert ask(local, "HGETDEL h FIELDS 2 a b") == [None, b"2"]
+    assert run(local, "HSETEX h FXX FIELDS 1 a 2") == 0
+    assert run(local, "HGETDEL h FIELDS 2 a b") == [None, b"2"]
 
 
 ARITY = "wrong number of arguments for 'hsetex' command"
@@ -109,19 +118,19 @@ CONDITIONS = "Only one of FXX or FNX arguments can be specified"
         ("HSETEX h KEEPTTL FNX FXX FNX", CONDITIONS),
     ],
 )
-def test_refusals(local: Local, command: str, error: str) -> None:
-    assert ask(local, command) == ErrorReply(f"ERR {error}".encode())
-    assert told(local) == ("", "")
+def test_invalid_arguments_are_rejected(local: Local, command: str, error: str) -> None:
+    assert run(local, command) == ErrorReply(f"ERR {error}".encode())
+    assert effects(local) == ("", "")
 
 
-def test_nothing_behind_the_options(local: Local) -> None:
-    assert ask(local, "HSETEX h FNX EX 1 EX") == ErrorReply(f"ERR {TIMES}".encode())
-    assert ask(local, "HSETEX h EX 1 FNX FNX") == ErrorReply(f"ERR {CONDITIONS}".encode())
+def test_duplicate_options_are_reported_before_missing_fields(local: Local) -> None:
+    assert run(local, "HSETEX h FNX EX 1 EX") == ErrorReply(f"ERR {TIMES}".encode())
+    assert run(local, "HSETEX h EX 1 FNX FNX") == ErrorReply(f"ERR {CONDITIONS}".encode())
 
 
-def test_another_type(local: Local) -> None:
+def test_wrong_type_is_rejected(local: Local) -> None:
     local.call("SET", "s", "1")
     for command in ("HGETDEL s FIELDS 1 a", "HGETEX s FIELDS 1 a", "HSETEX s FIELDS 1 a 1"):
-        reply = ask(local, command)
+        reply = run(local, command)
         assert isinstance(reply, ErrorReply)
         assert reply.startswith(b"WRONGTYPE")

@@ -2,7 +2,7 @@ from __future__ import annotations
 
 import pytest
 
-from starling.cluster.commands.streams.producers import NOTE, message_of
+from starling.cluster.commands.streams.idempotency import RESERVED_GROUP, message_of
 from starling.protocol.resp.types import OK, ErrorReply
 from tests.support.local import NOW_MS, Local
 
@@ -13,13 +13,13 @@ def add(local: Local, options: str, *items: str) -> object:
     return local.call("XADD", "s", *options.split(), "*", *(items or ("f", "v")))
 
 
-def facts(local: Local) -> dict[bytes, object]:
-    """What XINFO STREAM tells of producers, without "idmp-" and the like."""
-    told = local.call("XINFO", "STREAM", "s")
-    assert isinstance(told, dict)
+def idempotency_fields(local: Local) -> dict[bytes, object]:
+    """Returns the idempotency fields of XINFO STREAM, without their "idmp-", "iids-" or "pids-" prefix."""
+    info = local.call("XINFO", "STREAM", "s")
+    assert isinstance(info, dict)
     return {
         name.partition(b"-")[2]: value
-        for name, value in told.items()
+        for name, value in info.items()
         if name.startswith((b"idmp", b"iids", b"pids"))
     }
 
@@ -33,10 +33,16 @@ def test_a_message_that_is_sent_again_is_added_once() -> None:
     assert local.call("XLEN", "s") == 2
     local.call("XDEL", "s", FIRST)
     assert add(local, "NOMKSTREAM IDMP p 1 MAXLEN ~ 5") == FIRST
-    assert facts(local) == {b"duration": 100, b"maxsize": 100, b"tracked": 2, b"added": 2, b"duplicates": 2}
+    assert idempotency_fields(local) == {
+        b"duration": 100,
+        b"maxsize": 100,
+        b"tracked": 2,
+        b"added": 2,
+        b"duplicates": 2,
+    }
 
 
-def test_messages_without_an_id_are_known_by_their_content() -> None:
+def test_idmpauto_identifies_messages_by_content() -> None:
     local = Local()
     assert add(local, "IDMPAUTO p", "a", "1", "b", "2") == FIRST
     assert add(local, "IDMPAUTO p", "b", "2", "a", "1") == FIRST
@@ -45,7 +51,7 @@ def test_messages_without_an_id_are_known_by_their_content() -> None:
     assert message_of((b"p", None), (b"a", b"bc")) != message_of((b"p", None), (b"ab", b"c"))
 
 
-def test_messages_are_remembered_for_some_time() -> None:
+def test_idempotent_ids_expire_after_the_duration() -> None:
     local = Local()
     add(local, "IDMP p 1")
     local.now_ms += 99_999
@@ -54,25 +60,31 @@ def test_messages_are_remembered_for_some_time() -> None:
     assert add(local, "IDMP p 1") != FIRST
 
 
-def test_a_change_of_the_settings_forgets_all_messages() -> None:
+def test_changing_the_settings_clears_the_idempotent_ids() -> None:
     local = Local()
     add(local, "IDMP p 1")
     assert local.call("XCFGSET", "s", "IDMP-MAXSIZE", 100) == OK
     assert add(local, "IDMP p 1") == FIRST
     assert local.call("XCFGSET", "s", "idmp-duration", 5, "IDMP-MAXSIZE", 2) == OK
-    assert facts(local) == {b"duration": 5, b"maxsize": 2, b"tracked": 0, b"added": 1, b"duplicates": 1}
-    ids = [add(local, f"IDMP p {at}") for at in (1, 2, 3)]
-    assert [add(local, f"IDMP p {at}") for at in (3, 2)] == ids[:0:-1]
+    assert idempotency_fields(local) == {
+        b"duration": 5,
+        b"maxsize": 2,
+        b"tracked": 0,
+        b"added": 1,
+        b"duplicates": 1,
+    }
+    ids = [add(local, f"IDMP p {n}") for n in (1, 2, 3)]
+    assert [add(local, f"IDMP p {n}") for n in (3, 2)] == ids[:0:-1]
     assert add(local, "IDMP p 1") not in ids
 
 
 def test_a_stream_without_producers_looks_as_in_redis_7_0() -> None:
     local = Local()
     add(local, "KEEPREF")
-    assert facts(local) == {}
+    assert idempotency_fields(local) == {}
 
 
-def test_replicas_and_files_have_the_same_memory() -> None:
+def test_idempotency_state_survives_replication_replay_and_restore() -> None:
     local, replica, replayed, restored = Local(), Local(), Local(), Local()
     local.call("MULTI")
     add(local, "IDMP p 1")
@@ -89,14 +101,20 @@ def test_replicas_and_files_have_the_same_memory() -> None:
     local.call("RENAME", "copy", "s")
     for each in (local, replica, replayed, restored):
         assert add(each, "IDMP p 1") == b"%d-1" % NOW_MS
-        assert facts(each) == {b"duration": 100, b"maxsize": 7, b"tracked": 1, b"added": 2, b"duplicates": 1}
+        assert idempotency_fields(each) == {
+            b"duration": 100,
+            b"maxsize": 7,
+            b"tracked": 1,
+            b"added": 2,
+            b"duplicates": 1,
+        }
 
 
-def test_clients_cannot_write_into_the_memory() -> None:
+def test_clients_cannot_forge_idempotency_records() -> None:
     local = Local()
     add(local, "KEEPREF")
-    assert local.call("XACK", "s", NOTE, "p", "1", "5-5") == 0
-    assert facts(local) == {}
+    assert local.call("XACK", "s", RESERVED_GROUP, "p", "1", "5-5") == 0
+    assert idempotency_fields(local) == {}
 
 
 @pytest.mark.parametrize(
@@ -124,8 +142,8 @@ def test_clients_cannot_write_into_the_memory() -> None:
         ("XCFGSET s IDMP-MAXSIZE 0", "ERR IDMP-MAXSIZE must be between 1 and 10000 entries"),
     ],
 )
-def test_what_is_refused(request_: str, error: str) -> None:
+def test_invalid_arguments_are_rejected(request_: str, error: str) -> None:
     local = Local()
     add(local, "KEEPREF")
-    reply = local.call(*(word.strip("'") for word in request_.split()))
+    reply = local.call(*(arg.strip("'") for arg in request_.split()))
     assert isinstance(reply, ErrorReply) and reply == error.encode()

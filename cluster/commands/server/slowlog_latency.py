@@ -1,4 +1,4 @@
-"""SLOWLOG and LATENCY: which requests took long, and when."""
+"""The SLOWLOG and LATENCY subcommands, which report slow commands and latency spikes."""
 
 from __future__ import annotations
 
@@ -14,12 +14,12 @@ from starling.cluster.spec.command import command, container
 from starling.cluster.spec.errors import CommandError
 from starling.protocol.resp.types import OK, Reply, Verbatim
 
-SLOW_FLAGS = "ADMIN LOADING STALE"
-LATE_FLAGS = "ADMIN NOSCRIPT LOADING STALE"
+SLOWLOG_FLAGS = "ADMIN LOADING STALE"
+LATENCY_FLAGS = "ADMIN NOSCRIPT LOADING STALE"
 ALL_NODES = "request_policy:all_nodes"
-LATE_TIPS = ("nondeterministic_output", ALL_NODES, "response_policy:special")
+LATENCY_TIPS = ("nondeterministic_output", ALL_NODES, "response_policy:special")
 
-container("SLOWLOG", "A container for commands about slow requests", group="server", since="2.2.12")
+container("SLOWLOG", "Inspects the slow log", group="server", since="2.2.12")
 
 
 @command("SLOWLOG HELP", group="server", since="6.2.0", flags="LOADING STALE")
@@ -33,19 +33,19 @@ def slowlog_help(_ctx: Context) -> Reply:
     "[count:integer]",
     group="server",
     since="2.2.12",
-    flags=SLOW_FLAGS,
+    flags=SLOWLOG_FLAGS,
     tips=(ALL_NODES, "nondeterministic_output"),
     complexity="O(N) where N is the number of entries returned.",
-    history=(("4.0.0", "Client address and name are in the reply."),),
+    history=(("4.0.0", "Adds the client's address and name to the reply."),),
 )
 def slowlog_get(ctx: Context, *count_text: bytes) -> Reply:
-    """Lists slow requests, the newest first."""
+    """Lists the slow log entries, newest first."""
     if len(count_text) > 1:
         raise wrong_subcommand(ctx)
-    refusal = "ERR count should be greater than or equal to -1"
-    count = integer(count_text[0], refusal) if count_text else 10
+    message = "ERR count should be greater than or equal to -1"
+    count = integer(count_text[0], message) if count_text else 10
     if count < -1:
-        raise CommandError(refusal)
+        raise CommandError(message)
     entries = ctx.server.statistics.slow
     return [
         [each.id, each.unix_s, each.usec, list(each.argv), each.address.encode(), each.name]
@@ -57,11 +57,11 @@ def slowlog_get(ctx: Context, *count_text: bytes) -> Reply:
     "SLOWLOG LEN",
     group="server",
     since="2.2.12",
-    flags=SLOW_FLAGS,
+    flags=SLOWLOG_FLAGS,
     tips=(ALL_NODES, "response_policy:agg_sum", "nondeterministic_output"),
 )
 def slowlog_len(ctx: Context) -> Reply:
-    """Counts the entries."""
+    """Counts the slow log entries."""
     return len(ctx.server.statistics.slow)
 
 
@@ -69,17 +69,17 @@ def slowlog_len(ctx: Context) -> Reply:
     "SLOWLOG RESET",
     group="server",
     since="2.2.12",
-    flags=SLOW_FLAGS,
+    flags=SLOWLOG_FLAGS,
     tips=(ALL_NODES, "response_policy:all_succeeded"),
     complexity="O(N) where N is the number of entries.",
 )
 def slowlog_reset(ctx: Context) -> Reply:
-    """Forgets the entries."""
+    """Clears the slow log."""
     ctx.server.statistics.slow.clear()
     return OK
 
 
-container("LATENCY", "A container for commands about latency spikes", group="server", since="2.8.13")
+container("LATENCY", "Inspects latency spikes", group="server", since="2.8.13")
 
 
 @command("LATENCY HELP", group="server", since="2.8.13", flags="LOADING STALE")
@@ -88,9 +88,9 @@ def latency_help(_ctx: Context) -> Reply:
     return help_of("LATENCY")
 
 
-@command("LATENCY LATEST", group="server", since="2.8.13", flags=LATE_FLAGS, tips=LATE_TIPS)
+@command("LATENCY LATEST", group="server", since="2.8.13", flags=LATENCY_FLAGS, tips=LATENCY_TIPS)
 def latency_latest(ctx: Context) -> Reply:
-    """Tells the last and the worst spike of each event."""
+    """Returns the latest and the highest latency spike of each event."""
     statistics = ctx.server.statistics
     return [
         [event.encode(), samples[-1][0], samples[-1][1], statistics.latency_max_ms[event]]
@@ -98,16 +98,16 @@ def latency_latest(ctx: Context) -> Reply:
     ]
 
 
-@command("LATENCY HISTORY", "event", group="server", since="2.8.13", flags=LATE_FLAGS, tips=LATE_TIPS)
+@command("LATENCY HISTORY", "event", group="server", since="2.8.13", flags=LATENCY_FLAGS, tips=LATENCY_TIPS)
 def latency_history(ctx: Context, event: bytes) -> Reply:
-    """Lists the spikes of an event: when, and how many milliseconds."""
+    """Lists the latency spikes of an event, each with its timestamp and duration in milliseconds."""
     samples = ctx.server.statistics.latency.get(event.decode(errors="replace"), ())
     return [[unix_s, ms] for unix_s, ms in samples]
 
 
-@command("LATENCY GRAPH", "event", group="server", since="2.8.13", flags=LATE_FLAGS, tips=LATE_TIPS)
+@command("LATENCY GRAPH", "event", group="server", since="2.8.13", flags=LATENCY_FLAGS, tips=LATENCY_TIPS)
 def latency_graph(ctx: Context, event: bytes) -> Reply:
-    """Draws the spikes of an event in characters."""
+    """Draws an ASCII graph of an event's latency spikes."""
     name = event.decode(errors="replace")
     samples = ctx.server.statistics.latency.get(name)
     if not samples:
@@ -121,17 +121,17 @@ def latency_graph(ctx: Context, event: bytes) -> Reply:
     "[event+]",
     group="server",
     since="2.8.13",
-    flags=LATE_FLAGS,
+    flags=LATENCY_FLAGS,
     tips=(ALL_NODES, "response_policy:all_succeeded"),
 )
 def latency_reset(ctx: Context, *events: bytes) -> Reply:
-    """Forgets the spikes of some events, or of all; how many events that were."""
+    """Clears the latency history of the given events, or of all, and returns how many were cleared."""
     latency, worst = ctx.server.statistics.latency, ctx.server.statistics.latency_max_ms
     names = {event.decode(errors="replace") for event in events} if events else set(latency)
-    gone = names & set(latency)
-    for name in gone:
+    deleted = names & set(latency)
+    for name in deleted:
         del latency[name], worst[name]
-    return len(gone)
+    return len(deleted)
 
 
 @command(
@@ -139,34 +139,34 @@ def latency_reset(ctx: Context, *events: bytes) -> Reply:
     "[command+]",
     group="server",
     since="7.0.0",
-    flags=LATE_FLAGS,
-    tips=LATE_TIPS,
-    complexity="O(N) where N is the number of commands that are told of.",
+    flags=LATENCY_FLAGS,
+    tips=LATENCY_TIPS,
+    complexity="O(N) where N is the number of commands reported.",
 )
 def latency_histogram(ctx: Context, *names: bytes) -> Reply:
-    """Tells how many calls of each command took at most 1, 2, 4... microseconds."""
+    """Returns how many calls of each command took at most 1, 2, 4, ... microseconds."""
     statistics = ctx.server.statistics
-    wanted = _histogram_names(ctx, names) if names else list(statistics.commands)
+    selected = _histogram_names(ctx, names) if names else list(statistics.commands)
     return {
         name.encode(): {
             b"calls": sum(durations.values()),
             b"histogram_usec": cast("dict[bytes, Reply]", buckets(durations)),
         }
-        for name in wanted
+        for name in selected
         if (durations := statistics.of(name).durations)
     }
 
 
 def _histogram_names(ctx: Context, names: tuple[bytes, ...]) -> list[str]:
-    """The commands of those names and their subcommands; what is no command is passed over."""
+    """Expands command names to include their subcommands, skipping unknown names."""
     specs = ctx.server.runner.specs()
     known = [spec for name in names if (spec := specs.get(name.lower())) is not None]
     return [each.name for spec in known for each in (spec, *spec.subcommands.values())]
 
 
-@command("LATENCY DOCTOR", group="server", since="2.8.13", flags=LATE_FLAGS, tips=LATE_TIPS)
+@command("LATENCY DOCTOR", group="server", since="2.8.13", flags=LATENCY_FLAGS, tips=LATENCY_TIPS)
 def latency_doctor(ctx: Context) -> Reply:
-    """Says in words what the spikes look like."""
+    """Summarizes the recorded latency spikes as text."""
     threshold_ms = ctx.server.options.latency_monitor_threshold
     if not threshold_ms:
         return Verbatim(

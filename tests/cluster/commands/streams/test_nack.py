@@ -6,20 +6,20 @@ from starling.protocol.resp.types import LATER, ErrorReply, Reply
 from tests.support.engine_harness import Client, EngineHarness
 from tests.support.local import Local
 
-MOST = (1 << 63) - 1
+INT64_MAX = (1 << 63) - 1
 
 
 def delivered(to: Local | None = None) -> Local:
-    """Ann has 1-1 to 3-1 pending."""
+    """Returns a node where consumer "ann" has entries 1-1 to 3-1 pending."""
     local = to or Local()
-    for at in (1, 2, 3):
-        local.call("XADD", "s", f"{at}-1", "f", f"v{at}")
+    for n in (1, 2, 3):
+        local.call("XADD", "s", f"{n}-1", "f", f"v{n}")
     local.call("XGROUP", "CREATE", "s", "g", 0)
     local.call("XREADGROUP", "GROUP", "g", "ann", "STREAMS", "s", ">")
     return local
 
 
-def ask(client: Local | Client | EngineHarness, request: str) -> Reply:
+def run(client: Local | Client | EngineHarness, request: str) -> Reply:
     return client.call(*request.split())
 
 
@@ -27,48 +27,48 @@ def listed(local: Local) -> Reply:
     return local.call("XPENDING", "s", "g", "-", "+", 9)
 
 
-def test_the_mode_decides_how_often_it_counts_as_delivered() -> None:
+def test_the_mode_sets_the_delivery_count() -> None:
     local = delivered()
-    assert ask(local, "XNACK s g SILENT IDS 2 1-1 9-9") == 1
-    assert ask(local, "XNACK s g fail IDS 1 2-1") == 1
-    assert ask(local, "XNACK s g FATAL IDS 1 3-1") == 1
-    assert listed(local) == [[b"1-1", b"", -1, 0], [b"2-1", b"", -1, 1], [b"3-1", b"", -1, MOST]]
+    assert run(local, "XNACK s g SILENT IDS 2 1-1 9-9") == 1
+    assert run(local, "XNACK s g fail IDS 1 2-1") == 1
+    assert run(local, "XNACK s g FATAL IDS 1 3-1") == 1
+    assert listed(local) == [[b"1-1", b"", -1, 0], [b"2-1", b"", -1, 1], [b"3-1", b"", -1, INT64_MAX]]
     assert local.call("XPENDING", "s", "g") == [3, b"1-1", b"3-1", []]
     assert local.call("XPENDING", "s", "g", "-", "+", 9, "ann") == []
 
 
-def test_given_back_anew_it_stands_last() -> None:
+def test_an_entry_released_again_is_claimed_last() -> None:
     local = delivered()
-    ask(local, "XNACK s g FAIL IDS 3 1-1 2-1 3-1")
-    assert ask(local, "XNACK s g SILENT IDS 1 1-1") == 1
-    claimed = ask(local, "XREADGROUP GROUP g bob COUNT 2 CLAIM 1000 STREAMS s >")
+    run(local, "XNACK s g FAIL IDS 3 1-1 2-1 3-1")
+    assert run(local, "XNACK s g SILENT IDS 1 1-1") == 1
+    claimed = run(local, "XREADGROUP GROUP g bob COUNT 2 CLAIM 1000 STREAMS s >")
     now_ms = local.now_ms
     assert claimed == [[b"s", [[b"2-1", [b"f", b"v2"], now_ms, 1], [b"3-1", [b"f", b"v3"], now_ms, 1]]]]
     assert listed(local) == [[b"1-1", b"", -1, 0], [b"2-1", b"bob", 0, 2], [b"3-1", b"bob", 0, 2]]
 
 
-def test_anyone_may_claim_it_at_once() -> None:
+def test_a_released_entry_can_be_claimed_immediately() -> None:
     local = delivered()
-    ask(local, "XNACK s g FAIL IDS 2 1-1 3-1")
-    assert ask(local, "XCLAIM s g bob 99999 1-1 2-1 JUSTID") == [b"1-1"]
-    assert ask(local, "XAUTOCLAIM s g bob 99999 0 JUSTID") == [b"0-0", [b"3-1"], []]
-    assert ask(local, "XNACK s g FATAL IDS 1 1-1") == 1
-    assert ask(local, "XCLAIM s g eve 0 1-1") == [[b"1-1", [b"f", b"v1"]]]
-    assert local.call("XPENDING", "s", "g", "1-1", "1-1", 1) == [[b"1-1", b"eve", 0, MOST]]
+    run(local, "XNACK s g FAIL IDS 2 1-1 3-1")
+    assert run(local, "XCLAIM s g bob 99999 1-1 2-1 JUSTID") == [b"1-1"]
+    assert run(local, "XAUTOCLAIM s g bob 99999 0 JUSTID") == [b"0-0", [b"3-1"], []]
+    assert run(local, "XNACK s g FATAL IDS 1 1-1") == 1
+    assert run(local, "XCLAIM s g eve 0 1-1") == [[b"1-1", [b"f", b"v1"]]]
+    assert local.call("XPENDING", "s", "g", "1-1", "1-1", 1) == [[b"1-1", b"eve", 0, INT64_MAX]]
 
 
-def test_it_can_be_made_pending_for_nobody() -> None:
+def test_force_creates_an_unowned_pending_entry() -> None:
     local = delivered()
     local.call("XGROUP", "CREATE", "s", "h", 0)
-    assert ask(local, "XNACK s h FAIL FORCE IDS 2 1-1 9-9") == 1
-    assert ask(local, "XNACK s h FATAL IDS 1 2-1 RETRYCOUNT 7 FORCE") == 1
+    assert run(local, "XNACK s h FAIL FORCE IDS 2 1-1 9-9") == 1
+    assert run(local, "XNACK s h FATAL IDS 1 2-1 RETRYCOUNT 7 FORCE") == 1
     assert local.call("XPENDING", "s", "h", "-", "+", 9) == [[b"1-1", b"", -1, 0], [b"2-1", b"", -1, 7]]
 
 
-def test_consumers_are_neither_made_nor_removed() -> None:
+def test_xnack_neither_creates_nor_deletes_consumers() -> None:
     local = delivered()
     local.events.clear()
-    ask(local, "XNACK s g FAIL IDS 2 1-1 2-1")
+    run(local, "XNACK s g FAIL IDS 2 1-1 2-1")
     assert local.events == []
     assert local.call("XGROUP", "DELCONSUMER", "s", "g", "ann") == 1
     assert listed(local) == [[b"1-1", b"", -1, 1], [b"2-1", b"", -1, 1]]
@@ -80,18 +80,18 @@ def test_consumers_are_neither_made_nor_removed() -> None:
     assert group[b"pending"] == [[b"1-1", b"", 0, 1], [b"2-1", b"", 0, 1]]
 
 
-def test_what_is_gone_from_the_stream_is_no_longer_pending() -> None:
+def test_releasing_a_deleted_entry_removes_it_from_the_pending_list() -> None:
     local = delivered()
     local.call("XDEL", "s", "1-1")
-    assert ask(local, "XNACK s g FAIL IDS 2 1-1 2-1") == 2
+    assert run(local, "XNACK s g FAIL IDS 2 1-1 2-1") == 2
     assert local.call("XPENDING", "s", "g") == [2, b"2-1", b"3-1", [[b"ann", b"1"]]]
 
 
-def test_replicas_and_copies_have_the_same() -> None:
+def test_released_entries_survive_replication_copy_and_restore() -> None:
     local, replica = Local(), Local()
     delivered(local)
     local.call("XDEL", "s", "3-1")
-    ask(local, "XNACK s g FATAL IDS 3 2-1 3-1 1-1")
+    run(local, "XNACK s g FATAL IDS 3 2-1 3-1 1-1")
     for argv in local.written:
         replica.engine.apply(argv)
     payload = local.call("DUMP", "s")
@@ -101,22 +101,22 @@ def test_replicas_and_copies_have_the_same() -> None:
     restored.call("RESTORE", "s", 0, payload)
     local.call("RENAME", "copy", "s")
     for each in (local, replica, restored):
-        assert listed(each) == [[b"1-1", b"", -1, MOST], [b"2-1", b"", -1, MOST]]
+        assert listed(each) == [[b"1-1", b"", -1, INT64_MAX], [b"2-1", b"", -1, INT64_MAX]]
         assert each.call("XINFO", "CONSUMERS", "s", "g") != []
-        claimed = ask(each, "XREADGROUP GROUP g bob COUNT 1 CLAIM 0 STREAMS s >")
+        claimed = run(each, "XREADGROUP GROUP g bob COUNT 1 CLAIM 0 STREAMS s >")
         assert isinstance(claimed, list) and b"2-1" in str(claimed).encode()
 
 
-def test_who_waits_to_claim_is_given_it() -> None:
-    served = EngineHarness()
-    waiting = Client(served)
-    served.call("XADD", "s", "1-1", "f", "v")
-    served.call("XGROUP", "CREATE", "s", "g", 0)
-    served.call("XREADGROUP", "GROUP", "g", "ann", "STREAMS", "s", ">")
-    assert ask(waiting, "XREADGROUP GROUP g bob BLOCK 0 CLAIM 60000 STREAMS s >") is LATER
-    ask(served, "XNACK s g FAIL IDS 1 1-1")
+def test_a_released_entry_unblocks_a_claiming_client() -> None:
+    harness = EngineHarness()
+    waiting = Client(harness)
+    harness.call("XADD", "s", "1-1", "f", "v")
+    harness.call("XGROUP", "CREATE", "s", "g", 0)
+    harness.call("XREADGROUP", "GROUP", "g", "ann", "STREAMS", "s", ">")
+    assert run(waiting, "XREADGROUP GROUP g bob BLOCK 0 CLAIM 60000 STREAMS s >") is LATER
+    run(harness, "XNACK s g FAIL IDS 1 1-1")
     [reply] = waiting.got
-    assert reply == [[b"s", [[b"1-1", [b"f", b"v"], served.clock.now_ms, 1]]]]
+    assert reply == [[b"s", [[b"1-1", [b"f", b"v"], harness.clock.now_ms, 1]]]]
 
 
 @pytest.mark.parametrize(
@@ -135,6 +135,6 @@ def test_who_waits_to_claim_is_given_it() -> None:
         ("XNACK s g FAIL IDS 1 1-1 RETRYCOUNT -1", "ERR Invalid RETRYCOUNT value, must be >= 0"),
     ],
 )
-def test_what_is_refused(request_: str, error: str) -> None:
+def test_invalid_arguments_are_rejected(request_: str, error: str) -> None:
     reply = delivered().call(*request_.split())
     assert isinstance(reply, ErrorReply) and reply == error.encode()

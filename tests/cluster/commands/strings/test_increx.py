@@ -1,4 +1,4 @@
-"""What is expected here is what https://redis.io/docs/latest/commands/increx/ says."""
+"""Tests INCREX against its documentation, https://redis.io/docs/latest/commands/increx/."""
 
 from __future__ import annotations
 
@@ -8,11 +8,11 @@ from starling.cluster.store.values.string import INT64_MAX, INT64_MIN
 from starling.protocol.resp.types import ErrorReply, Reply
 from tests.support.local import NOW_MS, Local
 
-END = str(NOW_MS + 10_000).encode()
+EXPIRES_AT = str(NOW_MS + 10_000).encode()
 
 
-def ask(start: str, options: str) -> tuple[Reply, Local]:
-    """INCREX on a key that has, or (empty) does not have, a value."""
+def run_increx(start: str, options: str) -> tuple[Reply, Local]:
+    """Runs INCREX on a key created by `SET k <start>`, or on a missing key if `start` is empty."""
     local = Local()
     if start:
         local.call("SET", "k", *start.split())
@@ -44,8 +44,8 @@ def ask(start: str, options: str) -> tuple[Reply, Local]:
         ("1", "BYFLOAT 0.1", [b"1.1", b"0.1"]),
     ],
 )
-def test_sums(start: str, options: str, reply: Reply) -> None:
-    found, local = ask(start, options)
+def test_increments_and_bounds(start: str, options: str, reply: Reply) -> None:
+    found, local = run_increx(start, options)
     assert found == reply
     assert isinstance(found, list)
     if not start and found[0] in (0, b"0"):
@@ -56,33 +56,35 @@ def test_sums(start: str, options: str, reply: Reply) -> None:
 
 
 @pytest.mark.parametrize(
-    ("start", "options", "told", "events"),
+    ("start", "options", "propagated", "events"),
     [
         ("10", "BYINT 5", [b"15"], [b"incrby"]),
-        ("10 EX 10", "BYFLOAT 0.5", [b"10.5", b"PXAT", END], [b"incrbyfloat"]),
-        ("10", "EX 10", [b"11", b"PXAT", END], [b"incrby", b"expire"]),
-        ("10 EX 10", "EX 99 ENX", [b"11", b"PXAT", END], [b"incrby"]),
-        ("10", "EX 10 ENX", [b"11", b"PXAT", END], [b"incrby", b"expire"]),
+        ("10 EX 10", "BYFLOAT 0.5", [b"10.5", b"PXAT", EXPIRES_AT], [b"incrbyfloat"]),
+        ("10", "EX 10", [b"11", b"PXAT", EXPIRES_AT], [b"incrby", b"expire"]),
+        ("10 EX 10", "EX 99 ENX", [b"11", b"PXAT", EXPIRES_AT], [b"incrby"]),
+        ("10", "EX 10 ENX", [b"11", b"PXAT", EXPIRES_AT], [b"incrby", b"expire"]),
         ("10 EX 10", "PERSIST", [b"11"], [b"incrby", b"persist"]),
         ("10", "PERSIST", [b"11"], [b"incrby"]),
-        ("10 EX 10", "EXAT 1 ENX", [b"11", b"PXAT", END], [b"incrby"]),
+        ("10 EX 10", "EXAT 1 ENX", [b"11", b"PXAT", EXPIRES_AT], [b"incrby"]),
     ],
 )
-def test_what_others_are_told(start: str, options: str, told: list[bytes], events: list[bytes]) -> None:
-    _, local = ask(start, options)
-    assert local.written == [[b"SET", b"k", *told]]
+def test_increx_is_propagated_as_set(
+    start: str, options: str, propagated: list[bytes], events: list[bytes]
+) -> None:
+    _, local = run_increx(start, options)
+    assert local.written == [[b"SET", b"k", *propagated]]
     assert [event for _, event, _ in local.events] == events
 
 
-def test_a_time_that_is_over_removes_the_key() -> None:
-    reply, local = ask("10", "EXAT 1")
+def test_an_expiry_in_the_past_deletes_the_key() -> None:
+    reply, local = run_increx("10", "EXAT 1")
     assert (reply, local.written, local.call("EXISTS", "k")) == ([11, 1], [[b"DEL", b"k"]], 0)
-    reply, local = ask("", "PXAT 1")
+    reply, local = run_increx("", "PXAT 1")
     assert (reply, local.written, local.call("EXISTS", "k")) == ([1, 1], [], 0)
 
 
-def test_what_is_refused_for_its_bounds_changes_nothing() -> None:
-    reply, local = ask("10", "BYINT 100 UBOUND 15 EX 100")
+def test_an_out_of_bounds_increment_changes_nothing() -> None:
+    reply, local = run_increx("10", "BYINT 100 UBOUND 15 EX 100")
     assert (reply, local.written, local.events) == ([10, 0], [], [])
     assert local.call("TTL", "k") == -1
 
@@ -91,8 +93,8 @@ def test_what_is_refused_for_its_bounds_changes_nothing() -> None:
     ("start", "options", "error"),
     [
         *(
-            ("", words, "syntax error")
-            for words in (
+            ("", args, "syntax error")
+            for args in (
                 "FOO", "BYINT", "BYINT 1 BYFLOAT 1", "EX 10 PX 1", "PERSIST EX 1", "PERSIST ENX",
                 "BYINT 1 BYINT 2", "SATURATE SATURATE", "EX 10 EX 20",
             )
@@ -111,8 +113,8 @@ def test_what_is_refused_for_its_bounds_changes_nothing() -> None:
         (str(INT64_MAX), f"SATURATE UBOUND {INT64_MIN}", "applied increment would overflow"),
     ],
 )  # fmt: skip
-def test_refusals(start: str, options: str, error: str) -> None:
-    reply, local = ask(start, options)
+def test_invalid_arguments_are_rejected(start: str, options: str, error: str) -> None:
+    reply, local = run_increx(start, options)
     assert reply == ErrorReply(f"ERR {error}".encode())
     assert not local.written
 

@@ -1,4 +1,4 @@
-"""What is expected here is what https://redis.io/docs/latest/commands/lmovem/ says."""
+"""Tests LMOVEM and BLMOVEM against their documentation, https://redis.io/docs/latest/commands/lmovem/."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def lists(local: Local) -> tuple[Reply, Reply]:
 
 
 @pytest.mark.parametrize(
-    ("words", "moved", "destination"),
+    ("args", "moved", "destination"),
     [
         ("LEFT RIGHT", "1", "x y 1"),
         ("LEFT LEFT COUNT 3 OBO", "3 2 1", "3 2 1 x y"),
@@ -36,33 +36,31 @@ def lists(local: Local) -> tuple[Reply, Reply]:
         ("RIGHT LEFT EXACTLY 2 OBO", "4 5", "4 5 x y"),
     ],
 )
-def test_order(words: str, moved: str, destination: str) -> None:
+def test_order_of_moved_elements(args: str, moved: str, destination: str) -> None:
     local = filled()
-    assert local.call("LMOVEM", "a", "b", *words.split()) == moved.encode().split()
+    assert local.call("LMOVEM", "a", "b", *args.split()) == moved.encode().split()
     assert lists(local)[1] == destination.encode().split()
 
 
 @pytest.mark.parametrize("same", [False, True])
-@pytest.mark.parametrize(
-    "words", list(product(("LEFT", "RIGHT"), ("LEFT", "RIGHT"), ("OBO", "BULK"), (2, 5)))
-)
-def test_older_servers_come_to_the_same(words: tuple[str, str, str, int], same: bool) -> None:
-    start, end, ordering, count = words
-    local, follower = filled(same=same), filled(same=same)
-    for each in (local, follower):
+@pytest.mark.parametrize("args", list(product(("LEFT", "RIGHT"), ("LEFT", "RIGHT"), ("OBO", "BULK"), (2, 5))))
+def test_propagated_redis7_commands_give_the_same_result(args: tuple[str, str, str, int], same: bool) -> None:
+    start, end, ordering, count = args
+    local, replica = filled(same=same), filled(same=same)
+    for each in (local, replica):
         each.call("EXPIRE", "a", 100)
     local.written.clear()
     destination = "a" if same else "b"
     local.call("LMOVEM", "a", destination, start, end, "COUNT", count, ordering)
-    told = [argv for argv in local.written if argv[0] not in (b"MULTI", b"EXEC")]
-    assert {argv[0] for argv in told} <= {b"LSET", b"LPUSH", b"RPUSH", b"LPOP", b"RPOP"}
-    for argv in told:
-        follower.call(*argv)
-    assert lists(follower) == lists(local)
-    assert follower.call("TTL", "a") == local.call("TTL", "a")
+    propagated = [argv for argv in local.written if argv[0] not in (b"MULTI", b"EXEC")]
+    assert {argv[0] for argv in propagated} <= {b"LSET", b"LPUSH", b"RPUSH", b"LPOP", b"RPOP"}
+    for argv in propagated:
+        replica.call(*argv)
+    assert lists(replica) == lists(local)
+    assert replica.call("TTL", "a") == local.call("TTL", "a")
 
 
-def test_too_few() -> None:
+def test_too_few_elements_move_nothing() -> None:
     local = filled()
     assert local.call("LMOVEM", "a", "b", "LEFT", "LEFT", "EXACTLY", 6, "OBO") is NULL_ARRAY
     assert local.call("LMOVEM", "none", "b", "LEFT", "LEFT") == []
@@ -71,7 +69,7 @@ def test_too_few() -> None:
 
 
 @pytest.mark.parametrize(
-    ("words", "error"),
+    ("args", "error"),
     [
         ("LEFT RIGHT COUNT 2", "ERR syntax error"),
         ("LEFT RIGHT COUNT 2 OBO extra", "ERR syntax error"),
@@ -82,11 +80,11 @@ def test_too_few() -> None:
         ("LEFT RIGHT EXACTLY a OBO", "ERR count should be greater than 0"),
     ],
 )
-def test_refusals(words: str, error: str) -> None:
-    assert filled().call("LMOVEM", "a", "b", *words.split()) == ErrorReply(error.encode())
+def test_invalid_arguments_are_rejected(args: str, error: str) -> None:
+    assert filled().call("LMOVEM", "a", "b", *args.split()) == ErrorReply(error.encode())
 
 
-def test_nothing_leaves_for_a_destination_of_another_type() -> None:
+def test_a_wrong_type_destination_leaves_the_source_unchanged() -> None:
     local = filled()
     local.call("SET", "b", "text")
     reply = local.call("LMOVEM", "a", "b", "LEFT", "LEFT")
@@ -95,17 +93,17 @@ def test_nothing_leaves_for_a_destination_of_another_type() -> None:
     assert local.call("LLEN", "a") == 5
 
 
-def test_waiting_for_enough() -> None:
-    served = EngineHarness()
-    some, exactly = Client(served), Client(served)
+def test_blmovem_blocks_until_enough_elements_arrive() -> None:
+    harness = EngineHarness()
+    some, exactly = Client(harness), Client(harness)
     assert exactly.call("BLMOVEM", "a", "b", "LEFT", "RIGHT", 0, "EXACTLY", 3, "BULK") is LATER
-    served.call("RPUSH", "a", 1, 2)
+    harness.call("RPUSH", "a", 1, 2)
     assert not exactly.got
-    served.call("LINSERT", "a", "BEFORE", 1, 0)
+    harness.call("LINSERT", "a", "BEFORE", 1, 0)
     assert exactly.got == [[b"0", b"1", b"2"]]
     assert some.call("BLMOVEM", "a", "c", "LEFT", "RIGHT", 0, "COUNT", 5, "OBO") is LATER
-    served.call("RPUSH", "a", "x", "y")
+    harness.call("RPUSH", "a", "x", "y")
     assert some.got == [[b"x", b"y"]]
-    served.call("MULTI")
-    served.call("BLMOVEM", "a", "b", "LEFT", "RIGHT", 0)
-    assert served.call("EXEC") == [NULL_ARRAY]
+    harness.call("MULTI")
+    harness.call("BLMOVEM", "a", "b", "LEFT", "RIGHT", 0)
+    assert harness.call("EXEC") == [NULL_ARRAY]

@@ -1,4 +1,4 @@
-"""XNACK: consumers give back what they could not deal with, and others may claim it at once.
+"""XNACK: releases pending entries that a consumer could not process, so others can claim them at once.
 
 Source: https://redis.io/docs/latest/commands/xnack/
 """
@@ -28,24 +28,25 @@ _TOO_FEW: Final = "ERR number of IDs doesn't match numids"
 @command("XNACK", "key group mode={SILENT | FAIL | FATAL} ids=IDS{numids:integer id+}"
          " [RETRYCOUNT count:integer] [FORCE]", group="stream", since="8.8.0", flags="WRITE FAST",
          keys="RW UPDATE", complexity="O(log N) for each id")  # fmt: skip
-def xnack(ctx: Context, key: bytes, name: bytes, mode: bytes, *words: bytes) -> Reply:
-    """Gives back pending entries, for any consumer to claim; the reply is how many."""
-    named = group_of(ctx.db.typed(key, Stream), key, name)
-    release = _release(mode, words)
-    group, propagated = named.group, []
+def xnack(ctx: Context, key: bytes, name: bytes, mode: bytes, *args: bytes) -> Reply:
+    """Releases pending entries for any consumer to claim, and returns how many were released."""
+    ref = group_of(ctx.db.typed(key, Stream), key, name)
+    release = _parse_release(mode, args)
+    group, propagated = ref.group, []
     for text, id_ in release.ids:
         pending = group.pending.get(id_)
-        is_there = named.stream.entry(id_) is not None
+        exists = ref.stream.entry(id_) is not None
         if pending is None:
-            if not release.force or not is_there:
+            if not release.force or not exists:
                 continue
             pending = group.deliver(id_, group.unowned, 0)
             pending.deliveries = 0
         group.assign(id_, pending, group.unowned, 0)
         pending.deliveries = release.deliveries(pending.deliveries)
-        propagated.append(claim_command(named, text, pending))
-        if not is_there:
-            # Nobody can be given it any more, and a claim would remove it. So do replicas.
+        propagated.append(claim_command(ref, text, pending))
+        if not exists:
+            # The entry was deleted and cannot be delivered again. Replicas drop it when they apply the
+            # XCLAIM, so drop it here too.
             group.acknowledge(id_)
     if propagated:
         ctx.server.dirty += len(propagated)
@@ -56,7 +57,7 @@ def xnack(ctx: Context, key: bytes, name: bytes, mode: bytes, *words: bytes) -> 
 
 @dataclass(slots=True)
 class _Release:
-    """What XNACK is asked for; `count` is None where the mode decides on the number of deliveries."""
+    """XNACK's arguments. `count` is RETRYCOUNT, or None if the mode determines the delivery count."""
 
     mode: bytes
     ids: list[tuple[bytes, int]]
@@ -64,34 +65,34 @@ class _Release:
     force: bool = False
 
     def deliveries(self, before: int) -> int:
-        """How often an entry counts as delivered from now on."""
+        """Returns an entry's new delivery count, given its current one."""
         if self.count is not None:
             return self.count
         return {b"silent": max(0, before - 1), b"fail": before, b"fatal": INT64_MAX}[self.mode]
 
 
-def _release(mode: bytes, words: tuple[bytes, ...]) -> _Release:
-    """Raises CommandError."""
+def _parse_release(mode: bytes, args: tuple[bytes, ...]) -> _Release:
+    """Parses XNACK's mode and options. Raises CommandError."""
     found = _Release(mode.lower(), [])
     if found.mode not in _MODES:
         raise CommandError(_NO_MODE)
     texts: tuple[bytes, ...] = ()
-    at = 0
-    while at < len(words):
-        word, has_more = words[at].lower(), at + 1 < len(words)
-        if word == b"ids" and has_more:
-            texts, at = counted_ids(words, at + 1, _NOT_POSITIVE, _TOO_FEW)
+    pos = 0
+    while pos < len(args):
+        arg, has_more = args[pos].lower(), pos + 1 < len(args)
+        if arg == b"ids" and has_more:
+            texts, pos = counted_ids(args, pos + 1, _NOT_POSITIVE, _TOO_FEW)
             continue
-        if word == b"force":
+        if arg == b"force":
             found.force = True
-        elif word == b"retrycount" and has_more:
-            at += 1
-            found.count = integer(words[at])
+        elif arg == b"retrycount" and has_more:
+            pos += 1
+            found.count = integer(args[pos])
             if found.count < 0:
                 raise CommandError("ERR Invalid RETRYCOUNT value, must be >= 0")
         else:
-            raise CommandError(b"ERR Unrecognized XNACK option '%b'" % c_string(words[at]))
-        at += 1
+            raise CommandError(b"ERR Unrecognized XNACK option '%b'" % c_string(args[pos]))
+        pos += 1
     if not texts:
         raise CommandError(_NO_IDS)
     found.ids = [(text, stream_id(text)) for text in texts]

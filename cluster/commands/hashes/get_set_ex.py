@@ -1,4 +1,4 @@
-"""Hashes: reading or setting fields and, in the same step, removing them or saying when they expire.
+"""HGETDEL, HGETEX and HSETEX: read or set hash fields, and delete or expire them in the same command.
 
 Source: https://redis.io/docs/latest/commands/hsetex/, hgetex/ and hgetdel/
 """
@@ -12,8 +12,14 @@ from typing import Final
 from starling.cluster.commands.arguments import integer_between
 from starling.cluster.commands.collections import removed, wrong_arity
 from starling.cluster.commands.expirations import TIME_UNITS
-from starling.cluster.commands.hashes.expiry import EACH, FIELDS, end_of_field, named_fields, set_ends
-from starling.cluster.commands.hashes.fields import end_of
+from starling.cluster.commands.hashes.expiry import (
+    FIELDS,
+    PER_FIELD,
+    parse_field_expiry,
+    parse_fields,
+    set_field_expiries,
+)
+from starling.cluster.commands.hashes.fields import expiry_commands
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import CommandError, c_string
@@ -29,42 +35,42 @@ _TIMES: Final = (
 
 
 @command("HGETDEL", f"key {FIELDS}", group="hash", since="8.0.0", flags="WRITE FAST",
-         keys="RW ACCESS DELETE", complexity=EACH)  # fmt: skip
-def hgetdel(ctx: Context, key: bytes, *words: bytes) -> Reply:
-    """Returns the values of fields of a hash and removes the fields, and the hash with its last one."""
+         keys="RW ACCESS DELETE", complexity=PER_FIELD)  # fmt: skip
+def hgetdel(ctx: Context, key: bytes, *args: bytes) -> Reply:
+    """Returns the values of hash fields and deletes them, and the key if no fields remain."""
     value = ctx.db.typed_for_write(key, Hash)
-    fields = named_fields(words)
+    fields = parse_fields(args)
     if value is None:
         return [None] * len(fields)
     found: list[Reply] = []
-    gone = []
+    deleted = []
     for field in fields:
         found.append(value.get(field))
         if value.delete(field):
-            gone.append(field)
-    if gone:
-        removed(ctx, key, b"hdel", len(gone), value)
-        ctx.propagate_instead([[b"HDEL", key, *gone]])
+            deleted.append(field)
+    if deleted:
+        removed(ctx, key, b"hdel", len(deleted), value)
+        ctx.propagate_instead([[b"HDEL", key, *deleted]])
     return found
 
 
 @command("HGETEX", f"key expiration=[{_TIMES} | PERSIST] {FIELDS}", group="hash", since="8.0.0",
-         flags="WRITE FAST", keys="RW ACCESS UPDATE # It may change when fields expire",
-         complexity=EACH)  # fmt: skip
-def hgetex(ctx: Context, key: bytes, *words: bytes) -> Reply:
-    """Returns the values of fields of a hash and may change when the fields expire."""
+         flags="WRITE FAST", keys="RW ACCESS UPDATE # May change the expiry of fields",
+         complexity=PER_FIELD)  # fmt: skip
+def hgetex(ctx: Context, key: bytes, *args: bytes) -> Reply:
+    """Returns the values of hash fields and optionally changes their expiry."""
     value = ctx.db.typed_for_write(key, Hash)
-    option, at_ms = words[0].upper(), 0
+    option, at_ms = args[0].upper(), 0
     if option in TIME_UNITS:
-        at_ms = _end(ctx, option, words[1], "hgetex")
-    fields = named_fields(words[2 if option in TIME_UNITS else option == b"PERSIST" :])
+        at_ms = _parse_expiry(ctx, option, args[1], "hgetex")
+    fields = parse_fields(args[2 if option in TIME_UNITS else option == b"PERSIST" :])
     if value is None:
         return [None] * len(fields)
     found: list[Reply] = [value.get(field) for field in fields]
     if option in TIME_UNITS:
-        _, instead = set_ends(ctx, key, value, fields, at_ms)
-        if instead:
-            ctx.propagate_instead([instead])
+        _, propagated = set_field_expiries(ctx, key, value, fields, at_ms)
+        if propagated:
+            ctx.propagate_instead([propagated])
     elif option == b"PERSIST" and isinstance(value, ExpiringHash):
         changed = [field for field in fields if value.persist(field)]
         if changed:
@@ -77,33 +83,33 @@ def hgetex(ctx: Context, key: bytes, *words: bytes) -> Reply:
          f"key condition=[FNX | FXX] expiration=[{_TIMES} | KEEPTTL]"
          " FIELDS {numfields:integer data={field value}+}",
          group="hash", since="8.0.0", flags="WRITE DENYOOM FAST", keys="RW UPDATE",
-         complexity=EACH)  # fmt: skip
-def hsetex(ctx: Context, key: bytes, *words: bytes) -> Reply:
-    """Sets fields of a hash and when they expire, if all or none of them exist."""
-    options = _options(ctx, words)
+         complexity=PER_FIELD)  # fmt: skip
+def hsetex(ctx: Context, key: bytes, *args: bytes) -> Reply:
+    """Sets hash fields and their expiry, optionally only if all or none of them exist."""
+    options = _options(ctx, args)
     value = ctx.db.typed_for_write(key, Hash)
     fields = options.data[::2]
-    wants = options.condition == b"FXX"
-    if options.condition and any((value is not None and field in value) != wants for field in fields):
+    must_exist = options.condition == b"FXX"
+    if options.condition and any((value is not None and field in value) != must_exist for field in fields):
         return 0
     value = ctx.db.typed_or_new(key, Hash)
     put = value.set_keep_ttl if options.expiry == b"KEEPTTL" else value.set
     for field, text in zip(fields, options.data[1::2], strict=True):
         put(field, text, ctx.server.options)
     ctx.changed(key, b"hset", len(fields))
-    instead = [[b"HSET", key, *options.data]]
+    propagated = [[b"HSET", key, *options.data]]
     if options.expiry in TIME_UNITS:
-        instead.append(set_ends(ctx, key, value, fields, options.at_ms)[1])
+        propagated.append(set_field_expiries(ctx, key, value, fields, options.at_ms)[1])
     elif options.expiry:
         for field in dict.fromkeys(fields):
-            instead += end_of(key, value, field)
-    ctx.propagate_instead(instead)
+            propagated += expiry_commands(key, value, field)
+    ctx.propagate_instead(propagated)
     return 1
 
 
 @dataclass(slots=True)
 class _Options:
-    """`expiry` is EX, PX, EXAT, PXAT, KEEPTTL or empty; `data` are fields and values in turn."""
+    """HSETEX's options. `expiry` is EX, PX, EXAT, PXAT, KEEPTTL or empty; `data` alternates field, value."""
 
     condition: bytes = b""
     expiry: bytes = b""
@@ -111,12 +117,12 @@ class _Options:
     data: Sequence[bytes] = ()
 
 
-def _options(ctx: Context, words: Sequence[bytes]) -> _Options:
-    """Raises CommandError."""
+def _options(ctx: Context, args: Sequence[bytes]) -> _Options:
+    """Parses HSETEX's arguments. Raises CommandError."""
     options = _Options()
-    at = 0
-    while words[at].upper() != b"FIELDS":
-        name = words[at].upper()
+    pos = 0
+    while args[pos].upper() != b"FIELDS":
+        name = args[pos].upper()
         if name in (b"FNX", b"FXX"):
             if options.condition:
                 raise CommandError("ERR Only one of FXX or FNX arguments can be specified")
@@ -126,24 +132,24 @@ def _options(ctx: Context, words: Sequence[bytes]) -> _Options:
                 raise CommandError("ERR Only one of EX, PX, EXAT, PXAT or KEEPTTL arguments can be specified")
             options.expiry = name
             if name in TIME_UNITS:
-                at += 1
-                if at == len(words):
+                pos += 1
+                if pos == len(args):
                     raise CommandError("ERR missing expire time")
-                options.at_ms = _end(ctx, name, words[at], "hsetex")
+                options.at_ms = _parse_expiry(ctx, name, args[pos], "hsetex")
         else:
-            raise CommandError(b"ERR unknown argument: " + c_string(words[at]))
-        at += 1
-        if at == len(words):
+            raise CommandError(b"ERR unknown argument: " + c_string(args[pos]))
+        pos += 1
+        if pos == len(args):
             raise CommandError("ERR missing FIELDS argument")
-    options.data = words[at + 2 :]
-    if at + 1 == len(words):
+    options.data = args[pos + 2 :]
+    if pos + 1 == len(args):
         raise wrong_arity("hsetex")
-    size = integer_between(words[at + 1], 1, INT64_MAX, "ERR invalid number of fields")
+    size = integer_between(args[pos + 1], 1, INT64_MAX, "ERR invalid number of fields")
     if len(options.data) != 2 * size:
         raise wrong_arity("hsetex")
     return options
 
 
-def _end(ctx: Context, unit: bytes, time: bytes, name: str) -> int:
+def _parse_expiry(ctx: Context, unit: bytes, time: bytes, name: str) -> int:
     unit_ms, relative = TIME_UNITS[unit]
-    return end_of_field(ctx, time, name, unit_ms=unit_ms, relative=relative)
+    return parse_field_expiry(ctx, time, name, unit_ms=unit_ms, relative=relative)

@@ -1,4 +1,4 @@
-"""Lists: moving several elements at once from one to another.
+"""LMOVEM and BLMOVEM: move several elements from one list to another.
 
 Source: https://redis.io/docs/latest/commands/lmovem/ and blmovem/
 """
@@ -30,35 +30,38 @@ _EACH: Final = "O(N) for N elements moved"
 
 @dataclass(frozen=True, slots=True)
 class _Move:
-    """`whole`: all of `count` elements or none. `one_by_one`: each is put before the next is taken, so that
-    the order turns where they are taken and put on the same side; else they keep their order."""
+    """The parsed arguments of LMOVEM or BLMOVEM.
+
+    `exactly` (EXACTLY) moves all `count` elements or none. `one_by_one` (OBO) pushes each element before
+    popping the next, which reverses their order when both sides are the same. BULK keeps their order.
+    """
 
     source: bytes
     destination: bytes
     from_left: bool
     to_left: bool
     count: int = 1
-    whole: bool = False
+    exactly: bool = False
     one_by_one: bool = True
 
 
 @command("LMOVEM", _SIDES + _HOW_MANY, group="list", since="8.10.0", flags="WRITE DENYOOM", keys=_KEYS,
          complexity=_EACH)  # fmt: skip
-def lmovem(ctx: Context, source: bytes, destination: bytes, *words: bytes) -> Reply:
-    """Moves elements from an end of one list to an end of another, and returns them as they lie there."""
-    move = _read(source, destination, words[:2], words[2:])
+def lmovem(ctx: Context, source: bytes, destination: bytes, *args: bytes) -> Reply:
+    """Moves elements from one list to another and returns them in destination order."""
+    move = _parse_move(source, destination, args[:2], args[2:])
     moved = _attempt(ctx, move)
     if moved is LATER:
-        return NULL_ARRAY if move.whole else []
+        return NULL_ARRAY if move.exactly else []
     return moved
 
 
 @command("BLMOVEM", _SIDES + " timeout:double" + _HOW_MANY, group="list", since="8.10.0",
          flags="WRITE DENYOOM NOSCRIPT BLOCKING", keys=_KEYS, complexity=_EACH)  # fmt: skip
-def blmovem(ctx: Context, source: bytes, destination: bytes, *words: bytes) -> Reply:
-    """Moves elements from one list to another and returns them, waiting for them if need be."""
-    move = _read(source, destination, words[:2], words[3:])
-    deadline_ms = timeout_s(ctx, words[2])
+def blmovem(ctx: Context, source: bytes, destination: bytes, *args: bytes) -> Reply:
+    """Moves elements from one list to another, blocking until enough are available."""
+    move = _parse_move(source, destination, args[:2], args[3:])
+    deadline_ms = timeout_s(ctx, args[2])
     moved = _attempt(ctx, move)
     if moved is not LATER:
         return moved
@@ -67,44 +70,49 @@ def blmovem(ctx: Context, source: bytes, destination: bytes, *words: bytes) -> R
     )
 
 
-def _read(source: bytes, destination: bytes, sides: Sequence[bytes], words: Sequence[bytes]) -> _Move:
+def _parse_move(source: bytes, destination: bytes, sides: Sequence[bytes], args: Sequence[bytes]) -> _Move:
     from_left, to_left = is_left(sides[0]), is_left(sides[1])
-    if not words:
+    if not args:
         return _Move(source, destination, from_left, to_left)
-    if len(words) != 3:
+    if len(args) != 3:
         raise CommandError(SYNTAX)
-    selector, ordering = words[0].upper(), words[2].upper()
+    selector, ordering = args[0].upper(), args[2].upper()
     if selector not in (b"COUNT", b"EXACTLY") or ordering not in (b"OBO", b"BULK"):
         raise CommandError(SYNTAX)
-    count = integer_between(words[1], 1, INT64_MAX, "ERR count should be greater than 0")
+    count = integer_between(args[1], 1, INT64_MAX, "ERR count should be greater than 0")
     return _Move(source, destination, from_left, to_left, count, selector == b"EXACTLY", ordering == b"OBO")
 
 
 def _attempt(ctx: Context, move: _Move) -> Reply:
-    """What has been moved, in the order in which it lies now; LATER when there is not enough. Raises
-    CommandError before anything moves."""
-    giver = ctx.db.typed_for_write(move.source, List)
-    if giver is None or (move.whole and len(giver) < move.count):
+    """Moves the elements and returns them in destination order, or returns LATER if there are too few.
+
+    A type error is raised before anything changes.
+    """
+    source_list = ctx.db.typed_for_write(move.source, List)
+    if source_list is None or (move.exactly and len(source_list) < move.count):
         return LATER
-    taker = ctx.db.typed_for_write(move.destination, List)
-    taken = [giver.pop(move.from_left) for _ in range(min(move.count, len(giver)))]
-    turns = move.to_left if move.one_by_one else not move.from_left
-    moved = taken[::-1] if turns else taken
-    if taker is None:
-        taker = ctx.db.typed_or_new(move.destination, List)
-    taker.push(moved[::-1] if move.to_left else moved, move.to_left)
+    destination_list = ctx.db.typed_for_write(move.destination, List)
+    taken = [source_list.pop(move.from_left) for _ in range(min(move.count, len(source_list)))]
+    reverses = move.to_left if move.one_by_one else not move.from_left
+    moved = taken[::-1] if reverses else taken
+    if destination_list is None:
+        destination_list = ctx.db.typed_or_new(move.destination, List)
+    destination_list.push(moved[::-1] if move.to_left else moved, move.to_left)
     ctx.changed(move.destination, b"lpush" if move.to_left else b"rpush", 0)
-    removed(ctx, move.source, b"lpop" if move.from_left else b"rpop", len(moved), giver)
-    ctx.propagate_instead(_as_older_commands(move, moved))
+    removed(ctx, move.source, b"lpop" if move.from_left else b"rpop", len(moved), source_list)
+    ctx.propagate_instead(_as_redis7_commands(move, moved))
     return [*moved]
 
 
-def _as_older_commands(move: _Move, moved: list[bytes]) -> list[list[bytes]]:
-    """What a redis-server 7.0 that follows us understands as well. It is put before it is taken: so a list
-    that is its own destination is never gone, which would cost it its time to live."""
+def _as_redis7_commands(move: _Move, moved: list[bytes]) -> list[list[bytes]]:
+    """Returns equivalent commands that a Redis 7.0 replica understands.
+
+    The push comes before the pop. Otherwise a list that is its own destination could become empty, be
+    deleted, and lose its TTL.
+    """
     if move.source == move.destination and move.from_left == move.to_left:
         first = 0 if move.to_left else -len(moved)
-        return [[b"LSET", move.source, b"%d" % at, element] for at, element in enumerate(moved, first)]
+        return [[b"LSET", move.source, b"%d" % pos, element] for pos, element in enumerate(moved, first)]
     put = (
         [b"LPUSH", move.destination, *reversed(moved)]
         if move.to_left
