@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from typing import Final
 
-from starling.protocol.resp.ahead import read_ahead
 from starling.protocol.resp.primitives import encode_command
+from starling.protocol.resp.reader import read_ahead
 from starling.protocol.values import value
 
 HEADER_BYTES_MAX: Final = 32
@@ -136,10 +136,10 @@ class AofReader:
             if end + 2 > len(buffer):
                 self._wanted_bytes = end + 2 - start
                 if len(buffer) > end and buffer[end] != 0x0D:
-                    raise self._corrupt(end, "Expected a line end behind an argument")
+                    raise self._corrupt(end, "Expected a line end after an argument")
                 return None
             if buffer[end : end + 2] != _END:
-                raise self._corrupt(end, "Expected a line end behind an argument")
+                raise self._corrupt(end, "Expected a line end after an argument")
             argv.append(bytes(buffer[begin:end]))
             at = end + 2
             self._args_bytes = at - start

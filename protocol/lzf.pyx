@@ -30,7 +30,9 @@ cdef inline Py_ssize_t size_with(Py_ssize_t written, Py_ssize_t literals) noexce
     return written + literals + literals // LITERALS_MAX + 1
 
 
-cdef Py_ssize_t flush(const byte* data, Py_ssize_t start, Py_ssize_t end, byte* out, Py_ssize_t written) noexcept:
+cdef Py_ssize_t flush(
+    const byte* data, Py_ssize_t start, Py_ssize_t end, byte* out, Py_ssize_t written
+) noexcept:
     """Writes data[start:end] as literal runs and returns the new output size."""
     cdef Py_ssize_t size
     while start < end:
@@ -44,7 +46,8 @@ cdef Py_ssize_t flush(const byte* data, Py_ssize_t start, Py_ssize_t end, byte* 
 
 cdef Py_ssize_t pack(const byte* data, Py_ssize_t length, Py_ssize_t size_max, byte* out) noexcept:
     """Compresses like lzf._Compressor. Returns the output size, or 0 if it would exceed `size_max`."""
-    cdef Py_ssize_t position = 0, last = length - 2, flushed = 0, written = 0, earlier, match, end, literals, passed
+    cdef Py_ssize_t position = 0, last = length - 2, flushed = 0
+    cdef Py_ssize_t written = 0, earlier, match, end, literals, passed
     cdef unsigned int value = data[0] << 8 | data[1], slot
     while position < last:
         value = (value << 8 | data[position + 2]) & 0xFFFFFF
@@ -88,7 +91,9 @@ cdef Py_ssize_t pack(const byte* data, Py_ssize_t length, Py_ssize_t size_max, b
                 value = data[passed] << 16 | data[passed + 1] << 8 | data[passed + 2]
                 seen[slot_of(value)] = position_base + passed
     literals = max(position - flushed, 0)
-    if (literals and size_with(written, literals - 1) >= size_max) or size_with(written, literals) + 3 > size_max:
+    if (literals and size_with(written, literals - 1) >= size_max) or (
+        size_with(written, literals) + 3 > size_max
+    ):
         return 0
     return flush(data, flushed, length, out, written)
 
@@ -116,7 +121,8 @@ def compress(bytes data, size_max):
 def decompress(data, size):
     cdef bytes source = bytes(data), out
     cdef const byte* packed = <const byte*>PyBytes_AS_STRING(source)
-    cdef Py_ssize_t position = 0, end = PyBytes_GET_SIZE(source), written = 0, length, distance, promised, step
+    cdef Py_ssize_t position = 0, end = PyBytes_GET_SIZE(source)
+    cdef Py_ssize_t written = 0, length, distance, promised, step
     cdef byte* text
     if size > end * MATCH_MAX:
         raise CorruptLzf("LZF: promises more than it can hold")

@@ -10,9 +10,8 @@ Source: https://redis.io/docs/latest/operate/oss_and_stack/management/replicatio
 
 from __future__ import annotations
 
-from starling.protocol.resp.ahead import read_ahead
 from starling.protocol.resp.primitives import encode_command
-from starling.protocol.resp.reader import MULTIBULK_MAX
+from starling.protocol.resp.reader import MULTIBULK_MAX, read_ahead
 from starling.protocol.values import value
 
 MARKER_BYTES = 40

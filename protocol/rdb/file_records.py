@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Iterable
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, TypeAlias
 
 if TYPE_CHECKING:
     from starling.protocol.rdb.records import Record
@@ -40,3 +42,32 @@ class KeyRecord:
 
     def _fields(self) -> tuple[int, bytes, Record, int, int | None, int | None]:
         return self.database, self.key, self.record, self.expire_ms, self.idle_s, self.frequency
+
+
+@dataclass(slots=True)
+class AuxField:
+    """An auxiliary metadata field of an RDB file, such as redis-ver or repl-id."""
+
+    name: bytes
+    value: bytes
+
+
+@dataclass(slots=True)
+class FunctionLibrary:
+    """The source code of a function library, and its byte offset in the file."""
+
+    code: bytes
+    offset: int
+
+
+@dataclass(slots=True)
+class DatabaseRecord:
+    """One database for encode_file(): its index, key count, count of keys with a TTL, and its keys."""
+
+    index: int
+    keys: int
+    expires: int
+    records: Iterable[KeyRecord]
+
+
+FilePart: TypeAlias = AuxField | FunctionLibrary | KeyRecord

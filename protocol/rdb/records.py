@@ -8,11 +8,12 @@ Source: https://github.com/sripathikrishnan/redis-rdb-tools/wiki/Redis-RDB-Dump-
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final, TypeAlias
 
-from starling.protocol.rdb.file_records import KeyRecord
+from starling.protocol.rdb.errors import BadFooter, BytesLeftOver, CorruptFile, CorruptPayload  # noqa: F401
+from starling.protocol.rdb.file_records import AuxField, DatabaseRecord, FilePart, FunctionLibrary  # noqa: F401
 
 if TYPE_CHECKING:
     from starling.protocol.rdb.stream_node import StreamNode
@@ -25,30 +26,6 @@ instead of keeping the fields forever.
 
 FIELD_EXPIRY_MAX_MS: Final = (1 << 46) - 1
 """The latest possible expiry of a hash field, in unix milliseconds."""
-
-
-class CorruptPayload(Exception):
-    """A DUMP payload, or a value in an RDB file, is invalid. The message gives the reason."""
-
-
-class BadFooter(CorruptPayload):
-    """A DUMP payload has an unsupported version or a wrong checksum."""
-
-
-class CorruptFile(Exception):
-    """An RDB file is invalid. It carries the reason and the byte offset."""
-
-    def __init__(self, offset: int, reason: str) -> None:
-        super().__init__(f"{reason} at offset {offset}")
-        self.offset = offset
-        self.reason = reason
-
-
-class BytesLeftOver(CorruptFile):
-    """The RDB file is valid and was read completely, but more data follows it at `offset`."""
-
-    def __init__(self, offset: int) -> None:
-        super().__init__(offset, "bytes left over behind the end")
 
 
 PLAIN_BYTES = 1 << 30
@@ -128,32 +105,3 @@ class StreamRecord:
 
 
 Record: TypeAlias = bytes | ListRecord | SetRecord | HashRecord | SortedSetRecord | StreamRecord
-
-
-@dataclass(slots=True)
-class AuxField:
-    """An auxiliary metadata field of an RDB file, such as redis-ver or repl-id."""
-
-    name: bytes
-    value: bytes
-
-
-@dataclass(slots=True)
-class FunctionLibrary:
-    """The source code of a function library, and its byte offset in the file."""
-
-    code: bytes
-    offset: int
-
-
-@dataclass(slots=True)
-class DatabaseRecord:
-    """One database for encode_file(): its index, key count, count of keys with a TTL, and its keys."""
-
-    index: int
-    keys: int
-    expires: int
-    records: Iterable[KeyRecord]
-
-
-FilePart: TypeAlias = AuxField | FunctionLibrary | KeyRecord

@@ -103,7 +103,8 @@ cdef inline const unsigned char* read(const unsigned char* at, Item* item) noexc
         elif first < 0xF0:
             item.text, item.size = <const char*>at + 2, (first & 0x0F) << 8 | at[1]
         else:
-            item.text, item.size = <const char*>at + 5, at[1] | at[2] << 8 | at[3] << 16 | <Py_ssize_t>at[4] << 24
+            item.text = <const char*>at + 5
+            item.size = at[1] | at[2] << 8 | at[3] << 16 | <Py_ssize_t>at[4] << 24
         size = item.text + item.size - <const char*>at
         return at + size + backlen_bytes(size)
     if first < 0xE0:
@@ -152,7 +153,10 @@ cdef const unsigned char* read_safely(const unsigned char* at, const unsigned ch
     if at == NULL or at >= end or at[0] > INT64_CODE:
         return NULL
     first = at[0]
-    size = 1 if first < 0xC0 else 2 if first < 0xF0 else 5 if first == 0xF0 else 9 if first == INT64_CODE else first - 0xEE
+    size = (
+        1 if first < 0xC0 else 2 if first < 0xF0 else 5 if first == 0xF0
+        else 9 if first == INT64_CODE else first - 0xEE
+    )
     if end - at < size:
         return NULL
     read(at, item)
@@ -165,7 +169,9 @@ cdef const unsigned char* read_safely(const unsigned char* at, const unsigned ch
     return NULL if memcmp(backlen, at + size, width) else at + size + width
 
 
-cdef const unsigned char* count_safely(const unsigned char* at, const unsigned char* end, long long* value) noexcept:
+cdef const unsigned char* count_safely(
+    const unsigned char* at, const unsigned char* end, long long* value
+) noexcept:
     """Reads a non-negative integer from untrusted bytes. Returns NULL if the item is anything else."""
     cdef Item item
     at = read_safely(at, end, &item)
@@ -173,7 +179,9 @@ cdef const unsigned char* count_safely(const unsigned char* at, const unsigned c
     return NULL if at == NULL or item.text != NULL or item.value < 0 else at
 
 
-cdef const unsigned char* skip_safely(const unsigned char* at, const unsigned char* end, long long items) noexcept:
+cdef const unsigned char* skip_safely(
+    const unsigned char* at, const unsigned char* end, long long items
+) noexcept:
     cdef Item item
     while items > 0 and at != NULL:
         at = read_safely(at, end, &item)
@@ -208,7 +216,9 @@ cdef class StreamNode:
         return (<PyTypeObject*>StreamNode).tp_basicsize + self._capacity
 
     def __eq__(self, other):
-        return isinstance(other, StreamNode) and self.first_id == other.first_id and self.pack() == other.pack()
+        return (
+            isinstance(other, StreamNode) and self.first_id == other.first_id and self.pack() == other.pack()
+        )
 
     @property
     def names(self):
@@ -360,7 +370,8 @@ cdef class StreamNode:
         found.flags = self._data[at]
         found.rest = read(read(self._data + at + FLAGS_BYTES, &ms), &seq) - self._data
         found.id = make_id(
-            <unsigned long long>(self.first_id >> 64) + ms.value, <unsigned long long>self.first_id + seq.value
+            <unsigned long long>(self.first_id >> 64) + ms.value,
+            <unsigned long long>self.first_id + seq.value
         )
         return found
 

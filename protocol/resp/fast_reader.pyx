@@ -58,7 +58,9 @@ cdef inline const char* number(const char* at, const char* end, char mark, Py_ss
 
 
 cpdef Py_ssize_t read_plain(object data, Py_ssize_t start, list found) except -1:
-    cdef const char* first = PyBytes_AS_STRING(data) if type(data) is bytes else PyByteArray_AS_STRING(<bytearray?>data)
+    cdef const char* first = (
+        PyBytes_AS_STRING(data) if type(data) is bytes else PyByteArray_AS_STRING(<bytearray?>data)
+    )
     cdef const char* end = first + len(data)
     cdef const char* taken = first + start
     cdef const char* at

@@ -251,6 +251,24 @@ class RequestReader:
         self._position = position
 
 
+_INCOMPLETE_BYTES_MAX: Final = 1 << 14
+"""read_ahead() skips a buffer with a longer incomplete command, so it is not rescanned for every chunk."""
+_AHEAD_BYTES_MAX: Final = 1 << 18
+
+
+def read_ahead(buffer: bytearray, new_bytes: int) -> list[list[bytes]]:
+    """Runs the fast parser on the start of an AOF or replication buffer that has just grown by `new_bytes`.
+
+    Returns some of the leading commands, in reverse order. Each one appears in the buffer exactly as
+    encode_command() writes it, so the caller can count its bytes for file and replication offsets.
+    """
+    found: list[list[bytes]] = []
+    if len(buffer) - new_bytes <= _INCOMPLETE_BYTES_MAX:
+        read_plain(buffer[:_AHEAD_BYTES_MAX], 0, found)
+        found.reverse()
+    return found
+
+
 class ReplyReader:
     """Parses replies from another node. Errors are returned as ErrorReply values, and statuses as bytes."""
 

@@ -18,7 +18,7 @@ def read_all(reader: AofReader) -> list[list[bytes] | Annotation]:
 
 
 @given(COMMANDS, st.integers(1, 30))
-def test_what_is_written_is_read_however_it_is_cut(commands: list[list[bytes]], part_bytes: int) -> None:
+def test_commands_round_trip_for_any_chunk_size(commands: list[list[bytes]], part_bytes: int) -> None:
     data = b"".join(map(encode_command, commands))
     reader = AofReader()
     found: list[list[bytes] | Annotation] = []
@@ -30,14 +30,14 @@ def test_what_is_written_is_read_however_it_is_cut(commands: list[list[bytes]], 
     assert reader.rest_bytes == 0
 
 
-def test_remarks_tell_the_time() -> None:
+def test_timestamp_annotations_are_parsed() -> None:
     reader = AofReader(100)
     reader.feed(timestamp_line(1628217473) + b"#something else\r\n" + encode_command([b"PING"]))
     assert read_all(reader) == [Annotation(1628217473), Annotation(None), [b"PING"]]
     assert reader.position == 100 + len(b"#TS:1628217473\r\n#something else\r\n*1\r\n$4\r\nPING\r\n")
 
 
-def test_the_beginning_of_a_record_is_kept() -> None:
+def test_an_incomplete_record_stays_buffered() -> None:
     reader = AofReader()
     whole = encode_command([b"SET", b"key", b"value"])
     for size in range(len(whole)):
@@ -68,7 +68,7 @@ def test_the_beginning_of_a_record_is_kept() -> None:
         (b"*1\r\n$" + b"9" * 20 + b"\r\n", 4, "argument's length"),
     ],
 )
-def test_what_is_corrupt_says_where(data: bytes, offset: int, reason: str) -> None:
+def test_corruption_is_reported_with_its_offset(data: bytes, offset: int, reason: str) -> None:
     first = encode_command([b"SELECT", b"0"])
     reader = AofReader()
     reader.feed(first + data)

@@ -12,20 +12,20 @@ file appendonly.aof.5.incr.aof seq 5 type i
 """
 
 
-def test_what_is_read_is_written() -> None:
+def test_a_manifest_round_trips() -> None:
     manifest = parse_manifest(b"# a remark\n" + TEXT)
     assert manifest.encode() == TEXT
     assert [each.sequence for each in manifest.files] == [2, 4, 5]
     assert (manifest.base_sequence, manifest.increment_sequence) == (2, 5)
 
 
-def test_names_with_blanks_are_quoted() -> None:
+def test_names_with_spaces_are_quoted() -> None:
     manifest = Manifest(AofFile('my "own" file', 1, "b"))
     assert manifest.encode() == b'file "my \\"own\\" file" seq 1 type b\n'
     assert parse_manifest(manifest.encode()).base == manifest.base
 
 
-def test_a_new_base_makes_history_of_the_old_files() -> None:
+def test_a_new_base_moves_the_old_files_to_the_history() -> None:
     manifest = parse_manifest(TEXT)
     before = manifest.copy()
     manifest.add_increment("appendonly.aof")
@@ -40,7 +40,7 @@ def test_a_new_base_makes_history_of_the_old_files() -> None:
     assert manifest.increments == []
 
 
-def test_words_that_are_not_known_are_left_alone() -> None:
+def test_unknown_fields_are_ignored() -> None:
     parsed = parse_manifest(b"FILE a SEQ 1 TYPE base more words\n")
     assert parsed.base == AofFile("a", 1, "b")
 
@@ -61,7 +61,7 @@ def test_words_that_are_not_known_are_left_alone() -> None:
         (b"#\nfile " + b"a" * 1024 + b" seq 1 type b\n", 2, "The AOF manifest file contains too long line"),
     ],
 )
-def test_what_is_corrupt_is_told_as_redis_does(data: bytes, line: int, reason: str) -> None:
+def test_errors_use_the_messages_of_redis(data: bytes, line: int, reason: str) -> None:
     with pytest.raises(CorruptManifest) as caught:
         parse_manifest(data)
     assert (caught.value.line, caught.value.reason) == (line, reason)

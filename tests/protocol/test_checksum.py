@@ -10,5 +10,5 @@ def test_the_published_check_value() -> None:
 
 
 @given(st.binary(), st.binary())
-def test_goes_on_from_what_came_before(first: bytes, second: bytes) -> None:
+def test_the_checksum_can_be_computed_incrementally(first: bytes, second: bytes) -> None:
     assert crc64(second, crc64(first)) == crc64(first + second)

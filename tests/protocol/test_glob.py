@@ -1,4 +1,4 @@
-"""The twin of cluster/store/glob.py."""
+"""Tests for Redis glob patterns."""
 
 from __future__ import annotations
 
@@ -64,20 +64,20 @@ def test_any_bytes_are_a_pattern(pattern: bytes, text: bytes) -> None:
 
 
 def test_many_stars_cost_no_more_than_one_pass() -> None:
-    """A matcher that goes back for each star would not come to an end within the time limit of a test."""
+    """A backtracking matcher would not finish this within the test's time limit."""
     pattern = b"a*" * 5000 + b"b"
     assert not Glob(pattern).matches(b"a" * 100_000)
     assert Glob(pattern).matches(b"a" * 100_000 + b"b")
 
 
-def test_a_long_pattern_is_made_ready_only_for_a_text_that_it_may_match() -> None:
+def test_a_long_pattern_is_not_compiled_for_a_text_that_is_too_short() -> None:
     pattern = Glob(b"?x*" * 300_000)
     assert not pattern.matches(b"x" * 1000)
     assert not pattern._compiled
 
 
 @given(st.text("[]^-\\*?ab", max_size=12))
-def test_a_text_is_passed_over_only_when_it_is_too_short(pattern: str) -> None:
-    """The two ways in which a pattern is read agree on how many bytes it matches at least."""
+def test_the_minimum_match_length_is_correct(pattern: str) -> None:
+    """The quick length estimate and the full parser must agree on the shortest text that can match."""
     glob = Glob(pattern.encode())
-    assert glob._length == sum(piece.length for piece in _segments(pattern.encode()))
+    assert glob._length == sum(segment.length for segment in _segments(pattern.encode()))

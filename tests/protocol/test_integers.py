@@ -20,5 +20,5 @@ def test_every_64_bit_integer(value: int) -> None:
         b"9" * 5000,
     ],
 )
-def test_what_is_none(text: bytes) -> None:
+def test_non_canonical_text_gives_none(text: bytes) -> None:
     assert parse_integer(text) is None

@@ -10,33 +10,33 @@ from tests.support.oracle import Oracle
 
 
 def texts(count: int, seed: int) -> list[bytes]:
-    """Texts of many sorts and sizes: words repeated, few letters, runs, noise."""
-    chance = random.Random(seed)
-    made = []
+    """Returns random inputs of various sizes, made of repeated chunks, runs and noise."""
+    source = random.Random(seed)
+    inputs = []
     for _ in range(count):
-        words = [chance.randbytes(chance.randint(1, 30)) for _ in range(chance.randint(1, 12))]
-        words += [b"ab", b"a" * chance.randint(1, 300), b"hello world "]
-        size = chance.choice([21, 25, 60, 100, 300, 1000, 9000, 20000])
-        made.append(b"".join(chance.choices(words, k=size))[:size])
-    return made
+        chunks = [source.randbytes(source.randint(1, 30)) for _ in range(source.randint(1, 12))]
+        chunks += [b"ab", b"a" * source.randint(1, 300), b"hello world "]
+        size = source.choice([21, 25, 60, 100, 300, 1000, 9000, 20000])
+        inputs.append(b"".join(source.choices(chunks, k=size))[:size])
+    return inputs
 
 
 @given(st.lists(st.sampled_from([b"a", b"b", b"abc", b"\x00", b"\xff" * 9, b"0123456789" * 30])))
-def test_there_and_back(words: list[bytes]) -> None:
-    text = b"".join(words)
+def test_round_trip(chunks: list[bytes]) -> None:
+    text = b"".join(chunks)
     packed = compress(text, len(text) - 4)
     if packed is not None:
         assert len(packed) <= len(text) - 4
         assert decompress(packed, len(text)) == text
 
 
-def test_large_texts_there_and_back() -> None:
+def test_large_inputs_round_trip() -> None:
     for text in texts(40, seed=1):
         packed = compress(text, len(text) - 4)
         assert packed is None or decompress(packed, len(text)) == text
 
 
-def test_noise_is_left_alone() -> None:
+def test_incompressible_data_gives_none() -> None:
     noise = random.Random(1).randbytes(20000)
     assert compress(noise, len(noise) - 4) is None
     assert compress(noise[:100], 96) is None
@@ -59,7 +59,7 @@ def test_the_same_bytes_as_liblzf_in_redis(oracle: Oracle) -> None:
 
 
 @given(st.binary(max_size=200), st.integers(0, 1000))
-def test_garbage_is_refused_or_gives_what_was_promised(data: bytes, size: int) -> None:
+def test_garbage_is_rejected_or_decompresses_to_the_declared_size(data: bytes, size: int) -> None:
     with suppress(CorruptLzf):
         assert len(decompress(data, size)) == size
 
@@ -77,7 +77,7 @@ def test_garbage_is_refused_or_gives_what_was_promised(data: bytes, size: int) -
         (b"\x00a", 1 << 60, "promises more than it can hold"),
     ],
 )
-def test_says_what_is_wrong(data: bytes, size: int, reason: str) -> None:
+def test_errors_give_the_reason(data: bytes, size: int, reason: str) -> None:
     with pytest.raises(CorruptLzf, match=reason):
         decompress(data, size)
 
@@ -87,8 +87,8 @@ def test_barely_compressible_values_are_compressed_when_redis_does(oracle: Oracl
     source = random.Random(3)
     outcomes = set()
     for repeated_bytes in range(0, 60, 4):
-        pieces = [source.randbytes(500) for _ in range(20)]
-        text = b"".join(piece + piece[:repeated_bytes] for piece in pieces)
+        chunks = [source.randbytes(500) for _ in range(20)]
+        text = b"".join(chunk + chunk[:repeated_bytes] for chunk in chunks)
         oracle.call("SET", "lzf", text)
         is_plain = compress(text, len(text) - 4) is None
         assert is_plain == (text in oracle.call("DUMP", "lzf").text)

@@ -43,7 +43,7 @@ def test_unrelated_copies_are_ranked_by_content_then_liveness_then_offset():
         DataReport(Position(C, 5), Content.KEYS, is_live=True),
     ]
     for index, one in enumerate(ranked):
-        assert [is_newer(one, other) for other in ranked] == [place < index for place in range(4)]
+        assert [is_newer(one, other) for other in ranked] == [rank < index for rank in range(4)]
 
 
 def test_a_report_survives_encoding_and_later_fields():

@@ -1,4 +1,4 @@
-"""The replication handshake's lines, payload forms and stream."""
+"""Tests for the PSYNC reply, the snapshot framing and the replication stream parser."""
 
 from __future__ import annotations
 
@@ -22,13 +22,13 @@ ID = "0123456789abcdef0123456789abcdef01234567"
 MARKER = b"m" * 20 + b"k" * 20
 
 
-def test_answers_are_read_as_they_are_written() -> None:
-    for answer in (FullResync(ID, 17), Continue(ID), Continue(ID, 18), Continue()):
-        assert parse_psync_reply(answer.line().rstrip(b"\r\n")) == answer
+def test_psync_replies_round_trip() -> None:
+    for reply in (FullResync(ID, 17), Continue(ID), Continue(ID, 18), Continue()):
+        assert parse_psync_reply(reply.line().rstrip(b"\r\n")) == reply
 
 
 @pytest.mark.parametrize("line", [b"-NOMASTERLINK Can't SYNC", b"-LOADING Redis is loading"])
-def test_a_busy_primary_is_asked_again_later(line: bytes) -> None:
+def test_a_busy_primary_means_try_later(line: bytes) -> None:
     assert parse_psync_reply(line) == TryLater(line.decode())
 
 
@@ -36,26 +36,26 @@ def test_a_busy_primary_is_asked_again_later(line: bytes) -> None:
     "line",
     [b"+FULLRESYNC", b"+FULLRESYNC abc 1", b"+FULLRESYNC " + ID.encode() + b" -1", b"-ERR no", b"+WHAT", b""],
 )
-def test_other_answers_are_refused(line: bytes) -> None:
+def test_other_replies_are_rejected(line: bytes) -> None:
     with pytest.raises(PsyncError):
         parse_psync_reply(line)
 
 
 @given(st.binary(max_size=200), st.lists(st.integers(1, 50), max_size=12))
-def test_both_payload_forms_give_the_same_bytes_however_they_are_cut(body: bytes, sizes: list[int]) -> None:
+def test_both_snapshot_framings_work_for_any_chunking(body: bytes, sizes: list[int]) -> None:
     rest = b"*1\r\n"
     for header, wire in (
         (b"$%d" % len(body), body + rest),
         (b"$EOF:" + MARKER, body + MARKER + rest),
     ):
         payload, taken, left = Payload(header), b"", b""
-        for piece in _cut(wire, sizes):
+        for chunk in _cut(wire, sizes):
             if payload.done:
-                left += piece
+                left += chunk
                 continue
-            part, behind = payload.take(piece)
+            part, after = payload.take(chunk)
             taken += part
-            left += behind
+            left += after
         if payload.done:
             assert (taken, left) == (body, rest)
         else:
@@ -63,11 +63,11 @@ def test_both_payload_forms_give_the_same_bytes_however_they_are_cut(body: bytes
 
 
 def _cut(data: bytes, sizes: list[int]) -> list[bytes]:
-    pieces, at = [], 0
+    chunks, at = [], 0
     for size in sizes:
-        pieces.append(data[at : at + size])
+        chunks.append(data[at : at + size])
         at += size
-    return [*pieces, data[at:]]
+    return [*chunks, data[at:]]
 
 
 def test_an_empty_payload_is_done_at_once() -> None:
@@ -83,7 +83,7 @@ def test_other_headers_are_refused(header: bytes) -> None:
 
 
 @given(st.lists(st.lists(st.binary(max_size=30), min_size=1, max_size=4), max_size=5), st.integers(1, 9))
-def test_commands_come_out_whole_with_their_own_bytes(commands: list[list[bytes]], size: int) -> None:
+def test_commands_are_returned_with_their_raw_bytes(commands: list[list[bytes]], size: int) -> None:
     wire = b"".join(encode_command(argv) for argv in commands)
     stream, found = CommandStream(), []
     for at in range(0, len(wire), size):
@@ -123,14 +123,14 @@ def test_garbage_is_refused(wire: bytes) -> None:
         stream.next()
 
 
-def test_a_full_copy_may_say_where_the_histories_part() -> None:
-    told = FullResync("a" * 40, 7, 5)
-    assert told.line() == b"+FULLRESYNC " + b"a" * 40 + b" 7 5\r\n"
-    assert parse_psync_reply(told.line().rstrip()) == told
+def test_fullresync_can_carry_the_divergence_offset() -> None:
+    reply = FullResync("a" * 40, 7, 5)
+    assert reply.line() == b"+FULLRESYNC " + b"a" * 40 + b" 7 5\r\n"
+    assert parse_psync_reply(reply.line().rstrip()) == reply
     assert FullResync("a" * 40, 7).line().endswith(b" 7\r\n")
 
 
-def test_a_command_may_have_as_many_words_as_a_client_s() -> None:
+def test_the_stream_allows_as_many_arguments_as_a_client_may_send() -> None:
     stream = CommandStream()
     stream.feed(b"*%d\r\n$5\r\nRPUSH\r\n" % MULTIBULK_MAX)
     assert stream.next() is None

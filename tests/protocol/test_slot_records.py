@@ -13,7 +13,7 @@ NODE, SHARD = "a" * 40, "b" * 40
 @pytest.mark.parametrize(
     "slots", [0, slotset.ALL_SLOTS, slotset.from_slots(range(0, 16384, 3))], ids=int.bit_count
 )
-def test_a_record_reads_back(slots):
+def test_a_record_round_trips(slots):
     record = SlotRecord(
         marks={0: ("migrating", NODE), 16383: None},
         doubt={0: [b"", bytes(range(256))]},

@@ -1,4 +1,4 @@
-"""Any bus message, for the tests that try them all."""
+"""Hypothesis strategies that generate every kind of bus message."""
 
 from __future__ import annotations
 
@@ -13,7 +13,8 @@ hosts = st.text("abcdef0123456789.:-", max_size=60)
 ports = st.integers(0, 65535)
 u32 = st.integers(0, (1 << 32) - 1)
 u64 = st.integers(0, (1 << 64) - 1)
-# Drawn by its step, for hypothesis prints what it draws from, and Python refuses to print such numbers.
+# Large slot sets are generated from a step size, because Hypothesis prints the values that it samples from
+# and Python refuses to print such large integers.
 slots = st.sets(st.integers(0, slotset.SLOTS - 1), max_size=20).map(slotset.from_slots) | st.sampled_from(
     [1, 2, slotset.SLOTS]
 ).map(lambda step: slotset.from_slots(range(0, slotset.SLOTS, step)))
@@ -21,15 +22,15 @@ slots = st.sets(st.integers(0, slotset.SLOTS - 1), max_size=20).map(slotset.from
 members = st.builds(bus.MemberFact, ids, versions, hosts, ports, ports, hosts, st.booleans())
 claims = st.builds(bus.ClaimFact, ids, versions, versions, st.just("") | ids, slots)
 bitmaps = st.integers(0, 1 << 300)
-doubts = st.builds(bus.SuspectFact, ids, versions)
+suspects = st.builds(bus.SuspectFact, ids, versions)
 fails = st.builds(bus.FailFact, ids, versions, u32, u64, bitmaps)
-facts = members | claims | doubts | fails
-ballots = st.builds(bus.FailureReport, ids, versions, u32, u32)
-cuts = st.builds(bus.FailureReportGroup, bitmaps, st.lists(ballots, max_size=4).map(tuple))
+facts = members | claims | suspects | fails
+failure_reports = st.builds(bus.FailureReport, ids, versions, u32, u32)
+report_groups = st.builds(bus.FailureReportGroup, bitmaps, st.lists(failure_reports, max_size=4).map(tuple))
 rumors = st.builds(bus.Rumor, facts, u32, u64, st.just("") | ids)
 many_ids = st.lists(ids, max_size=4).map(tuple)
 sync_records = st.builds(bus.SyncRecord, ids, versions, versions, versions, many_ids)
-receipts = st.builds(bus.RumorAck, st.booleans(), u64)
+rumor_acks = st.builds(bus.RumorAck, st.booleans(), u64)
 
 publications = st.lists(
     st.builds(bus.Publication, st.binary(max_size=40), st.binary(max_size=2000)), max_size=4
@@ -43,7 +44,7 @@ messages: st.SearchStrategy[bus.Message] = st.one_of(
     st.builds(bus.ProbeRequest, ids, versions, ids),
     st.builds(bus.IndirectAck, ids, versions, ids),
     st.builds(bus.Rumors, ids, versions, u32, st.lists(rumors, max_size=4).map(tuple)),
-    st.builds(bus.RumorAcks, ids, versions, u32, u32, st.lists(receipts, max_size=4).map(tuple)),
+    st.builds(bus.RumorAcks, ids, versions, u32, u32, st.lists(rumor_acks, max_size=4).map(tuple)),
     st.builds(bus.RumorAcks, ids, versions, u32, u32, st.just(()), u64, versions),
     st.builds(bus.VoteRequest, ids, versions, versions, versions, slots, st.booleans()),
     st.builds(bus.Vote, ids, versions, versions, st.lists(sync_records, max_size=3).map(tuple), many_ids),
@@ -71,7 +72,7 @@ messages: st.SearchStrategy[bus.Message] = st.one_of(
     ),
     st.builds(bus.TakeOverRequest, ids, versions),
     st.builds(bus.PauseRequest, ids, versions),
-    st.builds(bus.FailureReports, ids, versions, u64, u32, st.lists(cuts, max_size=4).map(tuple)),
+    st.builds(bus.FailureReports, ids, versions, u64, u32, st.lists(report_groups, max_size=4).map(tuple)),
     st.builds(bus.PausedOffset, ids, versions, u64),
     st.builds(bus.Published, ids, versions, ids, versions, u64, publications, u64, ids),
     st.builds(bus.ShardBatch, ids, versions, ids, versions, u64, publications, u64, ids, u64, u32, u32),

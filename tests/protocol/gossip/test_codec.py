@@ -17,14 +17,14 @@ from tests.protocol.gossip.strategies import messages, rumors
 PROBE = bus.Probe("ab" * 20, 5, 1, 2, 3, 4)
 
 
-def resealed(frame: bytes) -> bytes:
-    """The frame with a checksum that fits, so that what lies behind the checksum is tried."""
+def with_checksum(frame: bytes) -> bytes:
+    """Returns the frame with a recomputed checksum, so that decoding gets past the checksum test."""
     crc = zlib.crc32(frame[22:], frame[3])
     return frame[:6] + struct.pack(">I12x", crc) + frame[22:]
 
 
 @given(messages)
-def test_what_is_encoded_is_decoded(message: bus.Message) -> None:
+def test_messages_round_trip(message: bus.Message) -> None:
     assert decode(encode(message)) == message
 
 
@@ -34,13 +34,13 @@ def test_the_length_is_known_without_encoding(message: bus.Message) -> None:
 
 
 @given(st.binary(max_size=300))
-def test_random_bytes_are_malformed_and_nothing_else(data: bytes) -> None:
+def test_random_bytes_raise_only_malformed_frame(data: bytes) -> None:
     with pytest.raises(MalformedFrame):
         decode(data)
 
 
 @given(messages, st.data())
-def test_a_frame_cut_short_is_malformed(message: bus.Message, data: st.DataObject) -> None:
+def test_a_truncated_frame_is_malformed(message: bus.Message, data: st.DataObject) -> None:
     frame = encode(message)
     with pytest.raises(MalformedFrame):
         decode(frame[: data.draw(st.integers(0, len(frame) - 1))])
@@ -49,23 +49,25 @@ def test_a_frame_cut_short_is_malformed(message: bus.Message, data: st.DataObjec
 @given(messages, st.data())
 def test_a_changed_byte_is_malformed(message: bus.Message, data: st.DataObject) -> None:
     frame = bytearray(encode(message))
-    place = data.draw(st.integers(0, len(frame) - 1))
-    frame[place] ^= data.draw(st.integers(1, 255))
+    offset = data.draw(st.integers(0, len(frame) - 1))
+    frame[offset] ^= data.draw(st.integers(1, 255))
     with pytest.raises(MalformedFrame):
         decode(bytes(frame))
 
 
 @settings(max_examples=300)
 @given(messages, st.data())
-def test_a_forged_body_is_read_or_malformed(message: bus.Message, data: st.DataObject) -> None:
+def test_a_corrupt_body_with_a_valid_checksum_decodes_or_is_malformed(
+    message: bus.Message, data: st.DataObject
+) -> None:
     frame = bytearray(encode(message))
     for _ in range(data.draw(st.integers(1, 4))):
         frame[data.draw(st.integers(3, len(frame) - 1))] = data.draw(st.integers(0, 255))
     with contextlib.suppress(MalformedFrame):
-        assert isinstance(decode(resealed(bytes(frame))), bus.Message)
+        assert isinstance(decode(with_checksum(bytes(frame))), bus.Message)
 
 
-def test_the_header_is_where_the_layout_says() -> None:
+def test_the_header_matches_the_documented_layout() -> None:
     frame = encode(PROBE)
     assert frame[:2] == b"SG"
     assert frame[2:4] == b"\x05\x03"
@@ -75,22 +77,22 @@ def test_the_header_is_where_the_layout_says() -> None:
     assert int.from_bytes(frame[46:54], "big") == PROBE.epoch
 
 
-@pytest.mark.parametrize(("place", "value"), [(0, 0x54), (2, 4), (2, 6), (5, 1)])
-def test_what_is_not_of_this_version_is_refused(place: int, value: int) -> None:
+@pytest.mark.parametrize(("offset", "value"), [(0, 0x54), (2, 4), (2, 6), (5, 1)])
+def test_a_modified_magic_version_or_flags_field_is_rejected(offset: int, value: int) -> None:
     frame = bytearray(encode(PROBE))
-    frame[place] = value
+    frame[offset] = value
     with pytest.raises(MalformedFrame):
-        decode(resealed(bytes(frame)))
+        decode(with_checksum(bytes(frame)))
 
 
-def test_an_epoch_that_would_leave_no_room_is_refused() -> None:
+def test_an_epoch_that_could_overflow_is_rejected() -> None:
     frame = bytearray(encode(PROBE))
     frame[46:54] = b"\xff" * 8
     with pytest.raises(MalformedFrame):
-        decode(resealed(bytes(frame)))
+        decode(with_checksum(bytes(frame)))
 
 
-def test_many_ranges_travel_as_a_bitmap() -> None:
+def test_many_slot_ranges_are_encoded_as_a_bitmap() -> None:
     every_second = slotset.from_slots(range(0, slotset.SLOTS, 2))
     claim = bus.ClaimFact("cd" * 20, 1, 1, "", every_second)
     message = bus.Update("ab" * 20, 1, claim)
@@ -105,13 +107,13 @@ def test_every_kind_has_a_layout_with_the_fields_of_its_class() -> None:
 
 
 @given(rumors)
-def test_the_room_of_a_rumor_is_known(rumor: bus.Rumor) -> None:
+def test_rumor_bytes_matches_the_encoded_size(rumor: bus.Rumor) -> None:
     with_one = encode(bus.Rumors("ab" * 20, 0, 1, (rumor,)))
     assert len(with_one) == codec.RUMORS_BYTES + codec.rumor_bytes(rumor)
 
 
 @given(st.lists(messages, max_size=5), st.integers(1, 200))
-def test_a_stream_gives_its_messages_however_it_is_cut(sent: list[bus.Message], size: int) -> None:
+def test_a_stream_decodes_the_same_for_any_chunk_size(sent: list[bus.Message], size: int) -> None:
     stream = b"".join(encode(message) for message in sent)
     decoder = StreamDecoder()
     got: list[bus.Message] = []
@@ -121,21 +123,21 @@ def test_a_stream_gives_its_messages_however_it_is_cut(sent: list[bus.Message], 
 
 
 @given(st.binary(min_size=54, max_size=200))
-def test_a_stream_of_anything_else_is_malformed(data: bytes) -> None:
+def test_a_stream_without_the_magic_is_malformed(data: bytes) -> None:
     with pytest.raises(MalformedFrame):
         StreamDecoder().feed(b"XX" + data)
 
 
-def test_a_frame_longer_than_a_frame_may_be_is_refused_before_it_is_read() -> None:
+def test_an_oversized_frame_is_rejected_from_its_header() -> None:
     header = bytearray(encode(PROBE)[:54])
     header[22:26] = (codec.FRAME_BYTES_MAX).to_bytes(4, "big")
     with pytest.raises(MalformedFrame):
         StreamDecoder().feed(bytes(header))
 
 
-@pytest.mark.parametrize(("places", "fits"), [(65536, True), (65537, False)])
-def test_a_list_of_members_has_an_end(places: int, fits: bool) -> None:
-    frame = encode(bus.FailureReports("ab" * 20, 0, 0, 0, (bus.FailureReportGroup(1 << places - 1, ()),)))
+@pytest.mark.parametrize(("members", "fits"), [(65536, True), (65537, False)])
+def test_the_member_bitmap_size_is_bounded(members: int, fits: bool) -> None:
+    frame = encode(bus.FailureReports("ab" * 20, 0, 0, 0, (bus.FailureReportGroup(1 << members - 1, ()),)))
     if fits:
         assert encode(decode(frame)) == frame
     else:

@@ -53,8 +53,8 @@ def test_added_fields_are_not_written_while_they_have_their_defaults():
 
 
 def test_known_facts_are_read_around_an_unknown_one():
-    doubt = bus.SuspectFact("cd" * 20, 7)
-    view = bus.View(SENDER, 5, (doubt, bus.UnknownFact(99, b"later"), doubt), 0, (), True, False)
+    suspect = bus.SuspectFact("cd" * 20, 7)
+    view = bus.View(SENDER, 5, (suspect, bus.UnknownFact(99, b"later"), suspect), 0, (), True, False)
     assert decode(encode(view)) == view
     assert encoded_bytes(view) == len(encode(view))
 

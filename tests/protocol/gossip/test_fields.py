@@ -31,7 +31,7 @@ def read(field: Field, data: bytes) -> object:
         (fields.facts({}, short_kinds=frozenset()), b"\x81\x00\x00\x00\x02a"),
     ],
 )
-def test_what_is_out_of_bounds_is_malformed(field: Field, data: bytes) -> None:
+def test_out_of_range_values_are_malformed(field: Field, data: bytes) -> None:
     with pytest.raises(MalformedFrame):
         read(field, data)
 

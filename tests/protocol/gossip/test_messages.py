@@ -6,7 +6,7 @@ from starling.protocol.gossip import messages as bus
 SENDER, SUBJECT = "ab" * 20, "cd" * 20
 
 
-def test_a_fact_is_known_by_its_kind_and_its_subject() -> None:
+def test_a_fact_key_is_its_kind_and_node_id() -> None:
     assert bus.fact_key(bus.SuspectFact("a" * 40, 1)) == (5, "a" * 40)
     assert bus.fact_key(bus.MemberFact("a" * 40, 1, "", 1, 2)) == (1, "a" * 40)
 

@@ -1,4 +1,4 @@
-"""Values of every kind that an RDB file can have, as bytes made by hand: type and content."""
+"""Handwritten RDB encodings of every value type, with the records that they decode to."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from tests.protocol.rdb.test_legacy import ziplist
 
 
 def string(data: bytes) -> bytes:
-    """A string with its length before it."""
+    """Encodes an RDB string with a two-byte length prefix."""
     return bytes((0x40 | len(data) >> 8, len(data) & 0xFF)) + data
 
 
@@ -48,4 +48,4 @@ EVERY_KIND: list[tuple[bytes, Record]] = [
         SortedSetRecord([(b"1", 2.0)], "listpack"),
     ),
 ]
-"""Streams are not among them: see test_streams."""
+"""(type byte and encoded value, expected record) pairs. Streams are covered in test_streams.py."""

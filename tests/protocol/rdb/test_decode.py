@@ -14,7 +14,7 @@ from tests.protocol.rdb.kinds import EVERY_KIND, string
 from tests.protocol.rdb.values import records
 
 
-def footed(body: bytes, version: int = 10) -> bytes:
+def with_footer(body: bytes, version: int = 10) -> bytes:
     data = body + version.to_bytes(2, "little")
     return data + crc64(data).to_bytes(8, "little")
 
@@ -26,8 +26,8 @@ def file(body: bytes, version: int = 10) -> bytes:
 
 @pytest.mark.parametrize(("body", "record"), EVERY_KIND)
 def test_every_kind_of_value(body: bytes, record: Record) -> None:
-    assert parse_payload(footed(body)) == record
-    assert parse_payload(footed(body, version=6)) == record
+    assert parse_payload(with_footer(body)) == record
+    assert parse_payload(with_footer(body, version=6)) == record
 
 
 @pytest.mark.parametrize(
@@ -58,34 +58,41 @@ def test_every_kind_of_value(body: bytes, record: Record) -> None:
 )
 def test_corrupt_payloads(body: bytes, reason: str) -> None:
     with pytest.raises(CorruptPayload, match=reason):
-        parse_payload(footed(body))
+        parse_payload(with_footer(body))
 
 
 def test_bad_footers() -> None:
-    good = footed(b"\x00\x01a")
-    for bad in (b"", good[:9], good[:-1], good[:-1] + b"\x00", b"\x01" + good[1:], footed(b"\x00\x01a", 11)):
+    good = with_footer(b"\x00\x01a")
+    for bad in (
+        b"",
+        good[:9],
+        good[:-1],
+        good[:-1] + b"\x00",
+        b"\x01" + good[1:],
+        with_footer(b"\x00\x01a", 11),
+    ):
         with pytest.raises(BadFooter):
             parse_payload(bad)
 
 
 @given(records, st.integers(0, 100_000), st.integers(0, 255))
-def test_a_changed_value_is_refused_or_read(record: Record, place: int, byte: int) -> None:
+def test_a_corrupted_value_is_rejected_or_decoded(record: Record, offset: int, byte: int) -> None:
     body = bytearray(dump_payload(record)[:-10])
-    body[place % len(body)] = byte
+    body[offset % len(body)] = byte
     with suppress(CorruptPayload):
-        assert parse_payload(footed(bytes(body))) is not None
+        assert parse_payload(with_footer(bytes(body))) is not None
 
 
 @given(st.binary(max_size=300))
 def test_garbage_is_refused_or_read(body: bytes) -> None:
     with suppress(CorruptPayload):
-        assert parse_payload(footed(body)) is not None
+        assert parse_payload(with_footer(body)) is not None
     with suppress(CorruptFile):
         assert isinstance(list(decode_file(file(body))), list)
 
 
 @given(records)
-def test_a_cut_file_is_refused(record: Record) -> None:
+def test_a_truncated_file_is_rejected(record: Record) -> None:
     database = DatabaseRecord(0, 1, 0, [KeyRecord(0, b"key", record)])
     data = b"".join(encode_file([database], {b"a": b"b"}))
     for size in {*range(40), *range(len(data) - 20, len(data))} & set(range(len(data))):
@@ -100,7 +107,7 @@ def test_files_of_older_versions() -> None:
         assert list(decode_file(file(body, version))) == keys
 
 
-def test_empty_collections_are_left_out() -> None:
+def test_empty_collections_are_skipped() -> None:
     assert list(decode_file(file(b"\x01\x01a\x00\x00\x01b\x01c"))) == [KeyRecord(0, b"b", b"c")]
 
 
@@ -122,11 +129,11 @@ def test_empty_collections_are_left_out() -> None:
         (file(b"\x00\x01a\x01b")[:-3], 15, "unexpected end"),
     ],
 )
-def test_corrupt_files_say_where_and_why(data: bytes, offset: int, reason: str) -> None:
+def test_corrupt_files_report_offset_and_reason(data: bytes, offset: int, reason: str) -> None:
     with pytest.raises(CorruptFile, match=reason) as caught:
         list(decode_file(data, 16))
     assert caught.value.offset == offset
 
 
-def test_bytes_behind_a_value_are_passed_over() -> None:
-    assert parse_payload(footed(b"\x00\x01ab")) == parse_payload(footed(b"\x00\x01a"))
+def test_trailing_bytes_after_a_value_are_ignored() -> None:
+    assert parse_payload(with_footer(b"\x00\x01ab")) == parse_payload(with_footer(b"\x00\x01a"))

@@ -19,7 +19,7 @@ from tests.support.oracle import Oracle
 
 
 @given(records)
-def test_payloads_there_and_back(record: Record) -> None:
+def test_payloads_round_trip(record: Record) -> None:
     assert parse_payload(dump_payload(record)) == record
     assert parse_payload(dump_payload(record, compress=False)) == record
 
@@ -27,7 +27,7 @@ def test_payloads_there_and_back(record: Record) -> None:
 @pytest.mark.parity
 @settings(max_examples=150)
 @given(record=packed)
-def test_payloads_are_those_of_redis(oracle: Oracle, record: Record) -> None:
+def test_payloads_are_identical_to_redis(oracle: Oracle, record: Record) -> None:
     for command in commands(b"k", record):
         oracle.call(*command)
     payload = oracle.call("DUMP", "k").text
@@ -37,7 +37,7 @@ def test_payloads_are_those_of_redis(oracle: Oracle, record: Record) -> None:
 
 
 @pytest.mark.parity
-def test_large_values_are_those_of_redis(oracle: Oracle) -> None:
+def test_large_payloads_are_identical_to_redis(oracle: Oracle) -> None:
     large: list[Record] = [
         ListRecord([b"item:%d" % number for number in range(5000)]),
         ListRecord([b"a" * 9000, b"b", b"c" * 8180, b"d" * 20_000, b"e"]),
@@ -67,7 +67,7 @@ def test_scores_in_listpacks(score: float, text: bytes) -> None:
     assert score_text(score) == text
 
 
-def test_files_there_and_back() -> None:
+def test_files_round_trip() -> None:
     keys = [
         KeyRecord(0, b"a", b"1"),
         KeyRecord(0, b"b", ListRecord([b"x"]), expire_ms=1_700_000_000_123),
@@ -100,9 +100,10 @@ def test_a_file_without_checksum_ends_in_zeros() -> None:
     assert list(decode_file(data)) == []
 
 
-def test_a_hash_with_ends_has_the_form_of_redis_7_4() -> None:
-    """The first end in 8 bytes, the number of fields, and before each field how much later it ends plus 1, 0
-    for never. The version is 12, so that an older server refuses the payload."""
+def test_a_hash_with_field_ttls_uses_the_format_of_redis_7_4() -> None:
+    """The format is the earliest expiry (8 bytes), the field count, and before each field its expiry's offset
+    from the earliest plus 1, or 0 for no TTL. The version is 12, so an older server rejects it.
+    """
     record = HashRecord({b"a": b"x", b"b": b"y", b"c": b"z"}, "listpackex", {b"b": 1000, b"c": 1010})
     payload = dump_payload(record)
     assert (
@@ -116,6 +117,6 @@ def test_a_hash_with_ends_has_the_form_of_redis_7_4() -> None:
     assert read.expiries == record.expiries
 
 
-def test_a_hash_that_has_no_ends_any_more_is_written_as_a_plain_one() -> None:
+def test_a_hash_with_no_ttls_left_is_written_as_a_plain_hash() -> None:
     plain = dump_payload(HashRecord({b"a": b"x"}, "listpack"))
     assert dump_payload(HashRecord({b"a": b"x"}, "listpackex", {})) == plain

@@ -28,7 +28,7 @@ def written(values: list[Record]) -> bytes:
     return b"".join(encode_file([DatabaseRecord(3, len(keys), 0, keys)], {b"name": b"text"}))
 
 
-def in_pieces(data: bytes, size: int) -> tuple[list[FilePart], FileReader]:
+def in_chunks(data: bytes, size: int) -> tuple[list[FilePart], FileReader]:
     reader = FileReader()
     found: list[FilePart] = []
     for start in range(0, len(data), size):
@@ -39,22 +39,22 @@ def in_pieces(data: bytes, size: int) -> tuple[list[FilePart], FileReader]:
 
 
 @given(st.lists(records | nodes().map(record), max_size=3), st.integers(1, 70))
-def test_pieces_of_any_size_say_the_same_as_the_whole(values: list[Record], size: int) -> None:
+def test_any_chunk_size_gives_the_same_records(values: list[Record], size: int) -> None:
     data = written(values)
-    found, reader = in_pieces(data, size)
+    found, reader = in_chunks(data, size)
     assert found == list(decode_file(data))
     assert reader.is_done
     assert reader.offset == len(data)
 
 
-def test_a_cut_between_any_two_bytes_says_the_same_as_the_whole() -> None:
-    """The pieces of a disk or a socket end anywhere, also behind a number of things that are to follow."""
+def test_splitting_at_any_byte_gives_the_same_records() -> None:
+    """A read from a disk or socket can end anywhere, even between an item count and its items."""
     node = StreamNode(5, (b"name",))
     for id_ in range(5, 12):
         node.append(id_, (b"name", b"%d" % id_))
-    ends = HashRecord({b"f": b"g", b"h": b"i"}, "hashtable", {b"f": 2_000_000_000_000})
+    expiring = HashRecord({b"f": b"g", b"h": b"i"}, "hashtable", {b"f": 2_000_000_000_000})
     bodies = [body for body, _ in EVERY_KIND]
-    bodies += [dump_payload(value)[:-10] for value in (record(node), ends)]
+    bodies += [dump_payload(value)[:-10] for value in (record(node), expiring)]
     keys = [body[:1] + b"\xc0" + bytes((number,)) + body[1:] for number, body in enumerate(bodies)]
     data = file(b"".join(keys))
     parts = list(decode_file(data))
@@ -69,7 +69,7 @@ def test_a_cut_between_any_two_bytes_says_the_same_as_the_whole() -> None:
         assert reader.is_done
 
 
-def test_what_is_whole_is_handed_out_before_the_end() -> None:
+def test_complete_records_are_yielded_before_the_file_ends() -> None:
     data = written([b"a" * 50, b"b" * 50])
     reader = FileReader()
     reader.feed(data[: data.index(b"key:1") + 8])
@@ -77,7 +77,7 @@ def test_what_is_whole_is_handed_out_before_the_end() -> None:
     assert not reader.is_done
 
 
-def test_a_large_value_is_not_tried_with_every_piece() -> None:
+def test_a_large_value_is_not_reparsed_for_every_chunk() -> None:
     tries = 0
 
     class Counting(FileReader):
@@ -103,22 +103,22 @@ def test_a_large_value_is_not_tried_with_every_piece() -> None:
     assert tries < 30
 
 
-def test_what_follows_the_file_is_kept() -> None:
+def test_bytes_after_the_file_are_kept() -> None:
     data = written([b"v"])
     with pytest.raises(BytesLeftOver) as caught:
         list(decode_file(data + b"*1\r\n"))
     assert caught.value.offset == len(data)
-    _, reader = in_pieces(data + b"*1\r\n" + b"$4\r\nPING\r\n", 16)
+    _, reader = in_chunks(data + b"*1\r\n" + b"$4\r\nPING\r\n", 16)
     assert reader.rest() == b"*1\r\n$4\r\nPING\r\n"
     assert reader.offset == len(data)
 
 
 @pytest.mark.parametrize("size", [1, 7, 1000])
-def test_a_cut_file_is_refused_only_when_nothing_more_comes(size: int) -> None:
+def test_a_truncated_file_is_rejected_at_the_end_of_input(size: int) -> None:
     data = written([b"value", b"other"])
     for end in range(len(data)):
         with pytest.raises(CorruptFile):
-            in_pieces(data[:end], size)
+            in_chunks(data[:end], size)
 
 
 @pytest.mark.parametrize("size", [1, 7, 1000])
@@ -128,10 +128,10 @@ def test_every_flipped_byte_of_a_plain_file_is_found(size: int) -> None:
         bad = bytearray(data)
         bad[at] ^= 0x20
         with pytest.raises(CorruptFile):
-            in_pieces(bytes(bad), size)
+            in_chunks(bytes(bad), size)
 
 
-def test_what_comes_while_parts_are_taken_still_counts() -> None:
+def test_data_fed_during_iteration_is_not_lost() -> None:
     data = written([b"a" * 50, b"b" * 50])
     cut = data.index(b"key:1") + 8
     reader = FileReader()

@@ -1,4 +1,4 @@
-"""What FUNCTION DUMP gives is compared with a real server's in tests/parity/test_scripting.py."""
+"""Tests for FUNCTION DUMP payloads. The parity tests compare them with those of redis-server."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from starling.protocol.rdb.functions import dump_functions, parse_functions
 from starling.protocol.rdb.records import BadFooter, CorruptPayload
 
 
-def test_what_is_dumped_is_read() -> None:
+def test_libraries_round_trip() -> None:
     libraries = [b"#!lua name=a", b"x" * 5000, b""]
     for compress in (True, False):
         assert parse_functions(dump_functions(libraries, compress=compress)) == libraries

@@ -49,9 +49,9 @@ def test_zipmaps() -> None:
 
 
 @given(st.lists(st.sampled_from(sorted(ENTRIES)), max_size=5), st.integers(0, 10_000), st.integers(0, 255))
-def test_a_changed_ziplist_is_refused_or_read(entries: list[str], place: int, byte: int) -> None:
+def test_a_corrupted_ziplist_is_rejected_or_decoded(entries: list[str], offset: int, byte: int) -> None:
     data = bytearray(ziplist(entries))
-    data[place % len(data)] = byte
+    data[offset % len(data)] = byte
     with suppress(CorruptPayload):
         assert isinstance(read_ziplist(bytes(data)), list)
 

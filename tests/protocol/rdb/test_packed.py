@@ -21,7 +21,7 @@ items = st.lists(st.binary(max_size=100) | integers.map(lambda value: b"%d" % va
 
 
 @given(items)
-def test_listpacks_there_and_back(values: list[bytes]) -> None:
+def test_listpacks_round_trip(values: list[bytes]) -> None:
     assert read_listpack(write_listpack(values)) == values
 
 
@@ -32,12 +32,12 @@ def test_integers_are_packed_like_their_texts(value: int) -> None:
 
 
 @given(st.binary(max_size=25) | integers.map(lambda value: b"%d" % value) | st.integers(0, 20000).map(bytes))
-def test_sizes_without_packing(item: bytes) -> None:
+def test_item_sizes_are_computed_without_encoding(item: bytes) -> None:
     assert listpack_item_bytes(item) == len(listpack_item(item))
 
 
 @pytest.mark.parametrize("size", [63, 64, 126, 127, 128, 4095, 4096, 16380, 16384, 2097140, 2097160])
-def test_long_items_there_and_back(size: int) -> None:
+def test_long_items_round_trip(size: int) -> None:
     assert read_listpack(write_listpack([b"x" * size, b"1"])) == [b"x" * size, b"1"]
 
 
@@ -61,13 +61,13 @@ def test_items_as_redis_packs_them(item: bytes, packed: str) -> None:
     assert listpack_item(item).hex() == packed
 
 
-def test_more_items_than_the_count_can_say() -> None:
+def test_more_items_than_the_16_bit_count_holds() -> None:
     values = [b"1"] * 70_000
     assert read_listpack(write_listpack(values)) == values
 
 
 @given(st.sets(integers, min_size=1))
-def test_intsets_there_and_back(members: set[int]) -> None:
+def test_intsets_round_trip(members: set[int]) -> None:
     assert list(map(int, read_intset(write_intset(members)))) == sorted(members)
 
 
@@ -78,9 +78,9 @@ def test_intsets_are_as_narrow_as_they_can_be() -> None:
 
 
 @given(items, st.integers(0, 10_000), st.integers(0, 255))
-def test_a_changed_listpack_is_refused_or_read(values: list[bytes], place: int, byte: int) -> None:
+def test_a_corrupted_listpack_is_rejected_or_decoded(values: list[bytes], offset: int, byte: int) -> None:
     data = bytearray(write_listpack(values))
-    data[place % len(data)] = byte
+    data[offset % len(data)] = byte
     with suppress(CorruptPayload):
         assert isinstance(read_listpack(bytes(data)), list)
 

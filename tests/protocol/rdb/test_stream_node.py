@@ -11,13 +11,13 @@ from starling.protocol.stream_id import format_id
 
 halves = st.one_of(st.integers(0, 200), st.integers(0, (1 << 64) - 1))
 ids = st.tuples(halves, halves).map(lambda pair: pair[0] << 64 | pair[1])
-words = st.one_of(
+strings = st.one_of(
     st.binary(max_size=5), st.integers(-(1 << 63), (1 << 63) - 1).map(lambda value: b"%d" % value),
     st.integers(0, 5000).map(lambda size: b"x" * size),
 )  # fmt: skip
 names = st.sampled_from([(b"f",), (b"g",), (b"f", b"g"), (b"17", b""), tuple(b"%d" % at for at in range(70))])
 
-TELLING = (
+BOUNDARY_BYTES = (
     0,
     1,
     2,
@@ -39,66 +39,68 @@ TELLING = (
     0xF5,
     0xFF,
 )
-"""Bytes with which an item may begin, at the edges of their meanings."""
+"""First bytes of listpack items that lie at the boundaries between encodings."""
 
 Entries = list[tuple[int, tuple[bytes, ...]]]
 
 
 @st.composite
 def nodes(draw: st.DrawFn) -> StreamNode:
-    """With entries that have the first one's fields and others, and with deleted ones, but not the first."""
-    places = sorted(draw(st.sets(ids, min_size=1, max_size=150 if draw(st.booleans()) else 8)))
-    word, odd = draw(words), draw(st.integers(0, 1))
-    node = StreamNode(places[0], draw(names))
-    for at, id_ in enumerate(places):
+    """Generates nodes with varying field names, in which any entry but the first may be deleted."""
+    sorted_ids = sorted(draw(st.sets(ids, min_size=1, max_size=150 if draw(st.booleans()) else 8)))
+    string, odd = draw(strings), draw(st.integers(0, 1))
+    node = StreamNode(sorted_ids[0], draw(names))
+    for at, id_ in enumerate(sorted_ids):
         fields = node.names if at % 3 == 0 else draw(names)
-        node.append(id_, tuple(part for name in fields for part in (name, word)), bool(at) and at % 2 == odd)
+        node.append(
+            id_, tuple(part for name in fields for part in (name, string)), bool(at) and at % 2 == odd
+        )
     return node
 
 
-def fills(node: StreamNode, packed: bytes) -> bool:
-    """Whether the node knows how large it is as a listpack."""
+def knows_its_size(node: StreamNode, packed: bytes) -> bool:
+    """Returns whether the size that the node computes for itself equals that of its listpack."""
     return node.fits(7, len(packed) + 8) and not node.fits(7, len(packed) + 7)
 
 
 @settings(max_examples=60)
 @given(nodes())
-def test_as_a_listpack_and_back(node: StreamNode) -> None:
+def test_nodes_round_trip_through_a_listpack(node: StreamNode) -> None:
     packed = node.pack()
-    assert fills(node, packed)
+    assert knows_its_size(node, packed)
     assert packed == write_listpack(read_listpack(packed))
-    twin = unpack_node(node.first_id, packed)
-    assert twin == node
-    assert [*twin.entries()] == [*node.entries()]
-    assert (twin.names, twin.count, twin.live_count) == (node.names, node.count, node.live_count)
+    copy = unpack_node(node.first_id, packed)
+    assert copy == node
+    assert [*copy.entries()] == [*node.entries()]
+    assert (copy.names, copy.count, copy.live_count) == (node.names, node.count, node.live_count)
 
 
 @pytest.mark.parametrize(
-    "word",
+    "string",
     [b"", b"-", b"-0", b"0", b"00", b"07", b"+1", b"1 ", b"127", b"128", b"-1", b"4095", b"4096", b"-4096",
      b"-4097", *(b"%d" % (sign * ((1 << bits) - less)) for bits in (15, 23, 31, 63, 64) for sign in (1, -1)
                  for less in (0, 1, -1)),
      *(b"x" * size for size in (63, 64, 126, 127, 4095, 4096, 16380, 16381, 16382, 2097150))],
 )  # fmt: skip
-def test_every_kind_of_item(word: bytes) -> None:
-    node = StreamNode(1, (word,))
-    node.append(1, (word, word))
-    node.append(2, (word, b"v"))
-    assert node.pack().count(listpack_item(word)) >= 2
-    assert [*node.entries()] == [(1, (word, word)), (2, (word, b"v"))]
-    assert [*node.entries(reverse=True)] == [(2, (word, b"v")), (1, (word, word))]
+def test_every_kind_of_item(string: bytes) -> None:
+    node = StreamNode(1, (string,))
+    node.append(1, (string, string))
+    node.append(2, (string, b"v"))
+    assert node.pack().count(listpack_item(string)) >= 2
+    assert [*node.entries()] == [(1, (string, string)), (2, (string, b"v"))]
+    assert [*node.entries(reverse=True)] == [(2, (string, b"v")), (1, (string, string))]
 
 
 @given(st.lists(st.tuples(st.sampled_from(["add", "delete", "trim"]), st.integers(1, 9)), max_size=40))
-def test_against_a_plain_list(script: list[tuple[str, int]]) -> None:
+def test_random_operations_match_a_list(script: list[tuple[str, int]]) -> None:
     node, model, last_id = StreamNode(0, (b"f",)), Entries(), 0
-    for at, (what, number) in enumerate(script):
-        if what == "add":
+    for at, (operation, number) in enumerate(script):
+        if operation == "add":
             last_id += number
             items = (b"f", b"%d" % at) if number % 2 else (b"g", b"v", b"h", b"%d" % at)
             node.append(last_id, items)
             model.append((last_id, items))
-        elif what == "delete":
+        elif operation == "delete":
             assert node.delete(number) == (number in dict(model))
             model = [entry for entry in model if entry[0] != number]
         else:
@@ -110,10 +112,10 @@ def test_against_a_plain_list(script: list[tuple[str, int]]) -> None:
         assert [*node.entries(3, 12, reverse=True)] == [e for e in reversed(model) if 3 <= e[0] <= 12]
         ends = [model[0][0], model[-1][0]] if model else [0, 0]
         assert [node.outermost_id(last) for last in (False, True)] == ends
-        shown = [[format_id(id_), [*items]] for id_, items in reversed(model) if id_ <= 12]
-        assert node.range_reply(0, 12, 2, True) == shown[:2]
+        expected = [[format_id(id_), [*items]] for id_, items in reversed(model) if id_ <= 12]
+        assert node.range_reply(0, 12, 2, True) == expected[:2]
         assert len(model) == node.live_count == node.count - len([*node.entries(deleted=True)])
-        assert fills(node, node.pack())
+        assert knows_its_size(node, node.pack())
         assert not node.count or node.last_id == last_id
 
 
@@ -130,26 +132,28 @@ def test_ids_that_do_not_ascend() -> None:
 def test_a_copy_is_independent() -> None:
     node = StreamNode(1, (b"f",))
     node.append(1, (b"f", b"a"))
-    twin = node.copy()
-    assert twin == node
-    twin.append(2, (b"f", b"b"))
+    copy = node.copy()
+    assert copy == node
+    copy.append(2, (b"f", b"b"))
     node.delete(1)
-    assert ([id_ for id_, _ in twin.entries()], node.live_count) == ([1, 2], 0)
+    assert ([id_ for id_, _ in copy.entries()], node.live_count) == ([1, 2], 0)
 
 
 def content(node: StreamNode) -> object:
     return node.entries(), node.entries(deleted=True), node.names, node.last_id, node.live_count
 
 
-def test_a_damaged_listpack_is_refused_or_read_the_same_way_by_both_readers() -> None:
-    """adopt() looks at bytes in C; what it does not take goes through the reader of any listpack."""
+def test_both_readers_agree_on_corrupted_listpacks() -> None:
+    """Any listpack that the C validator in adopt() accepts must decode the same in the general reader."""
     node = StreamNode(5, (b"f", b"17"))
     for at in range(4):
         node.append(5 + at, (b"f", b"%d" % at, b"17" if at % 2 else b"g", b"x" * 70), at == 2)
     packed = node.pack()
     broken = [packed[:end] for end in range(len(packed))]
     broken += [
-        packed[:at] + bytes((byte,)) + packed[at + 1 :] for at in range(len(packed)) for byte in TELLING
+        packed[:at] + bytes((byte,)) + packed[at + 1 :]
+        for at in range(len(packed))
+        for byte in BOUNDARY_BYTES
     ]
     taken = 0
     for data in broken:

@@ -36,7 +36,7 @@ def record(node: StreamNode) -> StreamRecord:
 
 @settings(max_examples=40)
 @given(nodes())
-def test_records_there_and_back(node: StreamNode) -> None:
+def test_records_round_trip(node: StreamNode) -> None:
     assert parse_payload(dump_payload(record(node))) == record(node)
 
 
@@ -45,8 +45,8 @@ def test_an_empty_stream_is_a_value() -> None:
     assert parse_payload(dump_payload(empty)) == empty
 
 
-def sealed(kind: int, body: bytes) -> bytes:
-    """A payload of this content."""
+def with_footer(kind: int, body: bytes) -> bytes:
+    """Returns a DUMP payload with this type and body, and a valid footer."""
     whole = bytes((kind,)) + body + RDB_VERSION.to_bytes(2, "little")
     return whole + crc64(whole).to_bytes(8, "little")
 
@@ -59,12 +59,12 @@ HEAD = (
 
 def test_a_stream_of_redis_5() -> None:
     group = b"\x01\x01g\x01\x00" + b"\x00" + b"\x00"
-    read = parse_payload(sealed(codes.STREAM_LISTPACKS, HEAD + group))
+    read = parse_payload(with_footer(codes.STREAM_LISTPACKS, HEAD + group))
     assert isinstance(read, StreamRecord)
     assert (read.first_id, read.entries_added, read.counts_reads) == (1 << 64, 1, False)
 
 
-def test_a_consumer_of_redis_7_2_says_when_it_was_active() -> None:
+def test_the_active_time_of_a_redis_7_2_consumer_is_skipped() -> None:
     rest = (
         b"\x01\x00\x00\x00\x01"
         + b"\x01\x01g\x01\x00\x01"
@@ -74,7 +74,7 @@ def test_a_consumer_of_redis_7_2_says_when_it_was_active() -> None:
         + bytes(15)
         + b"\x00"
     )
-    read = parse_payload(sealed(codes.STREAM_LISTPACKS_3, HEAD + rest))
+    read = parse_payload(with_footer(codes.STREAM_LISTPACKS_3, HEAD + rest))
     assert isinstance(read, StreamRecord)
     [group] = read.groups
     assert group.consumers == [StreamConsumerRecord(b"c", 5, [])]
@@ -86,7 +86,7 @@ def test_a_consumer_of_redis_7_2_says_when_it_was_active() -> None:
      "1 0 1 f 0 2 0 0 v 5", "1 0 1 f 0 2 0 0", "0 0 1 f 0 2 0 0 v 4", "1 0 1 f 0 0 0 0 2 g v 4",
      "1 0 1 f 0 2 0 0 v 4 9"],
 )  # fmt: skip
-def test_nodes_that_do_not_hold_together(items: str) -> None:
+def test_inconsistent_nodes_are_rejected(items: str) -> None:
     with pytest.raises(CorruptPayload):
         unpack_node(1, join_listpack(list(map(listpack_item, items.encode().split()))))
 
@@ -107,12 +107,12 @@ NODE_AND_LENGTH = HEAD + b"\x01\x00\x00\x00\x01"
         NODE_AND_LENGTH + b"\x01\x01g\x01\x00\x01\x00\x02" + (b"\x01c" + bytes(8) + b"\x00") * 2,
     ],
 )
-def test_streams_that_do_not_hold_together(body: bytes) -> None:
+def test_inconsistent_streams_are_rejected(body: bytes) -> None:
     with pytest.raises(CorruptPayload):
-        parse_payload(sealed(codes.STREAM_LISTPACKS_2, body))
+        parse_payload(with_footer(codes.STREAM_LISTPACKS_2, body))
 
 
-def test_a_flipped_byte_or_a_cut_is_refused_or_read_and_nothing_else() -> None:
+def test_corruption_raises_only_corrupt_payload() -> None:
     node = StreamNode(5, (b"f", b"17"))
     for at in range(5):
         node.append(5 + at, (b"f", b"%d" % at, b"17" if at % 2 else b"g", b"text"), deleted=at == 2)
@@ -125,7 +125,7 @@ def test_a_flipped_byte_or_a_cut_is_refused_or_read_and_nothing_else() -> None:
     ]
     for body in broken:
         with suppress(CorruptPayload):
-            read = parse_payload(sealed(codes.STREAM_LISTPACKS_2, body))
+            read = parse_payload(with_footer(codes.STREAM_LISTPACKS_2, body))
             assert isinstance(read, StreamRecord)
             dump_payload(read)
 
@@ -133,7 +133,7 @@ def test_a_flipped_byte_or_a_cut_is_refused_or_read_and_nothing_else() -> None:
 @pytest.mark.parity
 @settings(max_examples=20)
 @given(nodes())
-def test_redis_takes_our_payloads_and_gives_them_back(oracle: Oracle, node: StreamNode) -> None:
+def test_redis_restores_and_dumps_our_payloads_unchanged(oracle: Oracle, node: StreamNode) -> None:
     payload = dump_payload(record(node))
     oracle.call("DEL", "s")
     assert oracle.call("RESTORE", "s", 0, payload).text == b"OK"

@@ -1,4 +1,4 @@
-"""Records of all kinds and sizes, for the tests of this folder."""
+"""Hypothesis strategies that generate RDB records of all types and sizes."""
 
 from __future__ import annotations
 
@@ -14,12 +14,12 @@ from starling.protocol.rdb.records import (
 )
 
 integers = st.one_of(*(st.integers(-(1 << bits), (1 << bits) - 1) for bits in (7, 12, 15, 23, 31, 63)))
-words = st.one_of(
+elements = st.one_of(
     integers.map(lambda value: b"%d" % value),
     st.binary(max_size=64),
     st.lists(st.sampled_from([b"ab", b"\x00", b"hello "]), max_size=10).map(b"".join),
 )
-texts = words | st.tuples(words, st.integers(0, 3000)).map(lambda pair: (pair[0] * pair[1])[:20_000])
+texts = elements | st.tuples(elements, st.integers(0, 3000)).map(lambda pair: (pair[0] * pair[1])[:20_000])
 scores = st.floats(allow_nan=False) | st.integers(-(1 << 53), 1 << 53).map(float)
 
 strings = texts
@@ -27,7 +27,7 @@ lists = st.builds(ListRecord, st.lists(texts, min_size=1, max_size=30))
 intsets = st.sets(integers, min_size=1).map(
     lambda members: SetRecord([b"%d" % member for member in sorted(members)], "intset")
 )
-hashes = st.dictionaries(words, words, min_size=1, max_size=60).map(
+hashes = st.dictionaries(elements, elements, min_size=1, max_size=60).map(
     lambda fields: HashRecord(fields, "listpack")
 )
 
@@ -36,13 +36,13 @@ def _ordered(members: dict[bytes, float]) -> SortedSetRecord:
     return SortedSetRecord(sorted(members.items(), key=lambda pair: (pair[1], pair[0])), "listpack")
 
 
-sorted_sets = st.dictionaries(words, scores, min_size=1, max_size=60).map(_ordered)
+sorted_sets = st.dictionaries(elements, scores, min_size=1, max_size=60).map(_ordered)
 
 packed = st.one_of(strings, lists, intsets, hashes, sorted_sets)
 
 
 def unpacked(record: Record) -> Record:
-    """The same, in the encoding for large collections."""
+    """Returns the same content in the encoding for large collections (hashtable or skiplist)."""
     match record:
         case SetRecord(members):
             return SetRecord(members, "hashtable")
@@ -57,7 +57,7 @@ records = packed | packed.map(unpacked)
 
 
 def commands(key: bytes, record: Record) -> list[list[bytes]]:
-    """What makes this value on a real server."""
+    """Returns the commands that create this value on a real Redis server."""
     match record:
         case bytes(value):
             return [[b"SET", key, value]]
@@ -66,9 +66,9 @@ def commands(key: bytes, record: Record) -> list[list[bytes]]:
         case SetRecord(members):
             return [[b"SADD", key, *members]]
         case HashRecord(fields):
-            return [[b"HSET", key, *(word for pair in fields.items() for word in pair)]]
+            return [[b"HSET", key, *(arg for pair in fields.items() for arg in pair)]]
         case SortedSetRecord(pairs):
-            return [[b"ZADD", key, *(word for member, score in pairs for word in (b"%.17g" % score, member))]]
+            return [[b"ZADD", key, *(arg for member, score in pairs for arg in (b"%.17g" % score, member))]]
         case StreamRecord(nodes):
             entries = (entry for node in nodes for entry in node.entries())
             return [[b"XADD", key, b"%d-%d" % divmod(id_, 1 << 64), *items] for id_, items in entries]

@@ -1,4 +1,4 @@
-"""The twin of protocol/resp/fast_reader.py, in the form that runs."""
+"""Tests for the fast request parser, in whichever build is running."""
 
 from __future__ import annotations
 
@@ -19,17 +19,17 @@ def read(data: bytes) -> tuple[list[list[bytes]], int]:
 
 
 @given(st.lists(st.lists(st.binary(max_size=20), min_size=1, max_size=4), max_size=6), st.integers(0, 200))
-def test_it_takes_whole_requests_and_nothing_behind_them(argvs: list[list[bytes]], cut: int) -> None:
+def test_only_complete_requests_are_consumed(argvs: list[list[bytes]], cut: int) -> None:
     data = b"".join(map(encode_command, argvs))[:cut]
     found, taken = read(data)
     assert found == argvs[: len(found)]
     assert taken == sum(len(encode_command(argv)) for argv in found)
 
 
-def test_plain_requests_are_all_taken() -> None:
-    words = [[b"SET", b"key", b"x" * 4000], [b"GET", b""], [b"MGET", *[b"k"] * 1023]]
-    data = b"".join(map(encode_command, words))
-    assert read(data) == (words, len(data))
+def test_all_canonical_requests_are_consumed() -> None:
+    requests = [[b"SET", b"key", b"x" * 4000], [b"GET", b""], [b"MGET", *[b"k"] * 1023]]
+    data = b"".join(map(encode_command, requests))
+    assert read(data) == (requests, len(data))
     assert read(b"") == ([], 0)
 
 
@@ -53,14 +53,14 @@ def test_plain_requests_are_all_taken() -> None:
         b"*",
     ],
 )
-def test_what_is_not_plain_is_left(odd: bytes) -> None:
+def test_non_canonical_input_is_left_for_the_general_parser(odd: bytes) -> None:
     assert read(PING + odd) == ([[b"PING"]], len(PING))
 
 
-def test_what_has_come_often_is_not_taken_for_something_else_of_its_size() -> None:
+def test_a_cached_layout_is_not_applied_to_another_request_of_the_same_size() -> None:
     for _ in range(LEARNT_EVERY):
         read(encode_command([b"SET", b"ab", b"cd"]) + PING)
-    # The first is plain to the interpreted form only by its layout.
+    # The first request has CRLF in an argument, so the pure-Python parser accepts it only through the layout.
     for argv in ([b"SET", b"\r\n", b"$2"], [b"SET", b"a", b"bcd"], [b"GET", b"123456789"]):
         data = encode_command(argv) + PING
         assert read(data) == ([argv, [b"PING"]], len(data))

@@ -6,7 +6,7 @@ from starling.protocol.resp.inline import split_args
 
 
 @pytest.mark.parametrize(
-    ("line", "words"),
+    ("line", "args"),
     [
         (b"", []),
         (b" \t\r", []),
@@ -21,8 +21,8 @@ from starling.protocol.resp.inline import split_args
         (b"\xff\xfe", [b"\xff\xfe"]),
     ],
 )
-def test_words(line: bytes, words: list[bytes]) -> None:
-    assert split_args(line) == words
+def test_lines_are_split_into_arguments(line: bytes, args: list[bytes]) -> None:
+    assert split_args(line) == args
 
 
 @pytest.mark.parametrize("line", [b'"', b"'", b'"a', b"a'b", b'"a"b', b"'a'b", b'"a\\', b'"a\\"', b"'a\\'"])
@@ -31,12 +31,12 @@ def test_unbalanced_quotes(line: bytes) -> None:
 
 
 @given(st.lists(st.binary()))
-def test_everything_can_be_quoted(words: list[bytes]) -> None:
-    quoted = [b'"%b"' % b"".join(b"\\x%02x" % byte for byte in word) for word in words]
-    assert split_args(b" ".join(quoted)) == words
+def test_everything_can_be_quoted(args: list[bytes]) -> None:
+    quoted = [b'"%b"' % b"".join(b"\\x%02x" % byte for byte in arg) for arg in args]
+    assert split_args(b" ".join(quoted)) == args
 
 
 @given(st.text(alphabet="ab\\\"' x4", max_size=60))
 def test_never_fails(line: str) -> None:
-    words = split_args(line.encode())
-    assert words is None or all(isinstance(word, bytes) for word in words)
+    args = split_args(line.encode())
+    assert args is None or all(isinstance(arg, bytes) for arg in args)

@@ -1,4 +1,4 @@
-"""The twin of protocol/resp/layouts.py."""
+"""Tests for the cache of request layouts."""
 
 from __future__ import annotations
 
@@ -10,7 +10,9 @@ from starling.protocol.resp.primitives import encode_command
 
 
 @given(st.lists(st.lists(st.binary(max_size=12), min_size=1, max_size=4), max_size=4), st.integers(1, 255))
-def test_any_byte_of_a_word_may_differ_and_no_other(requests: list[list[bytes]], bits: int) -> None:
+def test_a_layout_matches_only_if_the_changed_byte_is_inside_an_argument(
+    requests: list[list[bytes]], bits: int
+) -> None:
     layout, fitting = Layout(requests), 0
     data = b"".join(map(encode_command, requests))
     for at, byte in enumerate(data):
@@ -19,10 +21,10 @@ def test_any_byte_of_a_word_may_differ_and_no_other(requests: list[list[bytes]],
         fits = layout.read(other, found)
         assert b"".join(map(encode_command, found)) == (other if fits else b"")
         fitting += fits
-    assert fitting == sum(len(word) for argv in requests for word in argv)
+    assert fitting == sum(len(arg) for argv in requests for arg in argv)
 
 
-def test_only_the_latest_small_ones_are_kept() -> None:
+def test_only_recent_small_layouts_are_cached() -> None:
     layouts = Layouts()
     requests = [[b"ECHO", bytes(size)] for size in (*range(3 * LAYOUTS_MAX), BYTES_MAX)]
     sizes = [len(encode_command(argv)) for argv in requests]

@@ -1,4 +1,4 @@
-"""The twin of protocol/resp/primitives.py, in the form that runs."""
+"""Tests for the basic RESP encoders, in whichever build is running."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ def test_commands(argv: list[bytes]) -> None:
     assert encode_command(argv) == hiredis.pack_command(tuple(argv))  # type: ignore[arg-type]
 
 
-def test_a_command_of_other_kinds_of_bytes() -> None:
+def test_arguments_may_be_bytes_subclasses_or_bytearrays() -> None:
     odd = (b"SET", Status(b"k"), bytearray(b"v"))
     assert encode_command(odd) == encode_command([b"SET", b"k", b"v"])  # type: ignore[arg-type]
 
@@ -37,7 +37,7 @@ def test_integers_of_any_size(value: int) -> None:
 
 
 @pytest.mark.parametrize("size", [0, 9, 10, 123_456])
-def test_the_beginning_of_an_array(size: int) -> None:
+def test_array_headers(size: int) -> None:
     out = bytearray(b"+OK\r\n")
     add_array(out, size)
     assert out == b"+OK\r\n*%d\r\n" % size

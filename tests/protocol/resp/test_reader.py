@@ -28,7 +28,7 @@ FRAGMENTS = (
 lines = st.sampled_from(FRAGMENTS.split(b"|"))
 garbage = st.lists(st.binary(max_size=6) | lines).map(b"".join)
 
-WHAT_REDIS_ANSWERS = [
+REDIS_ERRORS = [
     (b"*2147483648\r\n", "invalid multibulk length"),
     (b"*x\r\n", "invalid multibulk length"),
     (b"*\r\n", "invalid multibulk length"),
@@ -60,13 +60,13 @@ WHAT_REDIS_ANSWERS = [
 ]
 
 
-def read(*pieces: bytes, reader: RequestReader | None = None) -> list[list[bytes] | str]:
-    """The requests that come out, and the protocol error that ended it, if one did."""
+def read(*chunks: bytes, reader: RequestReader | None = None) -> list[list[bytes] | str]:
+    """Feeds the chunks and returns the parsed requests, followed by the protocol error's text if any."""
     reader = reader or RequestReader()
     found: list[list[bytes] | str] = []
     try:
-        for piece in pieces:
-            reader.feed(piece)
+        for chunk in chunks:
+            reader.feed(chunk)
             while (argv := reader.next()) is not None:
                 found.append(argv)
     except ProtocolError as error:
@@ -74,35 +74,35 @@ def read(*pieces: bytes, reader: RequestReader | None = None) -> list[list[bytes
     return found
 
 
-def cut(data: bytes, places: list[int]) -> list[bytes]:
-    edges = [0, *sorted(place % (len(data) + 1) for place in places), len(data)]
+def cut(data: bytes, offsets: list[int]) -> list[bytes]:
+    edges = [0, *sorted(offset % (len(data) + 1) for offset in offsets), len(data)]
     return [data[start:stop] for start, stop in pairwise(edges)]
 
 
 @given(requests, st.lists(st.integers(0, 10_000)))
-def test_a_pipeline_cut_anywhere(argvs: list[list[bytes]], places: list[int]) -> None:
+def test_a_pipeline_split_anywhere(argvs: list[list[bytes]], offsets: list[int]) -> None:
     data = b"".join(map(encode_command, argvs))
-    assert read(*cut(data, places)) == argvs
+    assert read(*cut(data, offsets)) == argvs
 
 
-def test_a_request_cut_at_every_byte() -> None:
+def test_a_request_split_at_every_byte() -> None:
     data = encode_command([b"SET", b"key", b"a\r\nvalue"]) + b"GET key\r\n" + encode_command([b"PING"])
     whole = [[b"SET", b"key", b"a\r\nvalue"], [b"GET", b"key"], [b"PING"]]
-    assert read(*(data[place : place + 1] for place in range(len(data)))) == whole
-    for place in range(len(data)):
-        assert read(data[:place], data[place:]) == whole
+    assert read(*(data[offset : offset + 1] for offset in range(len(data)))) == whole
+    for offset in range(len(data)):
+        assert read(data[:offset], data[offset:]) == whole
 
 
 @given(garbage, st.lists(st.integers(0, 10_000)))
-def test_garbage_reads_the_same_however_it_comes(data: bytes, places: list[int]) -> None:
-    """Byte by byte, only the careful reader sees it."""
-    measure = read(*(data[place : place + 1] for place in range(len(data))))
-    assert read(data) == measure
-    assert read(*cut(data, places)) == measure
-    assert all(isinstance(item, str) or all(type(word) is bytes for word in item) for item in measure)
+def test_garbage_is_parsed_the_same_for_any_chunking(data: bytes, offsets: list[int]) -> None:
+    """Feeding single bytes bypasses the fast parser, so that result is the reference."""
+    reference = read(*(data[offset : offset + 1] for offset in range(len(data))))
+    assert read(data) == reference
+    assert read(*cut(data, offsets)) == reference
+    assert all(isinstance(item, str) or all(type(arg) is bytes for arg in item) for item in reference)
 
 
-@pytest.mark.parametrize(("data", "text"), WHAT_REDIS_ANSWERS)
+@pytest.mark.parametrize(("data", "text"), REDIS_ERRORS)
 def test_malformed_requests(data: bytes, text: str) -> None:
     good = encode_command([b"PING"])
     assert read(data) == [f"Protocol error: {text}"]
@@ -111,7 +111,7 @@ def test_malformed_requests(data: bytes, text: str) -> None:
 
 
 @pytest.mark.parity
-@pytest.mark.parametrize(("data", "text"), WHAT_REDIS_ANSWERS)
+@pytest.mark.parametrize(("data", "text"), REDIS_ERRORS)
 def test_malformed_requests_at_redis(oracle: Oracle, data: bytes, text: str) -> None:
     with socket.create_connection(("127.0.0.1", oracle.port), timeout=5) as link:
         link.sendall(data)
@@ -132,12 +132,12 @@ def test_malformed_requests_at_redis(oracle: Oracle, data: bytes, text: str) -> 
         (b"*2147483647\r\n$4\r\nPING\r\n", []),
     ],
 )
-def test_what_redis_takes(data: bytes, argvs: list[list[bytes]]) -> None:
+def test_unusual_input_that_redis_accepts(data: bytes, argvs: list[list[bytes]]) -> None:
     assert read(data) == argvs
     assert read(encode_command([b"PING"]) + data) == [[b"PING"], *argvs]
 
 
-def test_an_announced_array_reserves_nothing() -> None:
+def test_a_declared_array_length_allocates_nothing() -> None:
     reader = RequestReader()
     data = encode_command([b"PING"]) + b"*1000000000\r\n$1\r\na\r\n"
     assert read(data, reader=reader) == [[b"PING"]]
@@ -152,19 +152,21 @@ def test_bulk_limit() -> None:
     ]
 
 
-def test_strangers_have_small_limits() -> None:
-    def stranger() -> RequestReader:
+def test_unauthenticated_clients_have_small_limits() -> None:
+    def unauthenticated() -> RequestReader:
         reader = RequestReader()
         reader.authenticated = False
         return reader
 
-    assert read(encode_command([b"a"] * 10), reader=stranger()) == [[b"a"] * 10]
-    assert read(b"*11\r\n", reader=stranger()) == ["Protocol error: unauthenticated multibulk length"]
-    assert read(encode_command([b"a" * 16384]), reader=stranger()) == [[b"a" * 16384]]
-    assert read(b"*1\r\n$16385\r\n", reader=stranger()) == ["Protocol error: unauthenticated bulk length"]
+    assert read(encode_command([b"a"] * 10), reader=unauthenticated()) == [[b"a"] * 10]
+    assert read(b"*11\r\n", reader=unauthenticated()) == ["Protocol error: unauthenticated multibulk length"]
+    assert read(encode_command([b"a" * 16384]), reader=unauthenticated()) == [[b"a" * 16384]]
+    assert read(b"*1\r\n$16385\r\n", reader=unauthenticated()) == [
+        "Protocol error: unauthenticated bulk length"
+    ]
 
 
-def test_who_authenticates_in_a_pipeline_is_no_stranger_from_then_on() -> None:
+def test_auth_in_a_pipeline_lifts_the_limits_for_later_requests() -> None:
     reader = RequestReader()
     reader.authenticated = False
     reader.feed(encode_command([b"AUTH", b"secret"]) + encode_command([b"MGET"] + [b"k"] * 20))
@@ -184,14 +186,14 @@ def test_an_unfinished_request_is_bounded() -> None:
             assert reader.next() is None
 
 
-def test_counts_what_is_pending() -> None:
+def test_pending_bytes_counts_incomplete_requests() -> None:
     reader = RequestReader()
     data = encode_command([b"SET", b"k", b"value"])
-    for place in range(len(data)):
-        reader.feed(data[place : place + 1])
-        if place < len(data) - 1:
+    for offset in range(len(data)):
+        reader.feed(data[offset : offset + 1])
+        if offset < len(data) - 1:
             assert reader.next() is None
-            assert reader.pending_bytes == place + 1
+            assert reader.pending_bytes == offset + 1
     assert reader.next() == [b"SET", b"k", b"value"]
     assert reader.pending_bytes == 0
     reader.feed(data + data[:7])
@@ -200,18 +202,18 @@ def test_counts_what_is_pending() -> None:
     assert reader.pending_bytes == 7
 
 
-def test_a_large_value_in_many_pieces() -> None:
+def test_a_large_value_in_many_chunks() -> None:
     value = bytes(range(256)) * 4096
     data = encode_command([b"SET", b"k", value]) + encode_command([b"PING"])
-    pieces = [data[place : place + 1000] for place in range(0, len(data), 1000)]
-    assert read(*pieces) == [[b"SET", b"k", value], [b"PING"]]
+    chunks = [data[offset : offset + 1000] for offset in range(0, len(data), 1000)]
+    assert read(*chunks) == [[b"SET", b"k", value], [b"PING"]]
 
 
 def test_a_long_pipeline() -> None:
     argvs = [[b"SET", b"key:%d" % number, b"*%d" % number] for number in range(5000)]
     data = b"".join(map(encode_command, argvs))
     assert read(data) == argvs
-    assert read(*(data[place : place + 777] for place in range(0, len(data), 777))) == argvs
+    assert read(*(data[offset : offset + 777] for offset in range(0, len(data), 777))) == argvs
 
 
 def test_replies() -> None:
@@ -225,17 +227,17 @@ def test_replies() -> None:
     assert reader.replies() == []
 
 
-def test_replies_that_are_none() -> None:
+def test_an_invalid_reply_is_a_protocol_error() -> None:
     reader = ReplyReader()
     reader.feed(b"what?\r\n")
     with pytest.raises(ProtocolError, match="Protocol error"):
         reader.replies()
 
 
-def test_a_pipeline_is_shown_beforehand_also_behind_a_cut_request() -> None:
-    reader, shown = RequestReader(), list[list[bytes]]()
-    reader.on_pipeline = shown.extend
+def test_on_pipeline_is_called_before_and_after_a_split_request() -> None:
+    reader, prefetched = RequestReader(), list[list[bytes]]()
+    reader.on_pipeline = prefetched.extend
     argvs = [[b"GET", b"%d" % number] for number in range(5)]
     data = b"".join(map(encode_command, argvs))
     assert read(*cut(data, [len(data) // 2]), reader=reader) == argvs
-    assert sorted(shown) == argvs[:2] + argvs[3:]
+    assert sorted(prefetched) == argvs[:2] + argvs[3:]

@@ -92,23 +92,23 @@ def test_large_values_are_whole() -> None:
     assert encoded([large, b"y"]) == b"*2\r\n$100000\r\n" + large + b"\r\n$1\r\ny\r\n"
 
 
-def test_what_is_no_reply() -> None:
+def test_unsupported_types_raise() -> None:
     for value in ("text", object(), (b"a",)):
         with pytest.raises(TypeError, match="not a reply"):
             encoded(value)  # type: ignore[arg-type]
 
 
 @given(st.floats(allow_nan=False))
-def test_doubles_come_back(value: float) -> None:
+def test_doubles_round_trip(value: float) -> None:
     assert float(format_double(value)) == value
 
 
-def test_doubles_that_are_written_already() -> None:
+def test_preformatted_doubles() -> None:
     for protocol, mark in ((2, b"$19\r\n"), (3, b",")):
         assert encoded(DoubleText(b"38.1155563954962986"), protocol) == mark + b"38.1155563954962986\r\n"
 
 
-def test_doubles_in_words() -> None:
+def test_special_doubles() -> None:
     assert [format_double(value) for value in (math.inf, -math.inf, math.nan, -0.0, 3.3)] == [
         b"inf", b"-inf", b"nan", b"-0", b"3.2999999999999998"
     ]  # fmt: skip
