@@ -9,7 +9,7 @@ from random import Random
 from typing import Protocol
 from zlib import crc32
 
-from starling.cluster.store.tightening import tighten
+from starling.cluster.store.values.large import shrink_dict
 
 SLACK = 4
 """How many stale heap items a partition tolerates in addition to one per key."""
@@ -53,7 +53,7 @@ class Part:
     def remove(self, key: bytes) -> None:
         self.entries.pop(key, None)
         if not len(self.entries) & (len(self.entries) - 1):
-            tighten(self.entries)
+            shrink_dict(self.entries)
         if len(self.heap) > 2 * len(self.entries) + SLACK:
             self._rebuild()
 

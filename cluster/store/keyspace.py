@@ -9,18 +9,18 @@ from collections.abc import Callable, Iterator
 from itertools import compress, islice
 from random import Random
 from sys import getsizeof
-from typing import TypeAlias, TypeVar
+from typing import Protocol, TypeAlias, TypeVar
 
 from starling.cluster.spec.errors import WRONG_TYPE, CommandError
 from starling.cluster.store.clock import Clock
 from starling.cluster.store.expiry import ExpiryIndex
 from starling.cluster.store.field_expiry import FieldExpiry
-from starling.cluster.store.lazy_free import Freeable, LazyFreeQueue
 from starling.cluster.store.random_keys import RANDOM_POOL, RandomKeys
 from starling.cluster.store.scan import CURSOR_BITS, scan_members
 from starling.cluster.store.table import KeyEntry, Slot, collection_in, put_in, value_in
 from starling.cluster.store.values.expiring_hash import ExpiringHash
 from starling.cluster.store.values.hash import Hash
+from starling.cluster.store.values.large import Freeable
 from starling.cluster.store.values.list import List
 from starling.cluster.store.values.sampler import Sampler
 from starling.cluster.store.values.set import Set
@@ -74,6 +74,12 @@ _EMPTY_SLOTS = [_EMPTY_SLOT] * SLOTS
 _NONE_FILLED = bytearray(SLOTS)
 
 
+class LazyFree(Protocol):
+    """The part of LazyFreeQueue that a database uses."""
+
+    def add(self, value: Freeable) -> None: ...
+
+
 class Keyspace:
     """One database. A slot has its own table only while it has keys.
 
@@ -116,7 +122,7 @@ class Keyspace:
         self.on_new: Callable[[bytes], None] | None = None
         self.on_miss: Callable[[bytes], None] | None = None
         self.on_use: Callable[[KeyEntry], None] | None = None
-        self.lazy_free: LazyFreeQueue | None = None
+        self.lazy_free: LazyFree | None = None
         self.hits = 0
         self.misses = 0
         self.expired = 0
@@ -596,3 +602,43 @@ class Keyspace:
         self.delete_stored(key)
         self.expired += 1
         self.on_expired(key)
+
+    # Older names, kept because library commands may use them through `ctx.db`
+
+    def target(self, key: bytes) -> KeyEntry | None:
+        return self.lookup_for_write(key)
+
+    def typed_target(self, key: bytes, kind: type[_V]) -> _V | None:
+        return self.typed_for_write(key, kind)
+
+    def lives(self, key: bytes) -> bool:
+        return self.exists(key)
+
+    def evict(self, key: bytes) -> KeyEntry:
+        return self.delete_stored(key)
+
+    def tighten(self, slot: int) -> None:
+        self.shrink_slot(slot)
+
+    def take_out(self) -> Keyspace:
+        return self.detach_all()
+
+    def expire_own(self, budget: int) -> None:
+        self.expire_local(budget)
+
+    def missed(self, key: bytes) -> None:
+        self.record_miss(key)
+
+    def note_fields(self, key: bytes, value: object, *, is_new: bool = False) -> None:
+        self.track_field_expiry(key, value, is_new=is_new)
+
+    def has_field_ends(self) -> bool:
+        return self.has_expiring_fields()
+
+    @property
+    def leftovers(self) -> LazyFree | None:
+        return self.lazy_free
+
+    @leftovers.setter
+    def leftovers(self, queue: LazyFree | None) -> None:
+        self.lazy_free = queue

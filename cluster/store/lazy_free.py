@@ -8,26 +8,16 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from sys import getrefcount
-from typing import TYPE_CHECKING, Final, Protocol
+from typing import Final
 
+from starling.cluster.store.keyspace import Keyspace
 from starling.cluster.store.table import collection_in
-
-if TYPE_CHECKING:
-    from starling.cluster.store.keyspace import Keyspace
+from starling.cluster.store.values.large import Freeable
 
 STEP_ELEMENTS = 500
 """Keys or elements freed per step. A collection no larger than this is freed immediately."""
 REMAINING_DIVISOR = 32
 """One step frees at most 1/REMAINING_DIVISOR of a database's remaining keys."""
-
-
-class Freeable(Protocol):
-    """The storage of a large collection: a LargeCollection, a Stream or an ExpiringHash."""
-
-    def __len__(self) -> int: ...
-
-    def free_some(self, count: int) -> None:
-        """Frees up to `count` elements. The collection must not be read afterwards."""
 
 
 class LazyFreeQueue:

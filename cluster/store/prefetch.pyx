@@ -14,9 +14,9 @@ from starling.protocol.keyslot cimport key_slot
 
 cdef extern from *:
     """
-    /* Python has no API for this. The layout is from Include/internal/pycore_dict.h; on other versions the function
-       does nothing. Only the first two probe positions are prefetched, and only for dicts with two-byte indexes
-       (256 to 32768 buckets) or four-byte indexes. */
+    /* Python has no API for this. The layout is from Include/internal/pycore_dict.h; on other versions the
+       function does nothing. Only the first two probe positions are prefetched, and only for dicts with
+       two-byte indexes (256 to 32768 buckets) or four-byte indexes. */
     static inline __attribute__((always_inline)) void fetch_in_dict(void* dict, size_t hash, int step) {
     #if PY_VERSION_HEX < 0x03100000 && !defined(Py_GIL_DISABLED) && !defined(PYPY_VERSION)
         struct {

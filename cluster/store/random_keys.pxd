@@ -14,5 +14,8 @@ cdef class RandomKeys:
     cpdef object one(self, list slots, bytearray filled, Py_ssize_t size, object random)
     cpdef list sample(self, list slots, bytearray filled, Py_ssize_t size, object random, Py_ssize_t count,
                       long long before_ms)
-    @cython.locals(cumulative=cython.longlong[::1], total=Py_ssize_t, largest=Py_ssize_t, size=Py_ssize_t, slot=Py_ssize_t)
+    @cython.locals(
+        cumulative=cython.longlong[::1], total=Py_ssize_t, largest=Py_ssize_t, size=Py_ssize_t,
+        slot=Py_ssize_t
+    )
     cdef object _cumulative_sizes(self, list slots, Py_ssize_t count)

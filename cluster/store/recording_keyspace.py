@@ -145,4 +145,9 @@ _INTERCEPTED: Final[dict[str, Callable[..., Any]]] = {
     "track_field_expiry": Recorder._track_field_expiry,
     "clear_slot": Recorder._clear_slot,
     "swap": Recorder._swap,
+    # The older names of the methods above. They call the real database directly, so they need entries too.
+    **dict.fromkeys(("target", "typed_target"), Recorder._look_up),
+    "evict": Recorder._delete,
+    "take_out": Recorder._clear,
+    "note_fields": Recorder._track_field_expiry,
 }

@@ -8,18 +8,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from random import Random
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final, TypeAlias
 
-from starling.cluster.store.tightening import tighten
-from starling.cluster.store.values.large import LargeCollection
+from starling.cluster.store.values.large import Freeable, LargeCollection, shrink_dict
 
-if TYPE_CHECKING:
-    from starling.cluster.store.keyspace import Value
-    from starling.cluster.store.lazy_free import Freeable
-    from starling.cluster.store.values.hash import Hash
-    from starling.cluster.store.values.list import List
-    from starling.cluster.store.values.set import Set
-    from starling.cluster.store.values.sorted_set import SortedSet
+_Value: TypeAlias = Any
+"""Stands for keyspace.Value, which cannot be imported here because the collection types import this module."""
 
 INITIAL_FREQUENCY = 5
 """The LFU counter of a new key. It is above 0 so that the key is not evicted before it can be accessed."""
@@ -93,7 +87,7 @@ class KeyEntry:
 
     __slots__ = ("access_ms", "expire_ms", "frequency", "held")
 
-    def __init__(self, value: Value | None, expire_ms: int, access_ms: int) -> None:
+    def __init__(self, value: _Value, expire_ms: int, access_ms: int) -> None:
         self.held: Any = b""
         put_in(self, value)
         self.expire_ms = expire_ms
@@ -101,7 +95,7 @@ class KeyEntry:
         self.frequency = INITIAL_FREQUENCY
 
     @property
-    def value(self) -> Value:
+    def value(self) -> _Value:
         return value_in(self)
 
     @value.setter
@@ -109,22 +103,21 @@ class KeyEntry:
         put_in(self, value)
 
 
-def value_in(entry: KeyEntry) -> Value:
+def value_in(entry: KeyEntry) -> _Value:
     """Returns `entry.value`. A function call is faster than the property."""
     held = entry.held
-    value: Value = held
     if type(held) is LargeCollection:
         kind = held.kind
     elif type(held) is PackedData:
         kind = _KINDS[held[0] & KIND_MASK]
     else:
-        return value
-    view: Hash | List | Set | SortedSet = _new(kind)
+        return held
+    view: CollectionView = _new(kind)
     view._home = entry
     return view
 
 
-def put_in(entry: KeyEntry, value: Value | None) -> Freeable | None:
+def put_in(entry: KeyEntry, value: _Value) -> Freeable | None:
     """Sets `entry.value`. Returns the replaced value if it is a large collection, for lazy freeing."""
     old = None if type(entry.held) is bytes else collection_in(entry)
     if type(value) is bytes:
@@ -153,7 +146,7 @@ class Slot(dict[bytes, KeyEntry]):
 
     __slots__ = ()
 
-    def add(self, key: bytes, value: Value, expire_ms: int, access_ms: int) -> KeyEntry:
+    def add(self, key: bytes, value: _Value, expire_ms: int, access_ms: int) -> KeyEntry:
         """Adds a key that must not exist yet, and returns its entry."""
         entry = self[key] = KeyEntry(value, expire_ms, access_ms)
         return entry
@@ -180,7 +173,7 @@ class Slot(dict[bytes, KeyEntry]):
         A dict never shrinks by itself, and eviction would not stop while the memory of deleted keys stayed in
         use.
         """
-        tighten(self, 0)
+        shrink_dict(self, 0)
 
 
 def gather(slots: list[Slot], random: Random, count: int, before_ms: int) -> list[tuple[bytes, KeyEntry]]:

@@ -85,7 +85,9 @@ cdef class CollectionView:
 
 
 cdef CollectionView view_of(KeyEntry entry, kind, short code):
-    cdef CollectionView created = <CollectionView>(<PyTypeObject*>kind).tp_new(kind, <PyObject*>NO_ARGUMENTS, NULL)
+    cdef CollectionView created = <CollectionView>(<PyTypeObject*>kind).tp_new(
+        kind, <PyObject*>NO_ARGUMENTS, NULL
+    )
     created._home, created._code = entry, code
     return created
 
@@ -201,7 +203,10 @@ cdef KeyEntry copy_of(KeyEntry entry):
         created._text_bytes = entry._text_bytes
         memcpy(value_of(created), &data, POINTER_BYTES)
     elif PyBytes_CheckExact(<object>held) and PyBytes_GET_SIZE(<object>held) <= COPIED_BYTES_MAX:
-        keep(created, PyBytes_FromStringAndSize(PyBytes_AS_STRING(<object>held), PyBytes_GET_SIZE(<object>held)))
+        keep(
+            created,
+            PyBytes_FromStringAndSize(PyBytes_AS_STRING(<object>held), PyBytes_GET_SIZE(<object>held))
+        )
     else:
         keep(created, <object>held)
     return created
@@ -225,7 +230,9 @@ cdef inline unsigned int number_at(void* index, unsigned int capacity, unsigned 
     return (<unsigned short*>index)[at] if capacity <= SHORT_MAX else (<unsigned int*>index)[at]
 
 
-cdef inline void set_bucket(void* index, unsigned int capacity, unsigned int at, unsigned int number) noexcept:
+cdef inline void set_bucket(
+    void* index, unsigned int capacity, unsigned int at, unsigned int number
+) noexcept:
     if capacity <= SHORT_MAX:
         (<unsigned short*>index)[at] = <unsigned short>number
     else:
@@ -272,7 +279,9 @@ cdef class Slot:
         self._parts = parts
         for at in range(self._used):
             if self._cells[at].entry != NULL:
-                self._part(self._cells[at].hash)._insert(<KeyEntry>self._cells[at].entry, self._cells[at].hash)
+                self._part(self._cells[at].hash)._insert(
+                    <KeyEntry>self._cells[at].entry, self._cells[at].hash
+                )
                 Py_DECREF(<object>self._cells[at].entry)
         PyMem_Free(self._cells)
         PyMem_Free(self._index)
@@ -393,7 +402,9 @@ cdef class Slot:
         while True:
             cell = &self._cells[<Py_ssize_t>(<double>random.random() * self._used)]
             if cell.entry != NULL:
-                return PyBytes_FromStringAndSize(key_of(<KeyEntry>cell.entry), (<KeyEntry>cell.entry)._key_bytes)
+                return PyBytes_FromStringAndSize(
+                    key_of(<KeyEntry>cell.entry), (<KeyEntry>cell.entry)._key_bytes
+                )
 
     def free_some(self, Py_ssize_t count):
         cdef list taken = []
@@ -436,7 +447,8 @@ cdef class Slot:
                 used += 1
         PyMem_Free(self._cells)
         PyMem_Free(self._index)
-        self._cells, self._index, self._mask, self._capacity, self._used = cells, index, size - 1, capacity, used
+        self._cells, self._index, self._mask = cells, index, size - 1
+        self._capacity, self._used = capacity, used
         return 0
 
     cpdef shrink(self):
@@ -449,7 +461,9 @@ cdef class Slot:
             return (<PyTypeObject*>Slot).tp_basicsize + sum([
                 sizeof(void*) + (<Slot>self._parts[at]).__sizeof__() for at in range(PARTS)
             ])
-        return sizeof(Cell) * self._capacity + number_bytes(self._capacity) * index + (<PyTypeObject*>Slot).tp_basicsize
+        return (<PyTypeObject*>Slot).tp_basicsize + (
+            sizeof(Cell) * self._capacity + number_bytes(self._capacity) * index
+        )
 
     def __len__(self):
         return self._count

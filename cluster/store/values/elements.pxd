@@ -28,6 +28,7 @@ cdef class Elements:
     cdef Block* _find(self, Py_ssize_t* index) except NULL
     cdef int _change(self, Py_ssize_t index, bint replaces, bytes element) except -1
     cdef int _insert(
-        self, Block* next, char* head, Py_ssize_t head_bytes, bytes element, char* tail, Py_ssize_t tail_bytes,
+        self, Block* next, char* head, Py_ssize_t head_bytes, bytes element,
+        char* tail, Py_ssize_t tail_bytes,
         Py_ssize_t count
     ) except -1

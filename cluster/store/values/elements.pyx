@@ -301,7 +301,8 @@ cdef class Elements:
         cdef Block* block = self._find(&index)
         cdef char* cut = data_of(block) + block.begin
         cdef char* rest
-        cdef Py_ssize_t number, size, head, tail, added = 0 if element is None else encoded_size(PyBytes_GET_SIZE(element))
+        cdef Py_ssize_t number, size, head, tail
+        cdef Py_ssize_t added = 0 if element is None else encoded_size(PyBytes_GET_SIZE(element))
         for number in range(index):
             read(cut, &size)
             cut += encoded_size(size)
@@ -314,12 +315,15 @@ cdef class Elements:
             self._insert(block, cut - head, head, element, rest, 0, index + (element is not None))
             self._insert(block, cut, 0, None, rest, tail, block.count - index - replaces)
         else:
-            self._insert(block, cut - head, head, element, rest, tail, block.count + (element is not None) - replaces)
+            self._insert(
+                block, cut - head, head, element, rest, tail, block.count + (element is not None) - replaces
+            )
         self._drop(block)
         return 0
 
     cdef int _insert(
-        self, Block* next, char* head, Py_ssize_t head_bytes, bytes element, char* tail, Py_ssize_t tail_bytes,
+        self, Block* next, char* head, Py_ssize_t head_bytes, bytes element,
+        char* tail, Py_ssize_t tail_bytes,
         Py_ssize_t count
     ) except -1:
         """Links a new block made of head, element and tail before `next`, unless it would be empty."""

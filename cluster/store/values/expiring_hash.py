@@ -106,3 +106,16 @@ class ExpiringHash(Hash):
     def _rebuild_heap(self) -> None:
         self._heap = [(at_ms, field) for field, at_ms in self.expiries.items()]
         heapify(self._heap)
+
+    # Older names, kept because library commands may use them
+
+    @property
+    def ends(self) -> dict[bytes, int]:
+        return self.expiries
+
+    @property
+    def noted_ms(self) -> int:
+        return self.indexed_ms
+
+    def shed(self, count: int) -> None:
+        self.free_some(count)

@@ -134,5 +134,9 @@ class Hash(Packed):
         """Returns the name that OBJECT ENCODING reports."""
         return "hashtable" if self.is_converted() else "listpack"
 
+    def alter(self, field: bytes, value: bytes, limits: Limits = DEFAULT_LIMITS) -> None:
+        """An older name of set_keep_ttl(), kept for library commands."""
+        self.set_keep_ttl(field, value, limits)
+
 
 register_packed_type(Hash)

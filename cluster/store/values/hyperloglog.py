@@ -13,9 +13,9 @@ from __future__ import annotations
 import math
 import re
 from collections.abc import Mapping
+from struct import unpack_from
 from typing import Final, TypeGuard
 
-from starling.cluster.store.values.murmur import murmur64a
 from starling.cluster.store.values.sparse_registers import (
     HEADER,
     REGISTERS,
@@ -37,6 +37,9 @@ _ESTIMATE_AT = 8
 _STALE_AT = 15
 _STALE_BIT = 0x80
 _SEED = 0xADC83B19
+_MASK_64 = (1 << 64) - 1
+_MURMUR_MULTIPLIER = 0xC6A4A7935BD1E995
+_MURMUR_SHIFT = 47
 _INDEX_BITS = 14
 _RANK_BITS = 50
 _TOP_BITS = int.from_bytes(b"\x80" * REGISTERS, "little")
@@ -64,6 +67,25 @@ def is_sketch(value: object) -> TypeGuard[Sketch]:
 
 def is_sparse(sketch: Sketch) -> bool:
     return sketch[_ENCODING_AT] == SPARSE
+
+
+def murmur64a(data: bytes | bytearray, seed: int) -> int:
+    """Returns MurmurHash64A, the hash that Redis's HyperLogLog uses, independent of CPU byte order.
+
+    Source: Austin Appleby, https://github.com/aappleby/smhasher (public domain).
+    """
+    size = len(data)
+    blocks = size >> 3
+    hashed = seed ^ (size * _MURMUR_MULTIPLIER & _MASK_64)
+    for block in unpack_from(f"<{blocks}Q", data):
+        block = block * _MURMUR_MULTIPLIER & _MASK_64
+        block = (block ^ (block >> _MURMUR_SHIFT)) * _MURMUR_MULTIPLIER & _MASK_64
+        hashed = (hashed ^ block) * _MURMUR_MULTIPLIER & _MASK_64
+    rest = data[blocks << 3 :]
+    if rest:
+        hashed = (hashed ^ int.from_bytes(rest, "little")) * _MURMUR_MULTIPLIER & _MASK_64
+    hashed = (hashed ^ (hashed >> _MURMUR_SHIFT)) * _MURMUR_MULTIPLIER & _MASK_64
+    return hashed ^ (hashed >> _MURMUR_SHIFT)
 
 
 def hash_element(element: bytes) -> tuple[int, int]:

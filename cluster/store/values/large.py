@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import ItemsView, Iterator, Mapping
 from itertools import chain
 from random import Random
-from typing import Any
+from sys import getsizeof
+from typing import Any, Final, Protocol
 
-from starling.cluster.store.tightening import tighten
 from starling.cluster.store.values.sampler import Sampler, random_members
 
 WHOLE_MAX = 10_000
@@ -19,6 +19,32 @@ PARTS = 64
 
 _CURSOR_PART_STEP = 1 << 40
 """A scan cursor is (part number, from 1) * this constant + the cursor within that part."""
+
+
+_OVERSIZED_BYTES: Final = 256
+"""Bytes per member above which a dict counts as oversized. One that has only grown uses at most 104."""
+_SMALL_BYTES: Final = 1024
+"""A dict that wastes less memory than this is not worth rebuilding."""
+
+
+def shrink_dict(members: dict[Any, Any], spare_bytes: int = _SMALL_BYTES) -> None:
+    """Rebuilds a dict in place if it is mostly unused space and wastes more than `spare_bytes`.
+
+    A dict never shrinks by itself. Callers that remove members call this each time the size has halved.
+    """
+    if getsizeof(members) > spare_bytes + _OVERSIZED_BYTES * len(members):
+        kept = dict(members)
+        members.clear()
+        members.update(kept)
+
+
+class Freeable(Protocol):
+    """The storage of a large collection: a LargeCollection, a Stream or an ExpiringHash."""
+
+    def __len__(self) -> int: ...
+
+    def free_some(self, count: int) -> None:
+        """Frees up to `count` elements. The collection must not be read afterwards."""
 
 
 class LargeCollection:
@@ -98,7 +124,7 @@ class LargeCollection:
         del members[member]
         self.count -= 1
         if not len(members) & (len(members) - 1):
-            tighten(members)
+            shrink_dict(members)
         sampler = self.samplers[index]
         if sampler is not None:
             sampler.remove(member)
@@ -119,7 +145,7 @@ class LargeCollection:
         del members[member]
         self.count -= 1
         if not len(members) & (len(members) - 1):
-            tighten(members)
+            shrink_dict(members)
         return member
 
     def _random_part_index(self, random: Random) -> int:

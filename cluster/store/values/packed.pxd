@@ -23,6 +23,6 @@ cdef class Packed(CollectionView):
     cpdef double score_at(self, Py_ssize_t position) noexcept
     cpdef Py_ssize_t find(self, bytes text, int step) noexcept
     cpdef bint replace_elements(self, Py_ssize_t position, Py_ssize_t removed, object elements) except -1
-    cpdef bint remove_group(self, bytes text, int elements) except -1
+    cpdef bint remove_group(self, bytes text, int size) except -1
     cpdef Py_ssize_t packed_rank(self, double score, bytes member, bint inclusive) noexcept
     cpdef list scored(self, Py_ssize_t start, Py_ssize_t stop)

@@ -132,13 +132,13 @@ class Packed(CollectionView):
         _latest[:] = held, kept
         return True
 
-    def remove_group(self, text: bytes, elements: int) -> bool:
+    def remove_group(self, text: bytes, size: int) -> bool:
         """Removes the first group of `size` elements that starts with `text`. Returns whether one was
         found.
         """
-        position = self.find(text, elements)
+        position = self.find(text, size)
         if position >= 0:
-            self.replace_elements(position, elements, ())
+            self.replace_elements(position, size, ())
         return position >= 0
 
     def packed_rank(self, score: float, member: bytes, inclusive: bool) -> int:
@@ -150,6 +150,38 @@ class Packed(CollectionView):
         """Implements Ranking.slice() for a packed sorted set."""
         elements = self.packed_elements()[2 * start : 2 * max(start, stop)]
         return list(zip(elements[::2], map(float, elements[1::2]), strict=True))
+
+    # Older names, kept because library commands may use them
+
+    def words(self) -> list[Any]:
+        return self.packed_elements()
+
+    def word(self, place: int) -> bytes:
+        return self.element_at(place)
+
+    def place(self, index: int) -> int:
+        return self.position_of(index)
+
+    def after(self, place: int) -> int:
+        return self.next_position(place)
+
+    def number(self, place: int) -> float:
+        return self.score_at(place)
+
+    def splice(self, place: int, gone: int, words: Sequence[bytes | float]) -> bool:
+        return self.replace_elements(place, gone, words)
+
+    def drop(self, text: bytes, words: int) -> bool:
+        return self.remove_group(text, words)
+
+    def rank_of(self, score: float, member: bytes, behind: bool) -> int:
+        return self.packed_rank(score, member, behind)
+
+    def is_marked(self) -> bool:
+        return self.is_converted()
+
+    def mark(self) -> None:
+        self.mark_converted()
 
 
 _latest: list[Any] = [None, []]

@@ -78,7 +78,8 @@ cdef int pack(Element* element, object value_or_score) except -1:
             element.head[0], element.head_bytes, element.text_bytes = DOUBLE, 9, 0
             memcpy(element.head + 1, &score, 8)
         return 0
-    element.text, size = PyBytes_AS_STRING(<bytes?>value_or_score), <unsigned int>PyBytes_GET_SIZE(value_or_score)
+    element.text = PyBytes_AS_STRING(<bytes?>value_or_score)
+    size = <unsigned int>PyBytes_GET_SIZE(value_or_score)
     if read_integer(element.text, size, &value):
         pack_integer(element, value)
         return 0
@@ -273,10 +274,10 @@ cdef class Packed(CollectionView):
         memcpy(value_of(self._home), &elements, POINTER_BYTES)
         return elements
 
-    cpdef bint remove_group(self, bytes text, int elements) except -1:
-        cdef Py_ssize_t position = self.find(text, elements)
+    cpdef bint remove_group(self, bytes text, int size) except -1:
+        cdef Py_ssize_t position = self.find(text, size)
         if position >= 0:
-            self.replace_elements(position, elements, ())
+            self.replace_elements(position, size, ())
         return position >= 0
 
     cpdef Py_ssize_t packed_rank(self, double score, bytes member, bint inclusive) noexcept:
@@ -318,3 +319,35 @@ cdef class Packed(CollectionView):
             at = score_at + size_of(score_at)
             left -= 1
         return found
+
+    # Older names, kept because library commands may use them
+
+    def words(self):
+        return self.packed_elements()
+
+    def word(self, place):
+        return self.element_at(place)
+
+    def place(self, index):
+        return self.position_of(index)
+
+    def after(self, place):
+        return self.next_position(place)
+
+    def number(self, place):
+        return self.score_at(place)
+
+    def splice(self, place, gone, words):
+        return self.replace_elements(place, gone, words)
+
+    def drop(self, text, words):
+        return self.remove_group(text, words)
+
+    def rank_of(self, score, member, behind):
+        return self.packed_rank(score, member, behind)
+
+    def is_marked(self):
+        return self.is_converted()
+
+    def mark(self):
+        self.mark_converted()

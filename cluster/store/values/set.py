@@ -121,5 +121,9 @@ class Set(Packed):
         """Returns the name that OBJECT ENCODING reports."""
         return "hashtable" if self.is_converted() else "intset"
 
+    def take_one(self, random: Random) -> bytes:
+        """An older name of pop_random(), kept for library commands."""
+        return self.pop_random(random)
+
 
 register_packed_type(Set)

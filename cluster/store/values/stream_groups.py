@@ -12,7 +12,7 @@ from itertools import islice
 
 from sortedcontainers import SortedList
 
-from starling.cluster.store.tightening import tighten
+from starling.cluster.store.values.large import shrink_dict
 from starling.cluster.store.values.string import INT64_MAX
 
 
@@ -66,7 +66,7 @@ class PendingList:
         """Removes and returns a pending entry. Raises KeyError if it is missing."""
         pending = self._by_id.pop(id_)
         if not len(self._by_id) & (len(self._by_id) - 1):
-            tighten(self._by_id)
+            shrink_dict(self._by_id)
         if not self._by_id:
             self._order = None
         elif self._order is not None:

@@ -1,4 +1,4 @@
-"""The twin of cluster/store/clock.py."""
+"""Tests for the shared clock."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from starling.cluster.store.clock import Clock
 from starling.cluster.store.keyspace import Keyspace
 
 
-def test_all_who_share_a_clock_see_it_move() -> None:
+def test_databases_that_share_a_clock_all_see_it_advance() -> None:
     clock = Clock(1000)
     databases = [Keyspace(clock, index) for index in range(2)]
     for database in databases:

@@ -23,7 +23,7 @@ def filled(lines: list[str]) -> Local:
     return local
 
 
-def test_the_order_of_what_has_none_does_not_matter() -> None:
+def test_insertion_order_does_not_affect_the_digest() -> None:
     one, other = filled(LINES), filled(LINES[::-1])
     assert dataset_digest(one.server.databases) == dataset_digest(other.server.databases)
     for first, second in (("SADD k 1 2 x", "SADD k x 2 1"), ("HSET k a 1 b 2", "HSET k b 2 a 1")):
@@ -46,12 +46,12 @@ def test_the_order_of_what_has_none_does_not_matter() -> None:
         "MOVE s 1",
     ],
 )
-def test_every_change_shows(change: str) -> None:
+def test_every_change_alters_the_digest(change: str) -> None:
     local = filled(LINES)
     before = dataset_digest(local.server.databases)
     local.call(*change.split())
     assert dataset_digest(local.server.databases) != before
 
 
-def test_of_nothing_it_is_zeros() -> None:
+def test_the_digest_of_no_data_is_all_zeros() -> None:
     assert dataset_digest(Local().server.databases) == value_digest(None) == b"0" * 40

@@ -31,10 +31,10 @@ def databases(count: int = 2) -> list[Keyspace]:
 
 
 def content(value: Value) -> object:
-    """What may be compared: a hash table has no order."""
+    """Returns a comparable form of a value. Hash tables are sorted because they have no defined order."""
     if isinstance(value, (bytes, bytearray)):
         return bytes(value)
-    assert not isinstance(value, Stream)  # they are compared in tests/protocol/rdb and tests/parity
+    assert not isinstance(value, Stream)  # streams are compared in tests/protocol/rdb and tests/parity
     members: list[object] = list(value.items() if isinstance(value, Hash) else value)
     if value.encoding() == "hashtable":
         members = sorted(members)  # type: ignore[type-var]
@@ -46,8 +46,8 @@ def contents(database: Keyspace) -> dict[bytes, object]:
 
 
 def values() -> dict[bytes, Value]:
-    """A value of every type, small and large."""
-    made: dict[bytes, Value] = {
+    """Returns a small and a large value of every type except stream."""
+    created: dict[bytes, Value] = {
         b"integer": b"12345",
         b"text": b"some text that repeats, some text that repeats",
         b"changed": bytearray(b"x" * 100),
@@ -60,26 +60,26 @@ def values() -> dict[bytes, Value]:
         b"sorted set": SortedSet.from_items([(b"a", 1.5), (b"b", float("-inf"))]),
         b"large sorted set": SortedSet.from_items([(b"%d" % number, number / 3) for number in range(500)]),
     }
-    return made
+    return created
 
 
 def filled() -> list[Keyspace]:
-    made = databases()
+    created = databases()
     for key, value in values().items():
-        made[0].put(key, value)
-    made[1].put(b"brief", b"1", NOW_MS + 1000)
-    made[1].put(b"over", b"2", NOW_MS - 1000)
-    return made
+        created[0].put(key, value)
+    created[1].put(b"brief", b"1", NOW_MS + 1000)
+    created[1].put(b"over", b"2", NOW_MS - 1000)
+    return created
 
 
 @pytest.mark.parametrize("name", sorted(values()))
-def test_values_there_and_back(name: bytes) -> None:
+def test_values_round_trip(name: bytes) -> None:
     value = values()[name]
     assert content(restore(dump(value))) == content(value)
     assert content(restore(dump(value, compress=False))) == content(value)
 
 
-def test_a_hash_once_large_stays_so_in_its_payload_and_is_small_where_it_arrives() -> None:
+def test_a_shrunken_hashtable_is_dumped_as_hashtable_and_restored_as_listpack() -> None:
     once_large = Hash.from_items([(b"%d" % number, b"v") for number in range(1000)])
     for number in range(1, 1000):
         once_large.delete(b"%d" % number)
@@ -95,7 +95,7 @@ def test_limits_decide_the_encoding() -> None:
 
 @settings(max_examples=15)
 @given(st.dictionaries(st.binary(max_size=20), packed, max_size=8))
-def test_databases_there_and_back(records: dict[bytes, bytes]) -> None:
+def test_databases_round_trip(records: dict[bytes, bytes]) -> None:
     before, after = databases(), databases()
     for key, record in records.items():
         before[0].put(key, restore(dump_payload(record)), NOW_MS + len(key) if len(key) % 2 else 0)
@@ -107,31 +107,31 @@ def test_databases_there_and_back(records: dict[bytes, bytes]) -> None:
         assert (content(here.value), here.expire_ms) == (content(there.value), there.expire_ms)
 
 
-def test_expired_keys_are_written_and_may_be_left_out_on_loading() -> None:
+def test_expired_keys_are_saved_and_can_be_skipped_on_loading() -> None:
     data = b"".join(snapshot(filled(), {}))
-    everything, living = databases(), databases()
+    everything, unexpired = databases(), databases()
     load(data, everything)
-    load(data, living, alive_at_ms=NOW_MS)
-    assert (len(everything[1]), len(living[1])) == (2, 1)
-    assert living[1].get(b"brief") == b"1"
+    load(data, unexpired, alive_at_ms=NOW_MS)
+    assert (len(everything[1]), len(unexpired[1])) == (2, 1)
+    assert unexpired[1].get(b"brief") == b"1"
 
 
 def test_idle_time_is_kept() -> None:
-    made = databases()
+    created = databases()
     key = KeyRecord(0, b"k", b"v", idle_s=100)
-    load(b"".join(encode_file([DatabaseRecord(0, 1, 0, [key])], {})), made)
-    entry = made[0].peek(b"k")
+    load(b"".join(encode_file([DatabaseRecord(0, 1, 0, [key])], {})), created)
+    entry = created[0].peek(b"k")
     assert entry is not None and entry.access_ms == NOW_MS - 100_000
 
 
-def test_what_a_file_says_of_use_follows_the_policy() -> None:
-    made, again = databases(1), databases(1)
-    made[0].put(b"k", b"v")
-    made[0].set_access(b"k", NOW_MS - 3_600_000)
-    made[0].set_frequency(b"k", 100)
+def test_saved_lru_and_lfu_data_depend_on_the_policy() -> None:
+    created, again = databases(1), databases(1)
+    created[0].put(b"k", b"v")
+    created[0].set_access(b"k", NOW_MS - 3_600_000)
+    created[0].set_frequency(b"k", 100)
     found = {}
     for policy in ("noeviction", "allkeys-lru", "volatile-lfu"):
-        data = b"".join(snapshot(made, {}, uses=uses_under(policy, NOW_MS, 30)))
+        data = b"".join(snapshot(created, {}, uses=uses_under(policy, NOW_MS, 30)))
         found[policy] = [
             (part.idle_s, part.frequency) for part in decode_file(data) if isinstance(part, KeyRecord)
         ]
@@ -143,7 +143,7 @@ def test_what_a_file_says_of_use_follows_the_policy() -> None:
     }
 
 
-def test_libraries_of_functions_are_handed_on() -> None:
+def test_the_loader_collects_function_libraries() -> None:
     loader = Loader(databases(), [])
     loader.feed(b"".join(snapshot(databases(), {}, [b"#!lua name=l", b"#!lua name=m"])))
     loader.end()
@@ -151,7 +151,7 @@ def test_libraries_of_functions_are_handed_on() -> None:
     assert loader.libraries == [b"#!lua name=l", b"#!lua name=m"]
 
 
-def test_what_cannot_be_kept_is_refused() -> None:
+def test_a_file_with_too_many_databases_is_rejected() -> None:
     third = databases(3)
     third[2].put(b"k", b"v")
     with pytest.raises(CorruptFile, match="more than 2 databases"):
@@ -161,7 +161,7 @@ def test_what_cannot_be_kept_is_refused() -> None:
 @pytest.mark.parity
 @settings(max_examples=40)
 @given(record=packed)
-def test_payloads_travel_both_ways(oracle: Oracle, record: bytes) -> None:
+def test_payloads_are_interchangeable_with_redis(oracle: Oracle, record: bytes) -> None:
     value = restore(dump_payload(record))
     oracle.call("DEL", "k")
     assert oracle.call("RESTORE", "k", 0, dump(value)).text == b"OK"
@@ -174,7 +174,7 @@ def test_payloads_travel_both_ways(oracle: Oracle, record: bytes) -> None:
 
 
 @pytest.mark.parity
-def test_a_file_of_redis_is_read_here(oracle: Oracle) -> None:
+def test_a_file_saved_by_redis_is_loaded(oracle: Oracle) -> None:
     oracle.call("FLUSHALL")
     ours = filled()
     for index, database in enumerate(ours):
@@ -194,7 +194,7 @@ def test_a_file_of_redis_is_read_here(oracle: Oracle) -> None:
 
 
 @pytest.mark.parity
-def test_our_file_is_read_by_redis(oracle: Oracle, tmp_path: Path) -> None:
+def test_redis_loads_a_file_saved_by_starling(oracle: Oracle, tmp_path: Path) -> None:
     ours = filled()
     path = tmp_path / "dump.rdb"
     path.write_bytes(b"".join(snapshot(ours, {b"redis-ver": b"7.0.15"})))
@@ -210,7 +210,7 @@ def test_our_file_is_read_by_redis(oracle: Oracle, tmp_path: Path) -> None:
         theirs.stop()
 
 
-def test_fields_keep_their_ends_in_a_file_and_still_go_by_themselves() -> None:
+def test_field_ttls_survive_a_snapshot_and_still_expire_actively() -> None:
     (source,) = databases(1)
     plain = Hash.from_items([(b"a", b"1"), (b"b", b"2")])
     source.put(b"k", ExpiringHash.of(plain, {b"a": source.clock.now_ms + 100}))
@@ -224,12 +224,12 @@ def test_fields_keep_their_ends_in_a_file_and_still_go_by_themselves() -> None:
     assert list(value) == [b"b"]
 
 
-def test_a_key_that_comes_twice_is_refused_and_one_that_was_there_replaced() -> None:
-    made, twice = databases(), [KeyRecord(0, b"k", b"v"), KeyRecord(0, b"k", HashRecord({b"f": b"v"}))]
+def test_a_duplicate_key_is_rejected_and_a_preexisting_key_is_replaced() -> None:
+    created, twice = databases(), [KeyRecord(0, b"k", b"v"), KeyRecord(0, b"k", HashRecord({b"f": b"v"}))]
     once = b"".join(encode_file([DatabaseRecord(0, 1, 0, twice[:1])], {}))
     with pytest.raises(CorruptFile, match="RDB has duplicated key 'k' in DB 0 at offset"):
-        load(b"".join(encode_file([DatabaseRecord(0, 2, 0, twice)], {})), made)
-    made = databases()
-    made[0].put(b"k", b"older")
-    load(once, made)
-    assert made[0].get(b"k") == b"v"
+        load(b"".join(encode_file([DatabaseRecord(0, 2, 0, twice)], {})), created)
+    created = databases()
+    created[0].put(b"k", b"older")
+    load(once, created)
+    assert created[0].get(b"k") == b"v"

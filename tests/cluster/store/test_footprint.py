@@ -1,4 +1,4 @@
-"""The twin of cluster/store/footprint.py."""
+"""Tests for the memory estimates behind MEMORY USAGE and eviction."""
 
 from __future__ import annotations
 
@@ -29,19 +29,19 @@ def total(value: Value, samples: int = 0) -> int:
     return footprint(b"key", Slot().add(b"key", value, 0, 1), samples).total_bytes
 
 
-def test_small_and_large_objects_are_told_apart() -> None:
+def test_pooled_and_large_allocations_are_counted_separately() -> None:
     found = Footprint()
     found.add(b"x" * 100, 0)
     found.add(b"x" * 1000, 0)
     assert found.small_blocks == 1
-    assert found.small_bytes == 144  # 33 bytes of header, 100 of text, in steps of 16
+    assert found.small_bytes == 144  # a 33-byte header and 100 bytes of data, rounded up to 16
     assert 1000 < found.large_bytes < 1100
 
 
 def test_shared_objects_cost_nothing() -> None:
     found = Footprint()
-    for thing in (None, 0, 256, -5, bytes):
-        found.add(thing, 0)
+    for obj in (None, 0, 256, -5, bytes):
+        found.add(obj, 0)
     assert found.total_bytes == 0
 
 
@@ -54,19 +54,19 @@ def test_shared_objects_cost_nothing() -> None:
         SortedSet.from_items((b"member%d" % at + b"m" * 100, float(at)) for at in range(1000)),
     ],
 )
-def test_a_collection_is_as_large_as_its_members_and_a_sample_tells_it(value: Value) -> None:
+def test_sampling_approximates_the_size_of_a_large_collection(value: Value) -> None:
     whole = total(value)
     assert whole > 1000 * 100
     assert abs(total(value, 5) - whole) < whole / 5
 
 
-def test_a_small_collection_takes_little_more_than_its_words() -> None:
-    words = [b"word:%d" % at for at in range(10)]
+def test_a_small_collection_has_little_overhead() -> None:
+    elements = [b"word:%d" % at for at in range(10)]
     for value in (
-        Hash.from_items(zip(words[::2], words[1::2], strict=True)),
-        Set.from_items(words),
-        List.from_items(words),
-        SortedSet.from_items((word, 1.0) for word in words),
+        Hash.from_items(zip(elements[::2], elements[1::2], strict=True)),
+        Set.from_items(elements),
+        List.from_items(elements),
+        SortedSet.from_items((element, 1.0) for element in elements),
     ):
         assert total(value) - total(b"") < 250
 
@@ -77,7 +77,7 @@ def test_a_longer_string_takes_more() -> None:
     assert total(bytearray(100_000)) > 100_000
 
 
-def test_a_cycle_ends() -> None:
+def test_a_reference_cycle_terminates() -> None:
     cycle: list[object] = []
     cycle.append(cycle)
     found = Footprint()
@@ -86,7 +86,7 @@ def test_a_cycle_ends() -> None:
 
 
 @pytest.mark.parametrize(
-    "words",
+    "template",
     [
         "SET {key} 0123456789012345678901234567890123456789",
         "SET {key} {at} PX 100000",
@@ -98,11 +98,11 @@ def test_a_cycle_ends() -> None:
         "PFADD {key} element{at} other{at} third{at}",
     ],
 )
-def test_it_is_what_python_has_allocated(words: str) -> None:
-    """A quarter may be missing or too much: tables that keep room, numbers that several share."""
+def test_the_estimate_matches_what_python_allocates(template: str) -> None:
+    """The tolerance is 25%, because tables keep spare capacity and keys share some integer objects."""
     local, count = Local(), 1000
-    local.call("SET", "{t}", 1)  # makes the slots
-    requests = [words.format(key=f"{{t}}key:{at}", at=at + 1000).split() for at in range(count)]
+    local.call("SET", "{t}", 1)  # allocates the per-slot arrays before measuring
+    requests = [template.format(key=f"{{t}}key:{at}", at=at + 1000).split() for at in range(count)]
     gc.collect()
     tracemalloc.start()
     blocks = sys.getallocatedblocks()
@@ -123,11 +123,11 @@ def test_it_is_what_python_has_allocated(words: str) -> None:
 
 
 @pytest.mark.skipif(starling.IS_COMPILED, reason="a compiled entry shares nothing")
-def test_what_keys_share_is_shared_out() -> None:
+def test_a_shared_access_time_is_divided_among_its_keys() -> None:
     moment = int("1700000000000")
     entries = [Slot().add(b"key", b"value", 0, moment) for _ in range(10)]
-    count = reference_count(entries[0].access_ms)  # not within the assert, as pytest holds what it compares
-    assert count == 11  # with our own
+    count = reference_count(entries[0].access_ms)  # outside the assert, where pytest would hold a reference
+    assert count == 11  # ten entries and `moment`
     assert total_of(entries[0]) < total_of(Slot().add(b"key", b"value", 0, int("1700000000001")))
 
 
@@ -135,14 +135,14 @@ def total_of(entry: KeyEntry) -> int:
     return footprint(b"key", entry, 0).total_bytes
 
 
-def test_a_share_of_the_slots_table_belongs_to_the_key() -> None:
+def test_a_key_is_charged_its_share_of_the_slot_table() -> None:
     slot = Slot()
     slot.add(b"key", b"value", 0, 1)
-    alone = footprint_in(slot, b"key", 0)
+    only_key = footprint_in(slot, b"key", 0)
     for at in range(9):
         slot.add(b"k%d" % at, b"value", 0, 1)
     crowded = footprint_in(slot, b"key", 0)
-    assert alone.total_bytes > crowded.total_bytes + 20
+    assert only_key.total_bytes > crowded.total_bytes + 20
 
 
 @pytest.mark.parametrize("size", [0, 100, 5000])

@@ -1,4 +1,4 @@
-"""The twin of cluster/store/frequency.py."""
+"""Tests for the LFU access counter."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def counting(database: Keyspace) -> bool:
     return database.on_use is not None
 
 
-def test_which_policies_count() -> None:
+def test_only_lfu_policies_count_accesses() -> None:
     assert counts_uses("allkeys-lfu")
     assert counts_uses("volatile-lfu")
     assert not counts_uses("allkeys-lru")
@@ -46,12 +46,12 @@ def test_the_counter_is_logarithmic() -> None:
     assert 120 <= after[100_000] <= 165
 
 
-def test_the_counter_has_an_end() -> None:
+def test_the_counter_saturates() -> None:
     assert incremented(FREQUENCY_MAX, 0, Random(1)) == FREQUENCY_MAX
     assert incremented(FREQUENCY_MAX - 1, 0, Random(1)) == FREQUENCY_MAX
 
 
-def test_time_takes_it_down() -> None:
+def test_the_counter_decays_with_idle_time() -> None:
     entry = Slot().add(b"k", b"v", 0, NOW_MS)
     entry.frequency = 10
     assert frequency(entry, NOW_MS, 1) == 10
@@ -61,11 +61,11 @@ def test_time_takes_it_down() -> None:
     assert frequency(entry, NOW_MS + 300 * MINUTE_MS, 0) == 10
 
 
-def test_an_entry_from_before_the_policy_begins_as_a_new_one() -> None:
+def test_a_key_created_before_lfu_was_enabled_has_the_initial_counter() -> None:
     assert frequency(Slot().add(b"k", b"v", 0, NOW_MS), NOW_MS, 1) == INITIAL_FREQUENCY
 
 
-def test_a_database_counts_only_under_such_a_policy() -> None:
+def test_a_database_counts_accesses_only_under_an_lfu_policy() -> None:
     options, clock = Options(), Clock(NOW_MS)
     database = Keyspace(clock)
     database.put(b"k", b"v")

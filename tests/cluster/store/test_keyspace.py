@@ -1,4 +1,4 @@
-"""The twin of cluster/store/keyspace.py."""
+"""Tests for a single database: lookups, expiry, slots and SCAN."""
 
 from __future__ import annotations
 
@@ -35,8 +35,8 @@ def scanned(db: Keyspace, count: int) -> list[bytes]:
     cursor, found = db.scan(0, count)
     while cursor:
         assert cursor < 2**64
-        cursor, piece = db.scan(cursor, count)
-        found += piece
+        cursor, batch = db.scan(cursor, count)
+        found += batch
     return found
 
 
@@ -55,7 +55,7 @@ def test_put_get_replace_delete(db: Keyspace) -> None:
     assert len(db) == 0
 
 
-def test_what_is_over_can_be_asked_for_and_taken_away_without_expiring(db: Keyspace, clock: Clock) -> None:
+def test_exists_and_discard_do_not_report_an_expiry(db: Keyspace, clock: Clock) -> None:
     expired: list[bytes] = []
     db.on_expired = expired.append
     db.put(b"key", b"value", NOW_MS + 100)
@@ -67,7 +67,7 @@ def test_what_is_over_can_be_asked_for_and_taken_away_without_expiring(db: Keysp
     assert (expired, db.expired, len(db), len(db.expiry)) == ([], 0, 0, 0)
 
 
-def test_reads_count_and_touch_but_peeks_and_targets_do_not_count(db: Keyspace, clock: Clock) -> None:
+def test_only_reads_count_hits_and_peek_keeps_the_access_time(db: Keyspace, clock: Clock) -> None:
     db.put(b"key", b"value")
     clock.now_ms += 5000
     peeked = db.peek(b"key")
@@ -86,9 +86,9 @@ def test_reads_count_and_touch_but_peeks_and_targets_do_not_count(db: Keyspace, 
 
 def test_a_value_of_another_type_is_refused(db: Keyspace) -> None:
     db.put(b"string", b"value")
-    made = db.typed_or_new(b"hash", Hash)
-    assert db.typed_or_new(b"hash", Hash) == made
-    assert db.typed(b"hash", Hash) == made
+    created = db.typed_or_new(b"hash", Hash)
+    assert db.typed_or_new(b"hash", Hash) == created
+    assert db.typed(b"hash", Hash) == created
     assert db.typed(b"none", Hash) is None
     assert db.string(b"none") is None
     for refused in (
@@ -108,28 +108,28 @@ def test_type_names() -> None:
 
 
 @pytest.mark.parametrize("read", ["get", "entry", "lookup_for_write", "peek", "delete"])
-def test_an_expired_key_is_gone_for_whoever_asks(db: Keyspace, clock: Clock, read: str) -> None:
-    told: list[bytes] = []
-    db.on_expired = told.append
+def test_every_lookup_deletes_an_expired_key(db: Keyspace, clock: Clock, read: str) -> None:
+    expired: list[bytes] = []
+    db.on_expired = expired.append
     db.put(b"key", b"value", NOW_MS + 10)
     clock.now_ms += 10
     assert db.peek(b"key")
     clock.now_ms += 1
     assert not getattr(db, read)(b"key")
-    assert told == [b"key"]
+    assert expired == [b"key"]
     assert (len(db), len(db.expiry), db.expired) == (0, 0, 1)
 
 
-def test_an_expired_key_that_is_set_anew_ended_first(db: Keyspace, clock: Clock) -> None:
-    told: list[bytes] = []
-    db.on_expired = told.append
+def test_overwriting_an_expired_key_reports_its_expiry_first(db: Keyspace, clock: Clock) -> None:
+    expired: list[bytes] = []
+    db.on_expired = expired.append
     db.put(b"key", b"old", NOW_MS - 1)
     db.put(b"key", b"new")
-    assert told == [b"key"]
+    assert expired == [b"key"]
     assert db.get(b"key") == b"new"
 
 
-def test_a_replica_hides_what_has_expired_and_keeps_it_for_its_primary(db: Keyspace, clock: Clock) -> None:
+def test_a_replica_hides_expired_keys_but_does_not_delete_them(db: Keyspace, clock: Clock) -> None:
     db.deletes_expired = False
     db.put(b"key", b"value", NOW_MS + 10)
     clock.now_ms += 20
@@ -199,7 +199,7 @@ def test_a_scan_finds_every_key(db: Keyspace, count: int) -> None:
     assert set(found) == keys
 
 
-def test_a_big_slot_is_scanned_in_pieces(db: Keyspace) -> None:
+def test_a_big_slot_is_scanned_in_batches(db: Keyspace) -> None:
     for number in range(1000):
         db.put(b"{tag}%d" % number, b"")
     cursor, found = db.scan(0, 10)
@@ -214,14 +214,14 @@ def big_slot(db: Keyspace) -> list[bytes]:
     return keys
 
 
-def test_a_scan_of_a_very_big_slot_finds_who_stays_however_the_others_come_and_go(
+def test_a_scan_of_a_very_big_slot_returns_all_stable_keys_despite_changes(
     db: Keyspace, clock: Clock
 ) -> None:
     keys = big_slot(db)
     assert sorted(scanned(db, 100)) == sorted(keys)
-    gone = {key for key in keys if key.endswith((b"1", b"2", b"3"))}
+    deleted = {key for key in keys if key.endswith((b"1", b"2", b"3"))}
     cursor, found = db.scan(0, 100)
-    for number, key in enumerate(gone - {b"{tag}3"}):
+    for number, key in enumerate(deleted - {b"{tag}3"}):
         if key.endswith(b"3"):
             clock.now_ms = NOW_MS + 101
             db.peek(key)
@@ -231,19 +231,17 @@ def test_a_scan_of_a_very_big_slot_finds_who_stays_however_the_others_come_and_g
             db.delete(key)
         db.put(b"{tag}new:%d" % number, b"")
         if number % 50 == 0 and cursor:
-            cursor, piece = db.scan(cursor, 100)
-            assert len(piece) <= 100
-            found += piece
+            cursor, batch = db.scan(cursor, 100)
+            assert len(batch) <= 100
+            found += batch
     while cursor:
-        cursor, piece = db.scan(cursor, 100)
-        found += piece
-    assert set(found) >= set(keys) - gone
+        cursor, batch = db.scan(cursor, 100)
+        found += batch
+    assert set(found) >= set(keys) - deleted
     assert sorted(scanned(db, 100)) == sorted(db.slots[key_slot(b"{tag}")])
 
 
-def test_a_scan_of_a_very_big_slot_that_is_emptied_and_filled_again_begins_it_anew(
-    db: Keyspace, clock: Clock
-) -> None:
+def test_a_scan_restarts_a_very_big_slot_that_was_emptied_and_refilled(db: Keyspace, clock: Clock) -> None:
     for empty in (db.clear, lambda: db.clear_slot(key_slot(b"{tag}")), lambda: db.swap(Keyspace(clock, 1))):
         keys = big_slot(db)
         cursor, _ = db.scan(0, 100)
@@ -252,12 +250,12 @@ def test_a_scan_of_a_very_big_slot_that_is_emptied_and_filled_again_begins_it_an
         big_slot(db)
         found: list[bytes] = []
         while cursor:
-            cursor, piece = db.scan(cursor, 100)
-            found += piece
+            cursor, batch = db.scan(cursor, 100)
+            found += batch
         assert sorted(found) == sorted(keys)
 
 
-def test_a_scan_goes_on_as_it_began_while_a_slot_becomes_very_big(db: Keyspace) -> None:
+def test_a_scan_keeps_its_mode_when_a_slot_becomes_very_big(db: Keyspace) -> None:
     keys = [b"{tag}%d" % number for number in range(1000)]
     for key in keys:
         db.put(key, b"")
@@ -266,12 +264,12 @@ def test_a_scan_goes_on_as_it_began_while_a_slot_becomes_very_big(db: Keyspace) 
         db.put(b"{tag}new:%d" % number, b"")
     db.scan(0, 100)
     while cursor:
-        cursor, piece = db.scan(cursor, 100)
-        found += piece
+        cursor, batch = db.scan(cursor, 100)
+        found += batch
     assert set(found) >= set(keys)
 
 
-def test_a_cursor_from_nowhere_does_no_harm(db: Keyspace) -> None:
+def test_an_arbitrary_cursor_does_not_raise(db: Keyspace) -> None:
     db.put(b"key", b"")
     for cursor in (2**64 - 1, 16383, 1 << 40, 1 << 46):
         db.scan(cursor, 10)
@@ -279,7 +277,7 @@ def test_a_cursor_from_nowhere_does_no_harm(db: Keyspace) -> None:
 
 @settings(max_examples=10)
 @given(st.sets(st.binary(min_size=1, max_size=3), min_size=1, max_size=40), st.integers(0, 1000))
-def test_a_random_key_is_one_of_them_and_each_can_be(keys: set[bytes], seed: int) -> None:
+def test_random_key_returns_every_key_and_no_other(keys: set[bytes], seed: int) -> None:
     db = Keyspace(Clock(NOW_MS))
     for key in keys:
         db.put(key, b"")
@@ -288,7 +286,7 @@ def test_a_random_key_is_one_of_them_and_each_can_be(keys: set[bytes], seed: int
     assert seen == keys
 
 
-def test_a_random_key_is_never_one_that_has_gone(db: Keyspace) -> None:
+def test_random_key_never_returns_a_deleted_key(db: Keyspace) -> None:
     random = Random(1)
     assert db.random_key(random) is None
     for number in range(100):
@@ -299,7 +297,7 @@ def test_a_random_key_is_never_one_that_has_gone(db: Keyspace) -> None:
     assert {db.random_key(random) for _ in range(50)} == {b"99"}
 
 
-def test_databases_without_keys_share_nothing_that_one_could_write_into(clock: Clock) -> None:
+def test_writes_do_not_leak_through_the_shared_empty_slots(clock: Clock) -> None:
     one, other = Keyspace(clock, 0), Keyspace(clock, 1)
     assert one.slots is other.slots
     one.put(b"key", b"value")
@@ -312,26 +310,26 @@ def test_databases_without_keys_share_nothing_that_one_could_write_into(clock: C
     assert (len(one), one.get(b"key"), other.get(b"key")) == (0, None, b"other")
 
 
-def test_a_snapshots_keys_are_loaded_as_put_would(clock: Clock) -> None:
+def test_load_has_the_same_result_as_put(clock: Clock) -> None:
     loaded, put = Keyspace(clock), Keyspace(clock)
     keys = [(b"%d" % (number % 40), b"%d" % number, NOW_MS + number % 3 * 100) for number in range(60)]
     for key, value, expire_ms in keys:
         assert loaded.load(key, value, expire_ms) is (key not in put.slots[key_slot(key)])
         put.put(key, value, expire_ms)
-        assert key in scanned(loaded, 3)  # what a scan has made for itself stays right
+        assert key in scanned(loaded, 3)  # the scan's cached state stays correct
     clock.now_ms = NOW_MS + 150
     assert sorted(scanned(loaded, 3)) == sorted(scanned(put, 3))
     assert {key: loaded.get(key) for key, _, _ in keys} == {key: put.get(key) for key, _, _ in keys}
     assert len(loaded.expiry) == len(put.expiry)
 
 
-def test_a_replica_removes_only_what_its_own_clients_gave_an_end() -> None:
+def test_a_replica_expires_only_keys_whose_ttl_its_own_clients_set() -> None:
     clock = Clock(1000)
     database = Keyspace(clock)
     database.deletes_expired, database.owns_expiry = False, True
     database.put(b"own", b"", 2000)
     database.put(b"renewed", b"", 2000)
-    database.hides_expired = False  # the primary's stream
+    database.hides_expired = False  # as while the replication stream is applied
     database.put(b"theirs", b"", 2000)
     database.hides_expired = True
     database.load(b"copied", b"", 2000)
@@ -349,7 +347,7 @@ def test_a_replica_removes_only_what_its_own_clients_gave_an_end() -> None:
     assert len(database.expiry) == 2
 
 
-def test_a_replica_forgets_the_end_of_what_is_written_behind_it() -> None:
+def test_overwriting_an_expired_key_on_a_replica_clears_its_ttl() -> None:
     clock = Clock(1000)
     database = Keyspace(clock)
     database.deletes_expired = False

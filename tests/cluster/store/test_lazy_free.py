@@ -1,4 +1,4 @@
-"""The twin of cluster/store/lazy_free.py."""
+"""Tests for freeing large values and databases in steps."""
 
 from __future__ import annotations
 
@@ -29,15 +29,15 @@ class StreamLimits:
 
 
 def stream() -> Stream:
-    made = Stream()
+    result = Stream()
     for id_ in range(1, len(MEMBERS) + 1):
-        made.append(id_, (b"f", b"v"), StreamLimits())
-    return made
+        result.append(id_, (b"f", b"v"), StreamLimits())
+    return result
 
 
 MAKERS: dict[str, Callable[[], Collection]] = {
     "hash": lambda: Hash.from_items((member, member) for member in MEMBERS),
-    "hash with ends": lambda: ExpiringHash.of(Hash.from_items((member, member) for member in MEMBERS)),
+    "hash with field TTLs": lambda: ExpiringHash.of(Hash.from_items((member, member) for member in MEMBERS)),
     "list": lambda: List.from_items(MEMBERS),
     "set": lambda: Set.from_items(MEMBERS),
     "sorted set": lambda: SortedSet.from_items((member, 1.0) for member in MEMBERS),
@@ -46,7 +46,7 @@ MAKERS: dict[str, Callable[[], Collection]] = {
 
 
 class Store:
-    """A database whose leftovers wait for us."""
+    """A database whose lazy-free jobs run only when the test calls steps()."""
 
     def __init__(self) -> None:
         self.jobs: list[Iterator[bool]] = []
@@ -55,7 +55,7 @@ class Store:
         self.db.lazy_free = LazyFreeQueue(self.jobs.append)
 
     def steps(self) -> int:
-        """How many it takes until nothing is left."""
+        """Runs the queued jobs to completion and returns the number of steps."""
         count = sum(len(list(job)) for job in self.jobs)
         self.jobs.clear()
         assert not self.db.lazy_free
@@ -63,7 +63,7 @@ class Store:
 
 
 @pytest.mark.parametrize("name", MAKERS)
-def test_a_large_value_goes_a_piece_at_a_time_however_its_key_has_gone(name: str) -> None:
+def test_a_large_value_is_freed_in_steps_after_any_kind_of_removal(name: str) -> None:
     store = Store()
     removals: list[Callable[[], object]] = [
         lambda: store.db.delete(b"key"),
@@ -80,7 +80,7 @@ def test_a_large_value_goes_a_piece_at_a_time_however_its_key_has_gone(name: str
         assert store.steps() == STEPS
 
 
-def test_what_was_scanned_goes_with_its_list_of_members() -> None:
+def test_a_scanned_set_frees_its_sampler_too() -> None:
     value = Set.from_items(MEMBERS)
     value.scan(0, 10)
     large = value.large()
@@ -90,7 +90,7 @@ def test_what_was_scanned_goes_with_its_list_of_members() -> None:
     assert len(large.sampler(0)._members) == len(MEMBERS) - STEP_ELEMENTS
 
 
-def test_the_ends_of_fields_go_with_them() -> None:
+def test_field_ttls_are_freed_with_their_fields() -> None:
     plain = Hash.from_items((member, member) for member in MEMBERS)
     value = ExpiringHash.of(plain, dict.fromkeys(MEMBERS, 9))
     value.free_some(STEP_ELEMENTS)
@@ -101,7 +101,7 @@ def test_the_ends_of_fields_go_with_them() -> None:
     assert not value._heap
 
 
-def test_a_value_that_somebody_still_has_is_left_alone() -> None:
+def test_a_value_that_is_still_referenced_is_not_freed() -> None:
     store = Store()
     store.db.put(b"old", Set.from_items(MEMBERS))
     kept = store.db.get(b"old")
@@ -125,7 +125,7 @@ def test_rename_and_move_keep_the_value() -> None:
     assert local.call("SCARD", "new") == len(MEMBERS)
 
 
-def test_a_hash_whose_fields_get_ends_keeps_them() -> None:
+def test_converting_a_hash_for_field_ttls_does_not_free_its_fields() -> None:
     store = Store()
     plain = Hash.from_items((member, member) for member in MEMBERS)
     store.db.put(b"key", plain)
@@ -136,14 +136,14 @@ def test_a_hash_whose_fields_get_ends_keeps_them() -> None:
     assert len(value) == len(MEMBERS)
 
 
-def test_a_small_value_goes_at_once() -> None:
+def test_a_small_value_is_freed_immediately() -> None:
     store = Store()
     store.db.put(b"key", Set.from_items(MEMBERS[:STEP_ELEMENTS]))
     store.db.delete(b"key")
     assert not store.jobs
 
 
-def test_a_database_goes_a_piece_at_a_time() -> None:
+def test_a_database_is_freed_in_shrinking_steps() -> None:
     store = Store()
     for member in MEMBERS:
         store.db.put(b"{tag}" + member, b"v", 5000)
@@ -154,7 +154,7 @@ def test_a_database_goes_a_piece_at_a_time() -> None:
     assert len(store.db) == 0
     assert len(old) == len(MEMBERS) + 1
     seen = [len(MEMBERS), *(old.slot_count(key_slot(b"tag")) for _ in store.jobs[0])]
-    pieces = [before - after for before, after in pairwise(seen) if after < before]
-    assert sum(pieces) == len(MEMBERS)
-    assert 1 == pieces[-1] == pieces[-10] < max(pieces) <= STEP_ELEMENTS
+    batches = [before - after for before, after in pairwise(seen) if after < before]
+    assert sum(batches) == len(MEMBERS)
+    assert 1 == batches[-1] == batches[-10] < max(batches) <= STEP_ELEMENTS
     assert (len(old), len(old.expiry)) == (0, 0)

@@ -1,4 +1,4 @@
-"""The twin of cluster/store/prefetch.py. Compiled, a mistake in it ends the process."""
+"""Tests that prefetching is safe for any request. In the compiled build a bug here crashes the process."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from starling.cluster.store.values.stream import Stream
 
 
 @pytest.mark.parametrize("size", [2, 100, 1000, 40_000])
-def test_any_request_may_meet_any_value(size: int) -> None:
+def test_prefetching_any_request_changes_nothing(size: int) -> None:
     database, names = Keyspace(Clock(1)), [b"{tag}%d" % number for number in range(size)]
     fields = Hash.from_items(zip(names, names, strict=True))
     database.put(b"hash", fields)
@@ -27,8 +27,8 @@ def test_any_request_may_meet_any_value(size: int) -> None:
     for name in names[::2]:
         database.delete(name)
         fields.delete(name)
-    words = [b"hash", b"set", b"list", b"stream", b"long", b"none", b"", bytes(200), *names[:30]]
-    requests = [[b"ANY", key, member][:count] for key in words for member in words for count in (1, 2, 3, 3)]
+    args = [b"hash", b"set", b"list", b"stream", b"long", b"none", b"", bytes(200), *names[:30]]
+    requests = [[b"ANY", key, member][:count] for key in args for member in args for count in (1, 2, 3, 3)]
     database.clock.now_ms = 2
     prefetch(database.slots, requests)
     assert (database.hits, database.misses) == (0, 0)

@@ -12,7 +12,7 @@ from starling.cluster.store.table import DRAWN_SLOT_MAX
 
 
 @pytest.mark.parametrize("tag", [b"", b"{same}"])
-def test_a_sample_is_of_the_keys_that_are_here(tag: bytes) -> None:
+def test_samples_are_roughly_uniform_and_contain_only_stored_keys(tag: bytes) -> None:
     database = Keyspace(Clock(1000))
     source = Random(1)
     assert database.sample(source, 5) == []
@@ -24,7 +24,7 @@ def test_a_sample_is_of_the_keys_that_are_here(tag: bytes) -> None:
     assert all(samples)
     drawn = Counter(key for sample in samples for key, _ in sample)
     assert len(drawn) > 0.99 * size
-    assert max(drawn.values()) < 50  # each comes 10 times on average
+    assert max(drawn.values()) < 50  # each key is sampled 10 times on average
     for key in list(drawn)[1:]:
         database.delete_stored(key)
     left = {key for key, entry in database.sample(source, 5) if entry is database.stored(key)}
@@ -32,7 +32,7 @@ def test_a_sample_is_of_the_keys_that_are_here(tag: bytes) -> None:
     assert all(map(database.stored, left))
 
 
-def test_keys_that_have_gone_are_not_drawn_any_more() -> None:
+def test_deleted_keys_are_no_longer_drawn() -> None:
     database, source = Keyspace(Clock(1000)), Random(1)
     assert database.random_key(source) is None
     for round_ in range(3):

@@ -16,14 +16,14 @@ def commands_of(harness: EngineHarness) -> list[list[bytes]]:
     return found
 
 
-def test_the_commands_make_the_same_data() -> None:
+def test_replaying_the_commands_recreates_the_data() -> None:
     harness = EngineHarness()
     many = range(3 * ITEMS_PER_COMMAND + 1)
     harness.call("SET", "s", "v", "PX", 5000)
     harness.call("RPUSH", "l", *many)
     harness.call("SADD", "set", *many, "word")
-    harness.call("ZADD", "z", *(word for each in many for word in (f"{each}.5", f"m{each}")), "inf", "top")
-    harness.call("HSET", "h", *(word for each in many for word in (f"f{each}", each)))
+    harness.call("ZADD", "z", *(arg for each in many for arg in (f"{each}.5", f"m{each}")), "inf", "top")
+    harness.call("HSET", "h", *(arg for each in many for arg in (f"f{each}", each)))
     harness.call("XADD", "x", "1-1", "field", "value")
     harness.call("XGROUP", "CREATE", "x", "group", "0")
     harness.call("SELECT", 3)
@@ -41,5 +41,5 @@ def test_the_commands_make_the_same_data() -> None:
     assert max(map(len, found)) == 2 + 2 * ITEMS_PER_COMMAND
 
 
-def test_nothing_makes_nothing() -> None:
+def test_empty_databases_produce_no_commands() -> None:
     assert b"".join(rewrite(EngineHarness().server.databases)) == b""

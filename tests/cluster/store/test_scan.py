@@ -1,4 +1,4 @@
-"""The twin of cluster/store/scan.py."""
+"""Tests for cursor-based scanning in CRC order."""
 
 from __future__ import annotations
 
@@ -16,37 +16,37 @@ NAMES = [b"member:%d" % number for number in range(500)]
 
 
 def scanned(members: Collection[bytes], count: int) -> list[list[bytes]]:
-    """All pieces of one scan."""
-    pieces = []
+    """Runs a complete scan and returns its batches."""
+    batches = []
     cursor, first = 0, True
     while cursor or first:
-        cursor, piece = scan_members(members, cursor, count)
-        pieces.append(piece)
+        cursor, batch = scan_members(members, cursor, count)
+        batches.append(batch)
         first = False
-    return pieces
+    return batches
 
 
-def test_a_small_collection_comes_whole_and_in_its_own_order() -> None:
+def test_a_small_collection_is_returned_at_once_in_insertion_order() -> None:
     assert scan_members(dict.fromkeys(NAMES[:5]), 0, 10) == (0, NAMES[:5])
     assert scan_members({}, 0, 10) == (0, [])
 
 
-def test_a_still_collection_comes_once_in_bounded_pieces() -> None:
-    pieces = scanned(set(NAMES), 10)
-    assert max(map(len, pieces)) == 10
-    assert sorted(name for piece in pieces for name in piece) == sorted(NAMES)
+def test_an_unchanged_collection_is_returned_once_in_bounded_batches() -> None:
+    batches = scanned(set(NAMES), 10)
+    assert max(map(len, batches)) == 10
+    assert sorted(name for batch in batches for name in batch) == sorted(NAMES)
 
 
 @given(st.integers(0, 2**32 - 1), st.integers(1, 40))
-def test_what_stays_is_found_whatever_else_comes_and_goes(seed: int, count: int) -> None:
+def test_stable_members_are_returned_despite_concurrent_changes(seed: int, count: int) -> None:
     random = Random(seed)
     members = dict.fromkeys(NAMES)
     stay = set(random.sample(NAMES, 100))
     found: set[bytes] = set()
     cursor, first = 0, True
     while cursor or first:
-        cursor, piece = scan_members(members, cursor, count)
-        found.update(piece)
+        cursor, batch = scan_members(members, cursor, count)
+        found.update(batch)
         first = False
         for name in random.sample(NAMES, 30):
             if name in members and name not in stay:
@@ -57,25 +57,25 @@ def test_what_stays_is_found_whatever_else_comes_and_goes(seed: int, count: int)
     assert stay <= found
 
 
-def test_a_scan_that_begins_later_does_not_disturb_one_that_goes_on() -> None:
+def test_a_new_scan_does_not_disturb_a_running_one() -> None:
     members = dict.fromkeys(NAMES)
     cursor, found = scan_members(members, 0, 100)
     members.update(dict.fromkeys(b"late:%d" % number for number in range(100)))
-    late = {name for piece in scanned(members, 50) for name in piece}
+    late = {name for batch in scanned(members, 50) for name in batch}
     while cursor:
-        cursor, piece = scan_members(members, cursor, 100)
-        found += piece
+        cursor, batch = scan_members(members, cursor, 100)
+        found += batch
     assert late == set(members)
     assert set(NAMES) <= set(found)
 
 
-def test_members_of_one_hash_come_together() -> None:
-    twins = [b"plumless", b"buckeroo"]
-    assert crc32(twins[0]) == crc32(twins[1])
-    cursor, piece = scan_members({*twins, b"other"}, 0, 1)
+def test_members_with_the_same_crc_are_returned_together() -> None:
+    colliding = [b"plumless", b"buckeroo"]
+    assert crc32(colliding[0]) == crc32(colliding[1])
+    cursor, batch = scan_members({*colliding, b"other"}, 0, 1)
     if cursor:
-        piece += scan_members({*twins, b"other"}, cursor, 1)[1]
-    assert sorted(piece) == sorted([*twins, b"other"])
+        batch += scan_members({*colliding, b"other"}, cursor, 1)[1]
+    assert sorted(batch) == sorted([*colliding, b"other"])
 
 
 def test_a_removed_member_is_not_returned() -> None:
@@ -84,16 +84,16 @@ def test_a_removed_member_is_not_returned() -> None:
     for name in NAMES[::2]:
         del members[name]
     while cursor:
-        cursor, piece = scan_members(members, cursor, 10)
-        assert not set(piece) & set(NAMES[::2])
+        cursor, batch = scan_members(members, cursor, 10)
+        assert not set(batch) & set(NAMES[::2])
 
 
-def test_a_cursor_from_nowhere_ends_the_scan() -> None:
+def test_an_out_of_range_cursor_ends_the_scan() -> None:
     assert scan_members(set(NAMES), 2**32, 10) == (0, [])
     assert scan_members(set(NAMES), 2**64 - 1, 10) == (0, [])
 
 
-def test_only_so_many_views_are_kept() -> None:
+def test_the_number_of_cached_snapshots_is_bounded() -> None:
     collections = [set(NAMES) for _ in range(20)]
     cursors = [scan_members(collection, 0, 10)[0] for collection in collections]
     assert len(scan._views) <= scan.VIEWS_MAX

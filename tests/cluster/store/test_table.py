@@ -1,4 +1,4 @@
-"""The twin of cluster/store/table.py, in the form that runs."""
+"""Tests for a slot's hash table. They run against table.py or table.pyx, depending on the build."""
 
 from __future__ import annotations
 
@@ -28,8 +28,8 @@ def filled(count: int) -> Slot:
 
 
 @pytest.mark.parametrize("seed", range(5))
-def test_it_is_what_a_dict_is(seed: int) -> None:
-    """Keys come, go and get other values; what is left is in the order in which it has come."""
+def test_a_slot_behaves_like_a_dict(seed: int) -> None:
+    """Random inserts, deletes and overwrites must leave the same content and order as in a dict."""
     rng, slot, expected = Random(seed), Slot(), dict[bytes, object]()
     values = [
         b"",
@@ -63,19 +63,19 @@ def test_it_is_what_a_dict_is(seed: int) -> None:
     assert len(slot) == len(expected)
 
 
-def test_an_entry_s_numbers() -> None:
+def test_entry_metadata_can_be_read_and_set() -> None:
     entry = Slot().add(b"k", b"v", NOW_MS + 5, NOW_MS)
     assert (entry.expire_ms, entry.access_ms, entry.frequency) == (NOW_MS + 5, NOW_MS, INITIAL_FREQUENCY)
     entry.expire_ms, entry.access_ms, entry.frequency = 0, 1, 255
     assert (entry.value, entry.expire_ms, entry.access_ms, entry.frequency) == (b"v", 0, 1, 255)
 
 
-def test_keys_that_are_not_there() -> None:
+def test_missing_keys() -> None:
     slot = filled(3)
     assert slot.get(b"absent") is None
-    for look in (slot.__getitem__, slot.pop):
+    for lookup in (slot.__getitem__, slot.pop):
         with pytest.raises(KeyError):
-            look(b"absent")
+            lookup(b"absent")
     assert Slot().get(b"k") is None
     assert list(Slot()) == []
 
@@ -88,14 +88,14 @@ def test_a_large_key_and_a_large_value() -> None:
     assert slot[b"k" * (20 << 20) + b"2"].value == b"2"
 
 
-def test_a_slot_must_not_change_while_it_is_gone_through() -> None:
+def test_changing_a_slot_during_iteration_raises() -> None:
     slot = filled(10)
     with pytest.raises(RuntimeError):
         for key in slot:
             slot.pop(key)
 
 
-def test_what_an_entry_holds_lives_as_long_as_it() -> None:
+def test_an_entry_releases_its_value_when_replaced_or_freed() -> None:
     value, other = Stream(), bytearray(b"other")
     before = getrefcount(value), getrefcount(other)
     slot = Slot()
@@ -113,19 +113,19 @@ def test_what_an_entry_holds_lives_as_long_as_it() -> None:
 
 
 @pytest.mark.parametrize("size", [1, 5000])
-def test_a_collection_lies_in_its_entry_and_has_any_number_of_views(size: int) -> None:
+def test_all_views_of_a_stored_collection_share_its_content(size: int) -> None:
     slot = Slot()
-    words = [b"%d" % at for at in range(size)]
-    made: list[Hash | List | Set | SortedSet] = [
-        Hash.from_items((word, word) for word in words),
-        List.from_items(words),
-        Set.from_items(words),
-        SortedSet.from_items((word, 1.0) for word in words),
+    elements = [b"%d" % at for at in range(size)]
+    collections: list[Hash | List | Set | SortedSet] = [
+        Hash.from_items((element, element) for element in elements),
+        List.from_items(elements),
+        Set.from_items(elements),
+        SortedSet.from_items((element, 1.0) for element in elements),
     ]
-    for at, value in enumerate(made):
+    for at, value in enumerate(collections):
         entry = slot.add(b"%d" % at, value, 0, 0)
         one, other = entry.value, entry.value
-        assert one == other == value != made[at - 1]
+        assert one == other == value != collections[at - 1]
         assert type(one) is type(value)
         assert len(one) == len(other) == size
         assert not gc.is_tracked(one) or not IS_PACKED
@@ -138,7 +138,7 @@ def test_a_collection_lies_in_its_entry_and_has_any_number_of_views(size: int) -
     assert len(first) == size + 1
 
 
-def test_a_view_outlives_what_it_showed() -> None:
+def test_a_view_reads_as_empty_after_its_entry_is_overwritten() -> None:
     slot = Slot()
     for other in (b"text", b"text" * 1000, Stream(), Set.from_items([b"1", b"2", b"3"])):
         entry = slot.add(b"k", Hash.from_items([(b"a", b"b")]), 0, 0)
@@ -149,7 +149,7 @@ def test_a_view_outlives_what_it_showed() -> None:
         assert type(slot.pop(b"k").value) is type(other)
 
 
-def test_room_that_keys_have_left_is_given_up() -> None:
+def test_shrink_releases_the_memory_of_deleted_keys() -> None:
     slot = filled(10_000)
     before = getsizeof(slot)
     for at in range(9_990):
@@ -159,7 +159,7 @@ def test_room_that_keys_have_left_is_given_up() -> None:
     assert list(slot) == [b"key:%d" % at for at in range(9_990, 10_000)]
 
 
-@pytest.mark.skipif(not IS_PACKED, reason="a dict grows in one go")
+@pytest.mark.skipif(not IS_PACKED, reason="a dict resizes all at once")
 def test_a_large_slot_grows_a_little_at_a_time() -> None:
     slot = filled(90_000)
     sizes = []
@@ -169,7 +169,7 @@ def test_a_large_slot_grows_a_little_at_a_time() -> None:
     assert max(after - before for before, after in pairwise(sizes)) < 20_000
 
 
-def test_a_large_slot_is_what_a_small_one_is() -> None:
+def test_a_split_slot_behaves_like_a_small_one() -> None:
     count = 100_000
     slot = filled(count)
     assert len(slot) == count
@@ -194,7 +194,7 @@ def test_a_large_slot_is_what_a_small_one_is() -> None:
     assert not slot
 
 
-def test_of_the_keys_gathered_the_first_and_the_idle_ones_are_given() -> None:
+def test_gather_returns_the_first_key_and_the_idle_ones() -> None:
     slots = [Slot() for _ in range(5)]
     for number in range(40):
         slots[1 + number // 10].add(b"%d" % number, b"v", 0, NOW_MS - number % 2)
@@ -204,7 +204,7 @@ def test_of_the_keys_gathered_the_first_and_the_idle_ones_are_given() -> None:
     assert len(gather(slots, Random(1), 29, NOW_MS + 1)) == 29
 
 
-@pytest.mark.skipif(IS_PACKED, reason="short strings lie in their entries")
+@pytest.mark.skipif(IS_PACKED, reason="the compiled build stores short strings inline")
 def test_very_short_strings_are_shared() -> None:
     slot = Slot()
     entries = [slot.add(b"%d" % number, b"%d" % (number % 10 + 100), 0, 0) for number in range(1000)]

@@ -1,4 +1,4 @@
-"""The elements of a long list do what those of Python's do."""
+"""Tests that the storage of a large list behaves like a Python list."""
 
 from __future__ import annotations
 
@@ -11,84 +11,84 @@ import starling
 from starling.cluster.store.values.elements import Elements
 
 SIZES = (0, 1, 3, 3, 3, 20, 253, 254, 700, 3000, 9000)
-"""In bytes: the sizes of an element take more room from 254 on, and one of the last fills a block alone."""
+"""Element sizes in bytes. From 254 on the length fields are wider, and 9000 needs a block of its own."""
 
 
-def change(random: Random, made: Elements, known: list[bytes]) -> None:
-    """One change of both."""
+def change(random: Random, elements: Elements, expected: list[bytes]) -> None:
+    """Applies one random change to both the Elements and the reference list."""
     new = [random.randbytes(1) * random.choice(SIZES) for _ in range(random.choice((1, 1, 3, 30)))]
-    place = random.randrange(len(known) + 1)
-    kind = random.randrange(9 if place < len(known) else 5)
+    index = random.randrange(len(expected) + 1)
+    kind = random.randrange(9 if index < len(expected) else 5)
     if kind == 0:
-        made.extend(new)
-        known.extend(new)
+        elements.extend(new)
+        expected.extend(new)
     elif kind == 1:
-        made.extendleft(new)
-        known[:0] = new[::-1]
+        elements.extendleft(new)
+        expected[:0] = new[::-1]
     elif kind == 2:
-        made.append(new[0])
-        known.append(new[0])
+        elements.append(new[0])
+        expected.append(new[0])
     elif kind == 3:
-        made.appendleft(new[0])
-        known.insert(0, new[0])
+        elements.appendleft(new[0])
+        expected.insert(0, new[0])
     elif kind == 4:
-        made.insert(place, new[0])
-        known.insert(place, new[0])
+        elements.insert(index, new[0])
+        expected.insert(index, new[0])
     elif kind == 5:
-        made[place] = known[place] = new[0]
+        elements[index] = expected[index] = new[0]
     elif kind == 6:
-        del made[place - len(known)], known[place - len(known)]
+        del elements[index - len(expected)], expected[index - len(expected)]
     else:
-        for _ in range(min(len(known), len(new))):
-            pair = (made.pop(), known.pop()) if kind == 7 else (made.popleft(), known.pop(0))
+        for _ in range(min(len(expected), len(new))):
+            pair = (elements.pop(), expected.pop()) if kind == 7 else (elements.popleft(), expected.pop(0))
             assert pair[0] == pair[1]
 
 
 @pytest.mark.parametrize("seed", range(20))
-def test_they_are_what_was_put_there(seed: int) -> None:
+def test_random_changes_match_a_python_list(seed: int) -> None:
     random = Random(seed)
-    made, known = Elements(), list[bytes]()
+    elements, expected = Elements(), list[bytes]()
     for _ in range(600):
-        change(random, made, known)
-        assert len(made) == len(known)
-        start, stop = sorted(random.randrange(len(known) + 1) for _ in range(2))
-        assert made.slice(start, stop) == known[start:stop]
-        if known:
-            place = random.randrange(-len(known), len(known))
-            assert made[place] == known[place]
-            assert made.index(known[place]) == known.index(known[place])
-    assert [*made] == known
-    assert [*reversed(made)] == known[::-1]
-    made.clear()
-    assert [*made] == []
+        change(random, elements, expected)
+        assert len(elements) == len(expected)
+        start, stop = sorted(random.randrange(len(expected) + 1) for _ in range(2))
+        assert elements.slice(start, stop) == expected[start:stop]
+        if expected:
+            index = random.randrange(-len(expected), len(expected))
+            assert elements[index] == expected[index]
+            assert elements.index(expected[index]) == expected.index(expected[index])
+    assert [*elements] == expected
+    assert [*reversed(elements)] == expected[::-1]
+    elements.clear()
+    assert [*elements] == []
 
 
-def test_what_is_not_there_is_told() -> None:
-    made = Elements([b"a"])
-    for place in (1, -2):
+def test_missing_elements_raise() -> None:
+    elements = Elements([b"a"])
+    for index in (1, -2):
         with pytest.raises(IndexError):
-            made[place]
+            elements[index]
     for take in (Elements().pop, Elements().popleft):
         with pytest.raises(IndexError):
             take()
     with pytest.raises(ValueError, match=r"b'b'|not in deque"):
-        made.index(b"b")
+        elements.index(b"b")
 
 
-def test_who_goes_through_them_learns_that_they_have_changed() -> None:
-    made = Elements([b"%d" % number for number in range(10_000)])
+def test_changing_the_list_during_iteration_raises() -> None:
+    elements = Elements([b"%d" % number for number in range(10_000)])
     with pytest.raises(RuntimeError):
-        for element in made:
-            made.append(element)
+        for element in elements:
+            elements.append(element)
 
 
-@pytest.mark.skipif(not starling.IS_COMPILED, reason="these are objects")
-@pytest.mark.parametrize("comes_left", [False, True])
-def test_short_ones_take_little_memory(comes_left: bool) -> None:
-    made = Elements()
+@pytest.mark.skipif(not starling.IS_COMPILED, reason="only the compiled build packs elements")
+@pytest.mark.parametrize("pushes_left", [False, True])
+def test_short_elements_use_little_memory(pushes_left: bool) -> None:
+    elements = Elements()
     for number in range(100_000):
-        (made.appendleft if comes_left else made.append)(b"%06d" % number)
-    assert getsizeof(made) < 9 * len(made)
+        (elements.appendleft if pushes_left else elements.append)(b"%06d" % number)
+    assert getsizeof(elements) < 9 * len(elements)
     for _ in range(99_000):
-        made.pop()
-    assert getsizeof(made) < 30_000
+        elements.pop()
+    assert getsizeof(elements) < 30_000

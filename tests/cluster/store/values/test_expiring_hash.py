@@ -1,4 +1,4 @@
-"""The twin of cluster/store/values/expiring_hash.py."""
+"""Tests for hashes with field TTLs."""
 
 from __future__ import annotations
 
@@ -13,16 +13,16 @@ def expiring(**expiries: int) -> ExpiringHash:
     return ExpiringHash.of(plain, {name.encode(): at for name, at in expiries.items() if at})
 
 
-def test_it_takes_over_a_plain_hash() -> None:
+def test_conversion_keeps_the_fields_of_a_plain_hash() -> None:
     plain = Hash.from_items([(b"f", b"v")])
-    made = ExpiringHash.of(plain)
-    assert list(made.items()) == [(b"f", b"v")]
-    assert made.encoding() == "listpackex"
-    assert made.next_ms == 0
+    converted = ExpiringHash.of(plain)
+    assert list(converted.items()) == [(b"f", b"v")]
+    assert converted.encoding() == "listpackex"
+    assert converted.next_ms == 0
     assert ExpiringHash.of(Hash.from_items([(b"f", b"v" * 65)])).encoding() == "hashtable"
 
 
-def test_fields_end_in_the_order_of_their_times() -> None:
+def test_fields_expire_in_time_order() -> None:
     value = expiring(late=30, early=10, never=0, between=20)
     assert value.next_ms == 10
     assert not value.is_due(9)
@@ -31,7 +31,7 @@ def test_fields_end_in_the_order_of_their_times() -> None:
     assert value.next_ms == 30
 
 
-def test_a_new_value_has_no_end_and_an_altered_one_keeps_it() -> None:
+def test_set_clears_the_ttl_and_set_keep_ttl_keeps_it() -> None:
     value = expiring(a=10, b=10)
     value.set(b"a", b"new")
     value.set_keep_ttl(b"b", b"new")
@@ -39,7 +39,7 @@ def test_a_new_value_has_no_end_and_an_altered_one_keeps_it() -> None:
     assert value.get(b"a") == b"new"
 
 
-def test_ends_change_and_go() -> None:
+def test_ttls_can_be_changed_and_removed() -> None:
     value = expiring(a=10, b=20, c=30)
     value.expire(b"a", 40)
     assert value.next_ms == 20
@@ -53,21 +53,21 @@ def test_ends_change_and_go() -> None:
 
 def test_a_copy_is_independent() -> None:
     value = expiring(a=10)
-    twin = value.copy()
-    twin.purge(10)
+    copy = value.copy()
+    copy.purge(10)
     assert list(value) == [b"a"]
     assert value.expiries == {b"a": 10}
-    assert not len(twin)
+    assert not len(copy)
 
 
-def test_outdated_notes_do_not_pile_up() -> None:
+def test_stale_heap_items_do_not_accumulate() -> None:
     value = expiring(a=1)
     for at_ms in range(10_000, 20_000):
         value.expire(b"a", at_ms)
     assert len(value._heap) <= 2 + SLACK + 1
 
 
-def test_a_sampler_follows() -> None:
+def test_expired_fields_are_not_drawn() -> None:
     plain = Hash.from_items([(b"a", b"1"), (b"b", b"2")])
     plain.draw(Random(1), 1)
     value = ExpiringHash.of(plain, {b"a": 10})

@@ -24,20 +24,20 @@ PALERMO, CATANIA = (13.361389, 38.115556), (15.087269, 37.502669)
 
 
 @given(longitudes, latitudes)
-def test_a_score_keeps_a_place_within_a_metre(longitude: float, latitude: float) -> None:
+def test_a_score_preserves_coordinates_within_a_metre(longitude: float, latitude: float) -> None:
     there = coordinates_of(float(cell_at(longitude, latitude).bits))
     assert distance_m(longitude, latitude, *there) < 1
 
 
 @given(longitudes, latitudes, st.integers(1, STEPS))
-def test_a_cell_has_its_place_and_the_scores_of_all_in_it(
+def test_a_cell_contains_its_point_and_that_points_score(
     longitude: float, latitude: float, steps: int
 ) -> None:
     cell = cell_at(longitude, latitude, steps)
     area = cell.area()
-    hair = 1e-12
-    assert area.west - hair <= longitude <= area.east + hair
-    assert area.south - hair <= latitude <= area.north + hair
+    epsilon = 1e-12
+    assert area.west - epsilon <= longitude <= area.east + epsilon
+    assert area.south - epsilon <= latitude <= area.north + epsilon
     low, high = cell.scores()
     assert low <= cell_at(longitude, latitude).bits < high
 
@@ -55,8 +55,8 @@ def test_east_of_the_last_cell_is_the_first() -> None:
     assert last.moved(1, 0).area().west == -180
 
 
-def test_known_places() -> None:
-    scores = [float(cell_at(*place).bits) for place in (PALERMO, CATANIA)]
+def test_known_coordinates_match_redis() -> None:
+    scores = [float(cell_at(*point).bits) for point in (PALERMO, CATANIA)]
     assert scores == [3479099956230698, 3479447370796909]
     assert [geohash_text(score) for score in scores] == [b"sqc8b49rny0", b"sqdtr74hyu0"]
     assert distance_m(*coordinates_of(scores[0]), *coordinates_of(scores[1])) == pytest.approx(
@@ -65,19 +65,19 @@ def test_known_places() -> None:
 
 
 @pytest.mark.parametrize("score", [0.0, -1.0, 3.5, 1e300, -1e300, math.inf, -math.inf, 2.0**63, 2.0**64])
-def test_any_score_is_some_place(score: float) -> None:
+def test_any_score_decodes_to_valid_coordinates(score: float) -> None:
     longitude, latitude = coordinates_of(score)
     assert abs(longitude) <= 180
     assert abs(latitude) <= LATITUDE_MAX
     assert len(geohash_text(score)) == 11
 
 
-def test_ways_along_a_meridian() -> None:
+def test_distances_convert_to_degrees() -> None:
     assert distance_m(5, 10, 5, 11) == latitude_distance_m(10, 11)
     assert degrees_of(latitude_distance_m(10, 11)) == pytest.approx(1)
     assert degrees_of(distance_m(0, 60, 0.001, 60), 60) == pytest.approx(0.001)
     assert math.isnan(degrees_of(1, math.inf))
 
 
-def test_a_cell_is_a_plain_value() -> None:
+def test_the_origin_is_in_the_north_east_cell() -> None:
     assert cell_at(0.0, 0.0, 1) == Cell(3, 1)

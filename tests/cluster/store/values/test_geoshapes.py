@@ -12,19 +12,19 @@ latitudes = st.floats(-75, 75)
 KM = 1000.0
 
 
-def has(shape: Shape, longitude: float, latitude: float) -> bool:
+def is_covered(shape: Shape, longitude: float, latitude: float) -> bool:
     score = cell_at(longitude, latitude).bits
     return any(low <= score < high for low, high in (cell.scores() for cell in cells_of(shape)))
 
 
 @given(longitudes, latitudes, st.floats(0.01, 500), st.floats(-4, 4), st.floats(-4, 4))
-def test_what_lies_in_a_shape_lies_in_its_cells(
+def test_the_cells_cover_every_point_of_the_shape(
     longitude: float, latitude: float, size: float, east: float, north: float
 ) -> None:
-    place = (longitude + east, latitude + north)
+    point = (longitude + east, latitude + north)
     for shape in (Circle(longitude, latitude, size, KM), Box(longitude, latitude, size, size / 3, KM)):
-        if shape.distance_m(*place) is not None:
-            assert has(shape, *place)
+        if shape.distance_m(*point) is not None:
+            assert is_covered(shape, *point)
 
 
 @given(longitudes, latitudes, st.floats(0, 5000))
@@ -33,7 +33,7 @@ def test_there_are_at_most_nine_cells(longitude: float, latitude: float, size: f
 
 
 def test_cells_are_about_as_large_as_the_shape() -> None:
-    """So a search costs what is near, and not all there is."""
+    """This keeps the cost of a search proportional to the number of nearby members."""
     area = [cell.area() for cell in cells_of(Circle(13, 38, 1, KM))]
     assert max(each.east for each in area) - min(each.west for each in area) < 0.1
 
@@ -44,7 +44,7 @@ def test_the_whole_globe_is_read_once() -> None:
     assert sum(high - low for low, high in (cell.scores() for cell in cells)) == 1 << 52
 
 
-def test_without_bounds() -> None:
+def test_an_infinite_shape_covers_the_four_top_level_cells() -> None:
     for shape in (Circle(13, 38, float("inf"), KM), Box(13, 38, float("inf"), 0, KM)):
         assert len(list(cells_of(shape))) == 4
 

@@ -27,7 +27,7 @@ def test_it_behaves_as_a_dict(steps: list[tuple[bool, bytes, bytes]]) -> None:
     assert (len(value), list(value)) == (len(expected), list(expected))
 
 
-def test_it_is_unpacked_by_too_many_fields_for_good() -> None:
+def test_too_many_fields_convert_it_to_hashtable_permanently() -> None:
     value = Hash()
     for name in (b"a", b"b"):
         value.set(name, b"1", SMALL)
@@ -40,7 +40,7 @@ def test_it_is_unpacked_by_too_many_fields_for_good() -> None:
     assert value.copy().encoding() == "hashtable"
 
 
-def test_it_is_unpacked_by_a_long_field_or_value() -> None:
+def test_a_long_field_or_value_converts_it_to_hashtable() -> None:
     for name, text in ((b"long", b"1"), (b"1", b"long")):
         value = Hash()
         value.set(name, text, SMALL)
@@ -48,27 +48,27 @@ def test_it_is_unpacked_by_a_long_field_or_value() -> None:
         assert Hash.from_items([(name, text)], SMALL).encoding() == "hashtable"
 
 
-def test_one_made_in_one_go_is_packed_when_it_fits() -> None:
+def test_from_items_chooses_listpack_when_it_fits() -> None:
     assert Hash.from_items([(b"a", b"1"), (b"b", b"2")], SMALL).encoding() == "listpack"
     assert Hash.from_items([(b"a", b""), (b"b", b""), (b"c", b"")], SMALL).encoding() == "hashtable"
 
 
-def test_a_copy_goes_its_own_way() -> None:
+def test_a_copy_is_independent() -> None:
     value = Hash.from_items([(b"a", b"1")])
     copy = value.copy()
     copy.set(b"a", b"2")
     assert value.get(b"a") == b"1"
 
 
-def test_a_packed_hash_is_scanned_whole_and_a_big_one_in_pieces() -> None:
+def test_a_listpack_is_scanned_at_once_and_a_hashtable_in_batches() -> None:
     names = [b"%d" % number for number in range(100)]
     assert Hash.from_items((name, b"") for name in names).scan(0, 10) == (0, names)
     big = Hash.from_items(((name, b"") for name in names), SMALL)
     found: list[bytes] = []
     cursor, calls = 0, 0
     while cursor or not calls:
-        cursor, piece = big.scan(cursor, 10)
-        found += piece
+        cursor, batch = big.scan(cursor, 10)
+        found += batch
         calls += 1
     assert sorted(found) == sorted(names)
     assert calls > 5

@@ -7,23 +7,24 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from starling.cluster.store.values import hyperloglog
-from starling.cluster.store.values.hyperloglog import DENSE_BYTES, add, is_sparse, new_sketch
+from starling.cluster.store.values.hyperloglog import DENSE_BYTES, add, is_sparse, murmur64a, new_sketch
 from starling.cluster.store.values.sparse_registers import HEADER, REGISTERS, CorruptSketch, EditableSketch
 
 SPARSE_BYTES_MAX = 3000
+SEED = 0xADC83B19
 
 
 def sketch_of(count: int, *, dense: bool = False) -> EditableSketch:
-    made = new_sketch()
+    sketch = new_sketch()
     if dense:
-        hyperloglog.to_dense(made)
+        hyperloglog.to_dense(sketch)
     for number in range(count):
-        add(made, b"%d" % number, SPARSE_BYTES_MAX)
-    return made
+        add(sketch, b"%d" % number, SPARSE_BYTES_MAX)
+    return sketch
 
 
 @pytest.mark.parametrize("count", [0, 1, 100, 5000])
-def test_both_forms_hold_the_same(count: int) -> None:
+def test_sparse_and_dense_encodings_agree(count: int) -> None:
     sparse, dense = sketch_of(count), sketch_of(count, dense=True)
     assert hyperloglog.read_registers(sparse) == hyperloglog.read_registers(dense)
     assert hyperloglog.estimate(sparse) == hyperloglog.estimate(dense)
@@ -49,7 +50,7 @@ def test_an_element_seen_before_changes_nothing() -> None:
         assert bytes(sketch) == before
 
 
-def test_the_estimate_is_carried_until_something_changes() -> None:
+def test_the_estimate_is_cached_until_a_register_changes() -> None:
     sketch = sketch_of(10)
     assert hyperloglog.known_estimate(sketch) is None
     hyperloglog.note_estimate(sketch, 10)
@@ -70,7 +71,7 @@ def test_raising_all_registers_is_a_union() -> None:
         assert hyperloglog.read_registers(sketch) == hyperloglog.read_registers(sketch_of(400))
 
 
-def test_what_is_no_sketch() -> None:
+def test_is_sketch_rejects_invalid_headers() -> None:
     dense, sparse = sketch_of(3, dense=True), sketch_of(3)
     for value in (dense, sparse, bytes(sparse)):
         assert hyperloglog.is_sketch(value)
@@ -81,28 +82,46 @@ def test_what_is_no_sketch() -> None:
     assert len(dense) == DENSE_BYTES
 
 
-def test_a_corrupt_one_is_refused() -> None:
+def test_a_corrupt_sketch_is_rejected() -> None:
     cut = EditableSketch(sketch_of(3)[:-1])
     for work in (hyperloglog.to_dense, hyperloglog.estimate, hyperloglog.read_registers):
         with pytest.raises(CorruptSketch):
             work(cut)
 
 
-def test_registers_higher_than_any_can_be() -> None:
+def test_estimates_for_impossible_and_zero_registers() -> None:
     assert hyperloglog.estimate_registers(b"\x3f" * REGISTERS) == 1 << 63
     assert hyperloglog.estimate_registers(bytes(REGISTERS)) == 0
 
 
-def test_how_runs_are_shown() -> None:
+def test_runs_are_formatted_as_in_pfdebug_decode() -> None:
     sketch = new_sketch()
     assert hyperloglog.describe_runs(sketch) == b"Z:16384"
     add(sketch, b"hello", SPARSE_BYTES_MAX)
     index, rank = hyperloglog.hash_element(b"hello")
-    shown = b"Z:%d v:%d,1 Z:%d" % (index, rank, REGISTERS - index - 1)
-    assert hyperloglog.describe_runs(sketch) == shown
+    expected = b"Z:%d v:%d,1 Z:%d" % (index, rank, REGISTERS - index - 1)
+    assert hyperloglog.describe_runs(sketch) == expected
 
 
-def test_the_higher_of_each_two_registers() -> None:
+def test_highest_is_the_elementwise_maximum() -> None:
     source = random.Random(3)
     left, right = (bytes(source.randrange(64) for _ in range(REGISTERS)) for _ in range(2))
     assert hyperloglog.highest(left, right) == bytes(map(max, left, right))
+
+
+@pytest.mark.parametrize("size", range(24))
+def test_murmur_hash_depends_on_every_byte_and_the_seed(size: int) -> None:
+    data = bytes(range(1, size + 1))
+    hashed = murmur64a(data, SEED)
+    assert 0 <= hashed < 1 << 64
+    for at in range(size):
+        assert murmur64a(data[:at] + b"\0" + data[at + 1 :], SEED) != hashed
+    assert murmur64a(data + b"\0", SEED) != hashed
+    assert murmur64a(data, SEED + 1) != hashed
+    assert murmur64a(bytearray(data), SEED) == hashed
+
+
+def test_murmur_hash_selects_the_same_register_as_redis() -> None:
+    """After `PFADD k hello` on redis-server 7.0.15, PFDEBUG GETREG shows that register 9216 is set."""
+    assert murmur64a(b"", 0) == 0
+    assert murmur64a(b"hello", SEED) & 0x3FFF == 9216

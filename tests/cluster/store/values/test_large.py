@@ -1,4 +1,4 @@
-"""What a collection that has outgrown its entry is kept in."""
+"""Tests for the storage of collections that are too large to be packed."""
 
 from __future__ import annotations
 
@@ -21,19 +21,19 @@ def large_of(value: Hash | Set | SortedSet) -> LargeCollection:
     return large
 
 
-def test_its_members_are_listed_once_and_then_kept_up_to_date() -> None:
-    made = Set.from_items(MEMBERS[:1000])
-    large = large_of(made)
+def test_the_sampler_is_created_once_and_kept_up_to_date() -> None:
+    value = Set.from_items(MEMBERS[:1000])
+    large = large_of(value)
     assert large.samplers == [None]
-    made.draw(Random(1), 1)
+    value.draw(Random(1), 1)
     sampler = large.sampler(0)
-    made.remove(b"0")
-    made.add(b"new")
+    value.remove(b"0")
+    value.add(b"new")
     assert large.samplers == [sampler]
-    assert set(sampler.scan(0, 2000)[1]) == {*made.members} == {b"new", *MEMBERS[1:1000]}
+    assert set(sampler.scan(0, 2000)[1]) == {*value.members} == {b"new", *MEMBERS[1:1000]}
 
 
-def test_with_many_members_it_is_made_of_parts_and_reads_as_before() -> None:
+def test_a_split_hash_behaves_like_an_unsplit_one() -> None:
     whole, grown = Hash.from_items((member, member) for member in MEMBERS), Hash()
     for member in MEMBERS:
         assert grown.set(member, b"old")
@@ -56,7 +56,7 @@ def test_with_many_members_it_is_made_of_parts_and_reads_as_before() -> None:
         assert len(value) == len(MEMBERS) - 1
 
 
-def test_a_sorted_set_of_parts_keeps_one_order() -> None:
+def test_a_split_sorted_set_keeps_a_single_order() -> None:
     value = SortedSet.from_items((member, 1.0) for member in MEMBERS)
     assert len(large_of(value).dicts) == PARTS
     assert value.set(b"9", 0.5) == 1.0
@@ -70,30 +70,30 @@ def test_a_sorted_set_of_parts_keeps_one_order() -> None:
 
 
 @pytest.mark.parametrize("seed", range(5))
-def test_a_scan_misses_nobody_who_stays_though_parts_are_made_meanwhile(seed: int) -> None:
+def test_a_scan_returns_all_stable_members_across_a_split(seed: int) -> None:
     random = Random(seed)
     members = MEMBERS[:-1]
     random.shuffle(members)
-    value, come = Set.from_items(members), iter(range(len(members), 10 * len(members)))
+    value, new_members = Set.from_items(members), iter(range(len(members), 10 * len(members)))
     cursor, found = 0, set[bytes]()
     stays = {member for member in members if random.random() < 0.5}
-    goes = [member for member in members if member not in stays]
+    removable = [member for member in members if member not in stays]
     while True:
-        cursor, piece = value.scan(cursor, 10)
-        found.update(piece)
+        cursor, batch = value.scan(cursor, 10)
+        found.update(batch)
         if not cursor:
             break
         if random.random() < 0.01:
-            value.remove(goes.pop())
+            value.remove(removable.pop())
             for _ in range(random.randrange(20)):
-                value.add(b"%d" % next(come))
+                value.add(b"%d" % next(new_members))
     assert len(large_of(value).dicts) == PARTS
     assert stays <= found
     for cursor in (1, (1 << 64) - 1, PARTS + 1 << 40):
         value.scan(cursor, 10)
 
 
-def test_each_member_of_parts_is_as_likely_as_any_other() -> None:
+def test_random_members_of_a_split_set_are_uniform() -> None:
     value = Set.from_items(MEMBERS)
     for member in MEMBERS[40:]:
         value.remove(member)
@@ -106,7 +106,7 @@ def test_each_member_of_parts_is_as_likely_as_any_other() -> None:
 
 
 @pytest.mark.parametrize("kind", [Set, SortedSet])
-def test_parts_are_let_go_of_bit_by_bit(kind: type[Set] | type[SortedSet]) -> None:
+def test_a_split_collection_is_freed_in_steps(kind: type[Set] | type[SortedSet]) -> None:
     value = Set.from_items(MEMBERS) if kind is Set else SortedSet.from_items((each, 1.0) for each in MEMBERS)
     value.scan(0, 10)
     large = large_of(value)

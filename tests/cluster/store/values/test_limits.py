@@ -6,7 +6,7 @@ from starling.cluster.spec.options import Options
 from starling.cluster.store.values.limits import DEFAULT_LIMITS, Limits
 
 
-def test_a_nodes_options_are_limits_and_have_the_same_defaults() -> None:
+def test_default_limits_equal_the_default_options() -> None:
     options: Limits = Options()
     for field in fields(DEFAULT_LIMITS):
         assert getattr(options, field.name) == getattr(DEFAULT_LIMITS, field.name)

@@ -23,16 +23,16 @@ def test_keep_drops_the_rest(items: list[bytes], start: int, stop: int) -> None:
 
 
 @given(elements, st.integers(-5, 5))
-def test_remove_goes_from_the_end_that_the_sign_says(items: list[bytes], count: int) -> None:
+def test_remove_starts_from_the_end_chosen_by_the_sign(items: list[bytes], count: int) -> None:
     value = List.from_items(items)
-    places = [place for place, item in enumerate(items) if item == b"a"]
-    gone = set(places if count == 0 else places[:count] if count > 0 else places[count:])
-    assert value.remove(b"a", count) == len(gone)
-    assert list(value) == [item for place, item in enumerate(items) if place not in gone]
+    indexes = [index for index, item in enumerate(items) if item == b"a"]
+    removed = set(indexes if count == 0 else indexes[:count] if count > 0 else indexes[count:])
+    assert value.remove(b"a", count) == len(removed)
+    assert list(value) == [item for index, item in enumerate(items) if index not in removed]
 
 
 @pytest.mark.parametrize(("before", "expected"), [(True, b"xab"), (False, b"axb")])
-def test_insert_beside_the_first_that_is_equal(before: bool, expected: bytes) -> None:
+def test_insert_uses_the_first_matching_pivot(before: bool, expected: bytes) -> None:
     value = List.from_items([b"a", b"b", b"a"])
     assert value.insert(b"a", b"x", before=before)
     assert b"".join(value) == expected + b"a"
@@ -40,7 +40,7 @@ def test_insert_beside_the_first_that_is_equal(before: bool, expected: bytes) ->
     assert len(value) == 4
 
 
-def test_a_copy_goes_its_own_way() -> None:
+def test_a_copy_is_independent() -> None:
     value = List.from_items([b"a"])
     value.copy().elements.append(b"b")
     assert list(value) == [b"a"]

@@ -1,4 +1,4 @@
-"""Words in one piece of memory, compared with a plain list of them."""
+"""Tests for packed collections, using a Python list as the reference."""
 
 from collections.abc import Sequence
 from random import Random
@@ -14,7 +14,7 @@ NUMBERS = [
     for sign in (1, -1)
     for more in (-1, 0, 1)
 ]
-WORDS = list(
+ELEMENTS = list(
     dict.fromkeys(
         [
             *(
@@ -31,70 +31,70 @@ FEW = 20
 
 
 def packed(elements: Sequence[bytes | float]) -> Packed:
-    made = Packed()
-    assert made.replace_elements(made.end(), 0, elements)
-    return made
+    collection = Packed()
+    assert collection.replace_elements(collection.end(), 0, elements)
+    return collection
 
 
-@pytest.mark.parametrize("start", range(0, len(WORDS), FEW))
-def test_each_word_comes_back_as_it_was(start: int) -> None:
-    elements = WORDS[start : start + FEW]
-    made = packed(elements)
-    assert made.packed_elements() == elements
-    assert made.count() == len(elements)
-    position = made.position_of(0)
+@pytest.mark.parametrize("start", range(0, len(ELEMENTS), FEW))
+def test_every_element_round_trips(start: int) -> None:
+    elements = ELEMENTS[start : start + FEW]
+    collection = packed(elements)
+    assert collection.packed_elements() == elements
+    assert collection.count() == len(elements)
+    position = collection.position_of(0)
     for index, element in enumerate(elements):
-        assert made.position_of(index) == position == made.find(element, 1)
-        assert made.element_at(position) == element
-        position = made.next_position(position)
-    assert position == made.end()
+        assert collection.position_of(index) == position == collection.find(element, 1)
+        assert collection.element_at(position) == element
+        position = collection.next_position(position)
+    assert position == collection.end()
 
 
-def test_only_every_second_word_is_looked_at_for_a_field() -> None:
-    made = packed([b"a", b"b", b"b", b"c"])
-    assert made.element_at(made.next_position(made.find(b"b", 2))) == b"c"
-    assert made.find(b"c", 2) == made.find(b"d", 1) == Packed().find(b"a", 1) == -1
+def test_a_field_search_skips_the_values() -> None:
+    collection = packed([b"a", b"b", b"b", b"c"])
+    assert collection.element_at(collection.next_position(collection.find(b"b", 2))) == b"c"
+    assert collection.find(b"c", 2) == collection.find(b"d", 1) == Packed().find(b"a", 1) == -1
 
 
-def test_words_are_replaced_anywhere_and_one_does_not_disturb_another() -> None:
+def test_random_replacements_match_a_list_and_do_not_affect_other_collections() -> None:
     random = Random(7)
     models: list[list[bytes]] = [[] for _ in range(5)]
     all_packed = [Packed() for _ in models]
     for _ in range(3000):
         number = random.randrange(len(models))
-        model, made = models[number], all_packed[number]
+        model, collection = models[number], all_packed[number]
         index = random.randint(0, len(model))
-        gone = random.randint(0, min(3, len(model) - index))
-        texts = random.choices(WORDS[:-2], k=random.randint(0, 3 if len(model) < FEW else 0))
-        made.replace_elements(made.position_of(index), gone, texts)
-        model[index : index + gone] = texts
-        assert made.packed_elements() == model
-        assert made.count() == len(model)
+        removed = random.randint(0, min(3, len(model) - index))
+        texts = random.choices(ELEMENTS[:-2], k=random.randint(0, 3 if len(model) < FEW else 0))
+        collection.replace_elements(collection.position_of(index), removed, texts)
+        model[index : index + removed] = texts
+        assert collection.packed_elements() == model
+        assert collection.count() == len(model)
     all_packed[0].replace_elements(all_packed[0].position_of(0), all_packed[0].count(), ())
     assert (all_packed[0].packed_elements(), all_packed[0].count()) == ([], 0)
     assert all_packed[1].packed_elements() == models[1]
 
 
-def test_too_many_words_or_too_long_ones_are_refused_and_nothing_changes() -> None:
-    made = packed([b"a", b"b"])
+def test_exceeding_the_packing_limits_is_refused_without_changes() -> None:
+    collection = packed([b"a", b"b"])
     for refused in ([b"x"] * 200, [b"x" * 9000]):
-        assert not made.replace_elements(made.position_of(1), 1, refused)
-        assert made.packed_elements() == [b"a", b"b"]
+        assert not collection.replace_elements(collection.position_of(1), 1, refused)
+        assert collection.packed_elements() == [b"a", b"b"]
 
 
-def test_members_with_scores_are_ranked_as_a_large_sorted_set_ranks_them() -> None:
+def test_packed_ranks_match_those_of_a_large_sorted_set() -> None:
     items = sorted(
         (score, member)
         for score in (float("-inf"), -1.5, 1.0, 2.5e300, float("inf"))
         for member in (b"", b"1", b"ab")
     )
-    made = packed([element for score, member in items for element in (member, score)])
+    collection = packed([element for score, member in items for element in (member, score)])
     ranking = Ranking(items)
     for score, member in [*items, (0.5, b"a"), (1.0, b"aa"), (1.0, b"zz"), (1.0, b"0")]:
         for inclusive in (False, True):
-            assert made.packed_rank(score, member, inclusive) == ranking.rank(
+            assert collection.packed_rank(score, member, inclusive) == ranking.rank(
                 score, member, inclusive=inclusive
             )
     for start, stop in ((0, 100), (3, 7), (7, 7), (0, -1), (40, 50)):
-        assert made.scored(start, stop) == ranking.slice(start, stop)
-    assert made.score_at(made.next_position(made.position_of(0))) == float("-inf")
+        assert collection.scored(start, stop) == ranking.slice(start, stop)
+    assert collection.score_at(collection.next_position(collection.position_of(0))) == float("-inf")

@@ -20,14 +20,14 @@ scores = st.dictionaries(member, score)
 
 
 @given(scores, score, score, st.booleans(), st.booleans())
-def test_a_range_of_scores_is_what_a_filter_finds(
-    held: dict[bytes, float], low: float, high: float, low_out: bool, high_out: bool
+def test_a_score_range_matches_a_reference_filter(
+    content: dict[bytes, float], low: float, high: float, low_out: bool, high_out: bool
 ) -> None:
-    value = SortedSet.from_items(held.items())
+    value = SortedSet.from_items(content.items())
     start, stop = value.score_bounds(ScoreRange(low, high, low_out, high_out))
     expected = [
         (name, points)
-        for name, points in ordered(held)
+        for name, points in ordered(content)
         if (low < points or (low == points and not low_out))
         and (points < high or (points == high and not high_out))
     ]
@@ -36,26 +36,26 @@ def test_a_range_of_scores_is_what_a_filter_finds(
 
 
 @given(st.sets(member), st.none() | member, st.none() | member, st.booleans(), st.booleans())
-def test_a_range_of_members_is_what_a_filter_finds(
-    held: set[bytes], low: bytes | None, high: bytes | None, low_out: bool, high_out: bool
+def test_a_lex_range_matches_a_reference_filter(
+    content: set[bytes], low: bytes | None, high: bytes | None, low_out: bool, high_out: bool
 ) -> None:
-    value = SortedSet.from_items((name, 5.0) for name in held)
+    value = SortedSet.from_items((name, 5.0) for name in content)
     start, stop = value.lex_bounds(LexRange(low, high, low_out, high_out))
     expected = [
         name
-        for name in sorted(held)
+        for name in sorted(content)
         if (low is None or low < name or (low == name and not low_out))
         and (high is None or name < high or (name == high and not high_out))
     ]
     assert [name for name, _ in value.slice(start, stop)] == expected
 
 
-def test_an_empty_range_of_members() -> None:
+def test_an_empty_lex_range() -> None:
     value = SortedSet.from_items([(b"a", 0.0)])
     assert value.lex_bounds(LexRange(None, None, nowhere=True)) == (0, 0)
 
 
-def test_where_scores_differ_a_range_beyond_the_first_or_the_last_is_empty() -> None:
+def test_with_mixed_scores_a_lex_range_outside_the_end_members_is_empty() -> None:
     value = SortedSet.from_items([(b"m", 1.0), (b"z", 2.0), (b"k", 3.0)])
     assert value.lex_bounds(LexRange(b"k", None, low_exclusive=True)) == (0, 0)
     assert value.lex_bounds(LexRange(b"n", None)) == (0, 0)

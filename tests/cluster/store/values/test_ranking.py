@@ -1,4 +1,4 @@
-"""The twin of cluster/store/values/ranking.py, in the form that runs."""
+"""Tests for the order of a large sorted set, in whichever build is running."""
 
 from __future__ import annotations
 
@@ -13,17 +13,17 @@ import pytest
 from starling.cluster.store.values.ranking import Ranking
 
 
-@pytest.mark.parametrize(("seed", "most"), [(1, 20), (2, 5000), (3, 5000)])
-def test_it_is_a_list_in_order(seed: int, most: int) -> None:
+@pytest.mark.parametrize(("seed", "size_max"), [(1, 20), (2, 5000), (3, 5000)])
+def test_random_changes_match_a_sorted_list(seed: int, size_max: int) -> None:
     rng, ranking, expected = Random(seed), Ranking(), list[tuple[float, bytes]]()
     for step in range(12_000):
-        place = (
+        item = (
             rng.choice((0.0, 1.5, -inf, inf, float(rng.randrange(100)))),
             b"m" * rng.randrange(3) + b"%d" % step,
         )
-        if len(expected) < most and rng.random() < 0.8:
-            ranking.add(*place)
-            insort(expected, place)
+        if len(expected) < size_max and rng.random() < 0.8:
+            ranking.add(*item)
+            insort(expected, item)
         elif expected:
             ranking.remove(*expected.pop(rng.randrange(len(expected))))
         if rng.random() < 0.01:
@@ -32,8 +32,8 @@ def test_it_is_a_list_in_order(seed: int, most: int) -> None:
             ranking.remove_ranks(start, stop)
             del expected[start:stop]
         if step % 50 == 0:
-            assert ranking.rank(*place) == bisect_left(expected, place)
-            assert ranking.rank(*place, inclusive=True) == bisect_right(expected, place)
+            assert ranking.rank(*item) == bisect_left(expected, item)
+            assert ranking.rank(*item, inclusive=True) == bisect_right(expected, item)
             start, stop = rng.randrange(len(expected) + 2), rng.randrange(len(expected) + 2)
             wanted = [(member, score) for score, member in expected[start:stop]]
             assert ranking.slice(start, stop) == wanted
@@ -43,7 +43,7 @@ def test_it_is_a_list_in_order(seed: int, most: int) -> None:
     assert list(Ranking(reversed(expected))) == everything
 
 
-def test_who_is_not_there_can_t_be_removed() -> None:
+def test_removing_a_missing_member_raises() -> None:
     for ranking in (Ranking(), Ranking([(1.0, b"a")])):
         with pytest.raises(ValueError):
             ranking.remove(2.0, b"a")
@@ -51,7 +51,7 @@ def test_who_is_not_there_can_t_be_removed() -> None:
             ranking.remove(1.0, b"b")
 
 
-def test_members_live_as_long_as_they_are_there() -> None:
+def test_removed_members_are_released() -> None:
     member = bytes(bytearray(b"member"))
     before = getrefcount(member)
     ranking = Ranking([(float(score), member) for score in range(3000)])
@@ -63,14 +63,14 @@ def test_members_live_as_long_as_they_are_there() -> None:
 
 
 @pytest.mark.parametrize("start", [0, 1000, 2048, 6000])
-def test_members_come_back_where_thousands_have_gone(start: int) -> None:
+def test_members_can_be_reinserted_after_whole_blocks_were_removed(start: int) -> None:
     items = [(float(number // 7), b"%05d" % number) for number in range(9000)]
     ranking = Ranking(items)
     ranking.remove_ranks(start, start + 3000)
     left = items[:start] + items[start + 3000 :]
-    assert [ranking.rank(*place) for place in left] == list(range(6000))
-    for place in reversed(items[start : start + 3000]):
-        ranking.add(*place)
+    assert [ranking.rank(*item) for item in left] == list(range(6000))
+    for item in reversed(items[start : start + 3000]):
+        ranking.add(*item)
     assert ranking.names(0, 9000) == [member for _, member in items]
     ranking.remove_ranks(0, 9000)
     ranking.add(1.0, b"alone")

@@ -12,7 +12,7 @@ member = st.integers(0, 8).map(lambda number: b"%d" % number)
 
 
 @given(st.lists(st.tuples(st.booleans(), member, st.integers(-4, 10))), st.integers(0, 9))
-def test_it_draws_what_was_added_and_not_removed(steps: list[tuple[bool, bytes, int]], seed: int) -> None:
+def test_only_current_members_are_drawn(steps: list[tuple[bool, bytes, int]], seed: int) -> None:
     source = {b"0": None, b"1": None}
     sampler = Sampler(source)
     random = Random(seed)
@@ -29,7 +29,7 @@ def test_it_draws_what_was_added_and_not_removed(steps: list[tuple[bool, bytes, 
         assert count < 0 or len(set(drawn)) == len(drawn)
 
 
-def test_each_is_as_likely_as_any_other_after_much_coming_and_going() -> None:
+def test_draws_stay_uniform_after_removals_and_additions() -> None:
     source = dict.fromkeys(b"%d" % number for number in range(40))
     sampler = Sampler(source)
     for one in list(source)[::2]:
@@ -47,7 +47,7 @@ def test_each_is_as_likely_as_any_other_after_much_coming_and_going() -> None:
         assert all(850 < count < 1150 for count in times.values())
 
 
-def test_members_are_taken_one_after_the_other_until_none_is_left() -> None:
+def test_pop_random_returns_every_member_once() -> None:
     source = dict.fromkeys(b"%d" % number for number in range(40))
     sampler, random = Sampler(source), Random(1)
     del source[b"7"]
@@ -62,7 +62,7 @@ def test_members_are_taken_one_after_the_other_until_none_is_left() -> None:
     assert sampler.draw(random, -2) == [b"7", b"7"]
 
 
-def test_what_has_gone_is_not_kept_for_ever() -> None:
+def test_removed_members_do_not_accumulate() -> None:
     source = dict.fromkeys(b"%d" % number for number in range(10_000))
     sampler = Sampler(source)
     for number in range(9_990):
@@ -77,37 +77,37 @@ def test_what_has_gone_is_not_kept_for_ever() -> None:
     st.integers(1, 40),
     st.integers(0, 9),
 )
-def test_a_scan_finds_whoever_is_there_all_the_time(
+def test_a_scan_returns_every_member_that_was_never_removed(
     steps: list[tuple[int, int]], count: int, seed: int
 ) -> None:
-    """Between two pieces members come and go and others are drawn."""
+    """Members are added, removed and drawn at random between the scan's calls."""
     source = dict.fromkeys(b"%d" % number for number in range(200))
     sampler, random = Sampler(source), Random(seed)
     stayed, found, cursor = set(source), set[bytes](), 0
-    pieces = 0
+    batches = 0
     for kind, number in [*steps, *[(3, 0)] * (200 // count + 1)]:
         one = b"%d" % number
         if kind == 0 and one not in source:
             source[one] = None
             sampler.add(one)
         elif kind == 1:
-            for gone in [each for each in source if int(each) % 7 == number % 7][:-1]:
-                del source[gone]
-                sampler.remove(gone)
-                stayed.discard(gone)
+            for removed in [each for each in source if int(each) % 7 == number % 7][:-1]:
+                del source[removed]
+                sampler.remove(removed)
+                stayed.discard(removed)
         elif kind == 2 and source:
             sampler.draw(random, -5)
-        elif kind == 3 and (cursor or not pieces):
-            cursor, piece = sampler.scan(cursor, count)
-            pieces += 1
-            assert set(piece) <= set(source)
-            assert len(piece) <= count
-            found.update(piece)
+        elif kind == 3 and (cursor or not batches):
+            cursor, batch = sampler.scan(cursor, count)
+            batches += 1
+            assert set(batch) <= set(source)
+            assert len(batch) <= count
+            found.update(batch)
     assert cursor == 0
     assert stayed <= found
 
 
-def test_a_cursor_from_elsewhere_does_no_harm() -> None:
+def test_an_arbitrary_cursor_is_handled() -> None:
     sampler = Sampler({b"a": None, b"b": None})
     assert sampler.scan(1 << 60, 10) == (0, [b"a", b"b"])
     assert sampler.scan(1, 10) == (0, [b"a"])

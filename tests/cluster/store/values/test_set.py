@@ -34,7 +34,7 @@ def test_integers_come_in_numerical_order() -> None:
     assert value.scan(0, 1) == (0, [b"-1", b"9", b"10"])
 
 
-def test_it_is_no_intset_any_more_after_too_many_or_another_member() -> None:
+def test_too_many_members_or_a_non_integer_convert_an_intset() -> None:
     value = Set()
     value.add(b"1", SMALL)
     value.add(b"2", SMALL)
@@ -48,20 +48,20 @@ def test_it_is_no_intset_any_more_after_too_many_or_another_member() -> None:
     assert value.encoding() == "hashtable"
 
 
-def test_one_made_in_one_go_is_an_intset_when_it_can_be() -> None:
+def test_from_items_chooses_intset_when_possible() -> None:
     assert Set.from_items([b"1", b"2"], SMALL).encoding() == "intset"
     assert Set.from_items([b"1", b"2", b"3"], SMALL).encoding() == "hashtable"
     assert Set.from_items([b"1", b"x"], SMALL).encoding() == "hashtable"
 
 
-def test_a_copy_goes_its_own_way() -> None:
+def test_a_copy_is_independent() -> None:
     value = Set.from_items([b"a"])
     value.copy().add(b"b")
     assert list(value) == [b"a"]
 
 
-def test_a_big_set_is_scanned_in_pieces() -> None:
+def test_a_big_set_is_scanned_in_batches() -> None:
     members = [b"m%d" % number for number in range(100)]
-    cursor, piece = Set.from_items(members).scan(0, 10)
+    cursor, batch = Set.from_items(members).scan(0, 10)
     assert cursor != 0
-    assert 10 <= len(piece) < 100
+    assert 10 <= len(batch) < 100

@@ -18,7 +18,7 @@ def ordered(scores: dict[bytes, float]) -> list[tuple[bytes, float]]:
 
 
 @given(st.lists(st.tuples(st.sampled_from("srk"), member, score)))
-def test_it_behaves_as_a_dict_in_order(steps: list[tuple[str, bytes, float]]) -> None:
+def test_it_behaves_like_a_dict_sorted_by_score(steps: list[tuple[str, bytes, float]]) -> None:
     value, expected = SortedSet(), dict[bytes, float]()
     for action, name, points in steps:
         if action == "s":
@@ -27,7 +27,7 @@ def test_it_behaves_as_a_dict_in_order(steps: list[tuple[str, bytes, float]]) ->
         elif action == "r":
             assert value.remove(name) == (expected.pop(name, None) is not None)
         else:
-            names = [held for held, _ in ordered(expected)]
+            names = [content for content, _ in ordered(expected)]
             assert value.rank(name) == (names.index(name) if name in expected else None)
         assert list(value) == ordered(expected)
         assert (value.score(name), name in value) == (expected.get(name), name in expected)
@@ -39,16 +39,16 @@ scores = st.dictionaries(member, score)
 
 
 @given(scores, st.integers(0, 5) | st.just(2**63 - 1), st.integers(0, 5))
-def test_removing_ranks(held: dict[bytes, float], start: int, stop: int) -> None:
-    value = SortedSet.from_items(held.items())
-    all_of_them = ordered(held)
+def test_removing_ranks(content: dict[bytes, float], start: int, stop: int) -> None:
+    value = SortedSet.from_items(content.items())
+    all_of_them = ordered(content)
     assert value.remove_ranks(start, stop) == all_of_them[start:stop]
     rest = [item for item in all_of_them if item not in all_of_them[start:stop]]
     assert list(value) == rest
     assert value.scores == dict(rest)
 
 
-def test_it_is_unpacked_for_good() -> None:
+def test_conversion_to_skiplist_is_permanent() -> None:
     value = SortedSet()
     for name in (b"a", b"b"):
         value.set(name, 1.0, SMALL)
@@ -62,26 +62,26 @@ def test_it_is_unpacked_for_good() -> None:
     assert value.encoding() == "skiplist"
 
 
-def test_one_made_in_one_go_is_packed_when_it_fits() -> None:
+def test_from_items_chooses_listpack_when_it_fits() -> None:
     assert SortedSet.from_items([(b"a", 1.0), (b"b", 1.0)], SMALL).encoding() == "listpack"
     assert SortedSet.from_items([(b"long", 1.0)], SMALL).encoding() == "skiplist"
     assert SortedSet.from_items(((b"%d" % one, 1.0) for one in range(3)), SMALL).encoding() == "skiplist"
 
 
-def test_a_copy_goes_its_own_way() -> None:
+def test_a_copy_is_independent() -> None:
     value = SortedSet.from_items([(b"a", 1.0)])
     value.copy().set(b"a", 2.0)
     assert list(value) == [(b"a", 1.0)]
 
 
-def test_a_packed_one_is_scanned_in_order_and_a_big_one_in_pieces() -> None:
+def test_a_listpack_is_scanned_at_once_and_a_skiplist_in_batches() -> None:
     assert SortedSet.from_items([(b"b", 1.0), (b"a", 2.0)]).scan(0, 1) == (0, [b"b", b"a"])
-    cursor, piece = SortedSet.from_items((b"%d" % one, 0.0) for one in range(200)).scan(0, 10)
+    cursor, batch = SortedSet.from_items((b"%d" % one, 0.0) for one in range(200)).scan(0, 10)
     assert cursor != 0
-    assert 10 <= len(piece) < 200
+    assert 10 <= len(batch) < 200
 
 
-def test_a_packed_one_has_no_negative_zero() -> None:
+def test_a_listpack_stores_negative_zero_as_zero() -> None:
     value = SortedSet()
     for name, points in ((b"a", -0.0), (b"b", 0.0)):
         value.set(name, points, SMALL)

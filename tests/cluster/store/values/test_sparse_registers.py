@@ -40,7 +40,7 @@ def test_registers_are_raised_and_never_lowered(wanted: list[tuple[int, int]]) -
 
 @pytest.mark.parametrize("spread", [40, 300, REGISTERS])
 @pytest.mark.parametrize("value_max", [1, 3, VALUE_MAX])
-def test_marks_lead_to_the_same_bytes_as_the_whole_way(spread: int, value_max: int) -> None:
+def test_using_marks_gives_the_same_bytes_as_a_full_walk(spread: int, value_max: int) -> None:
     source = random.Random(spread + value_max)
     marked = new_sketch()
     for _ in range(1500):
@@ -50,14 +50,14 @@ def test_marks_lead_to_the_same_bytes_as_the_whole_way(spread: int, value_max: i
         assert marked == walked
 
 
-def test_neighbours_of_one_value_are_joined() -> None:
+def test_adjacent_runs_of_equal_value_are_merged() -> None:
     sketch = new_sketch()
     for index in range(8):
         sketch.raise_register(index, 3, 1 << 20)
     assert [run for _, *run in codes(sketch)] == [[3, 4], [3, 4], [0, REGISTERS - 8]]
 
 
-def test_what_the_form_cannot_hold() -> None:
+def test_too_high_a_value_or_too_many_bytes_need_the_dense_encoding() -> None:
     sketch = new_sketch()
     with pytest.raises(NeedsDense):
         sketch.raise_register(5, VALUE_MAX + 1, 1 << 20)
@@ -74,7 +74,7 @@ def test_runs_of_zeros(count: int) -> None:
     assert expand(sketch) == bytes(REGISTERS)
 
 
-def test_a_corrupt_one_is_refused() -> None:
+def test_a_corrupt_sketch_is_rejected() -> None:
     whole = zeros(REGISTERS)
     for body in (b"", zeros(5), whole + zeros(1), whole + b"\x80", b"\x7f", whole * (1 << 20)):
         for read in (expand, count_values):
@@ -84,7 +84,7 @@ def test_a_corrupt_one_is_refused() -> None:
         EditableSketch(bytes(HEADER) + zeros(5)).raise_register(5, 1, 1 << 20)
 
 
-def test_random_bytes_end_in_a_register_or_are_refused() -> None:
+def test_random_bytes_raise_only_corrupt_sketch() -> None:
     source = random.Random(7)
     for _ in range(2000):
         sketch = EditableSketch(bytes(HEADER) + source.randbytes(source.randrange(12)))

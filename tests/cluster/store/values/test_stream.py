@@ -15,7 +15,7 @@ SMALL.set("stream-node-max-entries", ["3"])
 
 
 def filled(count: int, limits: Options = LIMITS) -> Stream:
-    """Entries 1 to count."""
+    """Returns a stream with the ids 1 to `count`."""
     stream = Stream()
     for id_ in range(1, count + 1):
         stream.append(id_, (b"f", b"%d" % id_), limits)
@@ -34,20 +34,20 @@ def test_ranges() -> None:
     assert ids(stream, 100, 102) == [100, 101, 102]
     assert ids(stream, 1000) == [1000]
     assert ids(stream, 1001) == ids(stream, 5, 4) == []
-    shown = [[b"0-%d" % id_, [b"f", b"%d" % id_]] for id_ in range(250, 0, -1)]
-    assert stream.range_reply(0, 250, 120, reverse=True) == shown[:120]
-    assert stream.range_reply(0, 250) == shown[::-1]
+    expected = [[b"0-%d" % id_, [b"f", b"%d" % id_]] for id_ in range(250, 0, -1)]
+    assert stream.range_reply(0, 250, 120, reverse=True) == expected[:120]
+    assert stream.range_reply(0, 250) == expected[::-1]
     assert stream.range_reply(5, 4) == Stream().range_reply(0, 9) == []
     assert stream.entry(7) == (b"f", b"7")
     assert stream.entry(1001) is None
 
 
-def test_a_node_takes_so_many_entries() -> None:
+def test_nodes_respect_stream_node_max_entries() -> None:
     assert filled(201).node_ids() == [1, 101, 201]
     assert filled(7, SMALL).node_ids() == [1, 4, 7]
 
 
-def test_a_node_takes_so_many_bytes() -> None:
+def test_nodes_respect_stream_node_max_bytes() -> None:
     stream = Stream()
     for id_ in range(1, 10):
         stream.append(id_, (b"f", b"x" * 1500), LIMITS)
@@ -66,20 +66,20 @@ operations = st.lists(
 
 
 @given(operations)
-def test_against_a_plain_list(script: list[tuple[str, int]]) -> None:
+def test_random_operations_match_a_list(script: list[tuple[str, int]]) -> None:
     stream, model = Stream(), list[int]()
-    for what, number in script:
-        if what == "add":
+    for operation, number in script:
+        if operation == "add":
             id_ = stream.last_id + number
             stream.append(id_, (b"f", b"v"), SMALL)
             model.append(id_)
-        elif what == "delete":
+        elif operation == "delete":
             assert stream.delete([number]) == (number in model)
             model = [id_ for id_ in model if id_ != number]
         else:
             kept = model[-number:] if number else []
-            kept = kept if what == "length" else [id_ for id_ in model if id_ >= number]
-            trim = Trim(number) if what == "length" else Trim(None, number)
+            kept = kept if operation == "length" else [id_ for id_ in model if id_ >= number]
+            trim = Trim(number) if operation == "length" else Trim(None, number)
             assert stream.trim(trim) == len(model) - len(kept)
             model = kept
         assert ids(stream) == model
@@ -102,7 +102,7 @@ def test_a_limit_is_not_exceeded() -> None:
     assert stream.trim(Trim(0, exact=False, limit=2)) == 0
 
 
-def test_a_node_whose_last_entries_were_deleted_stays_when_the_others_are_trimmed() -> None:
+def test_trimming_keeps_a_node_that_has_only_deleted_entries() -> None:
     stream = filled(3, SMALL)
     stream.delete([3])
     assert stream.trim(Trim(None, 3)) == 2
@@ -131,7 +131,7 @@ def test_ids_may_go_back_below_a_node_that_has_only_deleted_entries() -> None:
     assert stream.delete([5]) == 1
 
 
-def test_what_a_group_has_read_and_has_not() -> None:
+def test_group_read_counter_and_lag() -> None:
     stream = filled(10)
     group = Group(0, None)
     assert stream.lag(group) == 10
@@ -148,29 +148,29 @@ def test_what_a_group_has_read_and_has_not() -> None:
 
 
 @pytest.mark.parametrize("counts_reads", [True, False])
-def test_records_there_and_back(counts_reads: bool) -> None:
+def test_records_round_trip(counts_reads: bool) -> None:
     stream = filled(250)
     stream.delete([1, 100, 249])
     group = stream.groups[b"g"] = Group(250, 7)
     group.deliver(2, group.add_consumer(b"ann", 5), 6)
     record = stream.copy().record()
     record.counts_reads = counts_reads
-    twin = Stream.from_record(record)
-    assert list(twin.range(0, ID_MAX)) == list(stream.range(0, ID_MAX))
-    assert (twin.first_id, twin.last_id, twin.max_deleted_id, twin.entries_added) == (2, 250, 249, 250)
-    assert twin.groups[b"g"].consumers[b"ann"].pending.ids() == [2]
-    assert twin.groups[b"g"].entries_read == (7 if counts_reads else 250)
-    twin.append(251, (b"f", b"v"), LIMITS)
-    assert twin.node_ids() == [1, 101, 201]
+    copy = Stream.from_record(record)
+    assert list(copy.range(0, ID_MAX)) == list(stream.range(0, ID_MAX))
+    assert (copy.first_id, copy.last_id, copy.max_deleted_id, copy.entries_added) == (2, 250, 249, 250)
+    assert copy.groups[b"g"].consumers[b"ann"].pending.ids() == [2]
+    assert copy.groups[b"g"].entries_read == (7 if counts_reads else 250)
+    copy.append(251, (b"f", b"v"), LIMITS)
+    assert copy.node_ids() == [1, 101, 201]
 
 
 def test_a_copy_is_independent() -> None:
     stream = filled(5)
     stream.groups[b"g"] = Group(0, None)
-    twin = stream.copy()
-    twin.append(6, (b"f", b"v"), LIMITS)
-    twin.delete([1])
-    twin.groups[b"g"].add_consumer(b"ann", 1)
+    copy = stream.copy()
+    copy.append(6, (b"f", b"v"), LIMITS)
+    copy.delete([1])
+    copy.groups[b"g"].add_consumer(b"ann", 1)
     assert ids(stream) == [1, 2, 3, 4, 5]
     assert not stream.groups[b"g"].consumers
 
@@ -183,28 +183,28 @@ def test_finding_among_many_nodes() -> None:
     assert all(stream.entry(id_) == (b"f", b"%d" % id_) for id_ in range(1, 30_000, 7))
 
 
-def test_nothing_lies_behind_the_highest_id() -> None:
+def test_a_range_above_the_highest_id_is_empty() -> None:
     stream = filled(3)
     assert ids(stream, ID_MAX + 1, ID_MAX) == []
 
 
 @given(operations, st.booleans())
-def test_what_a_trimming_would_remove(script: list[tuple[str, int]], exact: bool) -> None:
+def test_trimmable_ids_predicts_what_trim_removes(script: list[tuple[str, int]], exact: bool) -> None:
     stream = Stream()
-    for what, number in script:
-        if what == "add":
+    for operation, number in script:
+        if operation == "add":
             stream.append(stream.last_id + number, (b"f", b"v"), SMALL)
-        elif what == "delete":
+        elif operation == "delete":
             stream.delete([number])
         else:
-            trim = Trim(number if what == "length" else None, number, exact)
+            trim = Trim(number if operation == "length" else None, number, exact)
             before, expected = ids(stream), stream.trimmable_ids(trim, acknowledged=False)
             assert stream.trimmable_ids(trim, acknowledged=True) == expected
             stream.trim(trim)
             assert expected + ids(stream) == before
 
 
-def test_a_trimming_passes_over_what_a_group_needs() -> None:
+def test_acked_trimming_skips_entries_that_a_group_needs() -> None:
     stream = filled(12, SMALL)
     group = stream.groups[b"g"] = Group(8, 8)
     for id_ in (1, 2, 5):
@@ -217,7 +217,7 @@ def test_a_trimming_passes_over_what_a_group_needs() -> None:
     assert stream.trimmable_ids(Trim(0, exact=False, limit=4), acknowledged=True) == [3, 4, 6]
 
 
-def test_a_consumer_without_a_name_is_told_from_nobody() -> None:
+def test_a_consumer_with_an_empty_name_is_distinct_from_unowned_entries() -> None:
     stream = filled(3)
     group = stream.groups[b"g"] = Group(3, 3)
     nameless = group.add_consumer(b"", 100)

@@ -4,7 +4,7 @@ from starling.cluster.store.values.stream_groups import Group
 
 
 def filled() -> Group:
-    """Ann has 1 and 3 pending, Bob 2."""
+    """Returns a group in which ann has the entries 1 and 3 pending, and bob has entry 2."""
     group = Group(3, 3)
     ann, bob = group.add_consumer(b"ann", 100), group.add_consumer(b"bob", 200)
     for id_, consumer in ((1, ann), (2, bob), (3, ann)):
@@ -13,7 +13,7 @@ def filled() -> Group:
 
 
 def pending(group: Group) -> dict[int, tuple[bytes, int, int]]:
-    """What is pending, which the group's and the consumers' lists have to agree on."""
+    """Returns the pending entries, after checking that the group's and the consumers' lists agree."""
     listed = {
         id_: (each.consumer.name, each.delivered_ms, each.deliveries) for id_, each in group.pending.items()
     }
@@ -30,7 +30,7 @@ def test_delivered_entries_are_pending() -> None:
     assert pending(filled()) == {1: (b"ann", 1001, 1), 2: (b"bob", 1002, 1), 3: (b"ann", 1003, 1)}
 
 
-def test_an_entry_delivered_anew_changes_hands_and_counts_from_one() -> None:
+def test_redelivery_changes_the_owner_and_resets_the_count() -> None:
     group = filled()
     each = group.pending.get(1)
     assert each is not None
@@ -55,7 +55,7 @@ def test_acknowledging() -> None:
     assert sorted(pending(group)) == [2, 3]
 
 
-def test_a_consumer_goes_with_what_it_has_pending() -> None:
+def test_removing_a_consumer_removes_its_pending_entries() -> None:
     group = filled()
     assert group.remove_consumer(b"ann") == 2
     assert sorted(pending(group)) == [2]
@@ -63,21 +63,21 @@ def test_a_consumer_goes_with_what_it_has_pending() -> None:
 
 def test_a_copy_is_independent() -> None:
     group = filled()
-    twin = group.copy()
-    assert (pending(twin), twin.last_id, twin.entries_read) == (pending(group), 3, 3)
-    assert [consumer.seen_ms for consumer in twin.sorted_consumers()] == [100, 200]
-    twin.acknowledge(1)
+    copy = group.copy()
+    assert (pending(copy), copy.last_id, copy.entries_read) == (pending(group), 3, 3)
+    assert [consumer.seen_ms for consumer in copy.sorted_consumers()] == [100, 200]
+    copy.acknowledge(1)
     assert 1 in pending(group)
 
 
-def test_ranges_of_what_is_pending() -> None:
+def test_pending_entries_by_id_range() -> None:
     entries = filled().pending
     assert [id_ for id_, _ in entries.items(2)] == [2, 3]
     assert [id_ for id_, _ in entries.items(0, 2)] == [1, 2]
     assert (entries.id_bounds(), entries.ids()) == ((1, 3), [1, 2, 3])
 
 
-def test_the_order_stays_true_whatever_comes_and_goes() -> None:
+def test_the_id_order_survives_deliveries_and_acks() -> None:
     group = filled()
     ann, entries = group.consumers[b"ann"], group.pending
     assert entries.id_bounds() == (1, 3)
@@ -95,7 +95,7 @@ def ages(group: Group) -> list[int]:
     return [id_ for id_, _ in group.by_age()]
 
 
-def test_the_longest_idle_come_first_whatever_happens() -> None:
+def test_by_age_yields_the_longest_idle_entries_first() -> None:
     group = filled()
     assert ages(group) == [1, 2, 3]
     group.assign(1, group.pending[1], group.consumers[b"bob"], 5000)
@@ -108,7 +108,7 @@ def test_the_longest_idle_come_first_whatever_happens() -> None:
     assert ages(group) == [3, 2]
 
 
-def test_what_nobody_has_comes_before_in_the_order_in_which_it_was_given_back() -> None:
+def test_unowned_entries_come_first_in_release_order() -> None:
     group = filled()
     for id_ in (3, 1, 3):
         group.assign(id_, group.pending[id_], group.unowned, 0)
@@ -120,7 +120,7 @@ def test_what_nobody_has_comes_before_in_the_order_in_which_it_was_given_back() 
     assert (ages(group), len(group.unowned.pending)) == ([2, 3], 0)
 
 
-def test_deliveries_stay_a_number_that_fits_64_bits() -> None:
+def test_the_delivery_count_saturates_at_64_bits() -> None:
     pending = filled().pending[1]
     pending.count()
     assert pending.deliveries == 2

@@ -11,7 +11,7 @@ NOW_MS = 1_000_000
 
 
 def filled() -> Producers:
-    """The producer p has added 1 and 2, and then q has added 1."""
+    """Returns the state after producer p added messages 1 and 2, and then producer q added message 1."""
     producers = Producers(10, 2)
     for at, (producer, message) in enumerate([(b"p", b"1"), (b"p", b"2"), (b"q", b"1")]):
         producers.remember(producer, message, make_id(NOW_MS, at), NOW_MS)
@@ -26,14 +26,14 @@ def test_each_producer_has_its_own_messages() -> None:
     assert producers.find(b"q", b"2", NOW_MS) is producers.find(b"r", b"1", NOW_MS) is None
 
 
-def test_the_oldest_messages_make_room() -> None:
+def test_the_oldest_message_is_dropped_at_the_size_limit() -> None:
     producers = filled()
     producers.remember(b"p", b"3", make_id(NOW_MS, 3), NOW_MS)
     assert producers.find(b"p", b"1", NOW_MS) is None
     assert (producers.tracked(NOW_MS), producers.added) == ((2, 3), 4)
 
 
-def test_who_has_been_silent_for_long_is_forgotten() -> None:
+def test_an_idle_producer_is_forgotten() -> None:
     producers, later_ms = filled(), NOW_MS + 10_000
     assert producers.tracked(later_ms - 1) == (2, 3)
     assert producers.tracked(later_ms) == (0, 0)
@@ -41,32 +41,32 @@ def test_who_has_been_silent_for_long_is_forgotten() -> None:
     assert producers.node().count == 2
 
 
-def test_old_messages_of_a_file_are_no_trouble() -> None:
+def test_an_already_expired_message_is_not_tracked() -> None:
     producers = Producers(10, 2)
     producers.remember(b"p", b"1", make_id(5, 0), NOW_MS)
     assert producers.tracked(NOW_MS) == (0, 0)
 
 
-def test_as_a_node_and_back() -> None:
+def test_the_state_round_trips_through_a_stream_node() -> None:
     producers = filled()
     node = unpack_node(0, producers.node().pack())
     assert (node.live_count, node.count) == (0, 4)
-    for twin in (Producers.from_node(node), producers.copy()):
-        assert twin is not None
-        assert (twin.duration_s, twin.size_max, twin.added, twin.duplicates) == (10, 2, 3, 7)
-        assert twin.node() == producers.node()
-        twin.remember(b"p", b"3", make_id(NOW_MS, 3), NOW_MS)
+    for copy in (Producers.from_node(node), producers.copy()):
+        assert copy is not None
+        assert (copy.duration_s, copy.size_max, copy.added, copy.duplicates) == (10, 2, 3, 7)
+        assert copy.node() == producers.node()
+        copy.remember(b"p", b"3", make_id(NOW_MS, 3), NOW_MS)
     assert producers.find(b"p", b"1", NOW_MS) is not None
 
 
-@pytest.mark.parametrize("spoiled", ["id", "names", "living", "odd", "empty"])
-def test_other_nodes_are_none_of_it(spoiled: str) -> None:
+@pytest.mark.parametrize("spoiled", ["id", "names", "live", "odd", "empty"])
+def test_other_nodes_are_not_taken_for_producer_state(spoiled: str) -> None:
     node = filled().node()
     if spoiled == "id":
         node = unpack_node(1, node.pack())
     elif spoiled == "names":
         node = StreamNode(0, (b"f",))
-    elif spoiled == "living":
+    elif spoiled == "live":
         node.append(1, (b"p", b"4"))
     elif spoiled == "odd":
         node.append(1, (b"a", b"b", b"c", b"d"), deleted=True)

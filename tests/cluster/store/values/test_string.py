@@ -5,7 +5,7 @@ import pytest
 from starling.cluster.store.values.string import FloatResult, is_integer, string_encoding
 
 
-def test_whole_numbers_are_told_apart() -> None:
+def test_only_canonical_integers_are_recognized() -> None:
     assert is_integer(b"-12")
     assert not is_integer(b"012")
 

@@ -7,15 +7,15 @@ from sys import getsizeof
 import pytest
 
 from starling.cluster.store.expiry import ExpiryIndex
-from starling.cluster.store.tightening import tighten
 from starling.cluster.store.values.hash import Hash
+from starling.cluster.store.values.large import shrink_dict
 from starling.cluster.store.values.set import Set
 from starling.cluster.store.values.stream_groups import Group
 
 NAMES = [b"%d" % number for number in range(20_000)]
 
 
-class Owner:
+class FakeEntry:
     expire_ms = 1
 
 
@@ -45,7 +45,7 @@ def drained_set() -> list[int]:
 def keys_that_have_expired() -> list[int]:
     index = ExpiryIndex()
     for name in NAMES:
-        index.add(name, Owner())
+        index.add(name, FakeEntry())
     for name in index.due(2, len(NAMES)):
         index.remove(name)
     assert not len(index)
@@ -63,13 +63,13 @@ def acknowledged_entries() -> list[int]:
 
 
 @pytest.mark.parametrize("drained", [hash_of_one, drained_set, keys_that_have_expired, acknowledged_entries])
-def test_what_has_gone_leaves_no_room_behind(drained: Callable[[], list[int]]) -> None:
+def test_dicts_shrink_after_most_members_are_removed(drained: Callable[[], list[int]]) -> None:
     found = drained()
     assert sum(found) < 1200 * len(found)
 
 
-def test_a_dict_with_little_room_to_spare_is_left_alone() -> None:
+def test_a_dict_with_little_unused_space_is_not_rebuilt() -> None:
     members = dict.fromkeys(range(1000))
     size = getsizeof(members)
-    tighten(members)
+    shrink_dict(members)
     assert (getsizeof(members), [*members]) == (size, [*range(1000)])
