@@ -6,10 +6,10 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
+from starling.protocol.rdb.errors import BytesLeftOver, CorruptFile
 from starling.protocol.rdb.file_reader import decode_file
-from starling.protocol.rdb.file_records import KeyRecord
+from starling.protocol.rdb.file_records import AuxField, KeyRecord
 from starling.protocol.rdb.footer import CHECKSUM_BYTES, CHECKSUM_SINCE
-from starling.protocol.rdb.records import AuxField, BytesLeftOver, CorruptFile
 
 Report = Callable[[str], None]
 

@@ -16,15 +16,11 @@ from starling.cluster.store.values.sorted_set import SortedSet
 from starling.cluster.store.values.stream import Stream
 from starling.protocol.rdb.decode import parse_payload
 from starling.protocol.rdb.encode import dump_payload, encode_file
+from starling.protocol.rdb.errors import BytesLeftOver, CorruptFile
 from starling.protocol.rdb.file_reader import FileReader
-from starling.protocol.rdb.file_records import KeyRecord
+from starling.protocol.rdb.file_records import AuxField, DatabaseRecord, FunctionLibrary, KeyRecord
 from starling.protocol.rdb.records import (
     PLAIN_BYTES,
-    AuxField,
-    BytesLeftOver,
-    CorruptFile,
-    DatabaseRecord,
-    FunctionLibrary,
     HashRecord,
     ListRecord,
     Record,

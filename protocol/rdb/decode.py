@@ -16,14 +16,13 @@ from typing import Final
 from starling.protocol import lzf
 from starling.protocol.checksum import crc64
 from starling.protocol.rdb import codes
+from starling.protocol.rdb.errors import BadFooter, CorruptPayload
 from starling.protocol.rdb.legacy import read_ziplist, read_zipmap
 from starling.protocol.rdb.packed import read_intset, read_listpack
 from starling.protocol.rdb.records import (
     FIELD_ENDS_VERSION,
     FIELD_EXPIRY_MAX_MS,
     RDB_VERSION,
-    BadFooter,
-    CorruptPayload,
     HashRecord,
     ListRecord,
     Record,

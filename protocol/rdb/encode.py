@@ -14,7 +14,7 @@ from starling.protocol import lzf
 from starling.protocol.checksum import crc64
 from starling.protocol.integers import parse_integer
 from starling.protocol.rdb import codes
-from starling.protocol.rdb.file_records import KeyRecord
+from starling.protocol.rdb.file_records import DatabaseRecord, KeyRecord
 from starling.protocol.rdb.packed import (
     LISTPACK_EMPTY_BYTES,
     join_listpack,
@@ -25,7 +25,6 @@ from starling.protocol.rdb.packed import (
 from starling.protocol.rdb.records import (
     FIELD_ENDS_VERSION,
     RDB_VERSION,
-    DatabaseRecord,
     HashRecord,
     ListRecord,
     Record,

@@ -15,16 +15,9 @@ from typing import Final
 from starling.protocol.checksum import crc64
 from starling.protocol.rdb import codes
 from starling.protocol.rdb.decode import Source, UnexpectedEnd, is_empty
-from starling.protocol.rdb.file_records import KeyRecord
-from starling.protocol.rdb.records import (
-    RDB_VERSION,
-    AuxField,
-    BytesLeftOver,
-    CorruptFile,
-    CorruptPayload,
-    FilePart,
-    FunctionLibrary,
-)
+from starling.protocol.rdb.errors import BytesLeftOver, CorruptFile, CorruptPayload
+from starling.protocol.rdb.file_records import AuxField, FilePart, FunctionLibrary, KeyRecord
+from starling.protocol.rdb.records import RDB_VERSION
 
 _I64: Final = Struct("<q")
 _U64: Final = Struct("<Q")

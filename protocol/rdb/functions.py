@@ -9,7 +9,8 @@ from starling.protocol.checksum import crc64
 from starling.protocol.rdb import codes
 from starling.protocol.rdb.decode import Source, checked_body
 from starling.protocol.rdb.encode import write_functions
-from starling.protocol.rdb.records import RDB_VERSION, CorruptPayload
+from starling.protocol.rdb.errors import CorruptPayload
+from starling.protocol.rdb.records import RDB_VERSION
 
 _U64 = Struct("<Q")
 

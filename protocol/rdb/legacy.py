@@ -8,7 +8,7 @@ from __future__ import annotations
 from struct import Struct
 from typing import Final
 
-from starling.protocol.rdb.records import CorruptPayload
+from starling.protocol.rdb.errors import CorruptPayload
 
 _ZIPLIST_HEADER: Final = Struct("<IIH")
 _COUNT_UNKNOWN: Final = 0xFFFF

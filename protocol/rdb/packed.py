@@ -16,7 +16,7 @@ from struct import Struct
 from typing import Final
 
 from starling.protocol.integers import parse_integer
-from starling.protocol.rdb.records import CorruptPayload
+from starling.protocol.rdb.errors import CorruptPayload
 
 _INTSET_HEADER: Final = Struct("<II")
 _LISTPACK_HEADER: Final = Struct("<IH")

@@ -8,13 +8,9 @@ from typing import Final, Protocol
 
 from starling.protocol.integers import parse_integer
 from starling.protocol.rdb import codes
+from starling.protocol.rdb.errors import CorruptPayload
 from starling.protocol.rdb.packed import read_listpack
-from starling.protocol.rdb.records import (
-    CorruptPayload,
-    StreamConsumerRecord,
-    StreamGroupRecord,
-    StreamRecord,
-)
+from starling.protocol.rdb.records import StreamConsumerRecord, StreamGroupRecord, StreamRecord
 from starling.protocol.rdb.stream_node import StreamNode
 from starling.protocol.stream_id import HALF_BITS, HALF_MAX, make_id
 

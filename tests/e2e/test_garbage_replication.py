@@ -17,8 +17,7 @@ import pytest
 import redis
 
 from starling.protocol.rdb.encode import encode_file
-from starling.protocol.rdb.file_records import KeyRecord
-from starling.protocol.rdb.records import DatabaseRecord
+from starling.protocol.rdb.file_records import DatabaseRecord, KeyRecord
 from starling.tools.admin.waiting import wait_until
 from tests.support import connecting
 from tests.support.process import Process, Start, ready

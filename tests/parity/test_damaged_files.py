@@ -15,7 +15,7 @@ import pytest
 from starling.cluster.store.clock import Clock
 from starling.cluster.store.dump import load, snapshot
 from starling.cluster.store.keyspace import Keyspace
-from starling.protocol.rdb.records import CorruptFile
+from starling.protocol.rdb.errors import CorruptFile
 from starling.protocol.resp.primitives import encode_command
 from starling.tools.check_aof import Checker, CheckFailed
 from starling.tools.check_rdb import check_rdb

@@ -14,7 +14,7 @@ from starling.cluster.store.dump import dump, restore
 from starling.cluster.store.frequency import counts_uses
 from starling.cluster.store.keyspace import Value
 from starling.protocol.keyslot import key_slot
-from starling.protocol.rdb.records import BadFooter, CorruptPayload
+from starling.protocol.rdb.errors import BadFooter, CorruptPayload
 from starling.protocol.resp.types import OK, Reply
 
 RESTORE_SYNTAX = (

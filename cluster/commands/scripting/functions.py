@@ -25,8 +25,8 @@ from starling.cluster.server.scripting import busy_error
 from starling.cluster.spec.command import command, container
 from starling.cluster.spec.errors import CommandError
 from starling.protocol.glob import matcher
+from starling.protocol.rdb.errors import BadFooter, CorruptPayload
 from starling.protocol.rdb.functions import dump_functions, parse_functions
-from starling.protocol.rdb.records import BadFooter, CorruptPayload
 from starling.protocol.resp.types import OK, MapReply, Reply, SetReply, Status
 
 _DEPENDS = "Depends on the function"

@@ -21,7 +21,7 @@ from starling.cluster.store import dump
 from starling.protocol.aof import Annotation, AofReader, CorruptAof
 from starling.protocol.aof_manifest import AofFile
 from starling.protocol.position import Position, parse_position
-from starling.protocol.rdb.records import CorruptFile
+from starling.protocol.rdb.errors import CorruptFile
 
 PART_BYTES = 256 * 1024
 COMMANDS_PER_STEP = 32

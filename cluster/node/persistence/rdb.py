@@ -13,7 +13,7 @@ from starling.cluster.node.world import BY_SIGNAL, STOPPED, Child, World
 from starling.cluster.replication.primary import DATA, FUNCTIONS, RDB_PARTS
 from starling.cluster.server.server import Server
 from starling.cluster.store import dump
-from starling.protocol.rdb.records import CorruptFile
+from starling.protocol.rdb.errors import CorruptFile
 
 _IN_PROGRESS = "ERR Background save already in progress"
 _FAILED = "ERR"

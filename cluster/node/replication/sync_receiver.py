@@ -30,8 +30,8 @@ from starling.cluster.store import dump
 from starling.cluster.store.clock import Clock
 from starling.cluster.store.keyspace import Keyspace
 from starling.cluster.store.lazy_free import free_database
+from starling.protocol.rdb.errors import CorruptFile
 from starling.protocol.rdb.footer import FooterCheck
-from starling.protocol.rdb.records import CorruptFile
 
 UNLOADED_BYTES_PAUSE = 1 << 20
 """Reading from the link pauses when this many received bytes have not been loaded yet."""

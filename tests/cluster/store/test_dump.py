@@ -16,9 +16,10 @@ from starling.cluster.store.values.set import Set
 from starling.cluster.store.values.sorted_set import SortedSet
 from starling.cluster.store.values.stream import Stream
 from starling.protocol.rdb.encode import dump_payload, encode_file
+from starling.protocol.rdb.errors import CorruptFile
 from starling.protocol.rdb.file_reader import decode_file
-from starling.protocol.rdb.file_records import KeyRecord
-from starling.protocol.rdb.records import CorruptFile, DatabaseRecord, HashRecord
+from starling.protocol.rdb.file_records import DatabaseRecord, KeyRecord
+from starling.protocol.rdb.records import HashRecord
 from tests.protocol.rdb.values import commands, packed
 from tests.support.oracle import Oracle
 

@@ -7,9 +7,10 @@ from hypothesis import strategies as st
 from starling.protocol.checksum import crc64
 from starling.protocol.rdb.decode import parse_payload
 from starling.protocol.rdb.encode import dump_payload, encode_file
+from starling.protocol.rdb.errors import BadFooter, CorruptFile, CorruptPayload
 from starling.protocol.rdb.file_reader import decode_file
-from starling.protocol.rdb.file_records import KeyRecord
-from starling.protocol.rdb.records import BadFooter, CorruptFile, CorruptPayload, DatabaseRecord, Record
+from starling.protocol.rdb.file_records import DatabaseRecord, KeyRecord
+from starling.protocol.rdb.records import Record
 from tests.protocol.rdb.kinds import EVERY_KIND, string
 from tests.protocol.rdb.values import records
 

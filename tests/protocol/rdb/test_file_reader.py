@@ -5,16 +5,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from starling.protocol.rdb.encode import dump_payload, encode_file
+from starling.protocol.rdb.errors import BytesLeftOver, CorruptFile
 from starling.protocol.rdb.file_reader import FileReader, decode_file
-from starling.protocol.rdb.file_records import KeyRecord
-from starling.protocol.rdb.records import (
-    BytesLeftOver,
-    CorruptFile,
-    DatabaseRecord,
-    FilePart,
-    HashRecord,
-    Record,
-)
+from starling.protocol.rdb.file_records import DatabaseRecord, FilePart, KeyRecord
+from starling.protocol.rdb.records import HashRecord, Record
 from starling.protocol.rdb.stream_node import StreamNode
 from tests.protocol.rdb.kinds import EVERY_KIND
 from tests.protocol.rdb.test_decode import file

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from starling.protocol.rdb.encode import dump_payload
+from starling.protocol.rdb.errors import BadFooter, CorruptPayload
 from starling.protocol.rdb.functions import dump_functions, parse_functions
-from starling.protocol.rdb.records import BadFooter, CorruptPayload
 
 
 def test_libraries_round_trip() -> None:

@@ -4,8 +4,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from starling.protocol.rdb.errors import CorruptPayload
 from starling.protocol.rdb.legacy import read_ziplist, read_zipmap
-from starling.protocol.rdb.records import CorruptPayload
 
 ENTRIES = {
     "026162": b"ab",

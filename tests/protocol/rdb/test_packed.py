@@ -4,6 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from starling.protocol.rdb.errors import CorruptPayload
 from starling.protocol.rdb.packed import (
     listpack_integer,
     listpack_integer_bytes,
@@ -14,7 +15,6 @@ from starling.protocol.rdb.packed import (
     write_intset,
     write_listpack,
 )
-from starling.protocol.rdb.records import CorruptPayload
 
 integers = st.one_of(*(st.integers(-(1 << bits), (1 << bits) - 1) for bits in (7, 12, 15, 23, 31, 63)))
 items = st.lists(st.binary(max_size=100) | integers.map(lambda value: b"%d" % value))

@@ -9,14 +9,9 @@ from starling.protocol.checksum import crc64
 from starling.protocol.rdb import codes
 from starling.protocol.rdb.decode import parse_payload
 from starling.protocol.rdb.encode import dump_payload
+from starling.protocol.rdb.errors import CorruptPayload
 from starling.protocol.rdb.packed import join_listpack, listpack_item
-from starling.protocol.rdb.records import (
-    RDB_VERSION,
-    CorruptPayload,
-    StreamConsumerRecord,
-    StreamGroupRecord,
-    StreamRecord,
-)
+from starling.protocol.rdb.records import RDB_VERSION, StreamConsumerRecord, StreamGroupRecord, StreamRecord
 from starling.protocol.rdb.stream_node import StreamNode
 from starling.protocol.rdb.streams import unpack_node
 from tests.protocol.rdb.test_stream_node import nodes

@@ -11,8 +11,7 @@ from starling.cluster.store.clock import Clock
 from starling.cluster.store.keyspace import Keyspace
 from starling.cluster.store.lazy_free import STEP_ELEMENTS
 from starling.protocol.rdb.encode import encode_file
-from starling.protocol.rdb.file_records import KeyRecord
-from starling.protocol.rdb.records import DatabaseRecord
+from starling.protocol.rdb.file_records import DatabaseRecord, KeyRecord
 from starling.protocol.resp.primitives import encode_command
 from starling.tools.sim.nodes.world import SimDisk, SimWorld
 from tests.cluster.node.single import SingleNode
