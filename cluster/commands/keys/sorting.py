@@ -148,7 +148,7 @@ def _selected(ctx: Context, value: object, options: _SortOptions) -> list[bytes]
     if not isinstance(value, (List, Set, SortedSet)):
         raise CommandError(WRONG_TYPE)
     if isinstance(value, SortedSet):
-        value.mark()  # Redis converts the encoding here, and OBJECT ENCODING shows it
+        value.mark_converted()  # Redis converts the encoding here, and OBJECT ENCODING shows it
     size = len(value)
     start, stop = options.bounds(size)
     if not options.unsorted:
