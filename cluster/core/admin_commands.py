@@ -1,4 +1,4 @@
-"""What a CLUSTER command, or the node, asks of the core. Names are those of the commands."""
+"""The commands that Core.execute() accepts: CLUSTER subcommands, and status reports from the node."""
 
 from __future__ import annotations
 
@@ -11,8 +11,7 @@ from starling.protocol.values import value
 
 
 class CommandRefused(Exception):
-    """The order cannot be carried out; str() is Redis's own error text ("ERR Unknown node ..."). Nothing
-    changed."""
+    """The command was rejected and changed nothing. str() gives the error reply, worded as in Redis."""
 
 
 @value
@@ -61,8 +60,7 @@ class SetSlotStable:
 
 @value
 class SetSlotNode:
-    """`keys_left` is the number of keys still here in the slot: Redis refuses to give away a slot that has
-    some."""
+    """CLUSTER SETSLOT NODE. `keys_left` counts our keys in the slot; the owner refuses unless it is 0."""
 
     slot: int
     node_id: str
@@ -71,33 +69,36 @@ class SetSlotNode:
 
 @value
 class MarksChanged:
-    """The primary has changed this replica's `replicated_marks`. `claim` is what it claimed at that point."""
+    """The replication stream has changed this replica's `replicated_marks`.
+
+    `claim` is the primary's slot claim at that point in the stream.
+    """
 
     claim: ClaimFact | None
 
 
 @value
 class MarksLoaded:
-    """`replicated_marks` have been loaded from the AOF at the node's start."""
+    """The node has loaded `replicated_marks` from the AOF at startup."""
 
 
 @value
 class MarksReplicated:
-    """The in-sync replicas know that this node has accepted these slots (a slotset)."""
+    """The in-sync replicas have received the ACCEPTED marks of these slots (a slotset)."""
 
     slots: int = field(repr=False)
 
 
 @value
 class KeysLoaded:
-    """Told by the node when its data is loaded, and when it is promoted: the slots that have keys."""
+    """Reports the slots that contain keys. The node sends it after loading its data and after a promotion."""
 
     slots: tuple[int, ...]
 
 
 @value
 class Replicate:
-    """`keys` is the number of keys here: a primary that has keys or slots refuses."""
+    """CLUSTER REPLICATE. `keys` is this node's key count; a primary with keys or slots refuses."""
 
     node_id: str
     keys: int
@@ -105,22 +106,27 @@ class Replicate:
 
 @value
 class FailoverCommand:
-    """`mode` is "", "FORCE" or "TAKEOVER"."""
+    """CLUSTER FAILOVER. `mode` is "", "FORCE" or "TAKEOVER"."""
 
     mode: str
 
 
 @value
 class HandOver:
-    """This primary is about to end: the first of these replicas that is fit is to take over. May be repeated
-    until it has."""
+    """Asks the first eligible one of these replicas to take over, because this primary is shutting down.
+
+    It is safe to repeat the command until the failover is done.
+    """
 
     replica_ids: tuple[str, ...]
 
 
 @value
 class Reset:
-    """A hard one gives a new node id and zeroes the epochs. `keys`: a primary that has keys refuses."""
+    """CLUSTER RESET. A hard reset also assigns a new node id and zeroes the epochs.
+
+    `keys` is this node's key count; a primary with keys refuses.
+    """
 
     hard: bool
     keys: int
@@ -143,13 +149,15 @@ class SaveConfig:
 
 @value
 class ReplicationStatus:
-    """Sent by the node before each tick.
+    """The state of replication, which the node reports before each tick.
 
-    `fresh_ms`: when the last byte came from our primary (0: just now). `syncing`: a full sync is being
-    received. `void`: the old data has been thrown away for one that is not loaded yet.
-    `primary_is_comparing`: our primary has restarted, and refuses to sync until it has compared its data
-    with its replicas'. `ping_period_ms` is repl-ping-replica-period: an idle primary is silent that long.
-    `diverged`: we could not apply a command from our primary.
+    - `fresh_ms`: when the last byte arrived from our primary; 0 means just now.
+    - `syncing`: a full sync is being received.
+    - `void`: the old data has been discarded for a full sync that is not loaded yet.
+    - `primary_is_comparing`: our primary has restarted, and refuses to sync until it has compared its data
+      with its replicas'.
+    - `ping_period_ms`: repl-ping-replica-period. An idle primary is silent for that long.
+    - `diverged`: this replica could not apply a command from its primary.
     """
 
     offset: int
@@ -164,15 +172,17 @@ class ReplicationStatus:
 
 @value
 class DataLoaded:
-    """Sent by the node once, when it has loaded its files."""
+    """Describes the data that the node has loaded from its files. It is sent once, at startup."""
 
     data: DataReport
 
 
 @value
 class ReplicaReported:
-    """A replica has described its data in a replication handshake. `is_estimate`: it runs an older release,
-    which only sends PSYNC."""
+    """A replica has described its data in a replication handshake.
+
+    `is_estimate` is set if the replica runs an older release, so that the report is inferred from its PSYNC.
+    """
 
     node_id: str
     data: DataReport
@@ -181,15 +191,18 @@ class ReplicaReported:
 
 @value
 class ProposeInSync:
-    """These replicas of ours hold all that we have acknowledged (cluster-write-acks): have the voters note
-    it. Our own id: none does. Nobody at all: nothing is promised any more."""
+    """Asks the voters to record that these replicas have every acknowledged write (cluster-write-acks).
+
+    If `members` is only this node's id, no replica is in sync. An empty tuple withdraws the guarantee, so
+    that any replica may be elected.
+    """
 
     members: tuple[str, ...]
 
 
 @value
 class HostnameResolved:
-    """The addresses that a member's name has now, as a Resolve has asked for."""
+    """The result of a Resolve effect: the addresses that a member's hostname resolves to."""
 
     node_id: str
     hosts: tuple[str, ...]
@@ -197,7 +210,7 @@ class HostnameResolved:
 
 @value
 class Publish:
-    """Has the other nodes deliver a message to their clients; `sharded`: those of this shard only."""
+    """Sends a Pub/Sub message to all other nodes or, if `sharded`, to the other nodes of this shard."""
 
     channel: bytes
     message: bytes
@@ -205,8 +218,30 @@ class Publish:
 
 
 AdminCommand: TypeAlias = (
-    Meet | Forget | AddSlots | DelSlots | FlushSlots | SetSlotMigrating | SetSlotImporting | SetSlotStable
-    | SetSlotNode | KeysLoaded | Replicate | FailoverCommand | HandOver | Reset | BumpEpoch | SetConfigEpoch
-    | SaveConfig | ReplicationStatus | ProposeInSync | HostnameResolved | Publish | DataLoaded | ReplicaReported
-    | MarksChanged | MarksLoaded | MarksReplicated
-)  # fmt: skip
+    Meet
+    | Forget
+    | AddSlots
+    | DelSlots
+    | FlushSlots
+    | SetSlotMigrating
+    | SetSlotImporting
+    | SetSlotStable
+    | SetSlotNode
+    | KeysLoaded
+    | Replicate
+    | FailoverCommand
+    | HandOver
+    | Reset
+    | BumpEpoch
+    | SetConfigEpoch
+    | SaveConfig
+    | ReplicationStatus
+    | ProposeInSync
+    | HostnameResolved
+    | Publish
+    | DataLoaded
+    | ReplicaReported
+    | MarksChanged
+    | MarksLoaded
+    | MarksReplicated
+)

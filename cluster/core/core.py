@@ -1,11 +1,11 @@
-"""The only door of the cluster state machine: inputs go in with the time, effects come out.
+"""The entry point of the cluster state machine. It takes inputs with the current time and returns effects.
 
-After each input (receive, order, tick) the node carries out take_effects(), in order, and sets its timer
-to deadline_ms(). The core does nothing by itself: the same inputs at the same times with the same random
-numbers give the same effects.
+After each input (receive, execute or tick), the node carries out take_effects() in order and sets its timer
+to deadline_ms(). The core is deterministic: the same inputs at the same times, with the same random seed,
+produce the same effects.
 
-A node that may have slept (SIGSTOP, a paused machine, a long command) must not serve on what it knew before:
-the node around the core calls tick() before it serves a client a millisecond or more after `lease_ends_ms`.
+A node that was suspended (SIGSTOP, a paused VM, a slow command) must not serve from an outdated view. The
+node therefore calls tick() before it serves a client at any time after `lease_ends_ms`.
 """
 
 from __future__ import annotations
@@ -67,7 +67,7 @@ from starling.cluster.core.membership.probe import Prober
 from starling.cluster.core.membership.suspicion import Suspicion
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.pubsub.publishing import Publishing
-from starling.cluster.core.queries import Views
+from starling.cluster.core.queries import Queries
 from starling.cluster.core.settings import Settings
 from starling.cluster.core.slots.claims import SlotClaims
 from starling.cluster.core.slots.migration import Migration
@@ -84,12 +84,12 @@ __all__ = ["Core", "Settings"]
 LATE_MIN_MS = 100
 
 
-class Core(Views):
-    """One node's view of the cluster and its part in it.
+class Core(Queries):
+    """One node's view of the cluster, and the components that maintain it.
 
-    What commands may read (State): `me`, `peers` (by id, me included), `current_epoch`, `last_vote_epoch`,
-    `is_ok`, `owners`, `migrating`, `importing`, `messages_sent` and `messages_received` by kind. `serving`
-    has a 1 for each slot on which any request of a client may go on without a question.
+    Commands may read these attributes of State: `me`, `peers` (by id, including this node), `current_epoch`,
+    `last_vote_epoch`, `is_ok`, `owners`, `migrating`, `importing`, and `messages_sent` and
+    `messages_received` (by kind). `serving` has a 1 for each slot whose requests need no routing check.
     """
 
     def __init__(
@@ -103,8 +103,11 @@ class Core(Views):
         bus_port: int,
         saved: str | None = None,
     ) -> None:
-        """`saved` is the text of nodes.conf. Raises CorruptSnapshot (cluster.core.snapshot) when it does not
-        parse; one cut in half does not. `host` may be "" until another node tells us our address."""
+        """Creates a new node, or restores one from `saved`, the text of its nodes.conf.
+
+        Raises CorruptNodesConf if that text is invalid or truncated. `host` may be "" until another node
+        tells us our address.
+        """
         loaded = nodes_format.parse(saved) if saved is not None else None
         if loaded is not None:
             me = loaded.me
@@ -128,7 +131,7 @@ class Core(Views):
 
     @classmethod
     def formed(cls, settings: Settings, rng: random.Random, now_ms: int, me: Peer, base: SharedView) -> Core:
-        """A node in the middle of its life in a formed cluster, whose whole view is the base."""
+        """Creates a running member of an already formed cluster whose view is `base`, for simulations."""
         core = cls.__new__(cls)
         core._open(settings, rng, now_ms, me, base)
         core.is_ok = True
@@ -144,12 +147,12 @@ class Core(Views):
         if me.capabilities is None:
             me.capabilities = ALL_CAPABILITIES
         super().__init__(settings, rng, now_ms, me, base)
-        self._build_rooms()
-        self._promised_ms: int | None = None
+        self._build_components()
+        self._deadline_ms: int | None = None
         self._persist_at: int | None = None
         self.lease_ends_ms = now_ms + settings.node_timeout_ms
 
-    def _build_rooms(self) -> None:
+    def _build_components(self) -> None:
         self._round_trip = RoundTrip()
         self._gossip = Gossip(self, self._round_trip)
         self._announcer = Announcer(self, self._gossip)
@@ -161,7 +164,7 @@ class Core(Views):
         self._membership = Membership(
             self, self._gossip, self._announcer, self._addresses, self._slots, self._roles
         )
-        self._antientropy = AntiEntropy(self, self._round_trip)
+        self._anti_entropy = AntiEntropy(self, self._round_trip)
         self._prober = Prober(self, self._round_trip)
         self._suspicion = Suspicion(self, self._gossip, self._announcer)
         self._records = SyncRecords(self)
@@ -176,7 +179,7 @@ class Core(Views):
         self._health = Health(self)
         self._publishing = Publishing(self)
         self._capabilities = CapabilityExchange(self)
-        rooms_with_time = (
+        timed_components = (
             self._gossip,
             self._membership,
             self._prober,
@@ -190,30 +193,30 @@ class Core(Views):
             self._publishing,
             self._capabilities,
         )
-        self._room_ticks = tuple(room.tick for room in rooms_with_time)
-        self._room_deadlines = tuple(
-            room.deadline_ms for room in (*rooms_with_time, self._health, self._grants)
+        self._ticks = tuple(component.tick for component in timed_components)
+        self._deadlines = tuple(
+            component.deadline_ms for component in (*timed_components, self._health, self._grants)
         )
         self._connect_rooms()
 
     def _connect_rooms(self) -> None:
         self._gossip.merge = self._merge_rumor
-        self._antientropy.merge = self._merge
-        self._antientropy.spread = self._gossip.spread
-        self._membership.exchange_views = self._antientropy.exchange
+        self._anti_entropy.merge = self._merge
+        self._anti_entropy.spread = self._gossip.spread
+        self._membership.exchange_views = self._anti_entropy.exchange
         self._membership.member_changed = self._member_changed
         self._membership.merge_claim = self._merge_claim
         self._membership.forgotten = self._forgotten
         self._prober.answered = self._answered
         self._prober.alive = self._suspicion.is_alive
         self._prober.doubts = self._suspicion.doubt
-        self._prober.misses = self._addresses.seek
+        self._prober.misses = self._addresses.try_other_addresses
         self._prober.accuses = self._accuse
-        self._addresses.look = partial(self._prober.probe, helped=True)
-        self._prober.assented = self._in_sync.answered
+        self._addresses.look = partial(self._prober.probe, indirect=True)
+        self._prober.assented = self._in_sync.probe_confirmed
         self._in_sync.probe = self._prober.probe
         self._suspicion.probe = self._prober.probe
-        self._suspicion.excuse = self._prober.excuse
+        self._suspicion.reset_timeout = self._prober.reset_timeout
         self._suspicion.silent = self._prober.silent
         self._suspicion.silent_ms = self._prober.silent_ms
         self._election.probe = self._prober.probe
@@ -233,8 +236,9 @@ class Core(Views):
         self.last_in_sync = loaded.last_in_sync
         for peer in loaded.peers:
             if peer is not self.me:
-                # nodes.conf has no certificates, and a FAIL without one convinces nobody else: those who have
-                # one tell us at once, and if nobody has, the dead one is found again within node-timeout.
+                # nodes.conf does not store the voters behind a FAIL, and other nodes ignore a FAIL without
+                # them. Nodes that have the voters will resend it. If none has, the failure is detected again
+                # within the node timeout.
                 peer.failed = peer.suspected = False
                 self.peers[peer.node_id] = peer
                 self.rehash(peer)
@@ -245,14 +249,14 @@ class Core(Views):
         self._roles.begin()
         if owns and self.members:
             self._health.restarted()
-            self._records.seated()
-        self._antientropy.was_away()
+            self._records.became_voter()
+        self._anti_entropy.was_away()
         self._capabilities.ask_all()
 
-    # inputs
+    # Inputs
 
     def receive(self, now_ms: int, source: Address, message: bus.Message) -> None:
-        """A message has come. From strangers only a Meet is listened to, and the answer to our own."""
+        """Handles a cluster bus message. Non-members may send only a Meet, or the Welcome to our own Meet."""
         self._begin(now_ms)
         self.messages_received[message.kind] = self.messages_received.get(message.kind, 0) + 1
         if isinstance(message, bus.Meet):
@@ -266,7 +270,7 @@ class Core(Views):
             self.came_by_link = source.by_link
             self._receive_from(peer, message)
             if source.host != peer.host:
-                self._addresses.heard(peer, source.host)
+                self._addresses.observed_at(peer, source.host)
         self._settle()
 
     def _receive_from(self, peer: Peer, message: bus.Message) -> None:
@@ -278,7 +282,7 @@ class Core(Views):
             case bus.ProbeRequest():
                 self._prober.receive_request(peer, message)
             case bus.IndirectAck():
-                self._prober.receive_vouch(peer, message)
+                self._prober.receive_indirect_ack(peer, message)
             case bus.Rumors(rumors=()):
                 self._capabilities.receive_query(peer, message)
             case bus.RumorAcks(acks=()):
@@ -286,9 +290,9 @@ class Core(Views):
             case bus.Rumors():
                 self._gossip.receive_rumors(peer, message)
             case bus.RumorAcks():
-                self._gossip.receive_receipts(peer, message)
+                self._gossip.receive_acks(peer, message)
             case bus.FailureReports():
-                self._suspicion.receive_ballots(peer, message)
+                self._suspicion.receive_reports(peer, message)
             case bus.VoteRequest():
                 self._election.receive_request(peer, message)
             case bus.Vote():
@@ -297,9 +301,9 @@ class Core(Views):
             case bus.InSync():
                 self._records.receive(peer, message)
             case bus.InSyncAck():
-                self._in_sync.receive_receipt(peer, message)
+                self._in_sync.receive_ack(peer, message)
             case bus.RestartedWithoutData():
-                self._restart.receive_hollow(peer)
+                self._restart.receive_take_over_request(peer)
             case bus.RestartedWithoutDataAck():
                 self._restart.receive_answer(peer, message)
             case bus.VoteRefused():
@@ -312,9 +316,9 @@ class Core(Views):
             case bus.SlotsHandedOver() | bus.StillMigrating() | bus.EpochRequest() | bus.EpochGrant():
                 self._receive_migration(peer, message)
             case bus.ViewRequest():
-                self._antientropy.receive_request(peer, message)
+                self._anti_entropy.receive_request(peer, message)
             case bus.View():
-                self._antientropy.receive_view(peer, message)
+                self._anti_entropy.receive_view(peer, message)
             case bus.TakeOverRequest():
                 self._manual.receive_take_over_request(peer)
             case bus.PauseRequest():
@@ -324,14 +328,14 @@ class Core(Views):
             case bus.Published():
                 self._publishing.receive(peer, message)
             case bus.PublishAck():
-                self._publishing.receive_receipt(peer, message)
+                self._publishing.receive_ack(peer, message)
             case bus.ShardPublished():
                 self._publishing.receive_sharded(message)
 
     def _receive_migration(self, peer: Peer, message: bus.Message) -> None:
         match message:
             case bus.SlotsHandedOver():
-                self._slots.receive_ceded(peer, message)
+                self._slots.receive_handed_over(peer, message)
             case bus.StillMigrating():
                 self._slot_failover.receive_still_migrating(peer, message)
             case bus.EpochRequest():
@@ -340,107 +344,109 @@ class Core(Views):
             case bus.EpochGrant():
                 self._grants.receive_grant(peer, message)
 
-    def execute(self, now_ms: int, order: AdminCommand) -> str:
-        """Carries it out; what the reply's status says (mostly "OK"; BUMPEPOCH has more). Raises
-        CommandRefused."""
+    def execute(self, now_ms: int, command: AdminCommand) -> str:
+        """Runs an admin command and returns its status reply: "OK", except for CLUSTER BUMPEPOCH.
+
+        Raises CommandRefused.
+        """
         self._begin(now_ms)
         try:
-            return self._carry_out(order)
+            return self._execute(command)
         finally:
             self._settle()
 
-    def _carry_out(self, order: AdminCommand) -> str:
-        match order:
+    def _execute(self, command: AdminCommand) -> str:
+        match command:
             case ReplicationStatus():
-                self._take_status(order)
+                self._update_replication_status(command)
             case Meet():
-                self._membership.meet(order)
+                self._membership.meet(command)
             case Forget():
-                self._membership.forget(order.node_id)
+                self._membership.forget(command.node_id)
             case Reset():
-                self._membership.reset(order)
+                self._membership.reset(command)
             case AddSlots():
-                self._slots.add(order.slots)
+                self._slots.add(command.slots)
             case DelSlots():
-                self._slots.delete(order.slots)
+                self._slots.delete(command.slots)
             case FlushSlots():
                 self._slots.flush()
             case SetSlotMigrating():
-                self._migration.migrating(order)
+                self._migration.migrating(command)
             case SetSlotImporting():
-                self._migration.importing(order)
+                self._migration.importing(command)
             case SetSlotStable():
-                self._migration.stable(order)
+                self._migration.stable(command)
             case SetSlotNode():
-                self._migration.node(order)
+                self._migration.node(command)
             case KeysLoaded():
-                self._migration.keys_loaded(order)
+                self._migration.keys_loaded(command)
             case MarksLoaded():
                 self._slot_failover.marks_loaded()
             case MarksReplicated():
-                self._slot_claims.replicated(order.slots)
+                self._slot_claims.replicated(command.slots)
             case MarksChanged(claim) if claim is not None and (primary := self.primary()) is not None:
                 self._merge(claim, primary)
             case Replicate():
-                self._replicate(order)
+                self._replicate(command)
             case DataLoaded():
-                self._restart.data_loaded(order.data)
-                self._roles.set_loading(order.data.content is not Content.KEYS)
+                self._restart.data_loaded(command.data)
+                self._roles.set_loading(command.data.content is not Content.KEYS)
             case ReplicaReported():
-                self._restart.replica_reported(order)
+                self._restart.replica_reported(command)
             case FailoverCommand(mode="TAKEOVER") if self.is_comparing_data and not self.me.is_replica:
                 self._restart.keep_loaded_data()
             case FailoverCommand():
-                self._manual.start(order.mode)
+                self._manual.start(command.mode)
             case HandOver():
-                self._manual.hand_over(order)
+                self._manual.hand_over(command)
             case BumpEpoch():
                 return self._epochs.bump()
             case SetConfigEpoch():
-                self._epochs.assign(order.epoch)
+                self._epochs.assign(command.epoch)
             case SaveConfig():
                 self.save(durable=True)
             case ProposeInSync():
-                self._in_sync.propose(order.members)
+                self._in_sync.propose(command.members)
             case HostnameResolved():
-                self._addresses.located(order.node_id, order.hosts)
+                self._addresses.hostname_resolved(command.node_id, command.hosts)
             case Publish():
-                self._publishing.publish(order)
+                self._publishing.publish(command)
         return "OK"
 
     def tick(self, now_ms: int) -> None:
-        """Time has passed."""
+        """Runs the timers of all components that are due."""
         self._begin(now_ms)
-        for room_tick in self._room_ticks:
-            room_tick()
-        self._follow_the_chain()
+        for tick in self._ticks:
+            tick()
+        self._leave_replica_chain()
         self._settle()
 
     def deadline_ms(self) -> int:
-        """When tick() is wanted next."""
-        if self._promised_ms is None:
-            # Never in the past: what we are late for is counted from now on, not twice.
-            self._promised_ms = max(self._next_deadline_ms(), self.now_ms)
-            self.lease_ends_ms = self._promised_ms + self.settings.node_timeout_ms
-        return self._promised_ms
+        """Returns the time at which tick() must be called next."""
+        if self._deadline_ms is None:
+            # Never return a time in the past, or the same delay would count as lateness twice.
+            self._deadline_ms = max(self._next_deadline_ms(), self.now_ms)
+            self.lease_ends_ms = self._deadline_ms + self.settings.node_timeout_ms
+        return self._deadline_ms
 
     @property
     def is_settled(self) -> bool:
-        """Whether there has been no input since deadline_ms() was last asked, and no effect waits."""
-        return self._promised_ms is not None and not self.effects
+        """Whether no effect is pending and no input has arrived since the last call of deadline_ms()."""
+        return self._deadline_ms is not None and not self.effects
 
     def take_effects(self) -> list[Effect]:
-        """What is to be done, in order; each is given once."""
+        """Removes and returns the pending effects, which the node must carry out in order."""
         due_ms = self._publishing.flush()
-        if due_ms is not None and self._promised_ms is not None:
-            self._promised_ms = min(self._promised_ms, due_ms)
+        if due_ms is not None and self._deadline_ms is not None:
+            self._deadline_ms = min(self._deadline_ms, due_ms)
         effects, self.effects = self.effects, []
         self._effects_seen = 0
         self._persist_at = None
         return effects
 
     def settings_changed(self, now_ms: int) -> None:
-        """What others are told of our settings may have changed (CONFIG SET)."""
+        """Applies settings changed by CONFIG SET, and announces those that other nodes need to know."""
         self._begin(now_ms)
         me, settings, before = self.me, self.settings, self.me.member_fact()
         me.host = settings.announce_ip or me.host
@@ -451,13 +457,15 @@ class Core(Views):
         me.no_failover = settings.replica_no_failover
         if before != me.member_fact():
             self._announcer.member()
-        self._roles.tell_node()
+        self._roles.emit_role()
         self._settle()
 
-    # around each input
+    # Before and after each input
 
     def _begin(self, now_ms: int) -> None:
-        """Looks at how late we are before anything is made of the input."""
+        """Advances the clock before an input is handled, and reacts if this node was stalled past its
+        deadline.
+        """
         late_ms = now_ms - self.deadline_ms() if now_ms > self.now_ms else 0
         self.now_ms = max(now_ms, self.now_ms)
         self.came_by_link = False
@@ -467,15 +475,15 @@ class Core(Views):
             self._prober.restart_waiting()
         if late_ms > timeout_ms:
             self.trace(
-                "warning", f"Waking up {late_ms} milliseconds late: asking the others what has changed."
+                "warning", f"This node was stalled for {late_ms} ms. Checking the cluster for changes."
             )
             self._health.lose_lease(self._prober.next_number)
             self._prober.probe_all(self.primaries)
-            self._antientropy.was_away()
-        self._promised_ms = None
+            self._anti_entropy.was_away()
+        self._deadline_ms = None
 
     def _settle(self) -> None:
-        """After an input: what follows from it, the disk before the others, and when we want to be called."""
+        """Updates derived state after an input, sends pending rumors, and saves nodes.conf if that is due."""
         self._slot_failover.update()
         self._grants.settle_collision()
         self._slot_claims.update()
@@ -486,8 +494,11 @@ class Core(Views):
         self._effects_seen = len(self.effects)
 
     def _persist(self) -> None:
-        """Before all that this input sends: a vote, an epoch or an incarnation is on disk when others hear of
-        it. Inputs whose effects are carried out together share a write: the text is made then."""
+        """Inserts a Persist effect before the effects of the current input.
+
+        A vote, epoch or incarnation is therefore on disk before any other node learns of it. Inputs whose
+        effects are taken together share one write, because the text is rendered only when it is written.
+        """
         durable = self.save_durable
         self.save_now = self.save_durable = False
         self.save_due_ms = None
@@ -498,15 +509,15 @@ class Core(Views):
             self.effects[self._persist_at] = Persist(partial(nodes_format.saved_text, self), durable)
 
     def _next_deadline_ms(self) -> int:
-        deadlines = [due_ms for deadline_ms in self._room_deadlines if (due_ms := deadline_ms()) is not None]
+        deadlines = [due_ms for deadline_ms in self._deadlines if (due_ms := deadline_ms()) is not None]
         if self.save_due_ms is not None:
             deadlines.append(self.save_due_ms)
         return min(deadlines)
 
-    # between the rooms
+    # Events that concern several components
 
     def _merge(self, fact: bus.Fact, source: Peer) -> bool:
-        """Takes a fact into the view; whether it was news."""
+        """Merges a fact into the view and returns whether it was new."""
         if not bus.is_credible(fact, self.current_epoch):
             return False
         match fact:
@@ -515,7 +526,7 @@ class Core(Views):
             case bus.ClaimFact():
                 return self._merge_claim(fact)
             case bus.SuspectFact():
-                return self._suspicion.merge_doubt(fact)
+                return self._suspicion.merge_suspicion(fact)
             case bus.FailFact():
                 return self._suspicion.merge_fail(fact, source)
 
@@ -531,7 +542,7 @@ class Core(Views):
         return news
 
     def _member_changed(self, peer: Peer) -> None:
-        """A member has a new incarnation, whether gossip or a MEET has brought it."""
+        """Handles a member's new incarnation, whether it arrived by gossip or in a handshake."""
         self._capabilities.member_changed(peer)
         self._suspicion.came_back(peer)
 
@@ -539,11 +550,11 @@ class Core(Views):
         successor = self._records.slotless_successor(peer)
         stale = peer.stale() or successor is not None or self._election.doubts(peer)
         if peer.stale():
-            self._update(peer)
+            self._send_current_owners(peer)
         if successor is not None:
             self.send(peer, bus.Update(self.me.node_id, self.current_epoch, successor.claim_fact()))
         if not stale:
-            peer.assented_ms = self.now_ms
+            peer.confirmed_ms = self.now_ms
         if message.accused:
             self._suspicion.answer_accuser(peer, message.accused)
         doubted = self._records.doubts_primary_of(peer) if peer.is_replica else self._records.doubted()
@@ -557,8 +568,10 @@ class Core(Views):
         if differed and not self.stats.differs_long:
             self.emit(ClusterEvent("verbose", "Views of the cluster agree again", "views-agree"))
         elif self.stats.differs_long and not differed:
-            self.emit(ClusterEvent("verbose", "Views of the cluster have differed for long", "views-differ"))
-        self._antientropy.compare(peer, view)
+            self.emit(
+                ClusterEvent("verbose", "Views of the cluster have differed for a long time", "views-differ")
+            )
+        self._anti_entropy.compare(peer, view)
 
     def _answered(self, peer: Peer, message: bus.Ack) -> None:
         self._health.answered(peer.node_id, message.number, message.stale)
@@ -568,8 +581,8 @@ class Core(Views):
             self._suspicion.answer_accuser(peer, message.accused)
         self._compare(peer, message.view)
 
-    def _update(self, peer: Peer) -> None:
-        """Tells a node who owns the slots that it still claims."""
+    def _send_current_owners(self, peer: Peer) -> None:
+        """Sends a member the claims of the current owners of the slots that it still claims."""
         lost = slotset.without(peer.claims, peer.owned)
         for node_id in sorted(self.owners.among(lost)):
             owner = self.peers[node_id]
@@ -577,8 +590,8 @@ class Core(Views):
                 self.send(peer, bus.Update(self.me.node_id, self.current_epoch, owner.claim_fact()))
 
     def _accuse(self, peer: Peer) -> None:
-        self._suspicion.show(peer)
-        self._addresses.seek(peer)
+        self._suspicion.send_member_fact(peer)
+        self._addresses.try_other_addresses(peer)
 
     def _forgotten(self, node_id: str) -> None:
         self._addresses.forget(node_id)
@@ -591,92 +604,102 @@ class Core(Views):
         self._election.abandon()
         self._manual.abandon()
 
-    def _replicate(self, order: Replicate) -> None:
-        primary = self.peers.get(order.node_id)
+    def _replicate(self, command: Replicate) -> None:
+        primary = self.peers.get(command.node_id)
         if primary is None or primary.handshake:
-            raise CommandRefused(f"ERR Unknown node {order.node_id}")
+            raise CommandRefused(f"ERR Unknown node {command.node_id}")
         if primary is self.me:
             raise CommandRefused("ERR Can't replicate myself")
         if primary.is_replica:
             raise CommandRefused("ERR I can only replicate a master, not a replica.")
-        if not self.me.is_replica and (self.me.owned or order.keys):
+        if not self.me.is_replica and (self.me.owned or command.keys):
             raise CommandRefused("ERR To set a master the node must be empty and without assigned slots.")
-        self._roles.follow(primary)
+        self._roles.replicate(primary)
 
-    def _follow_the_chain(self) -> None:
-        """A replica whose primary has become a replica itself follows that one's primary."""
+    def _leave_replica_chain(self) -> None:
+        """If our primary has itself become a replica, starts replicating from its primary instead."""
         primary = self.primary()
         if primary is not None and primary.is_replica and primary.primary_id != self.me.node_id:
             above = self.peers.get(primary.primary_id or "")
             if above is not None and not above.is_replica:
                 self.trace("notice", "I'm a sub-replica! Reconfiguring myself from my grandmaster.")
-                self._roles.follow(above)
+                self._roles.replicate(above)
 
-    def _take_status(self, order: ReplicationStatus) -> None:
-        self.offset = self.me.replication_offset = order.offset
-        self.link_up = order.link_up
-        silent_ms = self.now_ms - order.fresh_ms if order.fresh_ms else 0
-        self.data_age_ms = silent_ms - order.ping_period_ms
-        self.syncing = order.syncing or order.void
-        self.synced = (self.synced or order.link_up) and not order.void
-        self.primary_is_comparing = order.primary_is_comparing
+    def _update_replication_status(self, command: ReplicationStatus) -> None:
+        self.offset = self.me.replication_offset = command.offset
+        self.link_up = command.link_up
+        silent_ms = self.now_ms - command.fresh_ms if command.fresh_ms else 0
+        self.data_age_ms = silent_ms - command.ping_period_ms
+        self.syncing = command.syncing or command.void
+        self.synced = (self.synced or command.link_up) and not command.void
+        self.primary_is_comparing = command.primary_is_comparing
         self.status_number += 1
-        self.diverged = order.diverged
-        if order.link_up or order.void or order.diverged:
-            self._roles.set_loading(order.void or order.diverged)
+        self.diverged = command.diverged
+        if command.link_up or command.void or command.diverged:
+            self._roles.set_loading(command.void or command.diverged)
 
     def slot_marks(self) -> dict[int, SlotMark]:
-        """The open slots that this primary's replicas must know of."""
+        """Returns the migrating and importing slots that this primary must replicate to its replicas."""
         return self._slot_failover.marks()
 
     def was_taken_back(self, slot: int) -> bool:
-        """Whether this node imported the slot, and the shard that it came from owns it again unasked."""
+        """Returns whether this node imported the slot and the source shard has since won it back."""
         return self._slots.taken_back(1 << slot)
 
     @property
     def open_rumors(self) -> int:
-        """Rumors that have not reached everyone whom this node was to tell, as far as it knows."""
+        """The number of rumors that this node has yet to send or is awaiting acks for."""
         return self._gossip.open_rumors
 
     @property
     def round_trip_ms(self) -> float:
-        """How long members take to answer lately; 0 before the first."""
+        """The smoothed round-trip time to other members, or 0 before the first sample."""
         return self._round_trip.smoothed_ms
 
     @property
     def agreed_in_sync(self) -> tuple[str, ...] | None:
-        """The replicas that are in sync by agreement; None when there is none yet."""
+        """The in-sync replicas that a majority of primaries has stored, or None before the first
+        agreement.
+        """
         return self._in_sync.agreed
 
     @property
     def proposed_in_sync(self) -> tuple[str, ...] | None:
-        """Those of the record that is being agreed on; the agreed ones when none is."""
-        return self._in_sync.asked
+        """The in-sync replicas that this primary last proposed. Equals `agreed_in_sync` once they are
+        agreed.
+        """
+        return self._in_sync.proposed
 
     @property
     def is_failing_over(self) -> bool:
-        """Whether a manual failover is under way, in which this node is either side."""
+        """Whether this node takes part in a manual failover, as the primary or as the replica."""
         return self._manual.pending()
 
     @property
     def has_in_sync_record(self) -> bool:
-        """Whether the voters hold this primary to a promise."""
+        """Whether this node is a primary with an in-sync record, which restricts who may replace it."""
         record = self._records.about(self.me)
         return not self.me.is_replica and record is not None and bool(record.members)
 
     def leased_until_ms(self) -> int:
-        """Up to when nobody else has acknowledged writes to our slots, by the core's clock."""
+        """Returns the time, on the core's clock, until which no other node can acknowledge writes to our
+        slots.
+        """
         return self._in_sync.leased_until_ms()
 
     @property
     def loaded_data(self) -> DataReport | None:
-        """What this restarted primary loaded, while a replica with newer data could still replace it."""
+        """The data that this restarted primary loaded, or None once no replica with newer data can replace
+        it.
+        """
         return self._restart.loaded
 
     def failure_reports(self, node_id: str) -> int:
-        """How many others' votes stand against a member."""
+        """Returns the number of other primaries that currently report a member as failing."""
         return self._suspicion.failure_reports(node_id)
 
     def fail_voters(self, node_id: str) -> list[str]:
-        """Who voted for a member's FAIL; nobody when the list of members has changed since."""
+        """Returns the voters behind a member's FAIL, or an empty list if the member list has changed
+        since.
+        """
         return self._suspicion.voters_of(self.peers[node_id])

@@ -1,4 +1,4 @@
-"""What the core asks of the node around it: to be carried out in order, and before the next input."""
+"""The outputs of the core. The node must carry them out in order, before it passes in the next input."""
 
 from __future__ import annotations
 
@@ -10,7 +10,9 @@ from starling.protocol.values import value
 
 
 class Address(NamedTuple):
-    """A node's bus: host and bus port. `by_link`: a message came from there by a TCP link."""
+    """The host and port of a node's cluster bus. `by_link` is set on the source of a message received
+    by TCP.
+    """
 
     host: str
     port: int
@@ -19,7 +21,9 @@ class Address(NamedTuple):
 
 @value
 class Send:
-    """Send a message to a bus. A frame above 1400 bytes, or a `reliable` one, goes over a TCP link."""
+    """Send a bus message. It goes over TCP if it is `reliable` or larger than 1400 bytes, otherwise
+    over UDP.
+    """
 
     to: Address
     message: Message
@@ -28,11 +32,11 @@ class Send:
 
 @value
 class Persist:
-    """Have this nodes.conf in place before any later effect is carried out: a killed process finds it.
+    """Write nodes.conf before carrying out any later effect, so that the change survives a process crash.
 
-    `durable`: fsynced as well, so that a power cut leaves it: what must never be said twice differently (a
-    vote, an epoch, an incarnation) asks for it. The rest is to be fsynced before long, and nothing waits.
-    `render` makes the text; like any effect, before the core's next input.
+    With `durable`, the file must also be fsynced first, to survive a power loss. This is required for values
+    that must never be reused: votes, epochs and incarnations. Other writes are fsynced in the background.
+    `render` produces the text, and must be called before the core's next input.
     """
 
     render: Callable[[], str]
@@ -40,13 +44,13 @@ class Persist:
 
     @property
     def text(self) -> str:
-        """What the file is to hold."""
+        """The contents to write to nodes.conf."""
         return self.render()
 
 
 @value
 class RoleChanged:
-    """This node now follows `primary_id` at host and client port, or is a primary (all None)."""
+    """This node now replicates `primary_id` at this host and client port. All are None if it is a primary."""
 
     primary_id: str | None
     host: str | None
@@ -55,8 +59,9 @@ class RoleChanged:
 
 @value
 class SlotsChanged:
-    """The slots whose owner changed as seen here. Keys in `dropped` are to be deleted: another node owns them
-    now."""
+    """This node has gained or lost slots. Keys in the `dropped` slots must be deleted: another node owns
+    them.
+    """
 
     gained: tuple[int, ...]
     dropped: tuple[int, ...]
@@ -64,30 +69,31 @@ class SlotsChanged:
 
 @value
 class DataDiscarded:
-    """CLUSTER RESET of a replica: it has no keys any more, and its files must not bring any back."""
+    """A replica ran CLUSTER RESET. The node must delete its keys and make sure its files cannot restore
+    them.
+    """
 
 
 @value
 class ServingChanged:
-    """Something that routing depends on has changed: role, slots, state, or what is paused. Parked requests
-    are to be looked at again."""
+    """The role, slots or cluster state that routing depends on has changed. Retry the postponed requests."""
 
 
 @value
 class PauseWrites:
-    """A manual failover: hold writes until this time (0: let them go), and tell the replica our offset."""
+    """Pause writes until `until_ms` for a manual failover, and report our offset. 0 resumes writes."""
 
     until_ms: int
 
 
 @value
 class InSyncChanged:
-    """Who is in sync by agreement, or until when the lease lasts, has changed: held replies may go."""
+    """The agreed in-sync replicas or the read lease have changed, so held replies may now be sent."""
 
 
 @value
 class Resolve:
-    """Find out which addresses this name of a member's has now, and give a Located order."""
+    """Resolve a member's hostname, and pass the addresses back in a HostnameResolved command."""
 
     node_id: str
     name: str
@@ -95,7 +101,7 @@ class Resolve:
 
 @value
 class Trace:
-    """A line for the log. `level` is debug, verbose, notice or warning."""
+    """Write a log line. `level` is debug, verbose, notice or warning."""
 
     level: str
     text: str
@@ -111,12 +117,12 @@ EventKind: TypeAlias = Literal[
 
 @value
 class ClusterEvent(Trace):
-    """A line for the log that tells what has happened to the cluster. CLUSTER EVENTS has it as well.
+    """A log line about a change in the cluster. It is also recorded for CLUSTER EVENTS.
 
-    `node_id` is whom it is about, "" for the whole cluster. `other_id` is the primary that is followed or to
-    be replaced; of `slots`, it is who had them before (on either side "" is nobody). `epoch` is that of an
-    election, 0 for the current one. `voters` are some of those who voted for a FAIL, where this node can name
-    them.
+    `node_id` is the node that the event is about, or "" for the whole cluster. `other_id` is the primary that
+    the node replicates or wants to replace. In a "slots" event they are the new and the previous owner, and
+    "" means unassigned. `epoch` is the epoch of an election, or 0 for the current epoch. `voters` lists some
+    of the voters behind a FAIL, if this node can identify them.
     """
 
     kind: EventKind
@@ -130,7 +136,7 @@ class ClusterEvent(Trace):
 
 @value
 class Deliver:
-    """A client of another node has published a message: ours who listen are to get it."""
+    """Deliver a message that was published on another node to this node's subscribers."""
 
     channel: bytes
     message: bytes

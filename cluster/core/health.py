@@ -1,12 +1,13 @@
-"""Whether the cluster is ok as seen from here, and which slots may be served without a question.
+"""Computes the cluster state (ok or fail) and the slots that can be served without a routing check.
 
-A primary that cannot reach the majority of the primaries must stop taking writes: on the other side a replica
-may be taking its slots over. It notices when it has waited node-timeout for their answers. A process that was
-stopped (SIGSTOP, a paused machine) has not noticed anything, and would wake up as an owner long since
-replaced. So a tick that comes more than node-timeout late takes the lease away, and so does a restart with
-saved slots; it comes back when a majority has answered probes sent after that moment, not one of them calling
-this node's claim stale (probe.py). The answering majority and the majority that elected a successor share a
-primary, and that one knows of its own vote.
+A primary that cannot reach a majority of the primaries must stop accepting writes, because a replica on the
+other side of the partition may be taking over. It notices when its probes go unanswered for the node timeout.
+A suspended process (SIGSTOP, a paused VM) notices nothing, and could resume long after it was replaced.
+
+A node therefore loses its lease when a tick is more than the node timeout late, or when it restarts with
+saved slots. It regains the lease when a majority has acked probes sent after that moment without calling its
+claim stale. That majority shares a primary with any majority that elected a successor, and that primary
+remembers its own vote.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ RESTART_DELAY_MS = 2000
 
 
 class Health:
-    """Keeps `is_ok`, `serving` and `reading`."""
+    """Maintains `is_ok`, `serving` and `reading` in the State."""
 
     def __init__(self, state: State) -> None:
         self._state = state
@@ -30,32 +31,32 @@ class Health:
         self._restarting = False
         self._lease_lost = False
         self._lease_probe = 0
-        self._assents: set[str] = set()
+        self._confirmed_by: set[str] = set()
         self._served = self._read = 0
         self._served_for: tuple[int, ...] = ()
 
     def restarted(self) -> None:
-        """This node came up with slots that it saved: whether they are still its own, others know."""
+        """Drops the lease after a restart with saved slots, which another node may have taken over since."""
         self._restarted_ms = self._state.now_ms
         self._restarting = True
         self._lease_lost = True
 
     def lose_lease(self, next_probe: int) -> None:
-        """Nothing is certain until a majority has answered probes numbered from `next_probe` on."""
+        """Drops the lease until a majority has acked probes numbered `next_probe` or higher."""
         self._lease_lost = True
         self._lease_probe = next_probe
-        self._assents.clear()
+        self._confirmed_by.clear()
 
     def answered(self, node_id: str, probe: int, stale: bool) -> None:
-        """A member has answered a probe."""
+        """Counts an ack toward regaining the lease, unless it calls our slot claim stale."""
         if self._lease_lost and probe >= self._lease_probe:
             if stale:
-                self._assents.discard(node_id)
+                self._confirmed_by.discard(node_id)
             else:
-                self._assents.add(node_id)
+                self._confirmed_by.add(node_id)
 
     def deadline_ms(self) -> int | None:
-        """When a delay ends after which the state may turn to ok."""
+        """Returns when the rejoin or restart delay ends, after which the cluster state may become ok."""
         if self._state.is_ok:
             return None
         now_ms = self._state.now_ms
@@ -67,10 +68,10 @@ class Health:
         return min((end for end in ends if end > now_ms), default=None)
 
     def update(self) -> None:
-        """Looks at the whole anew; after each input."""
+        """Recomputes the cluster state and the served slots. Called after each input."""
         state = self._state
         ok = self._is_covered()
-        # A replica owns nothing that could have been replaced.
+        # A replica needs no lease, because it owns no slots that could have been taken over.
         reaches, leased = self._reaches_majority(), self._has_lease() or state.me.is_replica
         if not reaches or not (leased or self._restarting):
             self._minority_ms = state.now_ms
@@ -93,11 +94,11 @@ class Health:
     def _has_lease(self) -> bool:
         state = self._state
         if self._lease_lost:
-            assents = bool(state.me.owned) + sum(
-                state.primary_index(node_id) is not None for node_id in self._assents
+            confirmations = bool(state.me.owned) + sum(
+                state.primary_index(node_id) is not None for node_id in self._confirmed_by
             )
-            # With no other primary there is nobody to ask: whoever is alone with its slots is their owner.
-            self._lease_lost = assents < state.quorum()
+            # A sole primary is a majority by itself, so it regains the lease at once.
+            self._lease_lost = confirmations < state.quorum()
         return not self._lease_lost
 
     def _reaches_majority(self) -> bool:
@@ -109,10 +110,10 @@ class Health:
         return min(max(self._state.settings.node_timeout_ms, REJOIN_DELAY_MIN_MS), REJOIN_DELAY_MAX_MS)
 
     def _must_wait(self) -> bool:
-        """A primary that was cut off, or was restarted, gives the others time to tell it what has changed.
+        """Returns whether a primary that was partitioned or restarted must still wait before it serves.
 
-        An election may be under way while a majority still assents to the old claim: the time is for that one
-        to end. A restart has a delay of its own, as Redis's, counted from the start.
+        An election may be in progress while a majority still confirms the old claim, and the delay lets it
+        finish. As in Redis, a restart has its own delay, counted from the start of the process.
         """
         now_ms = self._state.now_ms
         if self._restarted_ms is not None and now_ms - self._restarted_ms < RESTART_DELAY_MS:
@@ -122,16 +123,16 @@ class Health:
     def _mark_serving(self) -> None:
         state = self._state
         primary = state.primary()
-        followed = primary.owned if primary is not None else 0
+        replicated = primary.owned if primary is not None else 0
         # A missing key of an open slot needs a redirect, on a replica too.
         open_slots = state.replicated_marks if state.me.is_replica else state.migrating
-        served_for = (state.is_ok, state.me.is_replica, state.me.owned, followed, *open_slots)
+        served_for = (state.is_ok, state.me.is_replica, state.me.owned, replicated, *open_slots)
         if served_for == self._served_for:
             return
         self._served_for = served_for
         served = read = 0
         if state.is_ok and state.me.is_replica:
-            read = followed
+            read = replicated
         elif state.is_ok:
             served = state.me.owned
         if open_slots:
@@ -143,7 +144,7 @@ class Health:
 
 
 def _mark(slots: bytearray, before: int, now: int) -> None:
-    """Has a byte for each slot follow a set of them."""
+    """Updates a table with one byte per slot after its slot set has changed from `before` to `now`."""
     changed = now ^ before
     for first, last in slotset.to_ranges(changed & now):
         slots[first : last + 1] = b"\1" * (last - first + 1)

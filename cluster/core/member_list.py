@@ -1,7 +1,7 @@
-"""The peers of a node in the shapes that its rooms need them in: by id, in order, by slot.
+"""Indexes of a node's peers: by id, in id order, by slot, and by primary.
 
-Nothing here costs a node more than the members with whom it has had to do, beyond what it can share with
-other nodes of the same process. That is what lets a simulation hold ten thousand nodes that know each other.
+Each index is copy-on-write over a SharedView, so a node pays only for the members that it has touched. That
+lets one process simulate ten thousand nodes that all know each other.
 """
 
 from __future__ import annotations
@@ -22,10 +22,7 @@ _T = TypeVar("_T")
 
 
 class SharedView:
-    """A whole view that many nodes start from: a simulation of a formed cluster has it once, not once a node.
-
-    Nobody changes it.
-    """
+    """An immutable cluster view that all nodes of a simulation start from. A real node uses an empty one."""
 
     def __init__(self, peers: Iterable[Peer] = (), current_epoch: int = 0) -> None:
         self.peers: Mapping[str, Peer] = {peer.node_id: peer for peer in peers}
@@ -34,32 +31,32 @@ class SharedView:
             peer.record_hash = peer.digest()
             if peer.capabilities is None:
                 peer.capabilities, peer.capabilities_valid_until = ALL_CAPABILITIES, COUNTER_MAX
-        for primary_id in self.follower_ids:
+        for primary_id in self.replica_ids:
             self.peers[primary_id].wants_replicas = True
 
     @cached_property
     def ids(self) -> tuple[str, ...]:
-        """All members, in order."""
+        """The sorted ids of all members."""
         return tuple(sorted(self.peers))
 
     @cached_property
     def primary_ids(self) -> tuple[str, ...]:
-        """Those that own slots, in order."""
+        """The sorted ids of the members that own slots."""
         return tuple(node_id for node_id in self.ids if self.peers[node_id].owned)
 
     @cached_property
     def failing_ids(self) -> tuple[str, ...]:
-        """Those that are suspected or failed."""
+        """The sorted ids of the members that are PFAIL or FAIL."""
         return tuple(node_id for node_id in self.ids if self.peers[node_id].failing)
 
     @cached_property
     def stale_ids(self) -> tuple[str, ...]:
-        """Those that claim what is another's."""
+        """The sorted ids of the members that claim slots they do not own."""
         return tuple(node_id for node_id in self.ids if self.peers[node_id].stale())
 
     @cached_property
-    def follower_ids(self) -> dict[str, tuple[str, ...]]:
-        """The ids of each primary's replicas, in order."""
+    def replica_ids(self) -> dict[str, tuple[str, ...]]:
+        """The sorted ids of each primary's replicas, by primary id."""
         found: dict[str, list[str]] = {}
         for node_id in self.ids:
             found.setdefault(self.peers[node_id].primary_id or "", []).append(node_id)
@@ -68,7 +65,7 @@ class SharedView:
 
     @cached_property
     def owner_ids(self) -> list[str]:
-        """By slot; "" where there is none."""
+        """The id of each slot's owner, or "" for an unassigned slot."""
         owner_ids = [""] * slotset.SLOTS
         for peer in self.peers.values():
             for first, last in slotset.to_ranges(peer.owned):
@@ -77,7 +74,7 @@ class SharedView:
 
     @cached_property
     def view(self) -> ViewHash:
-        """What State.view is at a node that knows just this."""
+        """The view hash of a node that knows exactly these members."""
         found = ViewHash()
         for peer in self.peers.values():
             found.change(peer.node_id, 0, peer.record_hash)
@@ -85,8 +82,7 @@ class SharedView:
 
 
 class PeerTable(MutableMapping[str, Peer]):
-    """A node's peers by id. One of the base becomes the node's own when it is first looked at; going through
-    the values makes all of them its own."""
+    """A node's peers by id. A peer is copied from the SharedView on first access, so values() copies all."""
 
     __slots__ = ("_base", "_gone", "_own")
 
@@ -110,14 +106,18 @@ class PeerTable(MutableMapping[str, Peer]):
     def get(self, node_id: str, /, default: Peer | _T) -> Peer | _T: ...
 
     def get(self, node_id: str, /, default: _T | None = None) -> Peer | _T | None:
-        """A Mapping's own would have an exception raised and caught for each that is not there."""
+        """Overrides Mapping.get(), which is slow because it raises and catches KeyError for each
+        missing id.
+        """
         own = self._own.get(node_id)
         if own is None and node_id in self:
             own = self[node_id]
         return default if own is None else own
 
     def peek(self, node_id: str) -> Peer:
-        """One that is not to be changed: it stays the base's. Raises KeyError."""
+        """Returns a peer without copying it from the SharedView, so it must not be modified. Raises
+        KeyError.
+        """
         own = self._own.get(node_id)
         return self._base[node_id] if own is None and node_id not in self._gone else self[node_id]
 
@@ -146,42 +146,42 @@ class PeerTable(MutableMapping[str, Peer]):
 
 
 class Ordered(Sequence[Peer]):
-    """The peers of these ids, in their order, without one of them."""
+    """A read-only sequence of the peers with the sorted `ids`, leaving out the id `without`."""
 
     __slots__ = ("_ids", "_peers", "_skip")
 
     def __init__(self, peers: Mapping[str, Peer], ids: tuple[str, ...], without: str = "") -> None:
         self._peers = peers
         self._ids = ids
-        place = index_of(ids, without)
-        self._skip = len(ids) if place is None else place
+        index = index_of(ids, without)
+        self._skip = len(ids) if index is None else index
 
     def __len__(self) -> int:
         return len(self._ids) - (self._skip < len(self._ids))
 
     @overload
-    def __getitem__(self, place: int) -> Peer: ...
+    def __getitem__(self, index: int) -> Peer: ...
 
     @overload
-    def __getitem__(self, place: slice) -> list[Peer]: ...
+    def __getitem__(self, index: slice) -> list[Peer]: ...
 
-    def __getitem__(self, place: int | slice) -> Peer | list[Peer]:
-        if isinstance(place, slice):
-            return [self[at] for at in range(*place.indices(len(self)))]
-        if place < 0:
-            place += len(self)
-        if not 0 <= place < len(self):
-            raise IndexError(place)
-        return self._peers[self._ids[place + (place >= self._skip)]]
+    def __getitem__(self, index: int | slice) -> Peer | list[Peer]:
+        if isinstance(index, slice):
+            return [self[at] for at in range(*index.indices(len(self)))]
+        if index < 0:
+            index += len(self)
+        if not 0 <= index < len(self):
+            raise IndexError(index)
+        return self._peers[self._ids[index + (index >= self._skip)]]
 
     def __iter__(self) -> Iterator[Peer]:
-        for place, node_id in enumerate(self._ids):
-            if place != self._skip:
+        for index, node_id in enumerate(self._ids):
+            if index != self._skip:
                 yield self._peers[node_id]
 
 
 class Owners:
-    """Who owns each slot. The table is shared with the base until it differs."""
+    """Maps each slot to its owner. The table is copied from the SharedView on the first change."""
 
     __slots__ = ("_ids", "_peers", "_shared")
 
@@ -203,11 +203,11 @@ class Owners:
         return self._peers.get(node_id) if node_id else None
 
     def id_of(self, slot: int) -> str:
-        """The id of a slot's owner; "" where there is none."""
+        """Returns the id of a slot's owner, or "" if the slot is unassigned."""
         return self._ids[slot]
 
     def among(self, slots: int) -> set[str]:
-        """The ids of those that own some of these slots."""
+        """Returns the ids of the nodes that own any of these slots."""
         found: set[str] = set()
         for first, last in slotset.to_ranges(slots):
             found.update(self._ids[first : last + 1])
@@ -215,7 +215,7 @@ class Owners:
         return found
 
     def give(self, slots: int, node_id: str) -> None:
-        """Has these slots owned by this node; by none with ""."""
+        """Assigns these slots to a node, or unassigns them if `node_id` is ""."""
         if self._shared and slots:
             self._ids = list(self._ids)
             self._shared = False
@@ -224,18 +224,18 @@ class Owners:
 
 
 def index_of(ids: Sequence[str], node_id: str) -> int | None:
-    """Where an id stands in these, which are in order."""
-    place = bisect_left(ids, node_id)
-    return place if place < len(ids) and ids[place] == node_id else None
+    """Returns the index of `node_id` in the sorted `ids`, or None if it is absent."""
+    index = bisect_left(ids, node_id)
+    return index if index < len(ids) and ids[index] == node_id else None
 
 
 def with_id(ids: tuple[str, ...], node_id: str) -> tuple[str, ...]:
-    """These ids, which are in order, and this one."""
-    place = bisect_left(ids, node_id)
-    return ids if ids[place : place + 1] == (node_id,) else (*ids[:place], node_id, *ids[place:])
+    """Returns the sorted `ids` with `node_id` inserted, or the same tuple if it is already present."""
+    index = bisect_left(ids, node_id)
+    return ids if ids[index : index + 1] == (node_id,) else (*ids[:index], node_id, *ids[index:])
 
 
 def without_id(ids: tuple[str, ...], node_id: str) -> tuple[str, ...]:
-    """These ids, which are in order, but for this one."""
-    place = index_of(ids, node_id)
-    return ids if place is None else ids[:place] + ids[place + 1 :]
+    """Returns the sorted `ids` without `node_id`, or the same tuple if it is absent."""
+    index = index_of(ids, node_id)
+    return ids if index is None else ids[:index] + ids[index + 1 :]

@@ -1,4 +1,4 @@
-"""The members that a node knows, itself among them."""
+"""The record that a node keeps for each cluster member, including itself."""
 
 from __future__ import annotations
 
@@ -12,23 +12,35 @@ from starling.protocol.gossip.messages import REPLICA_LOADING, ClaimFact, FailFa
 
 @dataclass(eq=False, slots=True)
 class Peer:
-    """What this node knows of one member (itself included).
+    """This node's knowledge of one member. Times are milliseconds on the World's clock, and 0 means never.
 
-    `incarnation` is the member's own counter, raised only by itself, to refute a suspicion or to announce a
-    change. `suspected` is our own opinion (PFAIL); `failed` is the majority's (FAIL), since
-    `failed_since_ms`, held against the member at `failed_incarnation`: once it is heard of at a higher one it
-    is known to live. `claims` is the slotset that the member says it owns, at `claim_version`; `owned` is
-    what it owns when all claims are weighed against each other. A peer with `handshake` is no member yet and
-    has a made-up id. `ping_sent_ms` is when the first probe that is still unanswered was sent.
-    `voted_epoch` says in which epoch we last voted for someone to take over from it, `assented_ms`
-    when we last answered its probe without calling its claim stale, `led_ms` when it was last known to be no
-    replica, if it is one. `wants_replicas` says that it had, or should have, replicas: one of another
-    primary may move to it. Times are in milliseconds of the World's clock; 0 is never. `port` and `tls_port`
-    are those for clients, 0 where there is none. `shard_id` is the shard's where that is not named after
-    this primary. `line` is how it was last written (snapshot.py), and `line_made_of` what that was made of.
-    `is_loading` says that this replica has no usable copy of its primary's data.
-    `capabilities` is None until the member has answered a query (capabilities.py).
-    `granted_epoch` is the greatest config epoch that this node has granted to it (epoch_grants.py).
+    Address:
+    - `port`, `tls_port`: the client ports, or 0 if the member has no such port.
+    - `handshake`: the peer is not a member yet, and its id is a random placeholder.
+    - `capabilities`: None until the member has answered a query (membership/capabilities.py).
+
+    Liveness:
+    - `incarnation`: SWIM's incarnation number. Only the member raises it, to refute a suspicion or to
+      announce a change.
+    - `suspected`: this node considers the member unreachable (PFAIL).
+    - `failed`: a majority does (FAIL), since `failed_since_ms`. The verdict applies to `failed_incarnation`,
+      so a higher incarnation proves that the member is alive.
+    - `ping_sent_ms`: when the oldest unanswered probe was sent.
+
+    Slots and role:
+    - `claims`: the slotset that the member claims, as of `claim_version`.
+    - `owned`: the slotset that it owns after conflicting claims are resolved.
+    - `shard_id`: the id of a primary's shard, or "" if that is the primary's own id.
+    - `wants_replicas`: the primary had or should have replicas, so a spare replica may migrate to it.
+    - `is_loading`: the replica has no usable copy of its primary's data.
+
+    Failover:
+    - `voted_epoch`: the last epoch in which this node voted in an election about the member.
+    - `granted_epoch`: the greatest config epoch that this node has granted to it (failover/epoch_grants.py).
+    - `confirmed_ms`: when this node last acked its probe without calling its claim stale.
+    - `demoted_ms`: when this node saw it change from a primary to a replica.
+
+    `line` caches the member's line of CLUSTER NODES, and `line_key` holds the values it was built from.
     """
 
     node_id: str
@@ -62,18 +74,20 @@ class Peer:
     reachable: bool = False
     voted_epoch: int = 0
     granted_epoch: int = 0
-    assented_ms: int = 0
-    led_ms: int = 0
+    confirmed_ms: int = 0
+    demoted_ms: int = 0
     wants_replicas: bool = False
     is_loading: bool = False
     capabilities: Capability | None = None
     capabilities_valid_until: int = 0
     record_hash: int = 0
     line: str = field(default="", repr=False)
-    line_made_of: tuple[object, ...] = field(default=(), repr=False)
+    line_key: tuple[object, ...] = field(default=(), repr=False)
 
     def __copy__(self) -> Peer:
-        """Many times as quick as copying by way of a pickle: a simulation makes millions."""
+        """Copies the fields directly. The default copy is many times slower, and simulations make
+        millions.
+        """
         return Peer(*_values(self))
 
     def supports(self, capability: Capability) -> bool:
@@ -85,7 +99,7 @@ class Peer:
         return self.capabilities is not None and capability not in self.capabilities
 
     def member_fact(self) -> MemberFact:
-        """The member's presence, as it is to be told to others."""
+        """Returns the member's incarnation and address as a fact for gossip."""
         return MemberFact(
             self.node_id,
             self.incarnation,
@@ -99,15 +113,15 @@ class Peer:
 
     @property
     def client_address(self) -> str:
-        """Where clients find it, as it is typed."""
+        """The host:port that clients connect to. It has the TLS port only if there is no plain one."""
         return f"{self.host}:{self.port_for(by_tls=False)}"
 
     def port_for(self, *, by_tls: bool) -> int:
-        """Where a client connects that speaks TLS, or does not; the other port where there is only that."""
+        """Returns the client port for TLS or for plain TCP, or the other port if the member has only that."""
         return self.tls_port or self.port if by_tls else self.port or self.tls_port
 
     def claim_fact(self) -> ClaimFact:
-        """The member's role and claim, as they are to be told to others."""
+        """Returns the member's role, config epoch and claimed slots as a fact for gossip."""
         return ClaimFact(
             self.node_id,
             self.claim_version,
@@ -118,7 +132,7 @@ class Peer:
         )
 
     def fail_fact(self) -> FailFact:
-        """The verdict against the member, with its certificate."""
+        """Returns the member's FAIL as a fact for gossip, including the voters that prove it."""
         return FailFact(
             self.node_id,
             self.failed_incarnation,
@@ -128,23 +142,23 @@ class Peer:
         )
 
     def fail_holds(self) -> bool:
-        """Whether the member is FAIL and has not been heard of since."""
+        """Returns whether the member is FAIL and has not refuted that with a higher incarnation."""
         return self.failed and self.failed_incarnation >= self.incarnation
 
     @property
     def failing(self) -> bool:
-        """Whether the member is suspected or failed."""
+        """Whether the member is PFAIL or FAIL."""
         return self.suspected or self.failed
 
     def stale(self) -> bool:
-        """Whether the member claims slots that are another's."""
+        """Returns whether the member claims slots that it does not own in our view."""
         return self.claims | self.owned != self.owned
 
     def digest(self) -> int:
-        """64 bits that differ when two nodes know different versions of this member's facts."""
+        """Returns a 64-bit hash of the versions of this member's facts, which goes into the view hash."""
         text = f"{self.node_id} {self.incarnation} {self.claim_version} {int(self.fail_holds())}"
         if not self.claim_version:
-            # As nodes.conf had it, without a version: what it says tells it apart.
+            # A claim loaded from nodes.conf has no version, so hash its contents.
             text += f" {self.config_epoch} {self.primary_id or ''} {self.claims:x}"
         return digest(text)
 

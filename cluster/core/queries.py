@@ -1,4 +1,4 @@
-"""What commands read of the cluster: its state in the words of CLUSTER NODES, and where a request goes."""
+"""Read-only queries that commands use: slot and member counts, CLUSTER NODES, and request routing."""
 
 from __future__ import annotations
 
@@ -11,8 +11,8 @@ from starling.cluster.core.state import State
 from starling.protocol.gossip import slotset
 
 
-class Views(State):
-    """Changes nothing."""
+class Queries(State):
+    """Adds read-only queries to the State."""
 
     def slot_ranges(self, node_id: str) -> list[tuple[int, int]]:
         """Inclusive ranges of the slots a node owns."""
@@ -35,22 +35,22 @@ class Views(State):
         return sum(primary.owned.bit_count() for primary in self.primaries if counts(primary))
 
     def members_pfail(self) -> int:
-        """How many members this node suspects, and no majority has found failed."""
+        """Returns the number of members that are PFAIL but not FAIL."""
         return len(self.failing) - self.members_fail()
 
     def members_fail(self) -> int:
-        """How many members have failed."""
+        """Returns the number of members that are FAIL."""
         return sum(peer.failed for peer in self.failing.values())
 
     def size(self) -> int:
-        """Primaries that own at least one slot."""
+        """Returns the number of primaries that own at least one slot (cluster_size)."""
         return len(self.primaries)
 
     def replicas_of(self, node_id: str) -> list[Peer]:
         return [self.peers[replica_id] for replica_id in sorted(self.replica_index.of(node_id))]
 
     def nodes_text(self, *, by_tls: bool = False) -> str:
-        """CLUSTER NODES: nodes.conf without its vars line, and with the ports for clients `by_tls` or not."""
+        """Returns the reply to CLUSTER NODES. With `by_tls`, it shows the TLS client ports."""
         return "".join(self.node_line(node_id, by_tls=by_tls) + "\n" for node_id in self.peers)
 
     def node_line(self, node_id: str, *, by_tls: bool = False) -> str:
@@ -58,12 +58,17 @@ class Views(State):
         return nodes_format.node_line(self, peer, peer.port_for(by_tls=by_tls))
 
     def endpoint(self, peer: Peer) -> str:
-        """The host by which clients are told to reach a node, as cluster-preferred-endpoint-type has it."""
+        """Returns the host that clients are given for a node, according to
+        cluster-preferred-endpoint-type.
+        """
         return routing.endpoint(self, peer)
 
     def accepts_asking(self, slot: int) -> bool:
-        """Whether a request on one key of this slot may go on that comes with ASKING, as RESTORE-ASKING does:
-        what route() says of it, without the rest."""
+        """Returns whether a single-key request with ASKING, such as RESTORE-ASKING, is served for an
+        importing slot.
+
+        This is a fast equivalent of route() for that case.
+        """
         return self.is_ok and slot in self.importing and self.owners.id_of(slot) not in ("", self.me.node_id)
 
     def route(
@@ -79,13 +84,12 @@ class Views(State):
         migrate: bool,
         by_tls: bool,
     ) -> str | None:
-        """None to go on, else the error: MOVED, ASK, TRYAGAIN, CLUSTERDOWN as Redis's getNodeByQuery has it.
+        """Returns None if this node serves a request, otherwise MOVED, ASK, TRYAGAIN or CLUSTERDOWN.
 
-        `keys` is how many keys the request names and `missing` how many of those are not here (only asked for
-        where the slot migrates or is imported: pass 0 else). `pubsub` is a request on a shard channel,
-        `migrate` the MIGRATE command, which always works on an open slot. `by_tls`: the client speaks TLS,
-        and is to be sent where that is spoken. See
-        https://redis.io/docs/latest/operate/oss_and_stack/reference/cluster-spec/
+        The rules are those of getNodeByQuery in Redis. `keys` is the number of keys in the request, and
+        `missing` how many of them are not on this node (pass 0 unless the slot is migrating or importing).
+        `pubsub` marks a request on a shard channel. `migrate` marks the MIGRATE command, which is always
+        served for an open slot. With `by_tls`, a redirect names the TLS port.
         """
         return routing.route(
             self,

@@ -10,22 +10,22 @@ from starling.protocol.gossip.messages import Fact
 
 @dataclass(slots=True)
 class Spreading:
-    """A fact, and the sent-to memory of it.
+    """A fact that this node is spreading, and the members that it has covered so far.
 
-    `has` are those known to have it or to be told it by someone else: this node never sends it to one of
-    them. `names` and `stretches` are what this node has taken on itself, done or not. `is_unsent` is one that
-    began here and has not left yet.
+    `has` holds the members known to have the fact or to get it from another node; this node never sends it to
+    them. `names` and `ranges` are the duties that this node has accepted, finished or not. `is_unsent` marks
+    a rumor that started here and has not been sent yet.
     """
 
     fact: Fact
     expires_ms: int
     has: set[str] = field(default_factory=set)
     names: set[str] = field(default_factory=set)
-    stretches: list[Arc] = field(default_factory=list)
+    ranges: list[Arc] = field(default_factory=list)
     is_unsent: bool = False
 
-    def take_on(self, duty: Duty) -> Duty | None:
-        """Takes a duty on; what of it is new, None when nothing is."""
+    def accept_duty(self, duty: Duty) -> Duty | None:
+        """Accepts a duty and returns what remains to be sent, or None if earlier duties already cover it."""
         if isinstance(duty, Names):
             new = tuple(
                 node_id for node_id in duty.ids if node_id not in self.has and node_id not in self.names
@@ -33,13 +33,13 @@ class Spreading:
             self.names.update(new)
             return Names(new) if new else None
         if isinstance(duty, Arc):
-            if any(covers(stretch, duty) for stretch in self.stretches):
+            if any(covers(arc, duty) for arc in self.ranges):
                 return None
-            self.stretches.append(duty)
-        # The whole ring is not remembered: this node is in it, and whoever hands it a stretch of it, as to
-        # any other member, relies on it.
+            self.ranges.append(duty)
+        # A Ring duty is not recorded. This node is on the ring too, and may later be handed a range of it by
+        # a relay that relies on it to cover that range.
         return duty
 
     def open_names(self, duty: Names) -> Names:
-        """Those of a duty that still have to be told."""
+        """Returns the members of a duty that are not yet known to have the fact."""
         return Names(tuple(node_id for node_id in duty.ids if node_id not in self.has))

@@ -1,4 +1,4 @@
-"""The options that the core goes by."""
+"""The configuration directives that the core uses."""
 
 from __future__ import annotations
 
@@ -9,14 +9,15 @@ ELECTION_MIN_MS = 2000
 
 @dataclass(slots=True)
 class Settings:
-    """The node updates it in place on CONFIG SET, and then calls Core.settings_changed().
+    """The cluster-* directives. On CONFIG SET the node updates them in place and calls
+    Core.settings_changed().
 
-    `announce_ip` is the address that this node has been given; without one it is where others reach it.
-    `announce_port` and `announce_tls_port` are what it tells of its ports for clients, 0 for one that it does
-    not have; both 0 leave them as they are. So does `announce_bus_port`. `replicates_by_tls`: replicas follow
-    their primary at its port for TLS.
-
-    `preferred_endpoint` is cluster-preferred-endpoint-type: ip, hostname or unknown-endpoint.
+    - `announce_ip`: this node's fixed address. If it is "", the node learns its address from other members.
+    - `announce_port`, `announce_tls_port`: the announced client ports, with 0 for a port that the node lacks.
+      If both are 0, the current ports stay.
+    - `announce_bus_port`: the announced bus port. If it is 0, the current port stays.
+    - `replicates_by_tls`: replicas connect to their primary's TLS port.
+    - `preferred_endpoint`: cluster-preferred-endpoint-type, which is ip, hostname or unknown-endpoint.
     """
 
     node_timeout_ms: int = 15000

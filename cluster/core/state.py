@@ -1,4 +1,4 @@
-"""What every room of the core works on: the view of the cluster, and the effects of the input at hand."""
+"""The state that all components of the core share: the cluster view and the pending effects."""
 
 from __future__ import annotations
 
@@ -26,42 +26,51 @@ from starling.protocol.gossip.messages import COUNTER_MAX, EPOCH_STEP_MAX, Messa
 from starling.protocol.gossip.slotset import ALL_SLOTS, SLOTS
 
 SAVE_DELAY_MS = 20
-"""How long a change that nobody relies on (what others told us) may wait for nodes.conf, so that many share a
-write: slots move by the thousand."""
+"""How long a non-critical change may wait to be saved in nodes.conf, so that many share one write.
+
+A reshard changes the view thousands of times.
+"""
 
 
 class State:
-    """One node's view. Rooms change it through their own functions; all of them may read it.
+    """One node's view of the cluster. Every component may read it. `now_ms` is the time of the current input.
 
-    `now_ms` is the time of the input at hand. `member_ids` has the ids of all members, this node included, in
-    order and without handshakes; `primary_ids` those of them that own slots. They are replaced, never
-    changed. `members` are the roster's peers but for this node, `primaries` those of `primary_ids`: their
-    length and one by its place are cheap, going through them is not, in a large cluster. `failing` are the
-    peers that are suspected or failed, `failing_primaries` those of them that own slots, and
-    `failed_primaries` those of these that are failed; whoever changes that of a peer calls judged().
-    `serving` has a 1 for each slot that this primary serves to anyone now, `reading` for each that this
-    replica serves to clients that have said READONLY. `uncovered` are the slots without an owner.
-    `replica_index` has each primary's replicas. `changes` counts what
-    may make a primary an orphan: judgements, new owners, new replicas.
-    `by_link` are the ids of members that datagrams do not reach (datagrams.py); `came_by_link` says that
-    the message at hand has come by a TCP link.
-    `accepted` are the importing slots that were assigned to this node, which has yet to claim them.
-    `replicated_marks` are the open slots as of this node's replication offset, whatever its role.
-    `waits_for_replicas` is set by a node that reports when its replicas have them (MarksReplicated).
-    `saved_incarnation` is an incarnation that none was given above, as nodes.conf has it.
-    `data_age_ms` is for how long this replica has heard nothing from its primary, beyond the ping period.
-    `diverged` says that it could not apply a command from its primary.
-    `synced` says that this replica has had a link to a primary since it became one.
-    `sync_records` are what primaries have said of who is in sync, by their ids; `last_in_sync` are
-    the last replicas with whom this primary could acknowledge writes; `is_comparing_data` says that this
-    primary was restarted and a replica may have newer data (restart.py); `primary_is_comparing` says that
-    this replica's primary is in that state and has our position.
+    Members:
+    - `member_ids`: the sorted ids of all members, including this node and excluding handshakes.
+    - `primary_ids`: the sorted ids of the members that own slots. Both tuples are replaced on a change.
+    - `members`, `primaries`: the peers of those ids; `members` leaves out this node. Length and indexing are
+      cheap, but iteration is expensive in a large cluster.
+    - `failing`: the peers that are PFAIL or FAIL. `failing_primaries` are those that own slots, and
+      `failed_primaries` those that own slots and are FAIL. Call failure_flags_changed() to keep them current.
+    - `replica_index`: the replicas of each primary.
+    - `changes`: counts the changes that can orphan a primary: failure flags, slot owners and roles.
+    - `by_link`: the ids of the members that UDP does not reach (membership/tcp_fallback.py).
+    - `came_by_link`: the current message arrived over TCP.
+    - `saved_incarnation`: the upper bound on this node's incarnations that nodes.conf stores.
+
+    Slots:
+    - `serving`: has a 1 for each slot that this primary serves without a routing check.
+    - `reading`: has a 1 for each slot that this replica serves to READONLY clients without one.
+    - `uncovered`: the slotset of unassigned slots.
+    - `accepted`: the importing slots that were assigned to this node, which has yet to claim them.
+    - `replicated_marks`: the open slots as of this node's replication offset, whatever its role.
+    - `waits_for_replicas`: the node reports when its replicas have received slot marks (MarksReplicated).
+
+    Replication:
+    - `data_age_ms`: how long this replica has heard nothing from its primary, beyond the ping period.
+    - `diverged`: this replica could not apply a command from its primary.
+    - `synced`: this node has had a working replication link since it became a replica.
+    - `sync_records`: the in-sync record of each primary, by id (failover/sync_records.py).
+    - `last_in_sync`: the last set of replicas with which this primary could acknowledge writes.
+    - `is_comparing_data`: this primary has restarted, and a replica may have newer data
+      (failover/restart.py).
+    - `primary_is_comparing`: this replica's primary is in that state and knows our replication position.
     """
 
     def __init__(
         self, settings: Settings, rng: random.Random, now_ms: int, me: Peer, base: SharedView | None = None
     ) -> None:
-        """`base` is what this node knows when it starts, itself included."""
+        """Creates the view. `base` is an initial view that includes this node; only simulations pass one."""
         base = base or SharedView()
         self.settings = settings
         self.rng = rng
@@ -115,21 +124,21 @@ class State:
         for node_id in base.failing_ids:
             self.failure_flags_changed(self.peers[node_id])
         self.rehash(me)
-        self._roster_changed(with_id(self.member_ids, me.node_id))
+        self._members_changed(with_id(self.member_ids, me.node_id))
         self._primaries_changed(self.primary_ids)
 
     @property
     def view_hash(self) -> int:
-        """Of all that is to be the same at all nodes."""
+        """The hash of all facts on which the members must agree."""
         return self.view.whole
 
     def member(self, node_id: str) -> Peer | None:
-        """The member of this id, not this node itself and no handshake."""
+        """Returns the member with this id, or None for an unknown id, a handshake or this node itself."""
         peer = self.peers.get(node_id)
         return None if peer is None or peer is self.me or peer.handshake else peer
 
     def primary(self) -> Peer | None:
-        """The primary that this node follows."""
+        """Returns this node's primary, or None if this node is not a replica."""
         return self.peers.get(self.me.primary_id) if self.me.primary_id else None
 
     def can_be_failed_over(self) -> bool:
@@ -146,7 +155,7 @@ class State:
         return not any(voter.lacks(Capability.SLOT_FAILOVER) for voter in self.primaries)
 
     def replicated_target(self, slot: int) -> str:
-        """The node that this replica's primary is migrating the slot to, or ""."""
+        """Returns the id of the node that this replica's primary is migrating the slot to, or ""."""
         mark = self.replicated_marks.get(slot)
         return mark.node_id if mark is not None and mark.kind is MarkKind.MIGRATING else ""
 
@@ -155,19 +164,21 @@ class State:
         return any(mark.kind is not MarkKind.MIGRATING for mark in self.replicated_marks.values())
 
     def quorum(self) -> int:
-        """How many of the primaries that own slots are a majority."""
+        """Returns the size of a majority of the primaries that own slots."""
         return len(self.primary_ids) // 2 + 1
 
     def needs_every_vote(self) -> bool:
-        """With one or two primaries, no majority exists without the primary that an election is about."""
+        """Returns whether a majority needs the vote of the primary being replaced, as with one or two
+        primaries.
+        """
         return len(self.primary_ids) <= 2
 
     def member_index(self, node_id: str) -> int | None:
-        """Where a member stands in the roster."""
+        """Returns a member's index in `member_ids`, or None."""
         return index_of(self.member_ids, node_id)
 
     def primary_index(self, node_id: str) -> int | None:
-        """Where a member stands among those that own slots."""
+        """Returns a member's index in `primary_ids`, or None if it owns no slots."""
         return index_of(self.primary_ids, node_id)
 
     def emit(self, effect: Effect) -> None:
@@ -177,7 +188,7 @@ class State:
         self.effects.append(Trace(level, text))
 
     def send(self, to: Peer | Address, message: Message, *, reliable: bool = False) -> None:
-        """Sends to a member, or to an address. A member whose address nobody knows is not sent anything."""
+        """Emits a Send effect for a member or an address. Nothing is sent if the address is unknown."""
         if isinstance(to, Peer):
             reliable = reliable or to.node_id in self.by_link
             address = Address(to.host, to.bus_port)
@@ -189,15 +200,14 @@ class State:
         self.effects.append(Send(address, message, reliable))
 
     def answer(self, to: Peer, message: Message) -> None:
-        """Answers the message at hand: by a link where that came by one, for perhaps nothing else gets
-        through."""
+        """Replies to the current message, over TCP if it arrived over TCP, because UDP may be blocked."""
         self.send(to, message, reliable=self.came_by_link)
 
     def save(self, *, now: bool = False, durable: bool = False) -> None:
-        """Has nodes.conf written before long.
+        """Schedules a write of nodes.conf, by default within SAVE_DELAY_MS.
 
-        `now`: before anything of this input is sent, so that a killed process finds it; `durable`: fsynced
-        then as well, so that a power cut leaves it.
+        With `now`, the file is written before this input's messages are sent, so the change survives a
+        process crash. With `durable`, it is also fsynced first, so the change survives a power loss.
         """
         if now or durable:
             self.save_now = True
@@ -206,8 +216,7 @@ class State:
             self.save_due_ms = self.now_ms + SAVE_DELAY_MS
 
     def rehash(self, peer: Peer) -> None:
-        """Takes a changed member into the hash of the whole view: an XOR, so that the order does not
-        matter."""
+        """Updates the view hash after a member's facts have changed."""
         before = peer.record_hash
         peer.record_hash = 0 if peer.handshake else peer.digest()
         if before != peer.record_hash:
@@ -217,7 +226,7 @@ class State:
         self.peers[peer.node_id] = peer
         self.rehash(peer)
         if not peer.handshake:
-            self._roster_changed(with_id(self.member_ids, peer.node_id))
+            self._members_changed(with_id(self.member_ids, peer.node_id))
 
     def remove(self, peer: Peer) -> None:
         del self.peers[peer.node_id]
@@ -228,36 +237,37 @@ class State:
         if peer.record_hash:
             self.view.change(peer.node_id, peer.record_hash, 0)
         peer.record_hash = 0
-        self._roster_changed(without_id(self.member_ids, peer.node_id))
+        self._members_changed(without_id(self.member_ids, peer.node_id))
 
     def list_members(self) -> None:
-        """Sees to the roster after many peers have changed at once."""
-        self._roster_changed(
+        """Rebuilds the member list and the replica index after many peers have changed at once."""
+        self._members_changed(
             tuple(sorted(peer.node_id for peer in self.peers.values() if not peer.handshake))
         )
-        self.replica_index.list_all(self.peers.values())
-        for primary_id in self.replica_index.followed():
+        self.replica_index.rebuild(self.peers.values())
+        for primary_id in self.replica_index.primary_ids():
             if primary_id in self.peers:
                 self.peers[primary_id].wants_replicas = True
 
     def shard_id(self, peer: Peer) -> str:
-        """The id of a member's shard. It is that of the shard's first primary, and stays when a replica takes
-        over."""
+        """Returns the id of a member's shard: the id of the shard's first primary, which failovers
+        preserve.
+        """
         primary = self.peers.get(peer.primary_id or "", peer)
         return primary.shard_id or primary.node_id
 
     def set_primary(self, peer: Peer, primary_id: str | None) -> None:
-        """A peer, or this node, is a replica of this member now; of None: a primary, or leaving."""
+        """Records that a peer, or this node, now replicates `primary_id`. None means promoted or removed."""
         before = peer.primary_id
         peer.is_replica, peer.primary_id = primary_id is not None, primary_id
         if primary_id == before:
             return
         self.changes += 1
         if peer.node_id in self.peers:
-            # Who is leaving is nobody's replica any more either, but that is no promotion.
-            self._tell_role(peer)
+            # A removed peer also loses its primary, but that must not be reported as a promotion.
+            self._emit_role_event(peer)
         if before is None:
-            peer.led_ms = self.now_ms
+            peer.demoted_ms = self.now_ms
         self.replica_index.move(peer.node_id, before, primary_id)
         if before is not None and before in self.peers:
             self.peers[before].wants_replicas = bool(self.replica_index.of(before))
@@ -266,7 +276,7 @@ class State:
         elif primary_id in self.peers:
             self.peers[primary_id].wants_replicas = True
 
-    def _tell_role(self, peer: Peer) -> None:
+    def _emit_role_event(self, peer: Peer) -> None:
         node_id, primary_id = peer.node_id, peer.primary_id
         if primary_id is None:
             self.emit(ClusterEvent("debug", f"Node {node_id} is a master now", "promoted", node_id))
@@ -275,18 +285,20 @@ class State:
             self.emit(ClusterEvent("debug", text, "follows", node_id, primary_id))
 
     def failure_flags_changed(self, peer: Peer) -> None:
-        """A peer is, or is no longer, suspected or failed."""
+        """Updates the sets of failing members. Call it after changing a peer's `suspected` or `failed`
+        flag.
+        """
         self.changes += 1
-        troubled = peer.failing
-        if troubled:
+        failing = peer.failing
+        if failing:
             self.failing[peer.node_id] = peer
         else:
             self.failing.pop(peer.node_id, None)
-        _put(self.failing_primaries, peer.node_id, troubled and peer.owned != 0)
+        _put(self.failing_primaries, peer.node_id, failing and peer.owned != 0)
         _put(self.failed_primaries, peer.node_id, peer.failed and peer.owned != 0)
 
     def owns_changed(self, peer: Peer) -> None:
-        """A peer owns other slots than before."""
+        """Updates the list of primaries. Call it after changing the slots that a peer owns."""
         if peer.node_id in self.failing:
             self.failure_flags_changed(peer)
         change = with_id if peer.owned else without_id
@@ -296,7 +308,7 @@ class State:
             peer.wants_replicas |= bool(peer.owned and self.replica_index)
             self._primaries_changed(ids)
 
-    def _roster_changed(self, ids: tuple[str, ...]) -> None:
+    def _members_changed(self, ids: tuple[str, ...]) -> None:
         self.member_ids = ids
         self.members = Ordered(self.peers, ids, self.me.node_id)
 
@@ -305,10 +317,12 @@ class State:
         self.primaries = Ordered(self.peers, ids)
 
     def sees_epoch(self, epoch: int) -> None:
-        """Someone's currentEpoch: ours follows the greatest."""
-        believed = min(epoch, max(COUNTER_MAX, self.current_epoch + EPOCH_STEP_MAX))
-        if believed > self.current_epoch:
-            self.current_epoch = believed
+        """Raises our currentEpoch to one seen in a message. Beyond COUNTER_MAX it rises only in limited
+        steps.
+        """
+        accepted = min(epoch, max(COUNTER_MAX, self.current_epoch + EPOCH_STEP_MAX))
+        if accepted > self.current_epoch:
+            self.current_epoch = accepted
             self.save()
 
 

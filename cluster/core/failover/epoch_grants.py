@@ -1,12 +1,13 @@
-"""A primary gets a greater config epoch from a majority, to claim an imported slot or to resolve an epoch
-collision (cluster-write-acks).
+"""Lets a primary obtain a greater config epoch from a majority of the primaries (cluster-write-acks).
 
-The danger is a failover that the primary has not heard of: its new epoch must not beat its successor's. The
-majority that grants the epoch shares a voter with the majority that elects a successor. If that voter voted
-first, it refuses the grant. If it granted first, it votes only in a greater epoch.
+A primary needs a new epoch to claim an imported slot or to resolve an epoch collision. The danger is a
+failover that it has not heard of: its new epoch must not beat its successor's. The majority that grants the
+epoch shares a voter with the majority that elects a successor. If that voter voted first, it refuses the
+grant. If it granted first, it votes only in a greater epoch.
 
-Unlike an election, a grant replaces nobody. The primary counts itself, and a request that gets no majority
-leaves nothing behind that could block the cluster.
+Unlike an election, a grant replaces no primary and sets no fence, and the requester counts its own grant. If
+a request has no majority after the election timeout although the cluster is up, the primary falls back to
+having itself re-elected (in_sync.py).
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from __future__ import annotations
 from starling.cluster.core.failover import shards
 from starling.cluster.core.failover.epochs import Epochs
 from starling.cluster.core.failover.in_sync import InSyncSets
-from starling.cluster.core.failover.sync_records import SyncRecords, sound
+from starling.cluster.core.failover.sync_records import SyncRecords, count_undoubted
 from starling.cluster.core.membership.announce import Announcer
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import State
@@ -25,7 +26,7 @@ REPEAT_MS = 100
 
 
 class EpochGrants:
-    """Both sides: requesting an epoch and granting it."""
+    """Requests config epochs for this primary, and grants them to other primaries."""
 
     def __init__(
         self, state: State, records: SyncRecords, announcer: Announcer, epochs: Epochs, in_sync: InSyncSets
@@ -44,27 +45,29 @@ class EpochGrants:
         return self._next_ms if self._epoch else None
 
     def cancel(self) -> None:
-        """No slot waits for a new epoch any more."""
+        """Cancels the current request, unless an epoch collision still needs it."""
         if self._epochs.collided_epoch is None:
             self._epoch = 0
 
     def settle_collision(self) -> None:
-        """Called after each input: leaves a config epoch that another primary has too."""
+        """Moves this primary off a config epoch that another primary also has. Called after each input."""
         state, epochs = self._state, self._epochs
         if epochs.collided_epoch is None:
             return
         if epochs.collided_epoch != state.me.config_epoch or not state.me.claims:
             epochs.collided_epoch = None
         elif not state.claims_need_consent():
-            # Older voters know only elections.
+            # Some voters run an older release without epoch grants, so use a re-election.
             epochs.collided_epoch = None
             self._in_sync.renew_soon()
         elif self.request():
             epochs.collided_epoch = None
 
     def request(self) -> bool:
-        """Starts or continues a request; whether this node has the new config epoch now. Call it after each
-        input until then."""
+        """Starts or continues a request, and returns whether this node now has the new config epoch.
+
+        Call it after each input until it returns True.
+        """
         state = self._state
         if self._epoch and self._is_granted():
             self._take()
@@ -72,8 +75,8 @@ class EpochGrants:
         if self._epoch and state.now_ms < self._next_ms:
             return False
         if self._epoch and state.now_ms >= self._expires_ms and state.is_ok:
-            # Reachable voters refuse only if they voted in a later epoch about our slots. An election ends
-            # that.
+            # A reachable voter refuses only if it has voted about our slots in a later epoch. A re-election
+            # gives us an epoch above that vote.
             self._in_sync.renew_soon()
         # Start over if the epoch is no longer the greatest, or if the grants are too old to count.
         if not self._epoch or self._epoch < state.current_epoch or state.now_ms >= self._expires_ms:
@@ -93,7 +96,7 @@ class EpochGrants:
         state = self._state
         grants = {voter: self._grants[voter] for voter in self._grants.keys() & {*state.primary_ids}}
         is_current = self._epoch > state.me.config_epoch and state.now_ms < self._expires_ms
-        return is_current and (not state.primary_ids or sound(grants) >= state.quorum())
+        return is_current and (not state.primary_ids or count_undoubted(grants) >= state.quorum())
 
     def _take(self) -> None:
         state = self._state

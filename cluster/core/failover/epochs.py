@@ -1,10 +1,10 @@
-"""Config epochs: whose word about a slot counts.
+"""Manages this node's config epoch, which decides between conflicting claims to a slot.
 
-Each primary that owns slots has a config epoch of its own; the greater wins a slot. An election gives a fresh
-one by majority. BUMPEPOCH, TAKEOVER and the end of a slot's migration take one without asking, and so two
-nodes may end up with the same. Then neither would win, so the one with the smaller node id moves to a fresh
-epoch as soon as it hears of the other: the pair is ordered, each such step makes the number of equal pairs
-smaller or moves it to a greater epoch, and once nobody takes epochs by hand all are different.
+Each primary that owns slots has its own config epoch, and the greater epoch wins a slot. An election yields a
+unique epoch. BUMPEPOCH, FAILOVER TAKEOVER and the end of a slot migration take an epoch without agreement, so
+two nodes can end up with the same one. The node with the smaller id then moves to a new epoch as soon as it
+learns of the collision. Each such step removes a collision or moves it to a greater epoch, so all epochs
+become distinct once nodes stop taking them without agreement.
 """
 
 from __future__ import annotations
@@ -21,12 +21,15 @@ class Epochs:
         self._state = state
         self._announcer = announcer
         self.collided_epoch: int | None = None
-        """A config epoch that this node has to leave with the consent of a majority (epoch_grants.py)."""
+        """A colliding config epoch that this node may leave only with a majority's grant
+        (epoch_grants.py).
+        """
 
     def take_greatest(self) -> bool:
-        """Gives this node the greatest config epoch unless it has it already. The caller announces it.
+        """Gives this node the greatest config epoch, and returns False if it already had it.
 
-        Nobody has a greater one than the current epoch: that follows each claim that is heard.
+        The caller announces the change. No known node has a config epoch above the current epoch, because
+        every claim that is received raises the current epoch.
         """
         epoch = self._state.me.config_epoch
         if epoch != 0 and epoch == self._state.current_epoch:
@@ -40,7 +43,9 @@ class Epochs:
         self._state.save(durable=True)
 
     def outbid(self, other: Peer) -> bool:
-        """Has this node's claims win over another's, and announces them; whether that took a new epoch."""
+        """Takes and announces a new config epoch unless ours already beats `other`'s. Returns whether
+        it did.
+        """
         if self._state.me.config_epoch > other.config_epoch:
             return False
         self._take_next()
@@ -48,7 +53,7 @@ class Epochs:
         return True
 
     def bump(self) -> str:
-        """BUMPEPOCH: the status of its reply."""
+        """Runs CLUSTER BUMPEPOCH and returns its status reply."""
         if not self.take_greatest():
             return f"STILL {self._state.me.config_epoch}"
         self._state.trace(
@@ -58,7 +63,9 @@ class Epochs:
         return f"BUMPED {self._state.me.config_epoch}"
 
     def assign(self, epoch: int) -> None:
-        """SET-CONFIG-EPOCH, for a node that knows no other and has none yet. Raises CommandRefused."""
+        """Runs CLUSTER SET-CONFIG-EPOCH, which needs a lone node with config epoch 0. Raises
+        CommandRefused.
+        """
         state = self._state
         if not 0 <= epoch <= COUNTER_MAX:
             raise CommandRefused(f"ERR Invalid config epoch specified: {epoch}")
@@ -74,15 +81,15 @@ class Epochs:
         self._announcer.claim()
 
     def settle_collision(self, other: Peer) -> None:
-        """Moves away from an epoch that another owner of slots has as well, if it is ours to move."""
+        """Resolves a config epoch collision with another slot owner, if this node has the smaller id."""
         me = self._state.me
         if not (me.claims and other.claims) or me.config_epoch != other.config_epoch:
             return
         if other.node_id < me.node_id:
             return
         if self._state.settings.write_acks:
-            # We may have been replaced without knowing it, and a greater epoch would take the slots back,
-            # with all that the new owner has acknowledged: this one a majority has to give.
+            # This node may have been replaced without knowing it. A greater epoch would then take the slots
+            # back and lose the new owner's acknowledged writes, so a majority must grant the epoch.
             self.collided_epoch = me.config_epoch
             return
         self._take_next()

@@ -1,8 +1,8 @@
-"""The failover votes that this node has granted since its start, and that their candidates may still use.
+"""The failover votes that this node has granted since it started, and that their candidates may still use.
 
 A vote against a primary has lasting effects: the voter refuses other candidates for a while, and with
-cluster-write-acks it no longer counts on that primary (sync_records.py). These effects guard against a winner
-that the voter has not heard of. If the candidate reports that it has not won, they can be undone.
+cluster-write-acks it fences that primary (sync_records.py). These effects guard against a winner that the
+voter has not heard of. They can be undone if the candidate reports that it has not won.
 """
 
 from __future__ import annotations
@@ -17,7 +17,9 @@ from starling.protocol.values import value
 class _Vote:
     epoch: int
     slots_by_epoch: tuple[tuple[int, int], ...]
-    """The slots of this vote, and those that only earlier votes for the same candidate were about."""
+    """Pairs of (epoch, slots): this vote's slots, and those that only the candidate's earlier requests
+    had.
+    """
     at_ms: int
 
 
@@ -28,8 +30,9 @@ class GrantedVotes:
     def __init__(self) -> None:
         self._votes: dict[str, dict[str, _Vote]] = {}
         self._fixed: dict[str, int] = {}
-        """For each primary in `_votes`, the fence that stays whatever is withdrawn: we read it from
-        nodes.conf or learned it from other voters, so we do not know its candidate."""
+        """For each primary in `_votes`, the fence epoch that no withdrawal can lift. It came from nodes.conf
+        or from other voters, so its candidate is unknown.
+        """
 
     def add(self, primary_id: str, candidate_id: str, epoch: int, slots: int, now_ms: int) -> None:
         votes = self._votes.setdefault(primary_id, {})
@@ -42,11 +45,11 @@ class GrantedVotes:
         return primary_id in self._votes
 
     def fix(self, primary_id: str, fence: int) -> None:
-        """Notes a fence that no withdrawal can lift."""
+        """Records a fence epoch for this primary that no withdrawn vote can lift."""
         self._fixed[primary_id] = max(fence, self._fixed.get(primary_id, 0))
 
     def withdraw(self, primary_id: str, candidate_id: str, up_to_epoch: int) -> bool:
-        """Forgets a vote that its candidate will not use; whether there was one."""
+        """Forgets a vote that its candidate will not use, and returns whether there was one."""
         votes = self._votes.get(primary_id, {})
         if candidate_id not in votes or votes[candidate_id].epoch > up_to_epoch:
             return False
@@ -66,8 +69,10 @@ class GrantedVotes:
         return max((at for vote in votes for at, voted in vote.slots_by_epoch if voted & slots), default=0)
 
     def has_rival(self, primary: Peer, candidate_id: str, since_ms: int) -> bool:
-        """Whether another replica got our vote after `since_ms` and may still replace the primary with it.
-        It cannot if the primary has reached a later epoch since."""
+        """Returns whether another replica got our vote after `since_ms` and could still use it to take over.
+
+        A vote is useless once the primary's config epoch has reached the vote's epoch.
+        """
         votes = self._except(primary.node_id, primary.node_id, candidate_id)
         return any(vote.at_ms > since_ms and vote.epoch > primary.config_epoch for vote in votes)
 

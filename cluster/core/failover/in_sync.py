@@ -1,21 +1,24 @@
-"""The primary's side of cluster-write-acks: agreeing on who is in sync, and its lease.
+"""The primary's side of cluster-write-acks: agreeing on its in-sync replicas, and holding a read lease.
 
-The node says which replicas it holds for in sync (an order); this room has a majority of the primaries that
-own slots take that down (sync_records.py). Between asking and agreement either set may count for the voters,
-so the node waits for both. A new term (a failover, a new config epoch) begins with nothing agreed.
+The node proposes the replicas that it considers in sync (ProposeInSync). This component gets a majority of
+the voters, the primaries that own slots, to store that record (sync_records.py). Until they have, a voter may
+go by either the old set or the new one, so writes wait for the replicas of both. A *term* is the primary's
+config epoch. A newly promoted primary starts with no agreed set, and a new term repeats the proposal.
 
-A voter that has once voted against this primary takes its word no more in this term. If that election came
-to nothing, the primary has itself elected: it asks for votes as a replica would, and the epoch that it wins
-is its new term. So it does where two have the same epoch. A replica that had won after all, and was not
-heard of, then loses to it, and has acknowledged nothing: it would have needed a record, and so a majority,
-which shares a voter with ours, and that one takes no record of an epoch below ours. A primary hears of the
-vote when it asks for agreement, and in the answers to its probes: it may have nothing to ask, and where most
-are doubted nobody could agree on anything any more.
+A voter that has voted against this primary rejects its records for the rest of the term. If that election
+failed, the primary has itself re-elected: it requests votes as a replica would, and the epoch that it wins is
+its new term. A re-election also resolves an epoch collision if the voters do not support epoch grants. A
+replica that did win the earlier election unnoticed now loses the slots, but it cannot have acknowledged any
+write. It would have needed a majority to store its record, that majority shares a voter with ours, and this
+voter rejects records of a term below ours.
 
-The lease is for reads. While a majority has answered our probes, none of them knew of a successor; they take
-no successor's record for node-timeout, so that it acknowledges nothing, and what we hold is the newest. We
-are one of that majority, and our successor has our place: so it does not count itself for as long either,
-unless it has seen us step down.
+The primary learns of a vote against it from the replies to its proposals, and also from probe acks. It may
+have nothing to propose, and if most primaries stayed fenced, no record could ever be agreed again.
+
+The lease protects reads. When a majority acks our probes, none of those voters knows of a successor. They
+reject a successor's record for one node timeout, so no successor can acknowledge a write in that time, and
+our data is the newest. This primary is part of that majority, and its successor inherits its vote. The
+successor therefore does not count itself for the same period, unless it has seen this primary step down.
 """
 
 from __future__ import annotations
@@ -41,17 +44,20 @@ REMIND_MS = 1000
 
 
 class InSyncSets:
-    """`agreed` are the replicas whom a majority knows to be in sync, None before there is agreement in this
-    term; `asked` those of the record that is under way, or the same."""
+    """Proposes this primary's in-sync record to the voters, and tracks its re-elections and its lease.
+
+    `agreed` is the set of replicas that a majority has stored, or None before the first agreement. `proposed`
+    is the set in the latest record. It equals `agreed` when no proposal is pending.
+    """
 
     def __init__(self, state: State, records: SyncRecords, announcer: Announcer) -> None:
         self._state = state
         self._records = records
         self._announcer = announcer
         self.agreed: tuple[str, ...] | None = None
-        self.asked: tuple[str, ...] | None = None
+        self.proposed: tuple[str, ...] | None = None
         self._record: SyncRecord | None = None
-        self._takers: dict[str, tuple[int, tuple[str, ...]]] = {}
+        self._stored_by: dict[str, tuple[int, tuple[str, ...]]] = {}
         self._next_ms = 0
         self._fenced_at = 0
         self._renews = False
@@ -59,26 +65,28 @@ class InSyncSets:
         self._renewal_votes: set[str] = set()
         self._renewal_ends_ms = 0
         self._next_renewal_ms = 0
-        self._answered: dict[str, tuple[int, tuple[str, ...]]] = {}
+        self._confirmations: dict[str, tuple[int, tuple[str, ...]]] = {}
         self._leased_ms = 0
         self._next_lease_ms = 0
         self.probe: Callable[[Peer], None] = lambda _: None
 
-    # agreement
+    # Agreement
 
     def propose(self, members: tuple[str, ...]) -> None:
-        """Asks the voters to hold these replicas for in sync. Nothing while a question is under way."""
-        if self._leads() and not self.is_asking() and not self._state.is_comparing_data:
-            self._ask(members)
+        """Asks the voters to store these replicas as in sync. Does nothing while another proposal is
+        pending.
+        """
+        if self._is_active_primary() and not self.is_proposing() and not self._state.is_comparing_data:
+            self._propose(members)
 
-    def is_asking(self) -> bool:
-        """Whether agreement is awaited."""
-        return self._record is not None and self.asked != self.agreed
+    def is_proposing(self) -> bool:
+        """Returns whether a proposal is still waiting for a majority."""
+        return self._record is not None and self.proposed != self.agreed
 
-    def _leads(self) -> bool:
+    def _is_active_primary(self) -> bool:
         return self._state.can_be_failed_over()
 
-    def _ask(self, members: tuple[str, ...]) -> None:
+    def _propose(self, members: tuple[str, ...]) -> None:
         state = self._state
         me = state.me
         if self.agreed is None:
@@ -86,8 +94,8 @@ class InSyncSets:
         known = state.sync_records.get(me.node_id)
         version, fence = (known.version, known.fence) if known is not None else (0, 0)
         self._record = SyncRecord(me.node_id, me.config_epoch, version + 1, fence, members)
-        self.asked = members
-        self._takers = {}
+        self.proposed = members
+        self._stored_by = {}
         self._records.keep(self._record)
         self._send()
         self._count()
@@ -95,20 +103,20 @@ class InSyncSets:
     def _send(self) -> None:
         state = self._state
         assert self._record is not None
-        self._next_ms = state.now_ms + (REPEAT_MS if self.is_asking() else REMIND_MS)
+        self._next_ms = state.now_ms + (REPEAT_MS if self.is_proposing() else REMIND_MS)
         message = InSync(state.me.node_id, state.current_epoch, self._record)
-        # While there is no agreement all are asked again: whom they doubted, they may trust by now.
+        # Until there is agreement, ask every voter again, because the doubts in its last ack may have ended.
         for voter in state.primaries:
-            if voter is not state.me and (self.is_asking() or voter.node_id not in self._takers):
+            if voter is not state.me and (self.is_proposing() or voter.node_id not in self._stored_by):
                 state.send(voter, message)
 
-    def receive_receipt(self, source: Peer, message: InSyncAck) -> None:
-        """A voter has taken our record, or has not."""
+    def receive_ack(self, source: Peer, message: InSyncAck) -> None:
+        """Handles a voter's reply, which says whether it has stored our record."""
         record = self._record
         if record is None or (message.term, message.version) != (record.term, record.version):
             return
         if message.stored:
-            self._takers[source.node_id] = self._state.now_ms, message.doubted
+            self._stored_by[source.node_id] = self._state.now_ms, message.doubted
             self._count()
         else:
             self._fenced_at = max(self._fenced_at, message.fence)
@@ -116,23 +124,25 @@ class InSyncSets:
     def _count(self) -> None:
         state = self._state
         since_ms = state.now_ms - state.settings.election_ms
-        takers = {node_id: doubts for node_id, (at_ms, doubts) in self._takers.items() if at_ms > since_ms}
-        doubted = {*self._records.doubted()}.union(*takers.values())
-        if not self._records.shares_seat():
-            takers[state.me.node_id] = ()
-        count = sum(voter_id in takers and voter_id not in doubted for voter_id in state.primary_ids)
-        if count >= state.quorum() and self.agreed != self.asked:
-            self.agreed = self.asked
+        stored_by = {
+            node_id: doubts for node_id, (at_ms, doubts) in self._stored_by.items() if at_ms > since_ms
+        }
+        doubted = {*self._records.doubted()}.union(*stored_by.values())
+        if not self._records.shares_vote_with_predecessor():
+            stored_by[state.me.node_id] = ()
+        count = sum(voter_id in stored_by and voter_id not in doubted for voter_id in state.primary_ids)
+        if count >= state.quorum() and self.agreed != self.proposed:
+            self.agreed = self.proposed
             if self.agreed != (state.me.node_id,):
                 state.last_in_sync = self.agreed or ()
-            state.trace("notice", f"In sync by agreement: {', '.join(self.agreed or ()) or 'no promise'}")
+            state.trace("notice", f"Agreed in-sync set: {', '.join(self.agreed or ()) or 'none'}")
             state.emit(InSyncChanged())
 
-    # time
+    # Timers
 
     def deadline_ms(self) -> int | None:
         state = self._state
-        if not self._leads():
+        if not self._is_active_primary():
             return state.now_ms if self._record is not None else None
         due = [self._next_lease_ms] if state.settings.write_acks else []
         if self._renews:
@@ -142,15 +152,15 @@ class InSyncSets:
         return max(state.now_ms, min(due)) if due else None
 
     def tick(self) -> None:
-        if not self._leads():
+        if not self._is_active_primary():
             self._end_term()
         else:
             self._tick_primary()
 
     def _end_term(self) -> None:
         if self._record is not None:
-            self._record = self.agreed = self.asked = None
-            self._answered.clear()
+            self._record = self.agreed = self.proposed = None
+            self._confirmations.clear()
             self._leased_ms = 0
             self._renewal_epoch = 0
             self._renews = False
@@ -171,17 +181,17 @@ class InSyncSets:
     def _tick_record(self, record: SyncRecord) -> None:
         state = self._state
         if record.term != state.me.config_epoch:
-            self._ask(record.members)
+            self._propose(record.members)
         elif state.now_ms >= self._next_ms:
             self._send()
             self._count()
-            if self.is_asking() and self._fenced_at > record.term:
+            if self.is_proposing() and self._fenced_at > record.term:
                 self.renew_soon()
 
-    # a new term by election
+    # Re-election
 
     def renew_soon(self) -> None:
-        """Has this primary elected anew."""
+        """Schedules an election in which this primary runs for its own slots, to start a new term."""
         self._renews = True
 
     def _renew(self) -> None:
@@ -193,7 +203,7 @@ class InSyncSets:
             self._renewal_epoch = state.current_epoch
             self._renewal_votes.clear()
             state.save(durable=True)
-            text = f"To be elected anew: election for epoch {self._renewal_epoch}."
+            text = f"Starting a re-election of this primary for epoch {self._renewal_epoch}."
             me = state.me.node_id
             state.emit(ClusterEvent("warning", text, "election", me, me, self._renewal_epoch))
             if state.needs_every_vote():
@@ -208,13 +218,17 @@ class InSyncSets:
                 state.send(voter, request)
 
     def receive_vote(self, source: Peer, message: Vote) -> None:
-        """A voter's consent to our new term."""
-        if not self._renewal_epoch or message.election_epoch != self._renewal_epoch or not self._leads():
+        """Counts a vote for this primary's re-election."""
+        if (
+            not self._renewal_epoch
+            or message.election_epoch != self._renewal_epoch
+            or not self._is_active_primary()
+        ):
             return
         self._count_renewal(source.node_id)
 
     def receive_refusal(self, message: VoteRefused) -> None:
-        """Another candidate has this epoch. A new one is tried soon, after a random delay."""
+        """Schedules a retry after a random delay when another candidate has taken our re-election's epoch."""
         state = self._state
         if message.election_epoch == self._renewal_epoch:
             retry_ms = state.now_ms + state.rng.randint(REPEAT_MS, 4 * REPEAT_MS)
@@ -226,28 +240,37 @@ class InSyncSets:
         if len(self._renewal_votes.intersection(state.primary_ids)) >= state.quorum():
             state.me.config_epoch, self._renewal_epoch = self._renewal_epoch, 0
             self._renews = False
-            text = f"configEpoch set to {state.me.config_epoch}: elected anew"
+            text = f"configEpoch set to {state.me.config_epoch} after re-election"
             me = state.me.node_id
             state.emit(ClusterEvent("warning", text, "election-won", me, me, state.me.config_epoch))
             self._announcer.claim()
             state.save(durable=True)
 
-    # the lease
+    # The read lease
 
-    def answered(self, voter: Peer, sent_ms: int, doubted: tuple[str, ...]) -> None:
-        """A member has answered a probe that we sent then, and has not called our claim stale."""
+    def probe_confirmed(self, voter: Peer, sent_ms: int, doubted: tuple[str, ...]) -> None:
+        """Extends the lease after a member has acked the probe sent at `sent_ms` without calling our claim
+        stale.
+        """
         state = self._state
-        if state.me.node_id in doubted and self._leads() and state.now_ms >= self._renewal_ends_ms:
-            # Said before our last election, perhaps; then it is said again, or it is not.
+        if (
+            state.me.node_id in doubted
+            and self._is_active_primary()
+            and state.now_ms >= self._renewal_ends_ms
+        ):
+            # An ack during a re-election may predate it and is ignored. If the doubt remains, a later ack
+            # repeats it.
             self.renew_soon()
         if state.settings.write_acks:
-            self._answered[voter.node_id] = sent_ms, doubted
+            self._confirmations[voter.node_id] = sent_ms, doubted
             before_ms, self._leased_ms = self._leased_ms, self._lease_ms()
             if before_ms != self._leased_ms:
                 state.emit(InSyncChanged())
 
     def leased_until_ms(self) -> int:
-        """Up to when what we hold is known to be the newest; the core's clock."""
+        """Returns the time, on the core's clock, until which this primary's data is known to be the
+        newest.
+        """
         state = self._state
         return (
             self._leased_ms
@@ -259,31 +282,31 @@ class InSyncSets:
         state = self._state
         timeout_ms = state.settings.node_timeout_ms
         others = state.quorum() - bool(state.me.owned)
-        answers = {node_id: self._answered.get(node_id, (0, ())) for node_id in state.primary_ids}
+        answers = {node_id: self._confirmations.get(node_id, (0, ())) for node_id in state.primary_ids}
         doubted = {*self._records.doubted()}
         for sent_ms, doubts in answers.values():
-            # Whoever is silent counts for nothing, and so do its doubts.
+            # A voter that has not acked within the node timeout does not count, and neither do its doubts.
             if sent_ms > state.now_ms - timeout_ms:
                 doubted.update(doubts)
         sent = sorted(
             (sent_ms for each, (sent_ms, _) in answers.items() if each not in doubted), reverse=True
         )
-        # Shorter than what the voters wait, as clocks do not run alike.
+        # The lease is an eighth shorter than the voters' wait, to allow for clock drift.
         return sent[others - 1] + timeout_ms - timeout_ms // 8 if 0 < others <= len(sent) else 0
 
-    # after a restart (restart.py)
+    # After a restart (restart.py)
 
     def holders(self) -> set[str]:
-        """The other nodes that had every acknowledged write, according to our last record."""
+        """Returns the other nodes that had every acknowledged write, according to our last record."""
         record = self._records.about(self._state.me)
         if record is None or not record.members:
             return set()
         me = self._state.me.node_id
-        # While we were alone nothing was acknowledged: those before have all that was.
+        # No write is acknowledged while the record names only this node, so the previous set has them all.
         return {record.primary_id, *record.members} - {me} or {*self._state.last_in_sync} - {me}
 
     def allow_election_of(self, successor_id: str) -> None:
         """Sends the voters a record that names the successor. Our last one may not have reached them."""
         record = self._records.about(self._state.me)
-        if record is not None and record.members and successor_id not in (self.asked or ()):
-            self._ask(tuple(sorted({successor_id, *self.holders()})))
+        if record is not None and record.members and successor_id not in (self.proposed or ()):
+            self._propose(tuple(sorted({successor_id, *self.holders()})))

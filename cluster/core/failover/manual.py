@@ -1,13 +1,13 @@
-"""A replica takes over from a living primary because an administrator asks for it.
+"""CLUSTER FAILOVER: a replica takes over from its primary at an administrator's request.
 
-The default: the replica asks its primary to hold its writes; the primary does, and tells where its stream
-stands; once the replica is there too, nothing can be lost, and it is elected though the primary is not FAIL.
-FORCE leaves the primary out (it may be dead), TAKEOVER the voters as well (they may be gone): it takes a
-config epoch by itself. If it is not done within TIMEOUT_MS, both go on as before.
+By default the replica asks its primary to pause writes, and the primary replies with its replication offset.
+Once the replica has reached that offset no write can be lost, and it runs an election although the primary is
+not FAIL. FORCE skips the primary, which may be dead. TAKEOVER skips the voters too and takes a config epoch
+without agreement. If the failover is not done within TIMEOUT_MS, both nodes resume their roles.
 
-A primary that is about to end asks for the default itself: its best replica then does what an
-administrator would have had it do. Asking is all that the primary does, so that a request that is lost, comes
-twice or comes late changes nothing but the time at which that replica takes over, with all the data.
+A primary that is shutting down asks its best replica to start the default failover. The primary only sends
+the request, so a lost, duplicated or late request affects only when the replica takes over, and never loses
+data.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ CATCH_UP_MS = 10
 
 
 class ManualFailover:
-    """Both sides. `in_sync()` are the replicas that the voters may elect; None for any."""
+    """Implements both the replica's and the primary's side of a manual failover."""
 
     def __init__(self, state: State, election: Election, epochs: Epochs) -> None:
         self._state = state
@@ -37,11 +37,11 @@ class ManualFailover:
         self._epochs = epochs
         self._ends_ms: int | None = None
         self._next_ms = 0
-        # the replica's side
+        # The replica's side
         self._primary_offset: int | None = None
         self._can_start = False
         self._is_chosen = False
-        # the primary's side
+        # The primary's side
         self._replica_id: str | None = None
         self._paused_status = 0
         self.in_sync: Callable[[], tuple[str, ...] | None] = lambda: None
@@ -53,7 +53,6 @@ class ManualFailover:
         return self._ends_ms is not None
 
     def is_chosen(self) -> bool:
-        """Whether our restarted primary has asked for this failover, because we have the newest data."""
         return self._is_chosen
 
     def replace_restarted_primary(self) -> None:
@@ -63,7 +62,7 @@ class ManualFailover:
         self._is_chosen = True
 
     def start(self, mode: str) -> None:
-        """CLUSTER FAILOVER. Raises CommandRefused."""
+        """Runs CLUSTER FAILOVER with `mode` "", "FORCE" or "TAKEOVER". Raises CommandRefused."""
         state = self._state
         primary = state.primary()
         if not state.me.is_replica:
@@ -82,29 +81,35 @@ class ManualFailover:
             self._epochs.take_greatest()
             self._election.take_over(primary, state.me.config_epoch)
             return
-        self._begin(by_force=mode == "FORCE")
+        self._begin(forced=mode == "FORCE")
         state.trace("warning", f"{'Forced' if mode else 'Manual'} failover user request accepted.")
 
-    def _begin(self, *, by_force: bool = False) -> None:
+    def _begin(self, *, forced: bool = False) -> None:
         self._ends_ms = self._state.now_ms + TIMEOUT_MS
         self._next_ms = self._state.now_ms
-        self._can_start = by_force
+        self._can_start = forced
 
-    def hand_over(self, order: HandOver) -> None:
-        """Asks the first of these replicas that is fit to take over. Raises CommandRefused when none is."""
+    def hand_over(self, command: HandOver) -> None:
+        """Asks the first eligible replica in the command to take over. Raises CommandRefused if there is
+        none.
+        """
         state = self._state
-        replicas = [state.peers[node_id] for node_id in order.replica_ids if node_id in state.peers]
-        heir = next(filter(self._is_fit, replicas), None)
-        if state.me.is_replica or heir is None:
+        replicas = [state.peers[node_id] for node_id in command.replica_ids if node_id in state.peers]
+        successor = next(filter(self._is_eligible, replicas), None)
+        if state.me.is_replica or successor is None:
             raise CommandRefused("ERR No replica can take over")
-        state.send(heir, TakeOverRequest(state.me.node_id, state.current_epoch))
+        state.send(successor, TakeOverRequest(state.me.node_id, state.current_epoch))
 
-    def _is_fit(self, replica: Peer) -> bool:
-        """Where writes wait for replicas, the voters accept only one that is in sync by agreement."""
-        follows = replica.primary_id == self._state.me.node_id
+    def _is_eligible(self, replica: Peer) -> bool:
+        """Returns whether a replica can take over. With cluster-write-acks it must be in the agreed in-sync
+        set.
+        """
+        is_our_replica = replica.primary_id == self._state.me.node_id
         in_sync = self.in_sync()
         is_trusted = in_sync is None or replica.node_id in in_sync
-        return follows and is_trusted and not (replica.failed or replica.suspected or replica.no_failover)
+        return (
+            is_our_replica and is_trusted and not (replica.failed or replica.suspected or replica.no_failover)
+        )
 
     def receive_take_over_request(self, source: Peer) -> None:
         if source is not self._state.primary() or self.pending() or self._state.diverged:
@@ -113,7 +118,9 @@ class ManualFailover:
         self._state.trace("warning", "Manual failover primary request accepted.")
 
     def abandon(self) -> None:
-        """Ends it, done or not; a primary that holds its writes lets them go."""
+        """Ends the manual failover, whether or not it succeeded. A primary that paused writes resumes
+        them.
+        """
         if self._replica_id is not None:
             self._state.emit(PauseWrites(0))
         self._ends_ms = None
@@ -136,7 +143,7 @@ class ManualFailover:
             self._election.abandon()
             return
         if self._replica_id is not None:
-            self._tell_offset()
+            self._send_offset()
         elif not self._can_start:
             self._catch_up()
 
@@ -150,13 +157,16 @@ class ManualFailover:
             )
             self._can_start = True
         elif state.now_ms >= self._next_ms:
-            # Writes are held as soon as the offset is known: from then on each moment counts.
+            # Once the offset is known the primary has paused writes, so check more often to keep the pause
+            # short.
             self._next_ms = state.now_ms + (REPEAT_MS if self._primary_offset is None else CATCH_UP_MS)
             if primary is not None and self._primary_offset is None:
                 state.send(primary, PauseRequest(state.me.node_id, state.current_epoch))
 
-    def _tell_offset(self) -> None:
-        """Our offset counts only when the node has told it after it began to hold the writes."""
+    def _send_offset(self) -> None:
+        """Sends our offset to the replica, once the node has reported an offset from after writes were
+        paused.
+        """
         state = self._state
         replica = state.member(self._replica_id or "")
         if state.now_ms < self._next_ms:

@@ -1,11 +1,14 @@
-"""A spare replica moves to a primary that has lost all of its own (replica migration).
+"""Replica migration: moves a spare replica to a primary that has no working replica left.
 
-Redis's rules. A primary is orphaned when it owns slots, none of its replicas works, and it is meant to have
-some: it had, or it was a replica that took over, or it got its first slots in a cluster with replicas. Of the
-primaries with the most working replicas the one replica with the smallest id moves, if its primary keeps
-cluster-migration-barrier of them; all nodes know the same, so only one does. It waits until the orphan has
-been one for DELAY_MS: after a failover the other replicas of the dead primary are about to follow the new
-one. Should two move all the same (their views differed), nothing is lost: the orphan has one more.
+The rules are those of Redis. A primary is orphaned if it owns slots, has no working replica, and is expected
+to have one: it had replicas, or was promoted from a replica, or got its first slots in a cluster with
+replicas. Among the primaries with the most working replicas, the replica with the smallest id moves, provided
+that its primary keeps cluster-migration-barrier replicas. All nodes share the same view, so only one replica
+moves.
+
+The replica waits until the primary has been orphaned for DELAY_MS, because after a failover the other
+replicas of the dead primary are about to switch to the new one. If views differ and two replicas move, the
+orphan just gets an extra replica.
 """
 
 from __future__ import annotations
@@ -15,7 +18,7 @@ from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import State
 
 DELAY_MS = 5000
-LOOK_PERIOD_MS = 500
+CHECK_PERIOD_MS = 500
 
 
 class SpareReplicas:
@@ -39,17 +42,17 @@ class SpareReplicas:
             return
         if state.now_ms < self._next_ms:
             return
-        self._next_ms = state.now_ms + LOOK_PERIOD_MS
+        self._next_ms = state.now_ms + CHECK_PERIOD_MS
         self._seen = state.changes
         orphans = [primary.node_id for primary in state.primaries if self._is_orphaned(primary)]
         self._orphaned_ms = {id_: self._orphaned_ms.get(id_, state.now_ms) for id_ in orphans}
         due = [id_ for id_, since_ms in self._orphaned_ms.items() if state.now_ms - since_ms >= DELAY_MS]
         if due and self._is_ours_to_move():
             state.trace("notice", f"Migrating to orphaned master {due[0]}")
-            self._roles.follow(state.peers[due[0]])
+            self._roles.replicate(state.peers[due[0]])
 
     def _is_spare(self) -> bool:
-        """Whether this node may be one, by what costs nothing to know."""
+        """Returns whether this node could be a spare replica, using only cheap checks."""
         state = self._state
         allowed = state.settings.allow_replica_migration and state.is_ok and state.me.is_replica
         return allowed and len(state.replica_index.of(state.me.primary_id or "")) > max(1, self._barrier())
@@ -61,12 +64,12 @@ class SpareReplicas:
         return primary.wants_replicas and not primary.failed and not self._working(primary.node_id)
 
     def _working(self, primary_id: str) -> list[str]:
-        """Those of a primary's replicas that are not FAIL."""
-        troubled = self._state.failing
+        """Returns the ids of a primary's replicas that are not FAIL."""
+        failing = self._state.failing
         return [
             node_id
             for node_id in self._state.replica_index.of(primary_id)
-            if node_id not in troubled or not troubled[node_id].failed
+            if node_id not in failing or not failing[node_id].failed
         ]
 
     def _is_ours_to_move(self) -> bool:
@@ -76,7 +79,7 @@ class SpareReplicas:
             return False
         groups = [
             self._working(primary_id)
-            for primary_id in state.replica_index.followed()
+            for primary_id in state.replica_index.primary_ids()
             if primary_id not in state.failing or not state.failing[primary_id].failed
         ]
         most = max(map(len, groups), default=0)

@@ -1,13 +1,13 @@
-"""What a restarted primary does before it serves: it finds out whether a replica has newer data.
+"""Makes a restarted primary check whether a replica has newer data before it serves.
 
-Its files may be old, truncated or missing, whatever its settings say. So it serves no client and no sync
-(`State.is_comparing_data`) until it has compared the position that it loaded with the positions that its replicas report
-in their replication handshakes. If one is newer, the primary sends that replica a Hollow message, which
-starts a forced failover. Otherwise it serves.
+The primary's files may be old, truncated or missing, whatever its settings say. So it serves no client and no
+sync (`State.is_comparing_data`) until it has compared the replication position that it loaded with the
+positions that its replicas report in their replication handshakes. If a replica has newer data, the primary
+asks it to start a forced failover. Otherwise the primary serves.
 
-With cluster-write-acks, the replicas named in the primary's in-sync record hold every acknowledged write. One
-of them that has not restarted settles the question alone. If all have restarted, all must report, however
-long that takes. Without write acks the primary waits for one node timeout.
+With cluster-write-acks, the replicas named in the primary's in-sync record hold every acknowledged write. A
+report from one of them that has not restarted is decisive. If all have restarted, the primary waits for all
+of them, however long that takes. Without write acks it waits for one node timeout.
 
 A replica that reports only after the primary began to serve still takes over, as long as no client has
 written since the restart.
@@ -37,7 +37,9 @@ NO_DATA = DataReport(Position(), Content.NOTHING)
 
 
 class Restart:
-    """Both sides: the restarted primary's decision, and the replica that is told to take over."""
+    """Implements the restarted primary's decision, and the reaction of the replica that it asks to take
+    over.
+    """
 
     def __init__(
         self, state: State, records: SyncRecords, in_sync: InSyncSets, manual: ManualFailover
@@ -47,7 +49,9 @@ class Restart:
         self._in_sync = in_sync
         self._manual = manual
         self.loaded: DataReport | None = None
-        """What this primary loaded at its start. None once no replica's report can matter any more."""
+        """The data that this primary loaded at startup, or None once no replica's report can matter any
+        more.
+        """
         self._started_ms = 0
         self._reports: dict[str, tuple[int, ReplicaReported]] = {}
         self._declined: set[str] = set()
@@ -55,7 +59,7 @@ class Restart:
         self._next_request_ms = 0
         self._logged = ""
 
-    # the primary
+    # The primary
 
     def data_loaded(self, loaded: DataReport) -> None:
         state = self._state
@@ -66,9 +70,9 @@ class Restart:
         if state.is_comparing_data:
             self._log("notice", "Restarted as a primary: checking whether a replica has newer data.")
 
-    def _hold(self, hollow: bool) -> None:
-        if hollow != self._state.is_comparing_data:
-            self._state.is_comparing_data = hollow
+    def _hold(self, is_comparing: bool) -> None:
+        if is_comparing != self._state.is_comparing_data:
+            self._state.is_comparing_data = is_comparing
             self._state.emit(ServingChanged())
 
     def _has_slots(self) -> bool:
@@ -83,8 +87,10 @@ class Restart:
         return {peer.node_id for peer in members if peer is not None and not self._has_left(peer)}
 
     def _has_left(self, peer: Peer) -> bool:
-        """Whether an in-sync replica was reset or moved to another shard, and so will never report. Our view
-        of its role may be old, so it must be up and have had the time to reconnect."""
+        """Returns whether an in-sync replica was reset or moved to another shard, and so will never report.
+
+        Our view of its role may be outdated, so it must be up and must have had time to reconnect.
+        """
         state = self._state
         is_up = peer.pong_received_ms > self._started_ms and not peer.failing
         had_time = state.now_ms - self._started_ms > self._timeout_ms() + STUCK_CONNECT_MS
@@ -95,14 +101,14 @@ class Restart:
         if self.loaded is None or state.me.is_replica or state.member(report.node_id) is None:
             return
         if not state.is_comparing_data and report.node_id in self._reports:
-            return  # its data has been compared, and it has synced from us since
+            return  # Its data has been compared already, and it has synced from us since.
         self._reports[report.node_id] = state.now_ms, report
         self._hold(state.is_comparing_data or bool(self._newer_replicas(self.loaded)))
         if state.is_comparing_data:
             self._decide(self.loaded)
 
     def keep_loaded_data(self) -> None:
-        """CLUSTER FAILOVER TAKEOVER on the waiting primary: the operator prefers its data."""
+        """Stops waiting and serves the loaded data, after CLUSTER FAILOVER TAKEOVER on this primary."""
         self._state.trace("warning", "Serving the data loaded from disk (user request).")
         self._end()
 
@@ -133,7 +139,7 @@ class Restart:
             self._hold(False)
             self._log("notice", "No replica has reported newer data: serving the data loaded from disk.")
             if self._is_strict() and self._witnesses():
-                self._end()  # no other replica can have an acknowledged write that we lack
+                self._end()  # No other replica can have an acknowledged write that we lack.
             return
         eligible = [each for each in newer if not self._objection(each)]
         # An in-sync replica that has restarted may lack acknowledged writes that a newer one has.
@@ -150,13 +156,16 @@ class Restart:
         self._hand_over(self._state.peers[self._best(eligible)])
 
     def _objection(self, node_id: str) -> str:
-        """Why this replica must not be promoted automatically; empty if it may."""
+        """Returns the reason why this replica must not be promoted automatically, or "" if it may be."""
         if self._state.peers[node_id].no_failover:
             return "cluster-replica-no-failover is set"
         return "could not apply all of it" if self._data(node_id).is_diverged else ""
 
     def _forget_silent(self, loaded: DataReport) -> None:
-        """A refused replica reports again every second. If it has stopped, it will not take over either."""
+        """Drops the reports of replicas with newer data that have gone silent, since they will not take over.
+
+        A running replica whose sync is refused reports again every second.
+        """
         state = self._state
         since_ms = state.now_ms - self._timeout_ms() - RECONNECT_MS
         for node_id, (at_ms, _) in list(self._reports.items()):
@@ -186,7 +195,8 @@ class Restart:
             both_empty = data.content is loaded.content is Content.NOTHING
             return not both_empty and relation(loaded.position, data.position) is not Relation.INCLUDES
         if self._is_strict() and node_id not in self._in_sync_ids():
-            # Being live says little about a replica that had dropped out of the in-sync set.
+            # A replica outside the in-sync set may lack writes even if it never restarted, so ignore
+            # `is_live`.
             data = DataReport(data.position, data.content)
         return is_newer(data, loaded)
 
@@ -221,9 +231,9 @@ class Restart:
             return False
         if any(self._data(each).is_live for each in newer):
             return bool(missing) and waited_ms < RECONNECT_MS
-        return any(waited_ms < self._patience_ms(state.peers[each]) for each in missing)
+        return any(waited_ms < self._report_timeout_ms(state.peers[each]) for each in missing)
 
-    def _patience_ms(self, replica: Peer) -> int:
+    def _report_timeout_ms(self, replica: Peer) -> int:
         """How long after the start we wait for this replica's report."""
         if replica.pong_received_ms > self._started_ms and not replica.failing:
             return self._timeout_ms() + STUCK_CONNECT_MS
@@ -243,30 +253,36 @@ class Restart:
             self._state.trace(level, text)
 
     def receive_answer(self, source: Peer, message: RestartedWithoutDataAck) -> None:
-        """Older releases do not say whether they have restarted. If they have, they decline to take over."""
+        """Records that a replica of an older release has declined to take over.
+
+        Its handshake does not say whether it has restarted, but it declines if it has.
+        """
         entry = self._reports.get(source.node_id)
         if entry is not None and entry[1].is_estimate and not message.has_data:
             self._declined.add(source.node_id)
 
-    # the replica
+    # The replica
 
-    def receive_hollow(self, source: Peer) -> None:
-        """Our primary has restarted and asks us to take over."""
+    def receive_take_over_request(self, source: Peer) -> None:
+        """Starts a forced failover at our restarted primary's request, if this replica has usable data."""
         state = self._state
-        follows = state.me.is_replica and state.me.primary_id == source.node_id
-        if state.can_be_failed_over() or not (source.owned or (follows and state.primary_imports())):
-            # If it leads and we have not heard of it yet, we may have its data all the same. It asks again.
+        is_our_primary = state.me.is_replica and state.me.primary_id == source.node_id
+        if state.can_be_failed_over() or not (source.owned or (is_our_primary and state.primary_imports())):
+            # The sender may be our new primary, whose claim has not arrived yet. Do not decline: it asks
+            # again.
             return
         if state.diverged:
-            return  # We may not take over, but neither may the primary conclude that we have nothing.
-        if follows and state.synced and state.syncing:
-            # A sync begun before its restart will not finish. Our old data is still here when the link ends.
+            return  # We may not take over, but the primary must not conclude that we have no data either.
+        if is_our_primary and state.synced and state.syncing:
+            # A sync that began before its restart will not finish. We still have our old data when that link
+            # closes.
             return
-        # Older releases ask every in-sync replica without comparing data, so only a live one may accept.
-        was_chosen = follows and state.primary_is_comparing
-        has = was_chosen or (follows and state.synced)
-        state.answer(source, RestartedWithoutDataAck(state.me.node_id, state.current_epoch, has))
-        if has:
+        # Older releases ask every in-sync replica without comparing data, so accept such a request only if
+        # this replica has synced since its own start.
+        was_chosen = is_our_primary and state.primary_is_comparing
+        has_data = was_chosen or (is_our_primary and state.synced)
+        state.answer(source, RestartedWithoutDataAck(state.me.node_id, state.current_epoch, has_data))
+        if has_data:
             try:
                 self._manual.replace_restarted_primary()
             except CommandRefused as refusal:

@@ -1,4 +1,4 @@
-"""Becoming a primary or a replica."""
+"""Switches this node between the primary and replica roles."""
 
 from __future__ import annotations
 
@@ -11,21 +11,22 @@ from starling.cluster.core.state import State
 
 
 class Roles:
-    """Changes this node's role. `abandon()` is called to end an election or a manual failover of the old
-    role."""
+    """Changes this node's role. `abandon_failover` ends any election or manual failover of the old role."""
 
     def __init__(self, state: State, announcer: Announcer) -> None:
         self._state = state
         self._announcer = announcer
-        self._told: RoleChanged | None = None
+        self._reported: RoleChanged | None = None
         self.abandon: Callable[[], None] = lambda: None
 
-    def follow(self, primary: Peer, *, same_data: bool = False) -> None:
-        """This node becomes (or stays) a replica, now of `primary`. `same_data`: that one has taken over from
-        this node, or from the primary that it followed, so that what it has is still of use."""
+    def replicate(self, primary: Peer, *, same_data: bool = False) -> None:
+        """Makes this node a replica of `primary`.
+
+        `same_data` means that `primary` has taken over this node's shard, so the data here is still usable.
+        """
         me = self._state.me
         if not me.is_replica:
-            self._state.synced = same_data and self._has_kept_its_promise()
+            self._state.synced = same_data and self._has_all_acknowledged_writes()
         elif primary.node_id != me.primary_id and not same_data:
             self._state.synced = False
         if not same_data and primary.node_id != me.primary_id:
@@ -40,30 +41,34 @@ class Roles:
         # After a power cut a replica must not come back as a primary, with its shard's keys.
         self._state.save(durable=True)
         self._announcer.claim()
-        self.tell_node()
+        self.emit_role()
 
-    def follow_successor(self, successor: Peer) -> None:
+    def replicate_successor(self, successor: Peer) -> None:
         """Becomes a replica of the node that has taken over this shard."""
         text = f"Configuration change detected. Reconfiguring myself as a replica of {successor.node_id}"
         self._state.trace("warning", text)
-        self.follow(successor, same_data=True)
+        self.replicate(successor, same_data=True)
 
     def set_loading(self, is_loading: bool) -> None:
-        """Tells everyone whether this replica lacks a usable copy, so that no client is sent here to read."""
+        """Announces whether this replica lacks usable data, so that clients are not sent here to read."""
         me = self._state.me
         if me.is_replica and is_loading != me.is_loading:
             me.is_loading = is_loading
-            self._announcer.claim_less()
+            self._announcer.claim_unsaved()
 
-    def _has_kept_its_promise(self) -> bool:
-        """Whether this primary has all that it ever acknowledged, by agreement with the voters. They know
-        whether its successor has acknowledged anything since; until then no other node may have it all."""
+    def _has_all_acknowledged_writes(self) -> bool:
+        """Returns whether this primary has an in-sync record and still has every write that it acknowledged.
+
+        After a demotion it may be the only node with all those writes, so it stays eligible for election. The
+        voters know whether its successor has acknowledged anything since.
+        """
         record = self._state.sync_records.get(self._state.me.node_id)
         return record is not None and bool(record.members) and not self._state.is_comparing_data
 
-    def lead(self, claims: int, config_epoch: int) -> None:
-        """This node becomes a primary with these slots, of the shard that it was a replica in. The caller
-        weighs the claims anew."""
+    def promote(self, claims: int, config_epoch: int) -> None:
+        """Promotes this replica to primary of its shard, claiming `claims`. The caller resolves slot
+        ownership.
+        """
         me = self._state.me
         me.shard_id = self._state.shard_id(me)
         self._state.set_primary(me, None)
@@ -71,26 +76,25 @@ class Roles:
         me.claims = claims
         me.config_epoch = config_epoch
         self._announcer.claim()
-        self.tell_node()
+        self.emit_role()
 
-    def tell_node(self) -> None:
-        """Tells the node whom to follow, when that (or where it is) has changed."""
+    def emit_role(self) -> None:
+        """Emits RoleChanged if this node's primary, or that primary's address, has changed."""
         primary = self._state.primary()
         if primary is None:
-            told = RoleChanged(None, None, None)
+            role = RoleChanged(None, None, None)
         else:
-            told = RoleChanged(
+            role = RoleChanged(
                 primary.node_id,
                 primary.host,
                 primary.port_for(by_tls=self._state.settings.replicates_by_tls),
             )
-        if told != self._told:
-            self._told = told
-            self._state.emit(told)
+        if role != self._reported:
+            self._reported = role
+            self._state.emit(role)
             self._state.emit(ServingChanged())
 
     def begin(self) -> None:
-        """A new node is a primary; nobody needs to be told. One that was saved as a replica follows at
-        once."""
-        self._told = RoleChanged(None, None, None)
-        self.tell_node()
+        """Emits the initial role if this node starts as a replica. The node assumes that it is a primary."""
+        self._reported = RoleChanged(None, None, None)
+        self.emit_role()

@@ -1,7 +1,7 @@
-"""Which node is the current primary of a shard.
+"""Finds the current primary of a shard.
 
-A failover normally shows in the slots: the old primary loses them all. That is not enough during a slot
-migration, where the old primary may own no slot yet. The shard id and the config epoch decide then.
+A failover normally shows in the slots, because the old primary loses them all. That is not enough during a
+slot migration, where the old primary may own no slot yet. The shard id and the config epoch decide then.
 """
 
 from __future__ import annotations

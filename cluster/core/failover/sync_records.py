@@ -1,26 +1,27 @@
-"""Who holds all that a primary has acknowledged, as the voters know it (cluster-write-acks).
+"""The voter's side of cluster-write-acks: stores which replicas have all of a primary's acknowledged writes.
 
-A primary that promises acknowledged writes acknowledges one only when every replica that may be elected has
-it. Which ones may, it says in a record, and it counts on a record only when a majority of the primaries that
-own slots have it on disk (in_sync.py). A voter votes for nobody whom the newest record that it knows leaves
-out. Why no acknowledged write is lost, then:
+A primary acknowledges a write only when every replica that could be elected has it. It names those replicas
+in an *in-sync record*, and relies on a record only once a majority of the voters (the primaries that own
+slots) have it on disk (in_sync.py). A voter refuses any candidate that its newest record leaves out. A
+record's *term* is its primary's config epoch. No acknowledged write is lost, for these reasons:
 
-- Whoever is elected has a majority. It shares a voter with the majority that took the record. If that voter
-  took the record first, it has refused whom the record leaves out. If it voted first, it has taken no record
-  of that primary since: a vote puts up a fence, which a word of a lower term does not pass. Both are about
-  the owner of the slots that are asked for, whomever the candidate followed when it was last heard of.
-- A voter may be replaced meanwhile, and not have heard of it. Votes carry the records: the new one knows all
-  that a majority of the voters knew when they chose it. What its predecessor says after one of them has voted
-  against it counts for nothing, be it a receipt, a vote or an answer to a probe: all of these name the owners
-  whom their sender doubts so, and every majority has one that does. It goes on when the sender has heard of
-  the successor, for others may not have: until the one replaced has let go itself, and as long after that as
-  its last words may be counted.
-- A new primary's own records begin where its predecessor's end: until it has one, the last record that names
-  it as in sync holds for its replicas as well.
-- A replaced primary that has not heard of it may answer reads until the word that it got from a voter has
-  grown old. So a voter takes no record from the new one before that: nobody acknowledges anything earlier.
-  A voter that has just come to its place, or back to it, does not know what was answered from there, and
-  waits as well.
+- The majority that elects a candidate shares a voter with the majority that stored the record. If that voter
+  stored the record first, it refuses candidates that the record leaves out. If it voted first, it has stored
+  no record of that primary since: a vote sets a *fence*, which blocks records of a lower term. Both rules
+  apply to the owner of the requested slots, whichever primary the candidate was last known to replicate.
+- A voter may itself be replaced without knowing it. Votes carry the records, so its successor knows
+  everything that the electing majority knew. The old voter's record acks, votes and probe acks must then stop
+  counting. Each of those messages lists the primaries that its sender has voted to replace (the *doubted*
+  ones), and every majority includes such a sender. A sender keeps listing a primary after it learns of the
+  successor, because others may not have. It stops when the old primary has stepped down and its last messages
+  are too old to count.
+- Until a new primary has a record of its own, the last record that names it as in sync applies to its
+  replicas too.
+- A primary that was replaced without knowing it may serve reads until its lease expires. A voter stores no
+  record from the successor before then, so no write is acknowledged earlier. A voter that has just been
+  promoted or restarted does not know which leases it or its predecessor granted, so it waits too.
+
+See docs/internals/write-acks.md.
 """
 
 from __future__ import annotations
@@ -39,22 +40,26 @@ _HEX = frozenset("0123456789abcdef")
 
 
 class SyncRecords:
-    """What this node knows of others' records, and its own. Kept in nodes.conf."""
+    """Stores the in-sync records and fences of all primaries, including this node. They are saved in
+    nodes.conf.
+    """
 
     def __init__(self, state: State) -> None:
         self._state = state
-        self._seated_ms: int | None = None
+        self._voter_since_ms: int | None = None
         self._began_ms = state.now_ms
         self._votes = GrantedVotes()
 
-    def seated(self) -> None:
-        """This node has come to own slots that were another's, or its own in an earlier life."""
-        self._seated_ms = self._state.now_ms
+    def became_voter(self) -> None:
+        """Records that this node has just become a voter, by promotion or by restarting with slots."""
+        self._voter_since_ms = self._state.now_ms
 
     def about(self, primary: Peer) -> SyncRecord | None:
-        """The newest word on whose data may take this primary's place: its own, or that of the one whose
-        place it took. If others know that one of its replicas has come to lead since, whose claim we have not
-        heard, that is the place which it leads from."""
+        """Returns the newest record that says which nodes may replace this primary, or None.
+
+        That is the primary's own record or its predecessor's. If one of the replicas in that record has
+        written a later record as a primary, and its claim has not reached us yet, the later record applies.
+        """
         known = self._state.sync_records
         own = known.get(primary.node_id)
         found = [own] if own is not None and own.version else []
@@ -63,17 +68,17 @@ class SyncRecords:
             for record in known.values()
             if primary.node_id in record.members and not self._owns_slots(record.primary_id)
         ]
-        newest = max(found, key=_age, default=None)
+        newest = max(found, key=_recency, default=None)
         if newest is None:
             return None
-        for record in sorted(known.values(), key=_age):
-            is_next = _age(record) > _age(newest) and record.primary_id in newest.members
+        for record in sorted(known.values(), key=_recency):
+            is_next = _recency(record) > _recency(newest) and record.primary_id in newest.members
             if is_next and self._is_ahead(record):
                 newest = record
         return newest
 
     def _is_ahead(self, record: SyncRecord) -> bool:
-        """Whether it is about a term that we have not heard its primary claim."""
+        """Returns whether the record's term is newer than the config epoch that we know for its author."""
         author = self._state.peers.get(record.primary_id)
         return author is not None and record.version > 0 and record.term > author.config_epoch
 
@@ -82,14 +87,14 @@ class SyncRecords:
         return peer is not None and bool(peer.owned)
 
     def forbids(self, candidate: Peer, primary: Peer) -> bool:
-        """Whether the candidate may lack what the primary has acknowledged."""
+        """Returns whether the candidate may lack writes that the primary has acknowledged."""
         record = self.about(primary)
         if record is None or not record.members:
             return False
         return candidate.node_id not in (record.primary_id, *record.members)
 
     def fence(self, primary: Peer, candidate: Peer, epoch: int, slots: int) -> None:
-        """We vote, in this epoch, for the candidate to have these slots of this primary. The caller saves."""
+        """Records our vote for `candidate` to take these slots, and fences the primary. The caller saves."""
         if not self._votes.knows(primary.node_id):
             self._votes.fix(primary.node_id, self._fence(primary))
         self._votes.add(primary.node_id, candidate.node_id, epoch, slots, self._state.now_ms)
@@ -100,7 +105,7 @@ class SyncRecords:
             known[primary.node_id] = replace(record, fence=max(record.fence, epoch))
 
     def withdraw(self, candidate: Peer, message: ElectionEnded) -> None:
-        """The candidate has not won: lifts the fence that our vote for it put up."""
+        """Lifts the fence that our vote set, after the candidate has reported that it did not win."""
         state = self._state
         primary = state.peers.get(message.primary_id)
         if primary is None or not self._votes.withdraw(
@@ -119,8 +124,11 @@ class SyncRecords:
         return self._votes.has_rival(primary, candidate_id, since_ms)
 
     def doubted(self) -> tuple[str, ...]:
-        """Those whom we have voted to replace, in an epoch that they have not come to, if somebody may count
-        their words still. Nobody where nothing was ever promised."""
+        """Returns the primaries that we have voted to replace and whose messages other nodes may still count.
+
+        A primary is no longer listed once its config epoch reaches that of our vote. The result is empty in a
+        cluster that does not use cluster-write-acks.
+        """
         state = self._state
         if not (state.sync_records or state.settings.write_acks):
             return ()
@@ -128,7 +136,7 @@ class SyncRecords:
         return tuple(peer.node_id for peer in suspects if peer is not None and self._is_doubted(peer))
 
     def doubts_primary_of(self, replica: Peer) -> tuple[str, ...]:
-        """The part of doubted() that concerns a replica: it may be able to release our vote."""
+        """Returns the replica's primary if it is doubted, so that the replica can release our vote."""
         state = self._state
         primary = state.peers.get(replica.primary_id or "")
         if primary is None or not state.sync_records or not self._is_doubted(primary):
@@ -143,24 +151,28 @@ class SyncRecords:
         return self._is_voted_against(peer) and self._may_count(peer)
 
     def _is_voted_against(self, peer: Peer) -> bool:
-        # A vote to re-elect a primary gives it no successor, so its word still counts. Otherwise a primary
+        # A vote to re-elect a primary gives it no successor, so its messages still count. Otherwise a primary
         # that dies during another's re-election could never be replaced.
         if self._votes.knows(peer.node_id):
             return self._votes.last_epoch_against(peer.node_id) > peer.config_epoch
         return self._fence(peer) > peer.config_epoch
 
     def _may_count(self, peer: Peer) -> bool:
-        """Whether somebody may hold it for an owner of slots, and count what it has said as such."""
-        let_go_ms = max(peer.led_ms, self._began_ms)
-        return not peer.is_replica or self._state.now_ms - let_go_ms < 2 * self._state.settings.election_ms
+        """Returns whether some node may still consider this peer a slot owner and count its messages as a
+        voter's.
+        """
+        demoted_ms = max(peer.demoted_ms, self._began_ms)
+        return not peer.is_replica or self._state.now_ms - demoted_ms < 2 * self._state.settings.election_ms
 
     def _fence(self, peer: Peer) -> int:
         record = self._state.sync_records.get(peer.node_id)
         return max(peer.voted_epoch, record.fence if record is not None else 0)
 
-    def _seat_fence(self, owner: Peer) -> int:
-        """Below which term we take no word of this owner's: we have voted to replace it, or for whom it has
-        replaced to stay."""
+    def _owner_fence(self, owner: Peer) -> int:
+        """Returns the lowest term in which we accept a record from this slot owner.
+
+        That is the latest epoch of any vote of ours about the owner, its slots or a primary that it replaced.
+        """
         claimants = [each for each in self._state.members if each.stale() and each.claims & owner.owned]
         if not owner.owned:
             claimants += [each for each in self._state.members if shards.supersedes(self._state, owner, each)]
@@ -169,46 +181,53 @@ class SyncRecords:
 
     def has_voted_against(self, primary: Peer) -> bool:
         """Whether this node has voted to replace the primary in its current config epoch."""
-        return self._seat_fence(primary) > primary.config_epoch
+        return self._owner_fence(primary) > primary.config_epoch
 
     def slotless_successor(self, peer: Peer) -> Peer | None:
-        """The node that has taken over from a primary without slots. Lost slots show it for the others."""
+        """Returns the node that has replaced a primary without slots, or None.
+
+        A primary with slots needs no such check, because its claim becomes stale when it is replaced.
+        """
         return None if peer.is_replica or peer.claims else shards.successor(self._state, peer)
 
     def all(self) -> tuple[SyncRecord, ...]:
         return tuple(self._state.sync_records.values())
 
     def learn(self, records: Iterable[SyncRecord]) -> None:
-        """Takes in what a voter knows, whom we ask for its vote. The caller saves."""
+        """Merges the records and fences that came with a vote for this node. The caller saves."""
         for record in records:
             known = self._state.sync_records.get(record.primary_id)
             fence = max(record.fence, known.fence if known is not None else 0)
             self._votes.fix(record.primary_id, record.fence)
-            newest = record if known is None or _age(known) < _age(record) else known
+            newest = record if known is None or _recency(known) < _recency(record) else known
             self._state.sync_records[record.primary_id] = replace(newest, fence=fence)
 
     def keep(self, record: SyncRecord) -> None:
-        """The newest word of a primary, on disk before anyone hears that we have it. It takes the place of
-        what was said by those whom it has replaced, but for a fence that is still wanted."""
+        """Stores a primary's newest record, which is fsynced before it is acked.
+
+        It drops the records of the primary's predecessors, unless their fences are still needed.
+        """
         known = self._state.sync_records
         for other in list(known.values()):
             author = self._state.peers.get(other.primary_id)
             is_over = author is None or not (author.owned or self._is_doubted(author))
-            if is_over and record.primary_id in other.members and _age(other) < _age(record):
+            if is_over and record.primary_id in other.members and _recency(other) < _recency(record):
                 del known[other.primary_id]
         known[record.primary_id] = record
         self._state.save(durable=True)
 
     def receive(self, source: Peer, message: InSync) -> None:
-        """A primary asks us to keep its record. If its replica relays the record, the same rules apply."""
+        """Stores a record if the rules allow it, and replies to its primary. A replica may also relay the
+        record.
+        """
         state, record = self._state, message.record
         author = state.member(record.primary_id)
         if author is None or record.primary_id not in (source.node_id, source.primary_id):
             return
-        fence = self._seat_fence(author)
+        fence = self._owner_fence(author)
         known = state.sync_records.get(author.node_id)
-        is_known = known is not None and _age(known) == _age(record)
-        taken = is_known or (fence <= record.term and self._may_take(author, record, known))
+        is_known = known is not None and _recency(known) == _recency(record)
+        taken = is_known or (fence <= record.term and self._may_store(author, record, known))
         if taken and not is_known:
             self.keep(replace(record, fence=self._fence(author)))
         if author is not source:
@@ -221,56 +240,66 @@ class SyncRecords:
             ),
         )  # fmt: skip
 
-    def _may_take(self, source: Peer, record: SyncRecord, known: SyncRecord | None) -> bool:
+    def _may_store(self, source: Peer, record: SyncRecord, known: SyncRecord | None) -> bool:
         if source.is_replica or record.term > source.config_epoch:
             return False
         # A primary that imports its first slots owns none, and claims none.
         if not source.owned and (source.claims or self.slotless_successor(source) is not None):
             return False
-        if known is not None and _age(known) > _age(record):
+        if known is not None and _recency(known) > _recency(record):
             return False
-        return not self._one_replaced_may_serve()
+        return not self._old_lease_may_hold()
 
-    def _one_replaced_may_serve(self) -> bool:
-        """Whether a primary that is replaced may still count on an answer that was given from here."""
+    def _old_lease_may_hold(self) -> bool:
+        """Returns whether a replaced primary may still hold a lease granted by this node or its
+        predecessor.
+        """
         state = self._state
-        if self._is_just_seated():
+        if self._is_new_voter():
             return True
         since_ms = state.now_ms - state.settings.node_timeout_ms
         return any(
-            peer.assented_ms > since_ms and (peer.stale() or self.slotless_successor(peer) is not None)
+            peer.confirmed_ms > since_ms and (peer.stale() or self.slotless_successor(peer) is not None)
             for peer in state.members
         )
 
-    def _is_just_seated(self) -> bool:
+    def _is_new_voter(self) -> bool:
         state = self._state
-        return self._seated_ms is not None and self._seated_ms > state.now_ms - state.settings.node_timeout_ms
+        return (
+            self._voter_since_ms is not None
+            and self._voter_since_ms > state.now_ms - state.settings.node_timeout_ms
+        )
 
-    def shares_seat(self) -> bool:
-        """Whether the one whose place this node took may still count itself: as voters, the two are one."""
+    def shares_vote_with_predecessor(self) -> bool:
+        """Returns whether our predecessor may still count itself as a voter. The two of us have only one
+        vote.
+        """
         me = self._state.me
-        return self._is_just_seated() and any(
+        return self._is_new_voter() and any(
             peer.stale() and peer.claims & me.owned for peer in self._state.members
         )
 
 
-def sound(words: Mapping[str, Iterable[str]]) -> int:
-    """How many of these voters count together: those whom none of them doubts. `words`: whom each doubts."""
-    doubted = {node_id for ids in words.values() for node_id in ids}
-    return sum(voter not in doubted for voter in words)
+def count_undoubted(doubts: Mapping[str, Iterable[str]]) -> int:
+    """Counts the voters that none of these voters doubts. `doubts` maps each voter to the ids it doubts."""
+    doubted = {node_id for ids in doubts.values() for node_id in ids}
+    return sum(voter not in doubted for voter in doubts)
 
 
 def settled(votes: Mapping[str, Iterable[str]]) -> frozenset[str]:
-    """Who need not be asked again. While some votes do not count nobody is: doubts may have ended."""
-    return frozenset(votes if sound(votes) == len(votes) else ())
+    """Returns the voters that need not be asked again.
+
+    While any vote is discounted by a doubt, all voters are asked again, because the doubt may have ended.
+    """
+    return frozenset(votes if count_undoubted(votes) == len(votes) else ())
 
 
-def _age(record: SyncRecord) -> tuple[int, int]:
+def _recency(record: SyncRecord) -> tuple[int, int]:
     return record.term, record.version
 
 
 def to_text(records: Iterable[SyncRecord]) -> str:
-    """The records as one word of nodes.conf."""
+    """Formats records as the value of the inSync variable in nodes.conf."""
     return ";".join(
         f"{record.primary_id}:{record.term}:{record.version}:{record.fence}:{','.join(record.members)}"
         for record in records
@@ -278,21 +307,21 @@ def to_text(records: Iterable[SyncRecord]) -> str:
 
 
 def from_text(text: str) -> dict[str, SyncRecord]:
-    """The records of a word of nodes.conf. Raises ValueError."""
+    """Parses the value of the inSync variable in nodes.conf. Raises ValueError."""
     records = {}
     for part in text.split(";") if text else ():
         primary_id, term, version, fence, members = part.split(":")
         ids_from_text(primary_id)
         ids = ids_from_text(members)
-        if not all(word.isascii() and word.isdigit() for word in (term, version, fence)):
-            raise ValueError("no number")
+        if not all(number.isascii() and number.isdigit() for number in (term, version, fence)):
+            raise ValueError("invalid number")
         records[primary_id] = SyncRecord(primary_id, int(term), int(version), int(fence), ids)
     return records
 
 
 def ids_from_text(text: str) -> tuple[str, ...]:
-    """Node ids with commas between them. Raises ValueError."""
+    """Parses a comma-separated list of node ids. Raises ValueError."""
     ids = tuple(text.split(",")) if text else ()
     if not all(len(node_id) == ID_LENGTH and _HEX.issuperset(node_id) for node_id in ids):
-        raise ValueError("no node id")
+        raise ValueError("invalid node id")
     return ids

@@ -1,21 +1,23 @@
-"""Views that differ are made equal.
+"""Anti-entropy: finds and repairs differences between the cluster views of two nodes.
 
-Rumors may miss someone. So every probe and its answer carry a hash of the sender's whole view. When it has
-differed from ours twice more often than it was the same (what differs once may be a rumor under way), we ask
-the one who told us. An exchange is three messages: the hashes of our view's parts; all that the other knows
-of those parts that differ, and which they are; and what of these we know better. Both merge, the greater
-versions win on both sides, and after that the two are equal in these parts.
+A rumor can miss a node, so every probe and ack carries a hash of the sender's whole view. A single mismatch
+may be a rumor in transit. When mismatches outnumber matches by two, this node starts an exchange with the
+sender. The exchange has three messages:
+1. This node sends the hash of each part of its view (view_hash.py).
+2. The other node replies with all its facts in the parts that differ.
+3. This node sends back the facts of which it has a newer version.
 
-Why all become equal: after an exchange both know what either knew, so what one node knows is known by twice
-as many after each round of exchanges at the latest, and what most know already by nearly all after two or
-three. A node whose view is not as the others' finds that out from anyone, and asks; the others, whose views
-are the same with most they meet, ask nobody. So a straggler costs one exchange, and thousands that have been
-parted ask each other all the time, each a few times a second.
+Both nodes keep the newer versions, so afterwards they agree on those parts.
 
-What bounds the work: the hashes are kept as records change; a part is about MEMBERS_PER_PART members, so that
-one record that differs costs the records of one part; an answer has no more than ANSWER_BYTES_MAX unless a
-single part has (a newcomer asks for all as one), and the rest is asked for when that is taken in, for as long
-as anything comes of it.
+Views converge because each round of exchanges at least doubles the number of nodes that know a fact. A fact
+that most nodes know reaches nearly all in two or three rounds. A node that lags sees mismatches with everyone
+and asks, while the others mostly see matches and do not. So one lagging node costs one exchange, and after a
+large partition heals each node starts a few exchanges per second.
+
+The work is bounded. Hashes are updated incrementally. A part covers about MEMBERS_PER_PART members, so one
+differing record costs the records of one part. A reply is limited to ANSWER_BYTES_MAX unless a single part is
+larger (a new node asks for the whole view as one part). The remaining parts are requested after the reply is
+merged, for as long as the exchanges bring new facts.
 """
 
 from __future__ import annotations
@@ -42,16 +44,16 @@ from starling.protocol.gossip.messages import (
 
 PULL_PERIOD_MS = 300
 DIFFERENCE_MIN_MS = 100
-"""Views that have differed for less may have been told amid the same rumor."""
+"""A mismatch must last this long to start an exchange. A shorter one may be a rumor in transit."""
 TRIPS_MIN = 2
-"""The same where answers take long: so many round trips, which is also how long an exchange may take."""
+"""On slow networks a mismatch must last this many round trips, which is also the time an exchange takes."""
 DIFFERENCES_MIN = 2
 MEMBERS_PER_PART = 8
 ANSWER_BYTES_MAX = 512 << 10
 
 
 class AntiEntropy:
-    """`merge` takes a fact into the view and says whether it was news; `spread` passes it on."""
+    """Runs both sides of a view exchange. `merge` adds a fact to the view and returns whether it was new."""
 
     def __init__(self, state: State, round_trip: RoundTrip) -> None:
         self._state = state
@@ -64,15 +66,15 @@ class AntiEntropy:
         self.spread: Callable[[Fact, tuple[str, ...]], None] = lambda _fact, _has: None
 
     def compare(self, peer: Peer, view: int) -> None:
-        """A member has told the hash of its view."""
+        """Compares a member's view hash with ours, and starts an exchange if the views keep differing."""
         now_ms = self._state.now_ms
         if view == self._state.view_hash:
             self._differences = max(0, self._differences - 1)
             return
         if not self._differences:
             self._differing_since_ms = now_ms
-        # All are counted, though they come in the same moment: of two neighbours that have missed the same,
-        # each hears from the other in every period that nothing is amiss.
+        # Count mismatches even if they arrive together. Two neighbors that missed the same rumor send each
+        # other a matching hash in every period, which would otherwise cancel the count.
         self._differences = min(DIFFERENCES_MIN, self._differences + 1)
         wait_ms = TRIPS_MIN * self._round_trip.timeout_ms(1)
         has_lasted = now_ms - self._differing_since_ms >= max(DIFFERENCE_MIN_MS, wait_ms)
@@ -81,18 +83,20 @@ class AntiEntropy:
             self.pull(peer)
 
     def was_away(self) -> None:
-        """We may have missed much: the first sign that our views differ is enough to ask."""
+        """Makes the next mismatch start an exchange at once, because this node was stopped or has
+        restarted.
+        """
         self._away = True
 
     def pull(self, peer: Peer) -> None:
-        """Asks a member for what it knows better."""
+        """Starts a view exchange with a member."""
         self._pulled_ms = self._state.now_ms
         self._away = False
         self._differences = 0
         self._ask(peer, spread=False)
 
     def exchange(self, peer: Peer) -> None:
-        """Two that have just met tell each other everything, to be passed on where it is new."""
+        """Starts a view exchange after a handshake. Both nodes gossip the facts that are new to them."""
         self._ask(peer, spread=True)
 
     def _ask(self, peer: Peer, *, spread: bool) -> None:
@@ -107,40 +111,40 @@ class AntiEntropy:
             return
         ours = state.view.parts(count)
         differing = [part for part in range(count) if ours[part] != message.hashes[part]]
-        # Who is asked by many begins somewhere else each time: together they soon have all of it.
+        # Start at a random part, so that many askers get different parts and can complete each other.
         first = state.rng.randrange(len(differing)) if differing else 0
         parts: list[int] = []
         facts: list[Fact] = []
-        room = ANSWER_BYTES_MAX
+        bytes_left = ANSWER_BYTES_MAX
         for part in differing[first:] + differing[:first]:
             found = list(self._facts(part, count))
-            room -= sum(map(fact_bytes, found))
-            if parts and room < 0:
+            bytes_left -= sum(map(fact_bytes, found))
+            if parts and bytes_left < 0:
                 break
             parts.append(part)
             facts += found
         more = len(parts) < len(differing)
-        self._tell(source, facts, count, tuple(parts), more=more, spread=message.spread)
+        self._send_view(source, facts, count, tuple(parts), more=more, spread=message.spread)
 
     def receive_view(self, source: Peer, message: View) -> None:
-        """Merges, and answers what was an answer to us.
+        """Merges a member's facts. If they answer our request, replies with the facts that we have newer.
 
-        Of two that have just met, each passes on what is new to it, if it has told the other something new in
-        its turn: else it came alone, and would repeat all to the very cluster that has told it.
+        After a handshake, a node gossips the new facts only if it also had new facts for the other node.
+        Otherwise it joined alone, and would repeat the facts to the cluster that they came from.
         """
-        is_answer = is_count(message.count) and _are_parts(message.parts, message.count)
+        is_answer = is_count(message.count) and _are_valid_parts(message.parts, message.count)
         facts = [fact for fact in message.facts if not isinstance(fact, UnknownFact)]
-        better = self._known_better(message, facts) if is_answer else []
+        newer = self._newer_facts(message, facts) if is_answer else []
         news = [fact for fact in facts if self.merge(fact, source)]
-        if message.spread and (better or not is_answer):
+        if message.spread and (newer or not is_answer):
             for fact in news:
                 self.spread(fact, (source.node_id,))
-        if better:
-            self._tell(source, better, 0, (), more=False, spread=message.spread and bool(news))
-        if is_answer and message.more and (news or better):
+        if newer:
+            self._send_view(source, newer, 0, (), more=False, spread=message.spread and bool(news))
+        if is_answer and message.more and (news or newer):
             self._ask(source, spread=message.spread)
 
-    def _known_better(self, message: View, facts: list[Fact]) -> list[Fact]:
+    def _newer_facts(self, message: View, facts: list[Fact]) -> list[Fact]:
         theirs: dict[FactKey, int] = {fact_key(fact): fact.version for fact in facts}
         return [
             fact
@@ -149,7 +153,7 @@ class AntiEntropy:
             if fact.version > theirs.get(fact_key(fact), -1)
         ]
 
-    def _tell(
+    def _send_view(
         self,
         peer: Peer,
         facts: Iterable[Fact],
@@ -159,9 +163,11 @@ class AntiEntropy:
         more: bool,
         spread: bool,
     ) -> None:
-        """Members first: a claim or a FAIL of a stranger is not listened to."""
-        order = (MemberFact, ClaimFact, FailFact)
-        ordered = tuple(sorted(facts, key=lambda fact: order.index(type(fact))))
+        """Sends facts with the member facts first, because a claim or FAIL about an unknown node is
+        ignored.
+        """
+        command = (MemberFact, ClaimFact, FailFact)
+        ordered = tuple(sorted(facts, key=lambda fact: command.index(type(fact))))
         state = self._state
         view = View(state.me.node_id, state.current_epoch, ordered, count, parts, more, spread)
         state.send(peer, view, reliable=True)
@@ -177,6 +183,6 @@ class AntiEntropy:
                 yield peer.fail_fact()
 
 
-def _are_parts(parts: tuple[int, ...], count: int) -> bool:
-    """Whether these are parts of a view, each once: what is said of a part may be long."""
+def _are_valid_parts(parts: tuple[int, ...], count: int) -> bool:
+    """Returns whether the part numbers are in range and distinct. Repeats could make our reply huge."""
     return len(set(parts)) == len(parts) and all(part < count for part in parts)

@@ -1,13 +1,13 @@
-"""Dividing the members that are to be told among heads.
+"""Divides the recipients of a rumor among relays, which forms a broadcast tree.
 
-A *duty* is a set of members that someone has taken on to tell. In a small cluster it is their names; in a
-large one a stretch of the ring of all ids, which two ids describe however many members lie in it. Whoever has
-a duty splits it into as many parts as it has heads to send to; the first of each part is its head, and is
-handed the rest of it. Everyone is then told once, by one path, in as many steps as the logarithm of their
-number.
+A *duty* is the set of members that a node is responsible for sending a rumor to. In a small cluster it is a
+list of ids. In a large one it is a range of the ring of sorted ids, which two ids describe however many
+members it contains. A node splits its duty into one part per relay. The first member of each part is the
+relay, and the rest of the part becomes the relay's duty. Each member therefore receives the rumor once,
+within a logarithmic number of hops.
 
-A stretch is of ids, not of places in a list: two nodes whose lists of members differ split it differently,
-but neither tells anyone outside, and each tells all those inside whom it knows.
+A range is bounded by ids rather than list indexes. Nodes with different member lists may split it
+differently, but each sends only within the range and covers every member that it knows there.
 """
 
 from __future__ import annotations
@@ -22,14 +22,16 @@ from starling.protocol.values import value
 
 @value
 class Names:
-    """These members, to be told in this order."""
+    """A duty given as a list of member ids, in sending order."""
 
     ids: tuple[str, ...]
 
 
 @value
 class Arc:
-    """The members after an id on the ring, up to and with another; none when the two are one."""
+    """A duty given as the ring range from `after` (exclusive) to `until` (inclusive); empty if they are
+    equal.
+    """
 
     after: str
     until: str
@@ -37,43 +39,47 @@ class Arc:
 
 @value
 class Ring:
-    """All members, beginning at a place that the seed gives: whoever starts the same rumor begins at the
-    same, so that their heads are the same too."""
+    """A duty that covers all members, starting at an index derived from `seed`.
+
+    Nodes that start the same rumor use the same seed, so they choose the same relays.
+    """
 
     seed: int
 
 
 Duty: TypeAlias = Names | Arc | Ring
 Part: TypeAlias = tuple[str, Names | Arc]
-"""A head, and what it is handed."""
+"""The id of a relay and the duty that is delegated to it."""
 
 
 def split(
     duty: Duty,
     parts: int,
-    roster: Sequence[str],
-    can_head: Callable[[str], bool],
+    member_ids: Sequence[str],
+    can_relay: Callable[[str], bool],
     is_leaf: Callable[[str], bool] = lambda _: False,
 ) -> list[Part]:
-    """The duty in at most so many parts, about equal, and those that are told by themselves. `roster` has all
-    ids in order. Who cannot be a head (it is this node, or dead) is passed over in favour of the next, but
-    told if it is a leaf."""
+    """Splits a duty among at most `parts` relays, in parts of about equal size.
+
+    `member_ids` must be sorted. A member for which `can_relay` is false (this node, or a failing one) is
+    skipped in favor of the next. If `is_leaf` is true for it, it is returned as well, with an empty duty.
+    """
     if isinstance(duty, Names):
-        heads = [node_id for node_id in duty.ids if can_head(node_id)]
-        leaves = [(node_id, Names(())) for node_id in duty.ids if is_leaf(node_id) and not can_head(node_id)]
-        return [*_split_names(heads, parts), *leaves]
-    start, count = _span(duty, roster)
-    made: list[Part] = []
+        relays = [node_id for node_id in duty.ids if can_relay(node_id)]
+        leaves = [(node_id, Names(())) for node_id in duty.ids if is_leaf(node_id) and not can_relay(node_id)]
+        return [*_split_names(relays, parts), *leaves]
+    start, count = _span(duty, member_ids)
+    result: list[Part] = []
     for part in range(parts):
         first, end = count * part // parts, count * (part + 1) // parts
-        while first < end and not can_head(node_id := roster[(start + first) % len(roster)]):
+        while first < end and not can_relay(node_id := member_ids[(start + first) % len(member_ids)]):
             if is_leaf(node_id):
-                made.append((node_id, Arc(node_id, node_id)))
+                result.append((node_id, Arc(node_id, node_id)))
             first += 1
         if first < end:
-            head = roster[(start + first) % len(roster)]
-            made.append((head, Arc(head, roster[(start + end - 1) % len(roster)])))
-    return made
+            relay = member_ids[(start + first) % len(member_ids)]
+            result.append((relay, Arc(relay, member_ids[(start + end - 1) % len(member_ids)])))
+    return result
 
 
 def _split_names(ids: list[str], parts: int) -> list[Part]:
@@ -82,17 +88,17 @@ def _split_names(ids: list[str], parts: int) -> list[Part]:
     return [(chunk[0], Names(tuple(chunk[1:]))) for chunk in chunks]
 
 
-def _span(duty: Arc | Ring, roster: Sequence[str]) -> tuple[int, int]:
-    """Where the stretch begins in the roster, and how many members are in it."""
+def _span(duty: Arc | Ring, member_ids: Sequence[str]) -> tuple[int, int]:
+    """Returns the index in `member_ids` at which the range starts, and the number of members in it."""
     if isinstance(duty, Ring):
-        return duty.seed % len(roster), len(roster)
-    start = bisect_right(roster, duty.after)
-    count = bisect_right(roster, duty.until) - start
-    return start, count if duty.after <= duty.until else count + len(roster)
+        return duty.seed % len(member_ids), len(member_ids)
+    start = bisect_right(member_ids, duty.after)
+    count = bisect_right(member_ids, duty.until) - start
+    return start, count if duty.after <= duty.until else count + len(member_ids)
 
 
 def covers(outer: Arc, inner: Arc) -> bool:
-    """Whether all of one stretch is in another."""
+    """Returns whether the ring range `outer` contains all of `inner`."""
     return _lies_in(outer, inner.after) and _lies_in(outer, inner.until) and not _wraps(outer, inner)
 
 
@@ -103,10 +109,10 @@ def _lies_in(arc: Arc, node_id: str) -> bool:
 
 
 def _wraps(outer: Arc, inner: Arc) -> bool:
-    """Whether the inner one goes round the ring from late in the outer one to early in it."""
-    return _turn(outer.after, inner.after) > _turn(outer.after, inner.until)
+    """Returns whether `inner` ends before it starts when both ends are measured from the start of `outer`."""
+    return _ring_order(outer.after, inner.after) > _ring_order(outer.after, inner.until)
 
 
-def _turn(origin: str, node_id: str) -> tuple[bool, str]:
-    """Orders ids as one comes by them on the way round the ring from an origin."""
+def _ring_order(origin: str, node_id: str) -> tuple[bool, str]:
+    """Returns a sort key that orders ids around the ring, starting at `origin`."""
     return node_id < origin, node_id

@@ -1,35 +1,37 @@
-"""Rumors with a memory: how a fact reaches every member with about one message each, and then stops.
+"""Disseminates each new fact to all members as a rumor, at a cost of about one message per member.
 
 This is rumor mongering (Demers et al., "Epidemic algorithms for replicated database maintenance", 1987) with
-the list of the told made explicit, and divided: a node that has a rumor and a duty to tell it (delegation.py)
-splits the duty among k heads (cluster-gossip-fanout), each of which acknowledges, takes its part on, and
-splits that in turn, at once. The memory travels with the rumor and comes back with its acknowledgement. Up
-to BITMAP_MEMBERS members it is a bitmap over their ids in order: with the rumor, everyone but those whom the
-receiver is asked to tell; with the receipt, those whom the receiver has told or has taken on. Above that size
-it is the end of the stretch of ids that begins behind the receiver.
+explicit tracking of the recipients. It takes the place of SWIM's piggybacking on probes. A node that must
+send a rumor to a set of members (its duty, see delegation.py) splits the set among cluster-gossip-fanout
+relays. Each relay acks the rumor and immediately splits its own part in the same way.
 
-What can go wrong, and why everyone hears of it all the same:
-- A send or its receipt is lost: after a few round trips it is repeated.
-- A head is doubted or suspected: it is told with nobody behind it, and less often.
-- A head is dead: after SENDS_BEFORE_TAKE_OVER sends its part is split among the next heads, and after
-  SENDS_MAX it is given up itself. (At 5% loss three sends in a row are lost for one node in 8000: too many to
-  give up then.) It acknowledged and died before it told anyone: those behind it are missed.
-- Lists of members differ (a join or FORGET is under way). A bitmap over another list means nothing to its
-  receiver, who takes nothing on and says so; the sender goes on with that part itself. A stretch of ids means
-  the same to all, but whoever does not know a member cannot tell it.
-- A receiver has the rumor already (two nodes found out the same thing). It owns up only to what it has taken
-  on itself, not to what others were said to do, and of that only to those who come behind it on the way round
-  the ring of ids from the sender. Were it to own up to all, several could rely on each other for a member, in
-  a circle, and nobody would tell it. So whoever is relied on for a member stands nearer to it, on the way
-  round, than who relies: no circle closes, and the last in the chain tells the member itself.
-- A newer version of the same fact takes the place of the older one; whoever knows the newer one
-  acknowledges the older one, which ends it.
-When half of a cluster has something to say about the other half, a node sends no more datagrams than it can:
-with more than BUSY_RUMORS new rumors in a period it hands on only every GATHER_MS, and what it starts itself
-takes the same way round the ring as all else, so that what arrives together travels on together.
+Up to BITMAP_MEMBERS members, the recipients are tracked in a bitmap over the sorted member ids. In a rumor
+the bitmap marks every member that the receiver need not send to. In an ack it marks the members that the
+receiver has taken responsibility for. In larger clusters a rumor carries the end of the ring range that
+starts after the receiver.
 
-Whoever is missed is found by anti-entropy: every probe carries a hash of the view (antientropy.py). A rumor
-ends when all of its duty is acknowledged or given up, and in any case after 2*ceil(log2 N) periods.
+Failure handling:
+- A rumor or its ack is lost: the rumor is resent after a few round trips.
+- A relay is doubted or PFAIL: it gets the rumor with an empty duty, and fewer retries.
+- A relay is dead: after SENDS_BEFORE_TAKE_OVER attempts its part is split among the next relays, and after
+  SENDS_MAX the relay is given up. (At 5% loss, three attempts in a row fail for one node in 8000, which is
+  too often to give up.) If a relay acks and then dies, its part misses the rumor.
+- Member lists differ, during a join or FORGET: the receiver cannot interpret the bitmap and accepts no duty,
+  so the sender covers that part itself. A ring range means the same to every node, but a node cannot send to
+  a member that it does not know.
+- The receiver already has the rumor, because two nodes started it: its ack covers only members in its own
+  duty that lie between it and the sender, going forward around the ring. Otherwise several nodes could rely
+  on each other in a cycle, and none would send. With this rule each node in the chain is closer to the
+  recipient than the one before, so the last one sends the rumor itself.
+- A newer version of a fact replaces the older one. A node that has the newer version acks the older one in
+  full, which ends that rumor.
+
+Bursts are rate limited, for example when half of a cluster fails. With more than BUSY_RUMORS new rumors in a
+period, a node forwards only every GATHER_MS. It also starts all its own rumors at the same point of the ring,
+so that rumors that arrive together are forwarded together.
+
+Anti-entropy repairs what rumors miss (anti_entropy.py). A rumor ends when its whole duty is acked or given
+up, and at the latest after 2*ceil(log2 N) periods (but no fewer than PERIODS_MIN).
 """
 
 from __future__ import annotations
@@ -75,10 +77,10 @@ ALL = (1 << 64) - 1
 
 
 @dataclass(slots=True)
-class _Parcel:
-    """Rumors sent to a head in one datagram, each with the part that the head is to take on."""
+class _Batch:
+    """The rumors sent to one relay in one datagram, each with the duty that is delegated to the relay."""
 
-    head: str
+    relay: str
     items: list[tuple[Spreading, Names | Arc]]
     sent_ms: int
     due_ms: int
@@ -86,85 +88,85 @@ class _Parcel:
 
 
 class Gossip:
-    """Spreads facts. `merge` takes a fact into the view and says whether it was news."""
+    """Sends, relays and acks rumors. `merge` adds a fact to the view and returns whether it was new."""
 
     def __init__(self, state: State, round_trip: RoundTrip) -> None:
         self._state = state
         self._round_trip = round_trip
         self._spreading: dict[FactKey, Spreading] = {}
         self._open: list[tuple[Spreading, Duty]] = []
-        self._parcels: dict[int, _Parcel] = {}
+        self._batches: dict[int, _Batch] = {}
         self._due: list[tuple[int, int]] = []
         self._number = 0
         self._swept_ms = state.now_ms
         self._hashed: tuple[tuple[str, ...], int] = ((), 0)
         self._period = 0
-        self._begun = [0, 0]
-        """How many rumors are new to this node in this period, and in the one before."""
+        self._started = [0, 0]
+        """The number of rumors that were new to this node in the current period and in the previous one."""
         self._held_until_ms = 0
         self.merge: Callable[[Fact, Peer], bool] = lambda _fact, _source: False
 
     @property
     def open_rumors(self) -> int:
-        """How many rumors this node still has to tell somebody, or waits to hear that they have arrived."""
+        """The number of rumors that this node has yet to send or is awaiting acks for."""
         found = {fact_key(spreading.fact) for spreading, _ in self._open if self._is_current(spreading)}
-        for parcel in self._parcels.values():
-            found |= {fact_key(each.fact) for each, _ in parcel.items if self._is_current(each)}
+        for sent in self._batches.values():
+            found |= {fact_key(each.fact) for each, _ in sent.items if self._is_current(each)}
         return len(found)
 
-    # what is told
+    # Starting and stopping rumors
 
     def spread(self, fact: Fact, has: tuple[str, ...] = ()) -> None:
-        """Starts to tell everyone but those who have it; an older version on its way is replaced."""
+        """Starts a rumor to all members except those in `has`. It replaces any older version of the fact."""
         key = fact_key(fact)
         current = self._current(key)
         if current is not None and current.fact.version >= fact.version:
             return
         if current is not None and current.is_unsent and not has and not current.has:
-            # While slots move, a claim changes many times before it may leave.
+            # During a reshard a claim can change many times before it is first sent, so update it in place.
             current.fact = fact
-            self._count_begun(1)
+            self._count_started(1)
             return
         spreading = self._begin(fact)
         spreading.has.update(has)
-        spreading.is_unsent = self._take_on(spreading, self._everyone(fact))
+        spreading.is_unsent = self._accept_duty(spreading, self._all_members(fact))
 
     def forget(self, node_id: str) -> None:
-        """Stops every rumor about a node."""
+        """Stops all rumors about a node."""
         for key in [key for key in self._spreading if key[1] == node_id]:
             del self._spreading[key]
 
     def clear(self) -> None:
         self._spreading.clear()
         self._open.clear()
-        self._parcels.clear()
+        self._batches.clear()
 
     def is_idle(self) -> bool:
-        """Whether there is nobody left whom this node has to tell something."""
-        return not self._open and not self._parcels
+        """Returns whether this node has no rumor left to send and no ack to wait for."""
+        return not self._open and not self._batches
 
     def _begin(self, fact: Fact) -> Spreading:
         self._sweep()
-        self._count_begun(1)
+        self._count_started(1)
         self._state.stats.rumors += 1
         periods = max(PERIODS_MIN, 2 * math.ceil(math.log2(len(self._state.member_ids))))
         spreading = Spreading(fact, self._state.now_ms + periods * PERIOD_MS)
         self._spreading[fact_key(fact)] = spreading
         return spreading
 
-    def _count_begun(self, count: int) -> None:
+    def _count_started(self, count: int) -> None:
         period = self._state.now_ms // PERIOD_MS
         if period != self._period:
-            self._begun = [0, self._begun[0] if period == self._period + 1 else 0]
+            self._started = [0, self._started[0] if period == self._period + 1 else 0]
             self._period = period
-        self._begun[0] += count
+        self._started[0] += count
 
     def _is_busy(self) -> bool:
-        self._count_begun(0)
-        return max(self._begun) > BUSY_RUMORS
+        self._count_started(0)
+        return max(self._started) > BUSY_RUMORS
 
     def _sweep(self) -> None:
-        """Drops, now and then, what nobody will ask for again."""
+        """Periodically drops expired rumors."""
         now_ms = self._state.now_ms
         if now_ms - self._swept_ms >= PERIODS_MIN * PERIOD_MS:
             self._swept_ms = now_ms
@@ -179,64 +181,66 @@ class Gossip:
     def _is_current(self, spreading: Spreading) -> bool:
         return self._current(fact_key(spreading.fact)) is spreading
 
-    def _take_on(self, spreading: Spreading, duty: Duty) -> bool:
-        """Whether there is anybody to tell who was not to be told before."""
-        new = spreading.take_on(duty)
+    def _accept_duty(self, spreading: Spreading, duty: Duty) -> bool:
+        """Queues the part of a duty that is new to this node, and returns whether there was any."""
+        new = spreading.accept_duty(duty)
         if new is not None:
             self._open.append((spreading, new))
         return new is not None
 
-    def _everyone(self, fact: Fact) -> Duty:
-        roster = self._state.member_ids
-        if len(roster) > BITMAP_MEMBERS and self._is_busy():
+    def _all_members(self, fact: Fact) -> Duty:
+        member_ids = self._state.member_ids
+        if len(member_ids) > BITMAP_MEMBERS and self._is_busy():
             return Ring(0)
-        if len(roster) > BITMAP_MEMBERS:
-            # The same for all that is said at once, so that it travels together: of one node, or the deaths
-            # that one majority has found.
+        if len(member_ids) > BITMAP_MEMBERS:
+            # Facts that are announced together get the same seed, so that they share datagrams: the facts of
+            # one node at one version, or the FAILs that were counted over one member list.
             subject = (
                 fact.member_list_hash if isinstance(fact, FailFact) else f"{fact.node_id} {fact.version}"
             )
             return Ring(zlib.crc32(str(subject).encode()))
-        return self._names(fact, roster)
+        return self._names(fact, member_ids)
 
     def _names(self, fact: Fact, ids: tuple[str, ...]) -> Names:
-        """These but for this node, and a subject that said it first or does not answer; as they come on the
-        way round the ring from here."""
+        """Returns `ids` in ring order starting after this node, without this node and the fact's subject.
+
+        The subject either announced the fact itself or does not answer. Only a FAIL is sent to its subject.
+        """
         me = self._state.me.node_id
         author = fact.node_id if isinstance(fact, MemberFact | ClaimFact | SuspectFact) else ""
         others = [node_id for node_id in ids if node_id not in (me, author)]
-        turn = bisect_left(others, me)
-        return Names((*others[turn:], *others[:turn]))
+        start = bisect_left(others, me)
+        return Names((*others[start:], *others[:start]))
 
-    # receiving
+    # Receiving
 
     def receive_rumors(self, source: Peer, message: Rumors) -> None:
-        receipts: list[RumorAck] = [RumorAck(False, 0)] * len(message.rumors)
-        # Members first: what is said of a stranger is not taken.
-        order = sorted(
+        acks: list[RumorAck] = [RumorAck(False, 0)] * len(message.rumors)
+        # Merge member facts first, because other facts about an unknown node are rejected.
+        command = sorted(
             range(len(message.rumors)), key=lambda at: not isinstance(message.rumors[at].fact, MemberFact)
         )
-        for at in order:
-            receipts[at] = self._receive(source, message.rumors[at])
+        for at in command:
+            acks[at] = self._receive(source, message.rumors[at])
         state = self._state
         answer = RumorAcks(
-            state.me.node_id, state.current_epoch, message.number, self._members_hash(), tuple(receipts)
+            state.me.node_id, state.current_epoch, message.number, self._members_hash(), tuple(acks)
         )
         state.answer(source, answer)
 
     def _receive(self, source: Peer, rumor: Rumor) -> RumorAck:
         fact = rumor.fact
         if isinstance(fact, UnknownFact):
-            # Acknowledged with nobody told, so the sender informs the members behind this node itself.
+            # Ack without accepting the duty, so that the sender covers those members itself.
             return RumorAck(True, 0)
         news = self.merge(fact, source)
         if fact.node_id not in self._state.peers:
-            # About a node that has not been introduced yet: unacknowledged, it comes again.
+            # The subject is not a known member yet. A negative ack makes the sender retry.
             return RumorAck(False, 0)
         current = self._current(fact_key(fact))
         if current is None or current.fact.version < fact.version:
             if not news and not self._holds(fact):
-                # We know better: this version ends here.
+                # Our view has a newer version, so this rumor ends here.
                 return RumorAck(True, ALL)
             current = self._begin(fact)
             self._state.rumor_trace.add(self._state.now_ms, fact, source.node_id)
@@ -247,29 +251,29 @@ class Gossip:
             first = False
         current.has.add(source.node_id)
         if rumor.member_list_hash:
-            return self._take_list(source, current, rumor, first=first)
+            return self._accept_bitmap(source, current, rumor, first=first)
         if rumor.until:
-            self._take_on(current, Arc(self._state.me.node_id, rumor.until))
+            self._accept_duty(current, Arc(self._state.me.node_id, rumor.until))
         elif news:
-            self._take_on(current, self._everyone(fact))
+            self._accept_duty(current, self._all_members(fact))
         return RumorAck(True, ALL)
 
-    def _take_list(self, source: Peer, current: Spreading, rumor: Rumor, *, first: bool) -> RumorAck:
-        roster = self._state.member_ids
-        if len(roster) > BITMAP_MEMBERS or rumor.member_list_hash != self._members_hash():
+    def _accept_bitmap(self, source: Peer, current: Spreading, rumor: Rumor, *, first: bool) -> RumorAck:
+        member_ids = self._state.member_ids
+        if len(member_ids) > BITMAP_MEMBERS or rumor.member_list_hash != self._members_hash():
             return RumorAck(True, 0)
         if first:
-            told = {node_id for place, node_id in enumerate(roster) if rumor.notified >> place & 1}
-            current.has |= told
-            rest = tuple(node_id for node_id in roster if node_id not in told)
-            self._take_on(current, self._names(current.fact, rest))
+            notified = {node_id for index, node_id in enumerate(member_ids) if rumor.notified >> index & 1}
+            current.has |= notified
+            rest = tuple(node_id for node_id in member_ids if node_id not in notified)
+            self._accept_duty(current, self._names(current.fact, rest))
         me = self._bitmap({self._state.me.node_id})
         before, until = 2 * me - 1, self._bitmap({source.node_id}) - 1
         behind = until & ~before if before <= until else until | ~before
         return RumorAck(True, me | self._bitmap(current.names) & behind)
 
     def _holds(self, fact: Fact) -> bool:
-        """Whether the view has just this version."""
+        """Returns whether our view holds exactly this version of the fact."""
         peer = self._state.peers[fact.node_id]
         match fact:
             case MemberFact():
@@ -281,41 +285,41 @@ class Gossip:
             case _:
                 return False
 
-    def receive_receipts(self, source: Peer, message: RumorAcks) -> None:
-        parcel = self._parcels.get(message.number)
-        if parcel is None or parcel.head != source.node_id or len(message.acks) != len(parcel.items):
+    def receive_acks(self, source: Peer, message: RumorAcks) -> None:
+        sent = self._batches.get(message.number)
+        if sent is None or sent.relay != source.node_id or len(message.acks) != len(sent.items):
             return
-        del self._parcels[message.number]
-        if parcel.sends == 1:
-            self._round_trip.sample(self._state.now_ms - parcel.sent_ms)
-        for (spreading, part), receipt in zip(parcel.items, message.acks, strict=True):
+        del self._batches[message.number]
+        if sent.sends == 1:
+            self._round_trip.sample(self._state.now_ms - sent.sent_ms)
+        for (spreading, part), ack in zip(sent.items, message.acks, strict=True):
             if self._is_current(spreading):
-                self._acknowledged(parcel, spreading, part, receipt, message.member_list_hash)
+                self._acknowledged(sent, spreading, part, ack, message.member_list_hash)
 
     def _acknowledged(
-        self, parcel: _Parcel, spreading: Spreading, part: Names | Arc, receipt: RumorAck, roster: int
+        self, sent: _Batch, spreading: Spreading, part: Names | Arc, ack: RumorAck, member_ids: int
     ) -> None:
-        if receipt.has_fact:
-            spreading.has.add(parcel.head)
+        if ack.has_fact:
+            spreading.has.add(sent.relay)
         else:
-            self._try_again(parcel, spreading, part)
+            self._try_again(sent, spreading, part)
         if isinstance(part, Names):
-            if roster == self._members_hash():
+            if member_ids == self._members_hash():
                 ids = self._state.member_ids
-                spreading.has.update(ids[place] for place in range(len(ids)) if receipt.notified >> place & 1)
+                spreading.has.update(ids[index] for index in range(len(ids)) if ack.notified >> index & 1)
             part = spreading.open_names(part)
             if not part.ids:
                 return
-        elif receipt.notified:
+        elif ack.notified:
             return
         self._open.append((spreading, part))
 
-    def _try_again(self, parcel: _Parcel, spreading: Spreading, part: Names | Arc) -> None:
-        """The head could not take it, for it has not been introduced to the subject yet."""
-        alone = [(spreading, _nobody(part, parcel.head))]
-        self._await(_Parcel(parcel.head, alone, parcel.sent_ms, 0, parcel.sends))
+    def _try_again(self, sent: _Batch, spreading: Spreading, part: Names | Arc) -> None:
+        """Schedules a retry for a relay that rejected the fact because it does not know the subject yet."""
+        without_duty = [(spreading, _empty_duty(part, sent.relay))]
+        self._await_ack(_Batch(sent.relay, without_duty, sent.sent_ms, 0, sent.sends))
 
-    # sending
+    # Sending
 
     def deadline_ms(self) -> int | None:
         due_ms = self._repeat_ms()
@@ -326,21 +330,24 @@ class Gossip:
     def _repeat_ms(self) -> int | None:
         while self._due:
             due_ms, number = self._due[0]
-            parcel = self._parcels.get(number)
-            if parcel is not None and parcel.due_ms == due_ms:
+            sent = self._batches.get(number)
+            if sent is not None and sent.due_ms == due_ms:
                 return due_ms
             heapq.heappop(self._due)
         return None
 
     def tick(self) -> None:
-        """Repeats what has not been acknowledged in time. Not with each input: who is late would repeat what
-        the next input acknowledges."""
+        """Resends the rumors whose acks have timed out.
+
+        This does not run after every input, because a stalled node would resend rumors whose acks are already
+        waiting in its socket.
+        """
         while (due_ms := self._repeat_ms()) is not None and due_ms <= self._state.now_ms:
             _, number = heapq.heappop(self._due)
-            self._repeat(number, self._parcels.pop(number))
+            self._repeat(number, self._batches.pop(number))
 
     def flush(self) -> None:
-        """Sends what is new, several rumors to a datagram."""
+        """Sends the queued rumors, batching several into each datagram."""
         if not self._open or self._state.now_ms < self._held_until_ms:
             return
         if self._is_busy():
@@ -356,24 +363,26 @@ class Gossip:
                 self._state.rumor_trace.add(self._state.now_ms, spreading.fact)
             if isinstance(duty, Names):
                 duty = spreading.open_names(duty)
-            # Rumors with the same duty are split alike, so that they travel together.
+            # Rumors with the same duty are split the same way, so that they share datagrams.
             key = (duty, isinstance(spreading.fact, SuspectFact))
             if key not in parts:
-                # Those who may be dead need not hear who else may be.
-                is_leaf = _nobody_is if key[1] else self._is_leaf
-                fanout, roster = self._state.settings.gossip_fanout, self._state.member_ids
-                parts[key] = split(duty, fanout, roster, self._can_head, is_leaf)
-            for head, part in parts[key]:
-                loads.setdefault(head, []).append((spreading, part))
-        for head, items in loads.items():
-            self._send(head, items)
+                # Members that may be dead are not sent doubts about other members.
+                is_leaf = _never if key[1] else self._is_leaf
+                fanout, member_ids = self._state.settings.gossip_fanout, self._state.member_ids
+                parts[key] = split(duty, fanout, member_ids, self._can_relay, is_leaf)
+            for relay, part in parts[key]:
+                loads.setdefault(relay, []).append((spreading, part))
+        for relay, items in loads.items():
+            self._send(relay, items)
 
-    def _can_head(self, node_id: str) -> bool:
+    def _can_relay(self, node_id: str) -> bool:
         state = self._state
         return node_id != state.me.node_id and node_id in state.peers and not self._is_doubtful(node_id)
 
     def _is_leaf(self, node_id: str) -> bool:
-        """Those who are doubted or suspected, and not known to be dead."""
+        """Returns whether a member is doubted or PFAIL, but not FAIL. It receives rumors but does not
+        relay.
+        """
         peer = self._state.failing.get(node_id)
         return self._is_doubtful(node_id) and (peer is None or not peer.fail_holds())
 
@@ -384,93 +393,95 @@ class Gossip:
         doubt = self._current((FACT_KINDS[SuspectFact], node_id))
         return doubt is not None and doubt.fact.version >= self._state.peers.peek(node_id).incarnation
 
-    def _repeat(self, number: int, parcel: _Parcel) -> None:
-        items = [item for item in parcel.items if self._is_current(item[0])]
-        # Who has been told by someone else meanwhile has not been told of its part.
-        self._open += [item for item in items if parcel.head in item[0].has]
-        items = [item for item in items if parcel.head not in item[0].has]
-        if self._state.member(parcel.head) is None:
-            # Forgotten meanwhile: those behind it are still to be told.
+    def _repeat(self, number: int, sent: _Batch) -> None:
+        items = [item for item in sent.items if self._is_current(item[0])]
+        # A relay that got the fact from another node has not accepted this duty, so split the duty again.
+        self._open += [item for item in items if sent.relay in item[0].has]
+        items = [item for item in items if sent.relay not in item[0].has]
+        if self._state.member(sent.relay) is None:
+            # The relay has been forgotten, but the members of its duty still need the rumor.
             self._open += items
             return
-        if parcel.sends <= SENDS_BEFORE_TAKE_OVER and self._is_doubtful(parcel.head):
+        if sent.sends <= SENDS_BEFORE_TAKE_OVER and self._is_doubtful(sent.relay):
             self._open += items
-            if parcel.sends >= SENDS_TO_DOUBTFUL:
+            if sent.sends >= SENDS_TO_DOUBTFUL:
                 return
-            items = [(spreading, _nobody(part, parcel.head)) for spreading, part in items]
-        elif parcel.sends == SENDS_BEFORE_TAKE_OVER:
-            # Those behind the head need not wait for it any longer.
+            items = [(spreading, _empty_duty(part, sent.relay)) for spreading, part in items]
+        elif sent.sends == SENDS_BEFORE_TAKE_OVER:
+            # Reassign the relay's duty, so that those members stop waiting for it.
             self._open += items
-            items = [(spreading, _nobody(part, parcel.head)) for spreading, part in items]
-        if items and parcel.sends < SENDS_MAX:
-            parcel.items = items
-            parcel.sends += 1
-            self._send_parcel(parcel, [self._rumor(*item) for item in items], number)
+            items = [(spreading, _empty_duty(part, sent.relay)) for spreading, part in items]
+        if items and sent.sends < SENDS_MAX:
+            sent.items = items
+            sent.sends += 1
+            self._send_batch(sent, [self._rumor(*item) for item in items], number)
 
-    def _send(self, head: str, items: list[tuple[Spreading, Names | Arc]]) -> None:
-        """In as many datagrams as it takes."""
+    def _send(self, relay: str, items: list[tuple[Spreading, Names | Arc]]) -> None:
+        """Sends rumors to one relay, in as many datagrams as they need."""
         batch: list[tuple[Spreading, Names | Arc]] = []
         rumors: list[Rumor] = []
-        room = DATAGRAM_BYTES_MAX - RUMORS_BYTES
+        bytes_left = DATAGRAM_BYTES_MAX - RUMORS_BYTES
         for item in items:
             rumor = self._rumor(*item)
             size = rumor_bytes(rumor)
-            if batch and (size > room or len(batch) == RUMORS_MAX):
-                self._send_parcel(_Parcel(head, batch, self._state.now_ms, 0), rumors)
-                batch, rumors, room = [], [], DATAGRAM_BYTES_MAX - RUMORS_BYTES
+            if batch and (size > bytes_left or len(batch) == RUMORS_MAX):
+                self._send_batch(_Batch(relay, batch, self._state.now_ms, 0), rumors)
+                batch, rumors, bytes_left = [], [], DATAGRAM_BYTES_MAX - RUMORS_BYTES
             batch.append(item)
             rumors.append(rumor)
-            room -= size
-        self._send_parcel(_Parcel(head, batch, self._state.now_ms, 0), rumors)
+            bytes_left -= size
+        self._send_batch(_Batch(relay, batch, self._state.now_ms, 0), rumors)
 
-    def _send_parcel(self, parcel: _Parcel, rumors: Iterable[Rumor], number: int = 0) -> None:
+    def _send_batch(self, sent: _Batch, rumors: Iterable[Rumor], number: int = 0) -> None:
         state = self._state
-        peer = state.member(parcel.head)
+        peer = state.member(sent.relay)
         if peer is None:
             return
-        number = self._await(parcel, number)
+        number = self._await_ack(sent, number)
         state.send(peer, Rumors(state.me.node_id, state.current_epoch, number, tuple(rumors)))
 
-    def _await(self, parcel: _Parcel, number: int = 0) -> int:
-        """Waits for the receipt of a parcel, under a new number if it has none."""
+    def _await_ack(self, sent: _Batch, number: int = 0) -> int:
+        """Starts the ack timer of a batch and returns its number. A new number is assigned if `number`
+        is 0.
+        """
         if not number:
             number = self._number = self._number % 0xFFFFFFFF + 1
-        parcel.due_ms = self._state.now_ms + self._round_trip.timeout_ms(parcel.sends)
-        self._parcels[number] = parcel
-        heapq.heappush(self._due, (parcel.due_ms, number))
+        sent.due_ms = self._state.now_ms + self._round_trip.timeout_ms(sent.sends)
+        self._batches[number] = sent
+        heapq.heappush(self._due, (sent.due_ms, number))
         return number
 
     def _rumor(self, spreading: Spreading, part: Names | Arc) -> Rumor:
         if isinstance(part, Arc):
             return Rumor(spreading.fact, until=part.until)
-        untold = self._bitmap(set(part.ids))
+        recipients = self._bitmap(set(part.ids))
         everyone = (1 << len(self._state.member_ids)) - 1
-        return Rumor(spreading.fact, self._members_hash(), everyone & ~untold & ALL)
+        return Rumor(spreading.fact, self._members_hash(), everyone & ~recipients & ALL)
 
-    # the list of members
+    # The member list
 
     def _members_hash(self) -> int:
-        """Never 0, which says that there is no list; 0 only above the size that has one."""
-        roster = self._state.member_ids
-        if len(roster) > BITMAP_MEMBERS:
+        """Returns a nonzero hash of the member list, or 0 if the cluster is too large for bitmaps."""
+        member_ids = self._state.member_ids
+        if len(member_ids) > BITMAP_MEMBERS:
             return 0
-        if self._hashed[0] is not roster:
-            self._hashed = (roster, zlib.crc32("".join(roster).encode()) | 1)
+        if self._hashed[0] is not member_ids:
+            self._hashed = (member_ids, zlib.crc32("".join(member_ids).encode()) | 1)
         return self._hashed[1]
 
     def _bitmap(self, ids: set[str]) -> int:
         bitmap = 0
         for node_id in ids:
-            place = self._state.member_index(node_id)
-            if place is not None and place < BITMAP_MEMBERS:
-                bitmap |= 1 << place
+            index = self._state.member_index(node_id)
+            if index is not None and index < BITMAP_MEMBERS:
+                bitmap |= 1 << index
         return bitmap
 
 
-def _nobody(part: Names | Arc, head: str) -> Names | Arc:
-    """A part of the same kind for a head that has to tell no one."""
-    return Names(()) if isinstance(part, Names) else Arc(head, head)
+def _empty_duty(part: Names | Arc, relay: str) -> Names | Arc:
+    """Returns an empty duty of the same kind as `part`."""
+    return Names(()) if isinstance(part, Names) else Arc(relay, relay)
 
 
-def _nobody_is(_node_id: str) -> bool:
+def _never(_node_id: str) -> bool:
     return False

@@ -1,8 +1,8 @@
-"""How long an answer takes: what to wait for before something is sent again.
+"""Estimates the round-trip time on the cluster bus, to choose retransmission timeouts.
 
-The estimator of TCP (RFC 6298: smoothed time and its variation, doubled at each try; Karn's rule: only
-answers are counted of which it is known what they answer), one for all members: what it has to follow is
-mostly this node's own loop and the kind of network that it is in.
+This is TCP's estimator (RFC 6298): a smoothed time and its variation, with the timeout doubled on each
+attempt. Following Karn's rule, callers sample only replies that match one specific send. One estimate serves
+all members, because it mostly reflects this node's own event loop and the kind of network.
 """
 
 from __future__ import annotations
@@ -11,12 +11,12 @@ FIRST_MS = 60.0
 MIN_MS = 6
 MAX_MS = 250
 LATE_MS_MAX = 2000
-"""More is a node that was stopped, and not one that is busy."""
+"""Lateness is capped at this value. A longer delay means that the node was suspended rather than busy."""
 _MEMORY_MS = 1000
 
 
 class RoundTrip:
-    """`smoothed_ms` is 0 before the first answer."""
+    """A round-trip time estimate. `smoothed_ms` is 0 before the first sample."""
 
     def __init__(self) -> None:
         self.smoothed_ms = 0.0
@@ -24,7 +24,7 @@ class RoundTrip:
         self._late_ms = self._late_before_ms = self._since_ms = 0
 
     def sample(self, took_ms: int) -> None:
-        """An answer came after so long."""
+        """Updates the estimate with one measured round trip."""
         if not self.smoothed_ms:
             self.smoothed_ms = max(float(took_ms), 0.5)
             self._variation_ms = self.smoothed_ms / 2
@@ -33,17 +33,17 @@ class RoundTrip:
         self.smoothed_ms += (took_ms - self.smoothed_ms) / 8
 
     def woke(self, now_ms: int, late_ms: int) -> None:
-        """This node comes so late to what was due.
+        """Records how late this node woke up for its deadline. Recent lateness is added to the timeouts.
 
-        Where many nodes share a few processors the others are as late. Their answers would come when all has
-        been sent again: none of them would count, and what is sent again would make everybody later still.
+        When many nodes share few CPUs, the others are just as late. Their replies would arrive only after the
+        retransmissions, so none could be sampled, and the extra traffic would make every node later still.
         """
         if now_ms - self._since_ms >= _MEMORY_MS:
             self._since_ms, self._late_before_ms, self._late_ms = now_ms, self._late_ms, 0
         self._late_ms = max(self._late_ms, min(late_ms, LATE_MS_MAX))
 
     def timeout_ms(self, tries: int) -> int:
-        """How long to wait for the answer to the latest of so many tries."""
+        """Returns how long to wait for the reply to attempt number `tries`, counted from 1."""
         wait_ms = max(self.smoothed_ms + 4 * self._variation_ms, MIN_MS)
         late_ms = max(self._late_ms, self._late_before_ms)
         return int(max(wait_ms, min(wait_ms * 2 ** (tries - 1), MAX_MS))) + 1 + 2 * late_ms

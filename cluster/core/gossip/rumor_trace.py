@@ -1,6 +1,6 @@
-"""How rumors came to this node, for people to look at: it decides nothing.
+"""Records which member each rumor came from, for diagnostics only.
 
-They are remembered only while somebody asks for them, and for a minute after: nobody else pays for it.
+Rumors are recorded only for a minute after the trace was last read, so an unused trace costs nothing.
 """
 
 from __future__ import annotations
@@ -11,12 +11,12 @@ from typing import NamedTuple
 from starling.protocol.gossip.messages import Fact
 
 KEPT = 256
-"""A claim of slots takes up to 2 kB."""
+"""The number of rumors kept. It is small because a slot claim takes up to 2 kB."""
 UNWATCHED_MS = 60_000
 
 
 class TracedRumor(NamedTuple):
-    """A rumor that was new here. `sender_id` is who told it first, "" where this node began it."""
+    """A rumor that was new to this node. `sender_id` is its first sender, or "" if this node started it."""
 
     id: int
     at_ms: int
@@ -25,26 +25,28 @@ class TracedRumor(NamedTuple):
 
 
 class RumorTrace:
-    """The latest rumors. Their ids rise, over restarts too: they are made of the time."""
+    """The most recent rumors. Their ids derive from the time, so they keep increasing across restarts."""
 
     def __init__(self) -> None:
-        self._heard: deque[TracedRumor] | None = None
-        self._asked_ms = 0
+        self._rumors: deque[TracedRumor] | None = None
+        self._read_ms = 0
         self._last_id = 0
 
     def add(self, now_ms: int, fact: Fact, sender_id: str = "") -> None:
-        """A rumor has come, or leaves here for the first time."""
-        if self._heard is None:
+        """Records a rumor that has arrived, or that this node sends for the first time, if tracing is on."""
+        if self._rumors is None:
             return
-        if now_ms - self._asked_ms > UNWATCHED_MS:
-            self._heard = None
+        if now_ms - self._read_ms > UNWATCHED_MS:
+            self._rumors = None
             return
         self._last_id = max(self._last_id + 1, now_ms * 1000)
-        self._heard.append(TracedRumor(self._last_id, now_ms, fact, sender_id))
+        self._rumors.append(TracedRumor(self._last_id, now_ms, fact, sender_id))
 
     def read(self, now_ms: int, since: int) -> list[TracedRumor]:
-        """Those after the id `since`, in order."""
-        self._asked_ms = now_ms
-        if self._heard is None:
-            self._heard = deque(maxlen=KEPT)
-        return [heard for heard in self._heard if heard.id > since]
+        """Returns the rumors with an id above `since`, oldest first, and keeps tracing on for another
+        minute.
+        """
+        self._read_ms = now_ms
+        if self._rumors is None:
+            self._rumors = deque(maxlen=KEPT)
+        return [rumor for rumor in self._rumors if rumor.id > since]

@@ -1,18 +1,21 @@
-"""What is counted of the gossip, for people to look at: it decides nothing."""
+"""Gossip and Pub/Sub counters for CLUSTER INFO and monitoring. No protocol decision depends on them."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
 
 LONG_MS = 10_000
-"""Rumors and anti-entropy need less to make views equal."""
+"""A view mismatch counts as long after this time. Rumors and anti-entropy normally need much less."""
 
 
 @dataclass(slots=True)
 class GossipStats:
-    """`rumors` are those that this node has helped to spread, `duplicates` rumors and published messages that
-    came again. A mismatch lasts from when a member has told a hash of its view that is not ours until one
-    tells the same; `differs_long` says that it has lasted for LONG_MS."""
+    """Counters of this node's gossip and Pub/Sub traffic.
+
+    `rumors` counts the rumors that this node has started or received. `duplicates` counts rumors and
+    published messages that arrived more than once. A view mismatch lasts from the first differing view hash
+    that a member sends until the next matching one. `differs_long` is set while one has lasted for LONG_MS.
+    """
 
     rumors: int = 0
     duplicates: int = 0
@@ -28,7 +31,7 @@ class GossipStats:
     differs_long: bool = False
 
     def compared(self, now_ms: int, *, equal: bool) -> None:
-        """A member has told the hash of its view."""
+        """Records whether the view hash that a member has just sent equals ours."""
         if not equal:
             if self.mismatch_since_ms is None:
                 self.mismatch_since_ms = now_ms
@@ -39,7 +42,9 @@ class GossipStats:
         self.differs_long = since_ms is not None and now_ms - since_ms >= LONG_MS
 
     def mismatch_ms(self, now_ms: int) -> int:
-        """For how long views have differed in all."""
+        """Returns the total time for which views have mismatched, including a mismatch that is still going
+        on.
+        """
         return self.mismatched_ms + (
             now_ms - self.mismatch_since_ms if self.mismatch_since_ms is not None else 0
         )

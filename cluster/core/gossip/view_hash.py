@@ -1,8 +1,8 @@
-"""The hash of a view, whole and by parts.
+"""An incremental hash of the cluster view, as a whole and in parts.
 
-It is the XOR of a hash of each record, so that the order does not matter and a changed record costs the same
-however many there are. A part is the members whose ids begin with the same bits: two views are compared part
-by part, and only the parts that differ are told.
+The hash is the XOR of the hashes of all member records, so it does not depend on their order and an update
+takes constant time. A part covers the members whose ids start with the same bits. Anti-entropy compares two
+views part by part, and sends only the parts that differ.
 """
 
 from __future__ import annotations
@@ -18,8 +18,10 @@ assert _SPARE_BITS >= 0
 
 
 class ViewHash:
-    """`whole` is 64 bits that differ when views differ. The parts are shared with `like` until they differ:
-    a simulation of a formed cluster has them once."""
+    """The 64-bit hash of a view (`whole`) and the hashes of its parts.
+
+    The parts are shared with `like` until the first change, which saves memory in large simulations.
+    """
 
     __slots__ = ("_own", "_parts", "whole")
 
@@ -29,7 +31,7 @@ class ViewHash:
         self._own = like is None
 
     def change(self, node_id: str, before: int, after: int) -> None:
-        """A record's hash has changed; 0 where there is none."""
+        """Replaces the hash of a member's record. 0 stands for a record that does not exist."""
         if not self._own:
             self._parts = list(self._parts)
             self._own = True
@@ -37,7 +39,7 @@ class ViewHash:
         self._parts[int(node_id[:_DIGITS], 16) >> _SPARE_BITS] ^= before ^ after
 
     def parts(self, count: int) -> tuple[int, ...]:
-        """The hashes of so many parts, a power of two that is at most PARTS_MAX."""
+        """Returns the hashes of the view split into `count` parts, a power of two up to PARTS_MAX."""
         width = PARTS_MAX // count
         if width == 1:
             return tuple(self._parts)
@@ -45,24 +47,24 @@ class ViewHash:
 
 
 def digest(text: str) -> int:
-    """64 bits that tell this text from any other."""
+    """Returns a 64-bit hash of the text."""
     return int.from_bytes(hashlib.blake2b(text.encode(), digest_size=8).digest(), "big")
 
 
 def is_count(parts: int) -> bool:
-    """Whether a view can be looked at in so many parts."""
+    """Returns whether a view can be split into this many parts."""
     return 0 < parts <= PARTS_MAX and not parts & (parts - 1)
 
 
 def part_bounds(part: int, count: int) -> tuple[str, str]:
-    """Where the ids of a part begin, and where those behind it do."""
+    """Returns the id prefixes at which a part starts (inclusive) and ends (exclusive)."""
     step = PARTS_MAX // count << _SPARE_BITS
     end = (part + 1) * step
     return f"{part * step:0{_DIGITS}x}", f"{end:0{_DIGITS}x}" if part + 1 < count else "g"
 
 
 def parts_for(members: int, each: int) -> int:
-    """How many parts have about so many members each."""
+    """Returns the number of parts, a power of two, that gives about `each` members per part."""
     return min(PARTS_MAX, 1 << max(0, (members // each).bit_length() - 1))
 
 

@@ -1,26 +1,26 @@
-"""Where members are, when they are not where they said.
+"""Corrects the address of a member that is no longer reachable at the address it announced.
 
-A member's address is its own word, versioned by its incarnation like all that it says of itself: so everyone
-comes to believe the same, in whatever order the news arrives. But a node without cluster-announce-ip has no
-word of its own to give. It may have been started elsewhere meanwhile, be behind a translated address, or have
-several. Only others can tell it where it is reached.
+Only a node itself announces its address, versioned by its incarnation, so all members converge on the same
+address in whatever order the updates arrive. But a node without cluster-announce-ip cannot know its address:
+it may have been restarted on another host, be behind NAT, or have several interfaces. Other nodes must tell
+it where they reach it.
 
-So whoever hears a member from another address than the one it has told looks for it at the told one. It is
-not there, nor does anyone who was asked reach it: then it is told at which address it was heard (Sought),
-takes that for its own, and says so to everyone. An answer at the told address ends the matter, so that a node
-with two interfaces stays with one. A loopback address leads nobody on another host anywhere, or to the wrong
-node, and those on its own host would vouch for it: it gives way at once, unless all members are on one host.
+A node that receives a member's message from an unexpected address therefore probes the announced address,
+directly and indirectly. If no probe is answered, it sends the observed address to the member, which adopts
+and announces it. An answer at the announced address ends the check, so a node with two interfaces keeps one
+address. A loopback address is useless on other hosts, yet nodes on the same host would confirm it with
+indirect acks. It is therefore replaced at once, unless all members run on one host.
 
-When all nodes come back with new addresses at once nobody hears anybody. Then names lead on: a member that
-does not answer is looked for where its cluster-announce-hostname points to now.
+If all nodes restart with new addresses at once, no message arrives anywhere. A member that does not answer is
+therefore also tried at the addresses that its cluster-announce-hostname resolves to.
 
-What can go wrong:
-- The address where a member was heard is another node's by now: the message names whom it is for.
-- Some reach a node only at one address and others only at another: it would move back and forth, each time
-  with news for all. So it moves once in node-timeout at the most.
-- Both have moved: whoever is found answers to where it was asked from, and hears the other from there.
-- It refutes that it is in doubt, as it lives, and so is never taken for dead. So it is sought with each try
-  that gets no answer, not only when it is first doubted: by then nobody may have heard it elsewhere.
+Edge cases:
+- The observed address may belong to another node by now, so the message names its intended receiver.
+- Different members may reach a node at different addresses. To limit flapping, which floods the cluster with
+  rumors, a node changes its address at most once per node timeout.
+- Both nodes may have moved, so the receiver replies to the source address of the message.
+- A moved node refutes every suspicion and is never marked FAIL. The search is therefore repeated after each
+  unanswered probe, because its new address may not have been observed yet at the first one.
 """
 
 from __future__ import annotations
@@ -36,19 +36,19 @@ from starling.protocol.gossip.messages import AddressHint, Rumor, Rumors
 
 
 class Addresses:
-    """`look(peer)` asks a member whether it is where it says, and has others ask it."""
+    """Tracks the addresses at which members were observed, and updates this node's own address."""
 
     def __init__(self, state: State, announcer: Announcer) -> None:
         self._state = state
         self._announcer = announcer
-        self._heard: dict[str, str] = {}
+        self._observed_hosts: dict[str, str] = {}
         self._moved_ms: int | None = None
         self.look: Callable[[Peer], None] = lambda _: None
 
     def learn(self, host: str) -> None:
-        """This node is reached at this address: it is its own, unless it has been given one."""
+        """Adopts `host` as this node's address, unless cluster-announce-ip is set or `host` is unusable."""
         state, me = self._state, self._state.me
-        if state.settings.announce_ip or host == me.host or not _is_address(host):
+        if state.settings.announce_ip or host == me.host or not _is_usable_address(host):
             return
         if me.host and not _is_loopback(me.host):
             timeout_ms = state.settings.node_timeout_ms
@@ -65,42 +65,46 @@ class Addresses:
             state.trace("warning", text)
         self._announcer.member()
 
-    def heard(self, peer: Peer, host: str) -> None:
-        """A member was heard from another address than its own."""
-        if self._heard.get(peer.node_id) == host or not _is_address(host):
+    def observed_at(self, peer: Peer, host: str) -> None:
+        """Handles a message that came from a different address than the one its sender announced."""
+        if self._observed_hosts.get(peer.node_id) == host or not _is_usable_address(host):
             return
-        self._heard[peer.node_id] = host
+        self._observed_hosts[peer.node_id] = host
         if peer.failing or (_is_loopback(peer.host) and not _is_loopback(host)):
-            self._tell(peer, host)
+            self._send_observed_address(peer, host)
         else:
             self.look(peer)
 
-    def seek(self, peer: Peer) -> None:
-        """A member does not answer at its address."""
-        heard = self._heard.get(peer.node_id, peer.host)
-        if heard != peer.host:
-            self._tell(peer, heard)
+    def try_other_addresses(self, peer: Peer) -> None:
+        """Tries the observed address and the hostname of a member that does not answer at its announced
+        address.
+        """
+        observed = self._observed_hosts.get(peer.node_id, peer.host)
+        if observed != peer.host:
+            self._send_observed_address(peer, observed)
         if peer.hostname:
             self._state.emit(Resolve(peer.node_id, peer.hostname))
 
-    def located(self, node_id: str, hosts: Iterable[str]) -> None:
-        """A member's name leads to these addresses."""
+    def hostname_resolved(self, node_id: str, hosts: Iterable[str]) -> None:
+        """Tries to reach a member at the addresses that its hostname has resolved to."""
         peer = self._state.member(node_id)
         if peer is not None:
             for host in hosts:
                 if host != peer.host:
-                    self._tell(peer, host)
+                    self._send_observed_address(peer, host)
 
     def forget(self, node_id: str) -> None:
-        self._heard.pop(node_id, None)
+        self._observed_hosts.pop(node_id, None)
 
-    def _tell(self, peer: Peer, host: str) -> None:
+    def _send_observed_address(self, peer: Peer, host: str) -> None:
         state = self._state
         message = AddressHint(state.me.node_id, state.current_epoch, peer.node_id, host)
         state.send(Address(host, peer.bus_port), message, reliable=True)
 
     def receive(self, source: Address, message: AddressHint) -> None:
-        """Somebody looks for this node, and has found it."""
+        """Adopts the address at which another member has reached this node, and replies with our member
+        fact.
+        """
         state = self._state
         if message.target_id != state.me.node_id:
             return
@@ -110,8 +114,8 @@ class Addresses:
         state.send(source, answer, reliable=True)
 
 
-def _is_address(host: str) -> bool:
-    """Whether others may have a use for it: a link-local one means something on its own link only."""
+def _is_usable_address(host: str) -> bool:
+    """Returns whether other hosts could use this IP address. Link-local and unspecified ones are useless."""
     try:
         address = ipaddress.ip_address(host)
     except ValueError:

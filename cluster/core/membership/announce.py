@@ -1,4 +1,4 @@
-"""What a node says of itself: each change raises its incarnation, and is then told to everyone."""
+"""Announces changes to this node's own facts. Each change raises its incarnation number, as in SWIM."""
 
 from __future__ import annotations
 
@@ -13,22 +13,24 @@ INCARNATIONS_AHEAD = 1000
 
 
 class Announcer:
-    """The only place that raises an incarnation.
+    """Raises this node's incarnation and gossips its facts. No other component raises the incarnation.
 
-    A fact about a node is versioned by the node's own counter, so that two versions are never in doubt. It
-    must not be given twice, not even around a power cut: nodes.conf has a counter that is ahead of all that
-    were given, and a restart begins above that. Ahead by many: only one in so many waits for an fsync.
+    Facts about a node are versioned by that node's incarnation, so any two versions can be ordered. An
+    incarnation must never be reused, even after a power loss. nodes.conf therefore stores an upper bound on
+    the incarnations used so far, and a restarted node starts above it. The bound is raised by
+    INCARNATIONS_AHEAD at a time, so that few announcements wait for an fsync.
     """
 
     def __init__(self, state: State, gossip: Gossip) -> None:
         self._state = state
         self._gossip = gossip
         self.given_away: Callable[[], int] = lambda: 0
-        """Slots that may not be claimed at the config epoch that this node has now."""
 
     def raise_incarnation(self, above: int = 0, *, claims: bool = False) -> None:
-        """Gives this node, and what it `claims`, an incarnation that is new, and greater than `above`. The
-        caller tells of it."""
+        """Moves this node to a new incarnation greater than `above`. The caller announces it.
+
+        With `claims`, the incarnation also becomes the version of this node's slot claim.
+        """
         me = self._state.me
         me.incarnation = max(me.incarnation, above) + 1
         if claims:
@@ -41,32 +43,31 @@ class Announcer:
             self._state.save()
 
     def member(self, above: int = 0) -> None:
-        """Tells everyone that this node is there, and where."""
+        """Announces to all members that this node is alive, and its address."""
         self.raise_incarnation(above)
         self._gossip.spread(self._state.me.member_fact())
 
     def claim(self, above: int = 0) -> None:
-        """Tells everyone this node's role, config epoch and slots.
+        """Announces this node's role, config epoch and slots to all members.
 
-        They are on disk first. A node that was killed, and started again without a slot that others had heard
-        it claim, would leave that slot without an owner.
+        They are saved first. Otherwise a node could be killed and restart without a slot that others saw it
+        claim, which would leave the slot without an owner.
 
-        Our replicas hear it at once, while a rumor may wait for company: what a replica has not heard when
-        this node dies, it does not take over.
+        Our replicas get the claim directly, because rumors may be delayed for batching, and a replica takes
+        over only the slots that it knows about.
         """
         state = self._state
         state.save(now=True)
-        self.claim_less(above)
+        self.claim_unsaved(above)
         for replica_id in state.replica_index.of(state.me.node_id):
             claim = state.me.claim_fact()
             state.send(state.peers[replica_id], Update(state.me.node_id, state.current_epoch, claim))
 
-    def claim_less(self, above: int = 0) -> None:
-        """The same, of fewer slots than before, which others own: the disk can wait."""
+    def claim_unsaved(self, above: int = 0) -> None:
+        """Announces the claim without saving it first. This is safe as long as the claim gains no slots."""
         me = self._state.me
         me.claims = without(me.claims, self.given_away())
         self.raise_incarnation(above, claims=True)
         self._gossip.spread(me.claim_fact())
-        # The incarnation has moved with it: without this a node that has FAIL against us would not see us
-        # alive.
+        # The incarnation has changed too. A node that has marked us FAIL needs the member fact to clear that.
         self._gossip.spread(me.member_fact())

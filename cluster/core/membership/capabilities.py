@@ -26,15 +26,15 @@ from starling.protocol.gossip.messages import FIRST_PROBE_NUMBER, Probe, RumorAc
 
 BATCH = 32
 BATCH_PERIOD_MS = 50
-"""A node sends, and is sent, about BATCH queries per period, however large the cluster is."""
+"""A node sends and receives about BATCH queries per period, however large the cluster is."""
 RETRY_MS = 50
-"""Doubles with each try."""
+"""The delay before the first retry. It doubles with each attempt."""
 TRIES_MAX = 6
-"""After that a member is asked again only when there is a sign of life from it."""
+"""After this many attempts, a member is queried again only when a message arrives from it."""
 DATAGRAM_TRIES = 3
-"""Later tries use TCP, in case a firewall drops UDP."""
+"""Attempts after this many use TCP, in case a firewall drops UDP."""
 AFTER_START = 1 << 31
-"""Set in the number of the queries that a node sends when it starts."""
+"""This bit is set in the number of each query that a node sends at startup."""
 
 
 @dataclass(slots=True)
@@ -53,7 +53,7 @@ class CapabilityExchange:
         self._state = state
         self._queries: dict[str, _Query] = {}
         self._due: list[tuple[int, str]] = []
-        """A heap that may hold outdated entries."""
+        """A heap of (due time, node id). It may hold outdated entries."""
         self._number = 0
         self._batch_ms = state.now_ms
         self._batch_size = 0
@@ -65,12 +65,14 @@ class CapabilityExchange:
             self._queries[peer.node_id].number |= AFTER_START
 
     def member_changed(self, peer: Peer) -> None:
-        """A member has joined or raised its incarnation."""
+        """Queries a member that has joined or raised its incarnation, unless its last answer is still
+        valid.
+        """
         is_outdated = bool(peer.capabilities) and peer.incarnation > peer.capabilities_valid_until
         if peer.capabilities is None or is_outdated or peer.node_id in self._queries:
-            # All members get this news at once. They take turns, so as not to flood its subject.
-            turn = (self._state.member_index(self._state.me.node_id) or 0) // BATCH
-            self._ask(peer, self._state.now_ms + turn * BATCH_PERIOD_MS)
+            # All members learn of the change at once, so they stagger their queries to avoid a flood.
+            batch_index = (self._state.member_index(self._state.me.node_id) or 0) // BATCH
+            self._ask(peer, self._state.now_ms + batch_index * BATCH_PERIOD_MS)
 
     def probed_by(self, peer: Peer, probe: Probe) -> None:
         if peer.capabilities and probe.number < FIRST_PROBE_NUMBER:
@@ -133,7 +135,7 @@ class CapabilityExchange:
             query.tries += 1
 
     def _ask(self, peer: Peer, earliest_ms: int, *, is_urgent: bool = False) -> None:
-        """Schedules a query unless one is scheduled. Members of our own shard do not wait for their turn."""
+        """Schedules a query unless one is already scheduled. Members of our own shard are queried at once."""
         query = self._queries.get(peer.node_id)
         state = self._state
         if query is not None and query.due_ms is not None and not is_urgent:
@@ -143,7 +145,7 @@ class CapabilityExchange:
         else:
             due_ms = max(earliest_ms, self._next_batch_ms())
         self._number = self._number % (AFTER_START - 1) + 1
-        # An answer to the last try may still come.
+        # Keep the query number, because an answer to the previous attempt may still arrive.
         self._queries[peer.node_id] = _Query(self._number if query is None else query.number, due_ms)
         heapq.heappush(self._due, (due_ms, peer.node_id))
 

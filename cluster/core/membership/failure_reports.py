@@ -1,13 +1,13 @@
-"""Who holds whom for dead: votes as bitmaps, merged by OR.
+"""Failure reports: bitmaps of the voters that consider a member PFAIL, merged by bitwise OR.
 
-A ballot is about one suspect at one incarnation: bit i of its voters stands for the i-th member in order of
-id. Whoever merges two ballots of the same round has the votes of both, in whatever order and however often
-they come, so a few exchanges among the voters are enough for all to know nearly all votes. Suspects with the
-same voters share a bitmap when they travel (a cut): a rack that goes dark is voted on as one.
+A report set is about one suspect at one incarnation. Bit i of its bitmap stands for the i-th member in id
+order. Merging two sets of the same round is commutative and idempotent, so after a few exchanges every voter
+knows nearly all reports. Suspects with the same voters share one bitmap in a message, so the failure of a
+whole rack costs a single bitmap.
 
-A vote cannot be taken out of a bitmap that is on its way. What voids it is its end: a higher incarnation of
-the suspect ends the ballot, and so does the age of its round. Those who still mean it then begin the next
-round, which takes the place of the last one wherever both are known.
+A voter cannot remove its bit from copies that other nodes hold. Instead the whole set ends, when the suspect
+announces a higher incarnation or the round expires. Voters that still suspect the member then start the next
+round, which replaces the previous one on every node that sees both.
 """
 
 from __future__ import annotations
@@ -21,8 +21,8 @@ ROUND_MAX = 0xFFFFFFFF
 
 
 @dataclass(slots=True)
-class Tally:
-    """The ballot about one suspect, open since `opened_ms`."""
+class _ReportSet:
+    """The failure reports against one suspect in one round, which started at `opened_ms`."""
 
     incarnation: int
     round: int
@@ -30,102 +30,104 @@ class Tally:
     voters: int
 
 
-class Votes:
-    """What is known of all open ballots. `own` is this node's bit, which nobody else sets or clears here."""
+class ReportTable:
+    """All current failure reports by suspect. `own` is this node's bit, which received reports cannot
+    change.
+    """
 
     def __init__(self) -> None:
         self.own = 0
-        self._tallies: dict[str, Tally] = {}
-        self._meant: dict[str, int] = {}
+        self._sets: dict[str, _ReportSet] = {}
+        self._own_reports: dict[str, int] = {}
 
     def __bool__(self) -> bool:
-        return bool(self._tallies)
+        return bool(self._sets)
 
     def cast(self, suspect: str, incarnation: int, now_ms: int) -> None:
-        """This node votes against a suspect, now and in the rounds to come."""
-        self._meant[suspect] = incarnation
-        tally = self._tallies.get(suspect)
-        if tally is None or tally.incarnation < incarnation:
-            tally = self._tallies[suspect] = Tally(incarnation, 0, now_ms, 0)
-        tally.voters |= self._own_vote(suspect, tally.incarnation)
+        """Adds this node's report against a suspect, in the current round and in later ones."""
+        self._own_reports[suspect] = incarnation
+        reports = self._sets.get(suspect)
+        if reports is None or reports.incarnation < incarnation:
+            reports = self._sets[suspect] = _ReportSet(incarnation, 0, now_ms, 0)
+        reports.voters |= self._own_bit(suspect, reports.incarnation)
 
-    def _own_vote(self, suspect: str, incarnation: int) -> int:
-        """This node's bit, if it means its vote at this incarnation."""
-        return self.own if self._meant.get(suspect, -1) >= incarnation else 0
+    def _own_bit(self, suspect: str, incarnation: int) -> int:
+        """Returns this node's bit if it still reports the suspect at this incarnation, otherwise 0."""
+        return self.own if self._own_reports.get(suspect, -1) >= incarnation else 0
 
     def withdraw(self, suspect: str) -> None:
-        """This node has heard of the suspect."""
-        self._meant.pop(suspect, None)
-        tally = self._tallies.get(suspect)
-        if tally is not None:
-            tally.voters &= ~self.own
+        """Withdraws this node's report, because the suspect has answered."""
+        self._own_reports.pop(suspect, None)
+        reports = self._sets.get(suspect)
+        if reports is not None:
+            reports.voters &= ~self.own
 
     def close(self, suspect: str) -> None:
-        """The suspect is FAIL, has shown a higher incarnation, or is no member any more."""
-        self._meant.pop(suspect, None)
-        self._tallies.pop(suspect, None)
+        """Drops all reports against a suspect that is now FAIL, has refuted them, or has been removed."""
+        self._own_reports.pop(suspect, None)
+        self._sets.pop(suspect, None)
 
-    def clear(self) -> None:
-        self._meant.clear()
-        self._tallies.clear()
-
-    def merge(self, suspect: str, ballot: FailureReport, voters: int, now_ms: int) -> bool:
-        """Takes in what another knows; whether that was news."""
+    def merge(self, suspect: str, report: FailureReport, voters: int, now_ms: int) -> bool:
+        """Merges reports received from another node, and returns whether any was new."""
         voters &= ~self.own
-        tally = self._tallies.get(suspect)
-        if tally is not None:
-            if (ballot.incarnation, ballot.round) < (tally.incarnation, tally.round):
+        reports = self._sets.get(suspect)
+        if reports is not None:
+            if (report.incarnation, report.round) < (reports.incarnation, reports.round):
                 return False
-            if (ballot.incarnation, ballot.round) == (tally.incarnation, tally.round):
-                news = voters & ~tally.voters != 0
-                tally.voters |= voters
-                tally.opened_ms = min(tally.opened_ms, now_ms - ballot.age_ms)
+            if (report.incarnation, report.round) == (reports.incarnation, reports.round):
+                news = voters & ~reports.voters != 0
+                reports.voters |= voters
+                reports.opened_ms = min(reports.opened_ms, now_ms - report.age_ms)
                 return news
-        voters |= self._own_vote(suspect, ballot.incarnation)
-        self._tallies[suspect] = Tally(ballot.incarnation, ballot.round, now_ms - ballot.age_ms, voters)
+        voters |= self._own_bit(suspect, report.incarnation)
+        self._sets[suspect] = _ReportSet(report.incarnation, report.round, now_ms - report.age_ms, voters)
         return True
 
     def voters(self, suspect: str, incarnation: int) -> int:
-        """The votes against a suspect at this incarnation."""
-        tally = self._tallies.get(suspect)
-        return tally.voters if tally is not None and tally.incarnation >= incarnation else 0
+        """Returns the bitmap of the voters that report a suspect at this incarnation."""
+        reports = self._sets.get(suspect)
+        return reports.voters if reports is not None and reports.incarnation >= incarnation else 0
 
     def expire(self, before_ms: int, now_ms: int) -> bool:
-        """Ends the rounds opened before this time; whether there were any. This node's standing votes begin
-        the next."""
-        old = [suspect for suspect, tally in self._tallies.items() if tally.opened_ms < before_ms]
+        """Ends the rounds that started before `before_ms`, and returns whether there were any.
+
+        If this node still reports a suspect, its report starts the next round.
+        """
+        old = [suspect for suspect, reports in self._sets.items() if reports.opened_ms < before_ms]
         for suspect in old:
-            tally = self._tallies[suspect]
-            if own := self._own_vote(suspect, tally.incarnation):
-                # The last round there is comes by a lie only, and is forgotten by all as any other is.
-                following = tally.round + 1 if tally.round < ROUND_MAX else 0
-                self._tallies[suspect] = Tally(tally.incarnation, following, now_ms, own)
+            reports = self._sets[suspect]
+            if own := self._own_bit(suspect, reports.incarnation):
+                # Only a bogus message can reach ROUND_MAX. Wrap around: that round expires like any other.
+                following = reports.round + 1 if reports.round < ROUND_MAX else 0
+                self._sets[suspect] = _ReportSet(reports.incarnation, following, now_ms, own)
             else:
-                del self._tallies[suspect]
+                del self._sets[suspect]
         return bool(old)
 
-    def cuts(self, now_ms: int) -> tuple[FailureReportGroup, ...]:
-        """All ballots, those with the same voters together."""
-        alike: dict[int, list[FailureReport]] = {}
-        for suspect, tally in self._tallies.items():
-            age_ms = min(max(0, now_ms - tally.opened_ms), 0xFFFFFFFF)
-            ballot = FailureReport(suspect, tally.incarnation, tally.round, age_ms)
-            alike.setdefault(tally.voters, []).append(ballot)
+    def groups(self, now_ms: int) -> tuple[FailureReportGroup, ...]:
+        """Returns all reports for sending, grouping the suspects that have the same voters."""
+        by_voters: dict[int, list[FailureReport]] = {}
+        for suspect, reports in self._sets.items():
+            age_ms = min(max(0, now_ms - reports.opened_ms), 0xFFFFFFFF)
+            report = FailureReport(suspect, reports.incarnation, reports.round, age_ms)
+            by_voters.setdefault(reports.voters, []).append(report)
         return tuple(
-            FailureReportGroup(voters, tuple(ballots)) for voters, ballots in alike.items() if voters
+            FailureReportGroup(voters, tuple(group)) for voters, group in by_voters.items() if voters
         )
 
     def renumber(self, before: tuple[str, ...], after: tuple[str, ...], own: int) -> None:
-        """The list of members has changed, and with it what the bits stand for."""
-        places = {node_id: place for place, node_id in enumerate(after)}
-        for tally in self._tallies.values():
-            ids = (before[place] for place in bits(tally.voters) if place < len(before))
-            tally.voters = sum(1 << places[node_id] for node_id in ids if node_id in places)
+        """Converts all bitmaps from the member list `before` to the member list `after`."""
+        indexes = {node_id: index for index, node_id in enumerate(after)}
+        for reports in self._sets.values():
+            ids = (before[index] for index in bits(reports.voters) if index < len(before))
+            reports.voters = sum(1 << indexes[node_id] for node_id in ids if node_id in indexes)
         self.own = own
 
 
 def bits(bitmap: int) -> Iterator[int]:
-    """The places that are set. By bytes: to take bit after bit off a long number costs the square of it."""
+    """Yields the indexes of the set bits. It works bytewise, as shifting a big integer per bit is
+    quadratic.
+    """
     for at, byte in enumerate(bitmap.to_bytes((bitmap.bit_length() + 7) // 8, "little")):
         while byte:
             yield 8 * at + (byte & -byte).bit_length() - 1

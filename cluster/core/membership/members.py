@@ -1,15 +1,14 @@
-"""Who is in the cluster: MEET, JOIN, ADDR, FORGET, RESET.
+"""Maintains the member list: CLUSTER MEET, FORGET and RESET, and gossip about members and their addresses.
 
 A handshake has three steps, so that either both nodes become members of each other or neither does:
-
 1. The initiator repeats Meet until it is answered or the node timeout passes.
-2. The other node answers with Welcome, which brings its id. The initiator adds it, even if the handshake has
+2. The other node answers with Welcome, which carries its id. The initiator adds it, even if the handshake has
    expired meanwhile, unless CLUSTER FORGET or RESET has cancelled it.
 3. The other node adds the initiator at its next message, which proves that the Welcome was accepted. The
    initiator repeats Meet until it gets a message too, in case the other node restarted in between.
 
-The two then exchange their views, and each spreads what is new to it in the cluster that it knew before, so
-two whole clusters merge as well. Everyone else hears of a member by rumor.
+The two nodes then exchange their views, and each gossips the new facts to the members it already knew, so two
+whole clusters can merge. All other nodes learn of a new member by rumor.
 """
 
 from __future__ import annotations
@@ -20,7 +19,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from starling.cluster.core.admin_commands import CommandRefused, Reset
-from starling.cluster.core.admin_commands import Meet as MeetOrder
+from starling.cluster.core.admin_commands import Meet as MeetCommand
 from starling.cluster.core.effects import Address, ClusterEvent, DataDiscarded, ServingChanged
 from starling.cluster.core.failover import shards
 from starling.cluster.core.failover.roles import Roles
@@ -43,9 +42,9 @@ APPLICANTS_MAX = 4096
 
 @dataclass(slots=True)
 class _Handshake:
-    """One that CLUSTER NODES no longer lists."""
+    """An expired or unconfirmed handshake. CLUSTER NODES no longer lists it."""
 
-    asked: Peer
+    placeholder: Peer
     until_ms: int
     is_awaiting_welcome: bool = True
 
@@ -73,40 +72,42 @@ class Membership:
         self._banned: dict[str, int] = {}
         self._next_meet_ms: int | None = None
         self._expired: dict[str, _Handshake] = {}
-        """By handshake id."""
+        """Handshakes that timed out but may still be answered, by handshake id."""
         self._unconfirmed: dict[str, _Handshake] = {}
-        """By member id: it has sent Welcome, and nothing since."""
+        """Handshakes with members that have sent Welcome and nothing since, by member id."""
         self._applicants: dict[str, tuple[Address, Meet]] = {}
-        """By node id: it was sent Welcome, and has not confirmed. No timeout, as this node may be paused."""
+        """Nodes that were sent Welcome and have not confirmed, by id. They never expire, as this node may be
+        paused.
+        """
         self.forgotten: Callable[[str], None] = lambda _: None
         self.merge_claim: Callable[[ClaimFact], bool] = slots.merge
         self.member_changed: Callable[[Peer], None] = lambda _: None
         self.exchange_views: Callable[[Peer], None] = lambda _: None
 
-    # handshakes
+    # Handshakes
 
-    def meet(self, order: MeetOrder) -> None:
-        """CLUSTER MEET. Raises CommandRefused."""
+    def meet(self, command: MeetCommand) -> None:
+        """Runs CLUSTER MEET. Raises CommandRefused."""
         try:
-            host = str(ipaddress.ip_address(order.host))
+            host = str(ipaddress.ip_address(command.host))
         except ValueError:
             host = ""
-        if not host or not (0 < order.port < 65536 and 0 < order.bus_port < 65536):
-            raise CommandRefused(f"ERR Invalid node address specified: {order.host}:{order.port}")
+        if not host or not (0 < command.port < 65536 and 0 < command.bus_port < 65536):
+            raise CommandRefused(f"ERR Invalid node address specified: {command.host}:{command.port}")
         for peer in self._state.peers.values():
-            if peer.handshake and self._is_at(peer, host, order):
+            if peer.handshake and self._is_at(peer, host, command):
                 peer.handshake_since_ms = self._state.now_ms
                 return
         peer = Peer(
-            make_node_id(self._state.rng), host, order.port, order.bus_port, handshake=True,
+            make_node_id(self._state.rng), host, command.port, command.bus_port, handshake=True,
             handshake_since_ms=self._state.now_ms,
         )  # fmt: skip
         self._state.add(peer)
         self._next_meet_ms = self._state.now_ms
 
     @staticmethod
-    def _is_at(peer: Peer, host: str, order: MeetOrder) -> bool:
-        return peer.host == host and peer.port == order.port and peer.bus_port == order.bus_port
+    def _is_at(peer: Peer, host: str, command: MeetCommand) -> bool:
+        return peer.host == host and peer.port == command.port and peer.bus_port == command.bus_port
 
     def deadline_ms(self) -> int | None:
         return self._next_meet_ms
@@ -122,7 +123,7 @@ class Membership:
                 del table[key]
         for each in self._unconfirmed.values():
             each.is_awaiting_welcome = True
-            self._send_meet(each.asked)
+            self._send_meet(each.placeholder)
             self._next_meet_ms = now_ms + CONFIRM_PERIOD_MS
         for peer in [peer for peer in self._state.peers.values() if peer.handshake]:
             if now_ms - peer.handshake_since_ms > timeout_ms:
@@ -132,22 +133,27 @@ class Membership:
                 self._send_meet(peer)
                 self._next_meet_ms = now_ms + MEET_PERIOD_MS
 
-    def _send_meet(self, asked: Peer) -> None:
+    def _send_meet(self, placeholder: Peer) -> None:
         state, me = self._state, self._state.me
         meet = Meet(
-            me.node_id, state.current_epoch, me.member_fact(), me.claim_fact(), asked.host, asked.node_id
+            me.node_id,
+            state.current_epoch,
+            me.member_fact(),
+            me.claim_fact(),
+            placeholder.host,
+            placeholder.node_id,
         )
-        state.send(asked, meet, reliable=True)
+        state.send(placeholder, meet, reliable=True)
 
     def receive_meet(self, source: Address, message: Meet) -> None:
-        """Another node, or a member that does not know that it is one, asks to join."""
-        if message.sender == self._state.me.node_id or not self._is_its_own_word(message):
+        """Answers a request to join, from a new node or from a member that does not know this node yet."""
+        if message.sender == self._state.me.node_id or not self._is_valid_introduction(message):
             return
         if not self._state.me.host:
             self._addresses.learn(message.target_host)
         peer = self._state.member(message.sender)
         if peer is not None:
-            self._take_in(source, message)
+            self._add_member(source, message)
             announced = peer.host, peer.bus_port
         else:
             self._applicants[message.sender] = source, message
@@ -163,87 +169,100 @@ class Membership:
             source.host,
             message.handshake,
         )
-        # Where it says that it is may be where only its old neighbours reach it, and where it sends from the
-        # near side of a translated address.
+        # Reply to both addresses. The announced one may be reachable only from the sender's old network, and
+        # the source address may belong to a NAT gateway.
         for address in dict.fromkeys(((source.host, source.port), announced)):
             self._state.send(Address(*address), answer, reliable=True)
 
     def receive_welcome(self, source: Address, message: Welcome) -> None:
-        """Only the answer to a Meet of ours is accepted."""
+        """Adds the sender as a member if the Welcome answers one of our own Meets."""
         state = self._state
-        asked = self._asked(message)
-        if asked is None or not self._is_its_own_word(message):
+        placeholder = self._placeholder_for(message)
+        if placeholder is None or not self._is_valid_introduction(message):
             return
-        if asked.node_id in state.peers:
-            state.remove(asked)
-        self._cancel_expired(asked)
+        if placeholder.node_id in state.peers:
+            state.remove(placeholder)
+        self._cancel_expired(placeholder)
         if message.sender == state.me.node_id:
             return
         if not state.me.host:
             self._addresses.learn(message.seen_host)
-        self._take_in(source, message)
+        self._add_member(source, message)
         member = state.member(message.sender)
         if member is None:
             return
-        handshake = _Handshake(asked, state.now_ms + LATE_WELCOME_MS)
+        handshake = _Handshake(placeholder, state.now_ms + LATE_WELCOME_MS)
         # A node that was paused answers many Meets at once, and one view exchange is enough.
         self._unconfirmed.setdefault(member.node_id, handshake).is_awaiting_welcome = False
         if self._next_meet_ms is None:
             self._next_meet_ms = state.now_ms + CONFIRM_PERIOD_MS
         self.exchange_views(member)
-        if member.host != asked.host:
-            self._addresses.heard(member, asked.host)
+        if member.host != placeholder.host:
+            self._addresses.observed_at(member, placeholder.host)
 
-    def _asked(self, message: Welcome) -> Peer | None:
-        """The placeholder peer of the handshake that this answers, if the answer is still wanted."""
-        asked = self._state.peers.get(message.handshake)
-        if asked is not None:
-            return asked if asked.handshake else None
+    def _placeholder_for(self, message: Welcome) -> Peer | None:
+        """Returns the placeholder peer of the handshake that a Welcome answers, or None if it is not
+        expected.
+        """
+        placeholder = self._state.peers.get(message.handshake)
+        if placeholder is not None:
+            return placeholder if placeholder.handshake else None
         past = self._expired.get(message.handshake) or self._unconfirmed.get(message.sender)
-        if past is None or past.asked.node_id != message.handshake or past.until_ms <= self._state.now_ms:
+        if (
+            past is None
+            or past.placeholder.node_id != message.handshake
+            or past.until_ms <= self._state.now_ms
+        ):
             return None
-        return past.asked if past.is_awaiting_welcome and not self._is_banned(message.sender) else None
+        return past.placeholder if past.is_awaiting_welcome and not self._is_banned(message.sender) else None
 
     def _cancel_expired(self, peer: Peer) -> None:
         address = peer.host, peer.bus_port
         self._expired = {
             key: each
             for key, each in self._expired.items()
-            if (each.asked.host, each.asked.bus_port) != address
+            if (each.placeholder.host, each.placeholder.bus_port) != address
         }
 
     def sender_of(self, message: Message) -> Peer | None:
-        """The member that sent this. Any message but Meet and Welcome completes a handshake with it."""
+        """Returns the member that sent a message, or None. The message completes a pending handshake
+        with it.
+        """
         self._unconfirmed.pop(message.sender, None)
         applicant = self._applicants.pop(message.sender, None)
         if applicant is not None:
-            self._take_in(*applicant)
+            self._add_member(*applicant)
         return self._state.member(message.sender)
 
-    def _is_its_own_word(self, message: Meet | Welcome) -> bool:
-        """Whether a stranger speaks of itself, and says nothing that the others would not believe."""
+    def _is_valid_introduction(self, message: Meet | Welcome) -> bool:
+        """Returns whether a handshake message describes its own sender, with counters that members would
+        accept.
+        """
         ids = (message.member.node_id, message.claim.node_id)
         facts = (message.member, message.claim)
         epoch = self._state.current_epoch
         return ids == (message.sender,) * 2 and all(is_credible(fact, epoch) for fact in facts)
 
-    def _take_in(self, source: Address, message: Meet | Welcome) -> None:
+    def _add_member(self, source: Address, message: Meet | Welcome) -> None:
         fact = message.member
         self._banned.pop(fact.node_id, None)
         self._state.sees_epoch(message.epoch)
         if self.merge(fact, source.host):
-            # Before the other node relies on it: restarted without any member, a node would stay alone.
+            # Save before the other node relies on it. A node that restarted without any member would stay
+            # alone.
             self._state.save(now=True)
             member = self._state.peers[fact.node_id]
             self._gossip.spread(member.member_fact(), (fact.node_id,))
         if self.merge_claim(message.claim):
             self._gossip.spread(message.claim, (fact.node_id,))
 
-    # facts
+    # Member facts
 
     def merge(self, fact: MemberFact, source_host: str = "") -> bool:
-        """Takes a member's presence; whether it was news. `source_host` is where it came from, if from
-        itself."""
+        """Merges a member fact and returns whether it was new.
+
+        `source_host` is the source address of the message, if the member sent the fact itself.
+        """
         state = self._state
         if fact.node_id == state.me.node_id:
             if fact.incarnation > state.me.incarnation:
@@ -283,7 +302,7 @@ class Membership:
             address = peer.client_address
             text = f"Address updated for node {peer.node_id}, now {address}"
             self._state.emit(ClusterEvent("notice", text, "address", peer.node_id, address=address))
-            self._roles.tell_node()
+            self._roles.emit_role()
 
     def _is_banned(self, node_id: str) -> bool:
         until_ms = self._banned.get(node_id)
@@ -292,11 +311,13 @@ class Membership:
             return False
         return until_ms is not None
 
-    # orders
+    # Admin commands
 
     def forget(self, node_id: str) -> None:
-        """CLUSTER FORGET: here only, as in Redis, and for a minute against what others still tell. Raises
-        CommandRefused."""
+        """Runs CLUSTER FORGET. Raises CommandRefused.
+
+        As in Redis, only this node forgets the member, and it ignores gossip about it for a minute.
+        """
         state = self._state
         peer = state.peers.get(node_id)
         if peer is None:
@@ -313,20 +334,23 @@ class Membership:
         state.save(now=True)
 
     def _remove(self, peer: Peer) -> None:
-        self._pass_on_open_slots(peer)
+        self._redirect_open_slots(peer)
         self._state.remove(peer)
         self._gossip.forget(peer.node_id)
         self.forgotten(peer.node_id)
         self._slots.drop_peer(peer)
-        text = f"Node {peer.node_id} is forgotten"
+        text = f"Node {peer.node_id} was forgotten"
         self._state.emit(
             ClusterEvent("verbose", text, "forgotten", peer.node_id, address=peer.client_address)
         )
         self._state.emit(ServingChanged())
 
-    def _pass_on_open_slots(self, peer: Peer) -> None:
-        """Slots that are open with a forgotten node stay open while its shard has another member, which may
-        have the keys. del-node can forget a replica just as that is promoted."""
+    def _redirect_open_slots(self, peer: Peer) -> None:
+        """Points the slots that are migrating to or from a forgotten node at another member of its shard.
+
+        That member may have the keys, since del-node can forget a replica just as it is promoted. The slots
+        are closed if the shard has no other member.
+        """
         state = self._state
         for table in (state.migrating, state.importing):
             if slots := [slot for slot, node_id in table.items() if node_id == peer.node_id]:
@@ -342,15 +366,15 @@ class Membership:
                     else:
                         table[slot] = other.node_id
 
-    def reset(self, order: Reset) -> None:
-        """CLUSTER RESET. Raises CommandRefused."""
+    def reset(self, command: Reset) -> None:
+        """Runs CLUSTER RESET. Raises CommandRefused."""
         state = self._state
         me = state.me
-        if not me.is_replica and order.keys:
+        if not me.is_replica and command.keys:
             raise CommandRefused("ERR CLUSTER RESET can't be called with master nodes containing keys")
         if me.is_replica:
             state.set_primary(me, None)
-            self._roles.tell_node()
+            self._roles.emit_role()
             state.emit(DataDiscarded())
         state.save(durable=True)
         self._roles.abandon()
@@ -361,20 +385,20 @@ class Membership:
         for peer in [peer for peer in state.peers.values() if peer is not me]:
             state.remove(peer)
             self.forgotten(peer.node_id)
-        # The old shard may go on under this node's id.
+        # Take a new shard id, because the old shard may still use this node's id as its own.
         me.shard_id = make_node_id(state.rng)
-        if order.hard:
-            self._become_new()
-        # Said to nobody, for nobody is known; but whoever meets us next shall not believe what we claimed
-        # before.
+        if command.hard:
+            self._take_new_identity()
+        # No member is left to receive this, but the new version overrides our old claim at the next
+        # handshake.
         self._announcer.claim()
         state.save(durable=True)
-        # Redis says it of a hard one only.
-        level, how = ("notice", "hard") if order.hard else ("verbose", "soft")
+        # Redis logs only a hard reset.
+        level, how = ("notice", "hard") if command.hard else ("verbose", "soft")
         text = f"Node {how} reset, now I'm {me.node_id}"
         state.emit(ClusterEvent(level, text, "reset", me.node_id, address=me.client_address))
 
-    def _become_new(self) -> None:
+    def _take_new_identity(self) -> None:
         state = self._state
         state.current_epoch = state.last_vote_epoch = 0
         state.me.config_epoch = 0

@@ -1,26 +1,27 @@
-"""Who is there: members probed by chance, all the time.
+"""The SWIM failure detector: periodic direct probes, with indirect probes through other members.
 
-Every period k members (cluster-gossip-fanout) are probed: the next one on the ring of ids, and others, in
-clusters below SMALL_CLUSTER in turn, in an order drawn anew for each round, above that drawn by chance. So
-about k others a period come upon a dead one, all together, and the first of them tells the rest
-(suspicion.py). Were all drawn by chance, one member in e**k would be passed over for a period, and one in
-e**2k for two. The period is half of node-timeout, but neither shorter nor longer than what a node may send
-when nothing happens: each is probed within half of node-timeout by somebody, not by all.
+In each period a node probes k members (cluster-gossip-fanout): its successor on the ring of ids, and k-1
+others. Below SMALL_CLUSTER members those are taken round-robin from a shuffled list, and in larger clusters
+at random. So about k nodes per period probe a dead member, and the first to notice tells the rest
+(suspicion.py). With purely random choices, one member in e**k would go unprobed for a period, and one in
+e**2k for two. The period is half of the node timeout, clamped to PERIOD_MIN_MS..PERIOD_MAX_MS, which bounds
+idle traffic. In each period every member is probed by some node, not by all.
 
-No answer: the probe is repeated after a few round trips, and three others are asked to try, so that a lost
-datagram or a broken path between the two is no death. After some tries the member is doubted. How many grows
-with the cluster: false doubts come with the number of nodes, and each is told to all. Those who try for
-others, or look because of a doubt, ask nobody in turn. Still no answer after node-timeout: PFAIL.
+An unanswered probe is repeated after a few round trips, and other members are asked to probe too (SWIM's
+ping-req), so that a lost datagram or one broken path does not look like a failure. After several attempts the
+member is *doubted*, and the doubt is gossiped. The number of attempts grows with the cluster, because false
+doubts become more frequent and each one is sent to every member. A node that probes on request, or because of
+a doubt, does not ask others in turn. A member that has not answered for the node timeout becomes PFAIL.
 
-FAIL members are probed as well. That is how the two halves of a healed partition find each other. What can
-go wrong: a node that was started at another address while it was cut off is answered at the old one, and
-hears no answer, ever. So whoever is probed as a suspect is also told where the prober is, at its incarnation
-of now: of two that hold each other for dead, one knowing the way is enough.
+FAIL members are probed too, which is how the two sides of a healed partition find each other. A node that
+changed its address during the partition would never receive the acks, which go to its old address. A probe to
+a PFAIL or FAIL member is therefore accompanied by the prober's current member fact. It is enough that one of
+the two nodes knows the other's address.
 
-A node must stop to serve when it is cut off from the majority of the primaries, but k members a second would
-take it minutes to miss the majority of a thousand. So when several do not answer at once it asks a sample of
-the primaries, and all of them when many of those are silent: with a tenth of the members dead, thousands are
-not asked by thousands.
+A node must stop serving when it cannot reach a majority of the primaries, but at k probes per second it would
+take minutes to find that out among a thousand. So when several members are silent at once, it probes a sample
+of the primaries, and all of them only if many in the sample are silent. This avoids all-to-all probing when,
+say, a tenth of the members are dead.
 """
 
 from __future__ import annotations
@@ -32,7 +33,7 @@ from dataclasses import dataclass, field
 
 from starling.cluster.core.effects import Address
 from starling.cluster.core.gossip.round_trip import RoundTrip
-from starling.cluster.core.membership.tcp_fallback import Datagrams
+from starling.cluster.core.membership.tcp_fallback import TcpFallback
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import State
 from starling.protocol.gossip.messages import FIRST_PROBE_NUMBER, Ack, IndirectAck, Probe, ProbeRequest
@@ -40,57 +41,58 @@ from starling.protocol.gossip.messages import FIRST_PROBE_NUMBER, Ack, IndirectA
 SMALL_CLUSTER = 64
 PERIOD_MAX_MS = 1000
 PERIOD_MIN_MS = 500
-"""At three probes a period a node sends 1 kB/s."""
+"""At three probes per period, this minimum keeps a node's idle traffic near 1 kB/s."""
 RETRY_MIN_MS = 20
 RETRY_TRIPS = 8
 HELPERS = 3
-ERRANDS_MAX = 1024
-ASKERS_MAX = 16
+INDIRECT_TARGETS_MAX = 1024
+REQUESTERS_MAX = 16
 MISSED_MIN = 2
-"""So many members that do not answer at once, and it may be us who is cut off."""
+"""If this many members are silent at once, this node may be the one that is partitioned."""
 SAMPLE = 32
 SILENT_SHARE = 1 / 3
-"""More of the sample than this silent, and all are asked: with a tenth dead and a twentieth of the datagrams
-lost it is one sample in forty, with the majority out of reach all but one in thousands."""
+"""All primaries are probed if more than this share of the sample is silent.
+
+With 10% of the members dead and 5% packet loss, that happens for one sample in forty. With the majority
+unreachable, it fails to happen for only one sample in thousands.
+"""
 
 
 @dataclass(slots=True)
-class _Wait:
-    """An answer that is awaited. `sent_ms` has when each probe was sent, by its number, the latest last;
-    None for one that went by a link, which takes its own time.
-    `helped`: this node came upon the member by itself, and so others are asked and told; `doubted`: they have
-    been told."""
+class _PendingProbe:
+    """The state of probing a member that has not acked yet.
+
+    `sent_ms` maps each probe's number to its send time, latest last. The time is None for a probe sent over
+    TCP, whose latency is not comparable. `indirect` is set if this node probes on its own initiative, and so
+    uses indirect probes and gossips a doubt. `doubted` is set once the doubt has been gossiped.
+    """
 
     due_ms: int = 0
     sent_ms: dict[int, int | None] = field(default_factory=dict)
     tries: int = 0
-    helped: bool = False
-    asked_by_link: bool = False
+    indirect: bool = False
+    probed_by_link: bool = False
     doubted: bool = False
 
 
 class Prober:
-    """`answered(peer, ack)` is called for each answer; `alive(peer)` for each sign of life, direct or not;
-    `doubts(peer)` when there was none for some tries, and `misses(peer)` with each try from then on;
-    `accuses(peer)` when one is probed in its turn that is suspected or FAIL;
-    `assented(peer, sent_ms, doubted)` when the last probe, sent then, was answered and our claim not called
-    stale."""
+    """Sends and answers direct and indirect probes, and reports the outcomes to a ProbeListener."""
 
     def __init__(self, state: State, round_trip: RoundTrip) -> None:
         self._state = state
         self._round_trip = round_trip
-        self._datagrams = Datagrams(state)
+        self._tcp_fallback = TcpFallback(state)
         self._round: list[str] = []
         self._next_ms = state.now_ms
-        self._waiting: dict[str, _Wait] = {}
-        # Heaps, which may have what is no longer so: with many waits none is looked at before its time.
+        self._waiting: dict[str, _PendingProbe] = {}
+        # These two heaps may hold outdated entries. They avoid scanning all pending probes on every tick.
         self._due: list[tuple[int, str]] = []
-        self._owing: list[tuple[int, str]] = []
+        self._unanswered: list[tuple[int, str]] = []
         self._missed: set[str] = set()
-        self._asked_ms = state.now_ms - state.settings.node_timeout_ms
+        self._sampled_ms = state.now_ms - state.settings.node_timeout_ms
         self._sample: list[str] = []
         self._sample_due_ms = 0
-        self._errands: dict[str, dict[str, int]] = {}
+        self._indirect_requests: dict[str, dict[str, int]] = {}
         self.next_number = FIRST_PROBE_NUMBER
         self.answered: Callable[[Peer, Ack], None] = lambda _peer, _ack: None
         self.alive: Callable[[Peer], None] = lambda _: None
@@ -110,28 +112,28 @@ class Prober:
         return next_ms
 
     def silent(self, timeout_ms: int) -> list[Peer]:
-        """The members that have owed an answer for so long and are not suspected yet."""
+        """Returns the members that have left a probe unanswered for `timeout_ms` and are not PFAIL yet."""
         found: dict[str, Peer] = {}
-        while (peer := self._owes_longest()) is not None:
+        while (peer := self._longest_unanswered()) is not None:
             if peer.ping_sent_ms > self._state.now_ms - timeout_ms:
                 break
-            heapq.heappop(self._owing)
+            heapq.heappop(self._unanswered)
             found[peer.node_id] = peer
         return list(found.values())
 
     def silent_ms(self, timeout_ms: int) -> int | None:
-        """When the next member will have owed one for so long."""
-        peer = self._owes_longest()
+        """Returns when the next member will have left a probe unanswered for `timeout_ms`, or None."""
+        peer = self._longest_unanswered()
         return None if peer is None else peer.ping_sent_ms + timeout_ms
 
-    def _owes_longest(self) -> Peer | None:
-        while self._owing:
-            since_ms, node_id = self._owing[0]
+    def _longest_unanswered(self) -> Peer | None:
+        while self._unanswered:
+            since_ms, node_id = self._unanswered[0]
             if node_id in self._waiting:
                 peer = self._state.member(node_id)
                 if peer is not None and peer.ping_sent_ms == since_ms and not peer.suspected:
                     return peer
-            heapq.heappop(self._owing)
+            heapq.heappop(self._unanswered)
         return None
 
     def tick(self) -> None:
@@ -148,24 +150,26 @@ class Prober:
         self._next_ms = now_ms + self._period_ms()
         for peer in self._next_members():
             if peer.node_id not in self._waiting:
-                self.probe(peer, helped=True)
+                self.probe(peer, indirect=True)
                 if peer.suspected or peer.fail_holds():
                     self.accuses(peer)
 
     def _period_ms(self) -> int:
         return max(PERIOD_MIN_MS, min(PERIOD_MAX_MS, self._state.settings.node_timeout_ms // 2))
 
-    def _retry_ms(self, tries: int, *, helped: bool) -> int:
-        """Soon while it may be a lost datagram that makes a doubt; with none to raise, or after it, four
-        times in node-timeout."""
+    def _retry_ms(self, tries: int, *, indirect: bool) -> int:
+        """Returns the delay before the next attempt.
+
+        It is short while the attempts lead up to a doubt, and otherwise a quarter of the node timeout.
+        """
         trip_ms = self._round_trip.timeout_ms(1)
         slow_ms = max(RETRY_MIN_MS, self._state.settings.node_timeout_ms // 4, trip_ms)
-        if tries > self._tries_max() or not helped:
+        if tries > self._tries_max() or not indirect:
             return slow_ms
         return min(slow_ms, max(RETRY_MIN_MS, RETRY_TRIPS * trip_ms))
 
     def _tries_max(self) -> int:
-        """How many tries without an answer make a doubt."""
+        """Returns the number of unanswered attempts after which a member is doubted."""
         return 2 + round(math.log10(len(self._state.member_ids)) / 2)
 
     def _next_members(self) -> list[Peer]:
@@ -173,18 +177,18 @@ class Prober:
         members = state.members
         if not members:
             return []
-        # This node is not among the members: the next one has its place there.
-        place = (state.member_index(state.me.node_id) or 0) % len(members)
-        chosen = {members[place].node_id: members[place]}
+        # `members` excludes this node, so our own index points at our successor on the ring.
+        index = (state.member_index(state.me.node_id) or 0) % len(members)
+        chosen = {members[index].node_id: members[index]}
         for _ in range(2 * state.settings.gossip_fanout):
             if len(chosen) == min(state.settings.gossip_fanout, len(members)):
                 break
-            other = self._next_in_turn() if len(members) < SMALL_CLUSTER else state.rng.choice(members)
+            other = self._next_round_robin() if len(members) < SMALL_CLUSTER else state.rng.choice(members)
             if other is not None:
                 chosen[other.node_id] = other
         return list(chosen.values())
 
-    def _next_in_turn(self) -> Peer | None:
+    def _next_round_robin(self) -> Peer | None:
         while self._round:
             peer = self._state.member(self._round.pop())
             if peer is not None:
@@ -193,26 +197,29 @@ class Prober:
         self._state.rng.shuffle(self._round)
         return self._state.member(self._round.pop()) if self._round else None
 
-    def probe(self, peer: Peer, *, helped: bool = False) -> None:
-        """Asks a member whether it is there; telling a suspect so, that it can defend itself."""
+    def probe(self, peer: Peer, *, indirect: bool = False) -> None:
+        """Sends a probe. If the member is PFAIL or FAIL the probe says so, which lets it refute that.
+
+        With `indirect`, a missing ack leads to indirect probes and then to a doubt.
+        """
         state = self._state
-        is_owed = peer.ping_sent_ms != 0
-        if not is_owed:
+        is_pending = peer.ping_sent_ms != 0
+        if not is_pending:
             peer.ping_sent_ms = state.now_ms
         is_first = peer.node_id not in self._waiting
-        wait = self._waiting.setdefault(peer.node_id, _Wait())
+        wait = self._waiting.setdefault(peer.node_id, _PendingProbe())
         message = self._message(peer)
         wait.sent_ms[message.number] = state.now_ms
         wait.tries += 1
-        wait.helped |= helped
-        wait.due_ms = state.now_ms + self._retry_ms(wait.tries, helped=wait.helped)
+        wait.indirect |= indirect
+        wait.due_ms = state.now_ms + self._retry_ms(wait.tries, indirect=wait.indirect)
         heapq.heappush(self._due, (wait.due_ms, peer.node_id))
-        if (is_first or not is_owed) and not peer.suspected:
-            heapq.heappush(self._owing, (peer.ping_sent_ms, peer.node_id))
+        if (is_first or not is_pending) and not peer.suspected:
+            heapq.heappush(self._unanswered, (peer.ping_sent_ms, peer.node_id))
         state.send(peer, message)
-        if self._datagrams.wants_try(peer):
+        if self._tcp_fallback.should_retry_udp(peer):
             attempt = self._message(peer)
-            self._datagrams.tried(peer, attempt.number)
+            self._tcp_fallback.retried_udp(peer, attempt.number)
             state.send(Address(peer.host, peer.bus_port), attempt)
 
     def _message(self, peer: Peer) -> Probe:
@@ -229,56 +236,58 @@ class Prober:
                 self.probe(peer)
 
     def restart_waiting(self) -> None:
-        """Our own loop was late: what has not been answered may lie unread. Every wait begins anew."""
+        """Restarts all probe timeouts after this node was stalled, since the acks may be unread in its
+        socket.
+        """
         now_ms = self._state.now_ms
         for node_id in self._waiting:
             peer = self._state.member(node_id)
             if peer is not None and not peer.suspected:
                 peer.ping_sent_ms = now_ms
-                heapq.heappush(self._owing, (now_ms, node_id))
+                heapq.heappush(self._unanswered, (now_ms, node_id))
         self._missed.clear()
         self._sample.clear()
         self._next_ms = min(self._next_ms, now_ms)
 
-    def _retry(self, node_id: str, wait: _Wait) -> None:
+    def _retry(self, node_id: str, wait: _PendingProbe) -> None:
         peer = self._state.member(node_id)
-        if peer is not None and not wait.asked_by_link:
-            wait.asked_by_link = True
-            self._ask_by_link(peer, wait)
+        if peer is not None and not wait.probed_by_link:
+            wait.probed_by_link = True
+            self._probe_by_link(peer, wait)
         if peer is None or peer.suspected or peer.failed:
-            # It will be probed again by and by; until then nobody waits for it.
+            # Stop retrying. The periodic probes will reach this member again.
             del self._waiting[node_id]
             self._missed.discard(node_id)
             return
         is_doubtful = wait.tries >= self._tries_max()
         self.probe(peer)
-        if wait.helped:
+        if wait.indirect:
             self._miss(peer)
-        if wait.helped and not is_doubtful:
-            self._ask_others(peer)
-        elif wait.helped:
+        if wait.indirect and not is_doubtful:
+            self._request_indirect_probes(peer)
+        elif wait.indirect:
             if not wait.doubted:
                 wait.doubted = True
                 self.doubts(peer)
             self.misses(peer)
 
     def _miss(self, peer: Peer) -> None:
-        """One that this node came upon by itself does not answer."""
+        """Records an unanswered probe. If several members are silent, checks whether we are partitioned."""
         state = self._state
         self._missed.add(peer.node_id)
         if len(self._missed) < min(MISSED_MIN, len(state.members)):
             return
-        if state.now_ms - self._asked_ms >= state.settings.node_timeout_ms:
-            self._asked_ms = state.now_ms
-            others = self._not_asked()
+        if state.now_ms - self._sampled_ms >= state.settings.node_timeout_ms:
+            self._sampled_ms = state.now_ms
+            others = self._unprobed_primaries()
             if len(others) > SAMPLE:
                 others = state.rng.sample(others, SAMPLE)
                 self._sample = [peer.node_id for peer in others]
-                self._sample_due_ms = state.now_ms + self._retry_ms(1, helped=True)
+                self._sample_due_ms = state.now_ms + self._retry_ms(1, indirect=True)
             self.probe_all(others)
 
-    def _not_asked(self) -> list[Peer]:
-        """The primaries whose answers say whether we are cut off."""
+    def _unprobed_primaries(self) -> list[Peer]:
+        """Returns the primaries that are neither being probed nor already PFAIL or FAIL."""
         state = self._state
         return [
             primary
@@ -289,21 +298,21 @@ class Prober:
     def _end_sample(self) -> None:
         silent = sum(node_id in self._waiting for node_id in self._sample)
         if silent > SILENT_SHARE * len(self._sample):
-            self.probe_all(self._not_asked())
+            self.probe_all(self._unprobed_primaries())
         self._sample.clear()
 
-    def _ask_by_link(self, peer: Peer, wait: _Wait) -> None:
+    def _probe_by_link(self, peer: Peer, wait: _PendingProbe) -> None:
         if peer.node_id not in self._state.by_link:
             message = self._message(peer)
             wait.sent_ms = {message.number: None} | wait.sent_ms
-            self._datagrams.sent_by_link(peer, message.number)
+            self._tcp_fallback.sent_by_link(peer, message.number)
             self._state.send(peer, message, reliable=True)
 
-    def _ask_others(self, peer: Peer) -> None:
+    def _request_indirect_probes(self, peer: Peer) -> None:
         state = self._state
         members = state.members
-        for place in state.rng.sample(range(len(members)), min(HELPERS + 1, len(members))):
-            helper = members[place]
+        for index in state.rng.sample(range(len(members)), min(HELPERS + 1, len(members))):
+            helper = members[index]
             if helper is not peer and helper.reachable:
                 state.send(helper, ProbeRequest(state.me.node_id, state.current_epoch, peer.node_id))
 
@@ -328,38 +337,37 @@ class Prober:
         wait = self._waiting.get(source.node_id)
         sent_ms = wait.sent_ms.get(message.number) if wait is not None else None
         if wait is not None and sent_ms is not None:
-            # Also when it comes after others were sent: else late answers would never be waited for.
+            # Also sample an ack that arrives after a retry, or the timeout would never adapt to slow acks.
             self._round_trip.sample(self._state.now_ms - sent_ms)
             if message.number == next(reversed(wait.sent_ms)) and not message.stale:
                 self.assented(source, sent_ms, message.doubted)
-        # A probe that was sent to another member's address is answered by whoever is there now. That one
-        # lives, but whether it is where it says is not known yet.
+        # A probe sent to another member's address is acked by the node that is there now. That node is alive,
+        # but this ack does not show that it is reachable at its own address.
         is_at_its_address = wait is None or message.number in wait.sent_ms
         if is_at_its_address:
             self._is_alive(source)
-        if self._datagrams.answered(source, message.number):
-            self.probe(source, helped=True)
+        if self._tcp_fallback.answered(source, message.number):
+            self.probe(source, indirect=True)
         self.answered(source, message)
         if not is_at_its_address:
             return
-        for asker_id in self._errands.pop(source.node_id, ()):
-            asker = self._state.member(asker_id)
-            if asker is not None:
-                vouch = IndirectAck(self._state.me.node_id, self._state.current_epoch, source.node_id)
-                self._state.send(asker, vouch)
+        for requester_id in self._indirect_requests.pop(source.node_id, ()):
+            requester = self._state.member(requester_id)
+            if requester is not None:
+                indirect_ack = IndirectAck(self._state.me.node_id, self._state.current_epoch, source.node_id)
+                self._state.send(requester, indirect_ack)
 
     def forget(self, node_id: str) -> None:
-        """A member is one no more."""
-        self._datagrams.forget(node_id)
+        """Drops the TCP fallback state of a member that has been removed."""
+        self._tcp_fallback.forget(node_id)
 
-    def excuse(self, peer: Peer) -> None:
-        """What a member has not answered until now it owes no more: it is asked again as if for the first
-        time."""
+    def reset_timeout(self, peer: Peer) -> None:
+        """Disregards a member's unanswered probes, so that its timeout and attempt count start over."""
         peer.ping_sent_ms = 0
         wait = self._waiting.get(peer.node_id)
         if wait is not None:
             wait.tries = 0
-            wait.asked_by_link = wait.doubted = False
+            wait.probed_by_link = wait.doubted = False
 
     def _is_alive(self, peer: Peer) -> None:
         peer.ping_sent_ms = 0
@@ -373,24 +381,24 @@ class Prober:
         if target is None or target is source:
             return
         now_ms = self._state.now_ms
-        if len(self._errands) >= ERRANDS_MAX:
-            self._errands = {
-                target_id: askers
-                for target_id, askers in self._errands.items()
-                if any(until_ms > now_ms for until_ms in askers.values())
+        if len(self._indirect_requests) >= INDIRECT_TARGETS_MAX:
+            self._indirect_requests = {
+                target_id: requesters
+                for target_id, requesters in self._indirect_requests.items()
+                if any(until_ms > now_ms for until_ms in requesters.values())
             }
-        askers = self._errands.get(target.node_id, {})
-        if len(self._errands) < ERRANDS_MAX and len(askers) < ASKERS_MAX:
-            askers[source.node_id] = now_ms + self._state.settings.node_timeout_ms
-            self._errands[target.node_id] = askers
+        requesters = self._indirect_requests.get(target.node_id, {})
+        if len(self._indirect_requests) < INDIRECT_TARGETS_MAX and len(requesters) < REQUESTERS_MAX:
+            requesters[source.node_id] = now_ms + self._state.settings.node_timeout_ms
+            self._indirect_requests[target.node_id] = requesters
             self.probe(target)
 
-    def receive_vouch(self, source: Peer, message: IndirectAck) -> None:
+    def receive_indirect_ack(self, source: Peer, message: IndirectAck) -> None:
         peer = self._state.member(message.target_id)
         if peer is not None and peer is not source and peer.node_id in self._waiting:
             self._is_alive(peer)
 
 
 def accusation(peer: Peer) -> int:
-    """The incarnation at which we hold a member for PFAIL or FAIL; 0 when we do not."""
+    """Returns the incarnation at which this node considers a member PFAIL or FAIL, or 0 if it does not."""
     return peer.incarnation if peer.suspected or peer.fail_holds() else 0

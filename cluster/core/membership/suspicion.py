@@ -1,23 +1,22 @@
-"""From silence to FAIL.
+"""Marks silent members as PFAIL and then FAIL, and lets a live member refute both, as in SWIM.
 
-PFAIL is one node's opinion: a member has not answered for node-timeout. A few unanswered tries make a node
-doubt a member, and tell everyone of the doubt; the primaries that own slots then look for themselves, so that
-their own node-timeout runs at the same time as the first one's. Those that come to PFAIL vote, and exchange
-what they know of the votes (votes.py), each period with k others of them, for as long as there is news, and
-ever more rarely after that. Who holds a member for PFAIL itself and knows the votes of a majority of the
-primaries that own slots holds it for FAIL, and the news goes out with its voters.
+PFAIL is one node's opinion that a member has not answered for the node timeout. Earlier, after a few
+unanswered probes, a node gossips a *doubt*. The primaries that own slots (the voters) then probe the member
+themselves, so that their timeouts run in parallel. A voter that reaches PFAIL files a failure report
+(failure_reports.py). In each period it sends all the reports it knows to k other voters, and it backs off
+while there is nothing new. A node that considers the member PFAIL and has reports from a majority of the
+voters marks it FAIL, and gossips that together with the voters.
 
-What can go wrong: the member lives, and was only slow or cut off from some. It is told first (each probe to a
-suspect carries the accusation) and answers with a higher incarnation, which voids every vote and every FAIL
-against the lower one, at every node, in whatever order things arrive. FAIL is therefore never taken back by
-anyone but its subject. Votes that nobody takes back end after twice node-timeout; those who still mean it say
-so again in the next round.
+The member may be alive, and only slow or partly partitioned. Every probe to a suspect carries the accusation,
+and the suspect answers with a higher incarnation. That voids all reports and any FAIL against the lower
+incarnation, on every node and in any order of arrival. So only the member itself can revoke a FAIL. Reports
+expire after twice the node timeout, and voters that still suspect the member renew theirs in the next round.
 
-A node whose own loop was late has no opinion: what it did not hear may lie unread in its socket.
+A node whose own event loop was stalled restarts its timeouts, because acks may be unread in its socket.
 
-Lists of members that differ (a join is under way, a member was forgotten by some) make bitmaps unreadable to
-each other. Of such ballots the sender's own vote counts, and no more: what others have voted comes from
-themselves or from somebody with the same list. It takes longer, but waits for no list to become equal.
+Nodes with different member lists, during a join or FORGET, cannot read each other's bitmaps of voters. Only
+the sender's own report then counts. The other reports must come from their authors or from a node with the
+same list. This is slower, but does not wait for the lists to converge.
 """
 
 from __future__ import annotations
@@ -29,7 +28,7 @@ from starling.cluster.core.effects import ClusterEvent, ServingChanged
 from starling.cluster.core.gossip.dissemination import Gossip
 from starling.cluster.core.gossip.view_hash import digest
 from starling.cluster.core.membership.announce import Announcer
-from starling.cluster.core.membership.failure_reports import Votes, bits
+from starling.cluster.core.membership.failure_reports import ReportTable, bits
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import State
 from starling.protocol.gossip.messages import (
@@ -41,61 +40,67 @@ from starling.protocol.gossip.messages import (
     SuspectFact,
 )
 
-VOTE_PERIOD_MS = 50
+REPORT_PERIOD_MS = 50
 GATHER_MS = 20
-"""How long a vote waits for others, to travel with them."""
-LOOKS_MAX = 16
-LOOKS_PERIOD_MS = 1000
-"""Whether a member that defends itself is there for us too, a probe of our own shows. When half of a cluster
-comes back at once it is left to the probes of each period: a node would send as many as there are members."""
+"""How long a new failure report waits, so that others can share its message."""
+RECHECKS_MAX = 16
+RECHECK_PERIOD_MS = 1000
+"""At most RECHECKS_MAX members per period are probed right after they refute a suspicion.
+
+The rest is left to the periodic probes. Otherwise a node would probe half of the cluster at once when a
+partition heals.
+"""
 VOTERS_NAMED = 16
-"""So many of those who voted for a FAIL are named in its event: there may be thousands, of each."""
+"""A FAIL event names at most this many voters, since a large cluster has thousands."""
 
 
 class Suspicion:
-    """`probe(peer)` asks a member directly, and `excuse(peer)` no longer awaits its answers; `silent(ms)` are
-    the members that have owed one so long, and `silent_ms(ms)` says when the next one will have."""
+    """Maintains the PFAIL and FAIL flags of all members, and exchanges failure reports."""
 
     def __init__(self, state: State, gossip: Gossip, announcer: Announcer) -> None:
         self._state = state
         self._gossip = gossip
         self._announcer = announcer
-        self._votes = Votes()
+        self._reports = ReportTable()
         self._next_ms: int | None = None
-        self._wait_ms = VOTE_PERIOD_MS
+        self._wait_ms = REPORT_PERIOD_MS
         self._returning: dict[str, Peer] = {}
-        self._roster: tuple[str, ...] = ()
+        self._member_ids: tuple[str, ...] = ()
         self._members_hash = 0
         self._is_voter = False
-        self._looks = 0
-        self._looks_since_ms = state.now_ms
+        self._rechecks = 0
+        self._rechecks_since_ms = state.now_ms
         self._primaries: tuple[tuple[str, ...], tuple[str, ...], int] = ((), (), 0)
         self.probe: Callable[[Peer], None] = lambda _: None
-        self.excuse: Callable[[Peer], None] = lambda _: None
+        self.reset_timeout: Callable[[Peer], None] = lambda _: None
         self.silent: Callable[[int], list[Peer]] = lambda _: []
         self.silent_ms: Callable[[int], int | None] = lambda _: None
 
     def failure_reports(self, node_id: str) -> int:
-        """CLUSTER COUNT-FAILURE-REPORTS: how many others' votes stand against a member."""
+        """Returns the number of other voters that report a member, for CLUSTER COUNT-FAILURE-REPORTS."""
         self._end_old_rounds()
         peer = self._state.peers.get(node_id)
-        return 0 if peer is None else (self._voters(peer) & ~self._votes.own).bit_count()
+        return 0 if peer is None else (self._voters(peer) & ~self._reports.own).bit_count()
 
     def voters_of(self, peer: Peer) -> list[str]:
-        """Who voted for a member's FAIL; nobody when the list of members has changed since."""
-        self._follow_roster()
+        """Returns the voters behind a member's FAIL, or an empty list if the member list has changed
+        since.
+        """
+        self._sync_member_list()
         return list(self._names(peer.failed_voters, peer.failed_members_hash))
 
-    def _names(self, voters: int, roster_hash: int) -> Iterator[str]:
-        """The ids of these voters; of nobody where they were counted by another list of members."""
-        if roster_hash == self._members_hash:
-            yield from (self._roster[place] for place in bits(voters) if place < len(self._roster))
+    def _names(self, voters: int, members_hash: int) -> Iterator[str]:
+        """Yields the ids in a bitmap of voters, or nothing if the bitmap refers to a different member
+        list.
+        """
+        if members_hash == self._members_hash:
+            yield from (self._member_ids[index] for index in bits(voters) if index < len(self._member_ids))
 
     def forget(self, node_id: str) -> None:
-        self._votes.close(node_id)
+        self._reports.close(node_id)
         self._returning.pop(node_id, None)
 
-    # time
+    # Timers
 
     def deadline_ms(self) -> int | None:
         timeout_ms = self._state.settings.node_timeout_ms
@@ -114,26 +119,26 @@ class Suspicion:
             self._exchange()
 
     def _report_after_promotion(self) -> None:
-        """Reports the members that we began to suspect while our opinion did not count."""
+        """When this node becomes a voter, files failure reports for the members that it already suspects."""
         was_voter, self._is_voter = self._is_voter, bool(self._state.me.owned)
         if self._is_voter and not was_voter:
             for peer in [each for each in self._state.failing.values() if each.suspected]:
                 self._report(peer)
 
     def doubt(self, peer: Peer) -> None:
-        """A member has not answered several tries: others should look as well."""
+        """Gossips that a member has missed several probes, so that the voters probe it too."""
         if not peer.failed:
             self._gossip.spread(SuspectFact(peer.node_id, peer.incarnation))
 
-    def merge_doubt(self, fact: SuspectFact) -> bool:
-        """Looks, if our vote counts; whether it is to be passed on."""
+    def merge_suspicion(self, fact: SuspectFact) -> bool:
+        """Probes a doubted member if this node is a voter. Returns whether the doubt should be relayed."""
         peer = self._state.member(fact.node_id)
         if peer is None or fact.incarnation < peer.incarnation or peer.fail_holds():
             return False
-        self._look(peer)
+        self._check(peer)
         return True
 
-    def _look(self, peer: Peer) -> None:
+    def _check(self, peer: Peer) -> None:
         if self._state.me.owned and not peer.suspected and not peer.ping_sent_ms:
             self.probe(peer)
 
@@ -150,18 +155,20 @@ class Suspicion:
 
     def _report(self, peer: Peer) -> None:
         if self._state.me.owned and not peer.fail_holds():
-            self._follow_roster()
-            self._votes.cast(peer.node_id, peer.incarnation, self._state.now_ms)
+            self._sync_member_list()
+            self._reports.cast(peer.node_id, peer.incarnation, self._state.now_ms)
             self._has_news()
         self._count(peer)
 
     def is_alive(self, peer: Peer) -> None:
-        """A member has answered us, or someone whom we asked."""
+        """Clears PFAIL and withdraws our failure report after a member has acked a direct or indirect
+        probe.
+        """
         if peer.suspected:
-            self._trust(peer)
-            self._votes.withdraw(peer.node_id)
+            self._clear_pfail(peer)
+            self._reports.withdraw(peer.node_id)
 
-    def _trust(self, peer: Peer) -> None:
+    def _clear_pfail(self, peer: Peer) -> None:
         peer.suspected = False
         self._state.failure_flags_changed(peer)
         self._state.emit(
@@ -169,65 +176,68 @@ class Suspicion:
         )
         self._state.emit(ServingChanged())
 
-    # votes
+    # Failure reports
 
     def _has_news(self) -> None:
-        self._wait_ms = VOTE_PERIOD_MS
+        self._wait_ms = REPORT_PERIOD_MS
         soon_ms = self._state.now_ms + GATHER_MS
         self._next_ms = soon_ms if self._next_ms is None else min(self._next_ms, soon_ms)
 
-    def _follow_roster(self) -> None:
+    def _sync_member_list(self) -> None:
         state = self._state
-        if self._roster is state.member_ids:
+        if self._member_ids is state.member_ids:
             return
-        place = state.member_index(state.me.node_id)
-        self._votes.renumber(self._roster, state.member_ids, 0 if place is None else 1 << place)
-        self._roster = state.member_ids
+        index = state.member_index(state.me.node_id)
+        self._reports.renumber(self._member_ids, state.member_ids, 0 if index is None else 1 << index)
+        self._member_ids = state.member_ids
         self._members_hash = digest("".join(state.member_ids))
 
     def _primaries_bitmap(self) -> int:
-        """Those whose votes count."""
+        """Returns the bitmap of the voters: the members that own slots."""
         ids = self._state.primary_ids
-        before, roster, bitmap = self._primaries
-        if roster is not self._roster:
+        before, member_ids, bitmap = self._primaries
+        if member_ids is not self._member_ids:
             before, bitmap = (), 0
         if before is not ids:
             for node_id in set(before) ^ set(ids):
-                place = self._state.member_index(node_id)
-                bitmap ^= 1 << place if place is not None else 0
-            self._primaries = (ids, self._roster, bitmap)
+                index = self._state.member_index(node_id)
+                bitmap ^= 1 << index if index is not None else 0
+            self._primaries = (ids, self._member_ids, bitmap)
         return bitmap
 
     def _voters(self, peer: Peer) -> int:
-        self._follow_roster()
-        return self._votes.voters(peer.node_id, peer.incarnation) & self._primaries_bitmap()
+        self._sync_member_list()
+        return self._reports.voters(peer.node_id, peer.incarnation) & self._primaries_bitmap()
 
     def _end_old_rounds(self) -> None:
         now_ms = self._state.now_ms
-        if self._votes.expire(now_ms - 2 * self._state.settings.node_timeout_ms + 1, now_ms) and self._votes:
+        if (
+            self._reports.expire(now_ms - 2 * self._state.settings.node_timeout_ms + 1, now_ms)
+            and self._reports
+        ):
             self._has_news()
 
     def _exchange(self) -> None:
-        """Tells k of the voters what we know of the votes."""
+        """Sends all known failure reports to cluster-gossip-fanout random voters."""
         state = self._state
-        self._follow_roster()
+        self._sync_member_list()
         self._end_old_rounds()
         self._next_ms = None
-        cuts = self._votes.cuts(state.now_ms) if state.me.owned else ()
-        if not self._votes:
+        groups = self._reports.groups(state.now_ms) if state.me.owned else ()
+        if not self._reports:
             return
         self._next_ms = state.now_ms + self._wait_ms
-        self._wait_ms = min(2 * self._wait_ms, max(VOTE_PERIOD_MS, state.settings.node_timeout_ms // 2))
-        place = state.member_index(state.me.node_id) or 0
-        message = FailureReports(state.me.node_id, state.current_epoch, self._members_hash, place, cuts)
-        for peer in self._some_voters() if cuts else []:
+        self._wait_ms = min(2 * self._wait_ms, max(REPORT_PERIOD_MS, state.settings.node_timeout_ms // 2))
+        index = state.member_index(state.me.node_id) or 0
+        message = FailureReports(state.me.node_id, state.current_epoch, self._members_hash, index, groups)
+        for peer in self._some_voters() if groups else []:
             state.send(peer, message)
 
     def _some_voters(self) -> list[Peer]:
         state = self._state
         chosen: dict[str, Peer] = {}
         count = state.settings.gossip_fanout
-        # Drawn by chance, not listed: there may be thousands.
+        # Draw at random instead of filtering the list, which may have thousands of entries.
         for _ in range(4 * count):
             node_id = state.rng.choice(state.primary_ids)
             if node_id not in chosen and node_id not in state.failing and node_id != state.me.node_id:
@@ -237,30 +247,32 @@ class Suspicion:
         return list(chosen.values())
 
     def _readable(self, source: Peer, message: FailureReports, voters: int) -> int:
-        """The votes that we understand, as bits of our own list."""
+        """Translates a received bitmap to our member list. If the lists differ, only the sender's bit is
+        kept.
+        """
         if message.member_list_hash == self._members_hash:
-            return voters & ((1 << len(self._roster)) - 1)
-        place = self._state.member_index(source.node_id)
-        return 1 << place if place is not None and voters >> message.sender_index & 1 else 0
+            return voters & ((1 << len(self._member_ids)) - 1)
+        index = self._state.member_index(source.node_id)
+        return 1 << index if index is not None and voters >> message.sender_index & 1 else 0
 
-    def receive_ballots(self, source: Peer, message: FailureReports) -> None:
-        """Takes others' votes; looks at those suspects that we have no opinion of."""
+    def receive_reports(self, source: Peer, message: FailureReports) -> None:
+        """Merges received failure reports, and probes the suspects that this node is not probing yet."""
         state = self._state
-        self._follow_roster()
+        self._sync_member_list()
         self._end_old_rounds()
-        for cut in message.groups:
-            voters = self._readable(source, message, cut.voters)
-            for ballot in cut.reports:
-                if ballot.node_id == state.me.node_id:
-                    self.refute(ballot.incarnation)
+        for group in message.groups:
+            voters = self._readable(source, message, group.voters)
+            for report in group.reports:
+                if report.node_id == state.me.node_id:
+                    self.refute(report.incarnation)
                     continue
-                peer = state.member(ballot.node_id)
-                if peer is None or ballot.incarnation < peer.incarnation or peer.fail_holds():
+                peer = state.member(report.node_id)
+                if peer is None or report.incarnation < peer.incarnation or peer.fail_holds():
                     continue
-                if ballot.age_ms < 2 * state.settings.node_timeout_ms and ballot.incarnation < COUNTER_MAX:
-                    if voters and self._votes.merge(ballot.node_id, ballot, voters, state.now_ms):
+                if report.age_ms < 2 * state.settings.node_timeout_ms and report.incarnation < COUNTER_MAX:
+                    if voters and self._reports.merge(report.node_id, report, voters, state.now_ms):
                         self._has_news()
-                    self._look(peer)
+                    self._check(peer)
                     self._count(peer)
 
     def _count(self, peer: Peer) -> None:
@@ -276,10 +288,11 @@ class Suspicion:
 
     # FAIL
 
-    def _fail(self, peer: Peer, fact: FailFact, why: str) -> None:
-        # A new list of members is not followed for this, which costs as much as it is long: others name them.
+    def _fail(self, peer: Peer, fact: FailFact, reason: str) -> None:
+        # Do not renumber for a changed member list here, which costs O(members). The event then names no
+        # voters, but the events of other nodes do.
         voters = tuple(islice(self._names(fact.voters, fact.member_list_hash), VOTERS_NAMED))
-        self._state.emit(ClusterEvent("notice", why, "fail", peer.node_id, voters=voters))
+        self._state.emit(ClusterEvent("notice", reason, "fail", peer.node_id, voters=voters))
         peer.failed = True
         peer.reachable = False
         peer.failed_since_ms = self._state.now_ms
@@ -288,13 +301,15 @@ class Suspicion:
         peer.failed_members_hash = fact.member_list_hash
         peer.failed_voters = fact.voters
         self._state.failure_flags_changed(peer)
-        self._votes.close(peer.node_id)
+        self._reports.close(peer.node_id)
         self._state.rehash(peer)
         self._state.save()
         self._state.emit(ServingChanged())
 
     def merge_fail(self, fact: FailFact, source: Peer) -> bool:
-        """Takes a majority's verdict; whether it was news. Against ourselves: refuted."""
+        """Merges a FAIL that a majority has voted for, and returns whether it was new. One about us is
+        refuted.
+        """
         if not fact.primary_count // 2 < fact.voters.bit_count() <= fact.primary_count:
             return False
         if fact.node_id == self._state.me.node_id:
@@ -307,60 +322,67 @@ class Suspicion:
         return True
 
     def refute(self, incarnation: int) -> None:
-        """We are held for dead at this incarnation: a higher one shows that we are not."""
+        """Refutes a suspicion or FAIL of this node at `incarnation` by announcing a higher incarnation."""
         if self._state.me.incarnation <= incarnation < COUNTER_MAX:
             self._announcer.member(above=incarnation)
 
     def answer_accuser(self, accuser: Peer, incarnation: int) -> None:
-        """Refutes to the accuser's face: no rumor of ours may reach it, if its side and ours are FAIL to each
-        other."""
-        self.refute(incarnation)
-        self.show(accuser)
+        """Refutes an accusation and replies directly to the accuser.
 
-    def show(self, peer: Peer) -> None:
-        """Tells a member, and by it everyone to whom that is news, that this node is there, and where."""
+        Our rumors may not reach the accuser if the two sides of a partition have marked each other FAIL.
+        """
+        self.refute(incarnation)
+        self.send_member_fact(accuser)
+
+    def send_member_fact(self, peer: Peer) -> None:
+        """Sends this node's member fact directly to a member, which gossips it if it is new."""
         state = self._state
         rumor = Rumor(state.me.member_fact())
         state.answer(peer, Rumors(state.me.node_id, state.current_epoch, 0, (rumor,)))
 
     def came_back(self, peer: Peer) -> None:
-        """A member has shown a higher incarnation: what was held against it is void."""
-        self._votes.close(peer.node_id)
-        # Suspected by us or only heard of as FAIL. A wait that went on would be past the tries at which the
-        # member is asked by a link, and others are asked whether it answers them.
-        self.excuse(peer)
+        """Clears the suspicion and failure reports against a member that has announced a higher
+        incarnation.
+        """
+        self._reports.close(peer.node_id)
+        # Restart the probe attempts, whether we suspected the member or only learned of its FAIL. The old
+        # attempt count would be past the point at which TCP and indirect probes are tried.
+        self.reset_timeout(peer)
         if peer.failing:
             peer.reachable = True
         if peer.suspected and not peer.fail_holds():
-            self._trust(peer)
-            self._look_again(peer)
+            self._clear_pfail(peer)
+            self._recheck(peer)
         if peer.failed:
             self._returning[peer.node_id] = peer
             self.clear_if_back(peer)
 
-    def _look_again(self, peer: Peer) -> None:
+    def _recheck(self, peer: Peer) -> None:
         now_ms = self._state.now_ms
-        if now_ms - self._looks_since_ms >= LOOKS_PERIOD_MS:
-            self._looks, self._looks_since_ms = 0, now_ms
-        self._looks += 1
-        if self._looks <= LOOKS_MAX:
+        if now_ms - self._rechecks_since_ms >= RECHECK_PERIOD_MS:
+            self._rechecks, self._rechecks_since_ms = 0, now_ms
+        self._rechecks += 1
+        if self._rechecks <= RECHECKS_MAX:
             self.probe(peer)
 
     def clear_if_back(self, peer: Peer) -> None:
-        """Ends FAIL as Redis does: at once for a node without slots, else only when nobody has taken them for
-        long."""
+        """Clears a refuted FAIL as Redis does.
+
+        A node without slots is cleared at once. A slot owner is cleared only after twice the node timeout,
+        which gives its replicas time to take over.
+        """
         if peer.fail_holds():
             self._returning.pop(peer.node_id, None)
             return
         if peer.owned:
             if self._state.now_ms - peer.failed_since_ms < 2 * self._state.settings.node_timeout_ms:
                 return
-            why = "is reachable again and nobody is serving its slots after some time"
+            reason = "is reachable again and nobody is serving its slots after some time"
         else:
-            why = (
+            reason = (
                 "replica is reachable again" if peer.is_replica else "master without slots is reachable again"
             )
-        text = f"Clear FAIL state for node {peer.node_id}: {why}."
+        text = f"Clear FAIL state for node {peer.node_id}: {reason}."
         self._state.emit(ClusterEvent("notice", text, "fail-cleared", peer.node_id))
         peer.failed = False
         peer.failed_voters = 0

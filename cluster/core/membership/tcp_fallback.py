@@ -1,12 +1,12 @@
-"""Whom datagrams reach, and who is written to by a TCP link instead.
+"""Falls back from UDP to TCP for members that datagrams do not reach.
 
-Small messages are datagrams, which cost least. Where a firewall lets only TCP pass, members would meet,
-exchange their views, and then take each other for dead. So a member that does not answer a probe at once is
-sent one by a link as well. What it answers goes back by a link, and tells that it lives. If that happens
-several times in a row, and not one datagram is answered between, all that is for it goes by links after that.
+Small messages are sent as UDP datagrams, which are cheapest. Behind a firewall that allows only TCP, nodes
+would complete their handshake and then mark each other as failed. A member that misses a probe is therefore
+also probed over a TCP link, and it answers over TCP. After LOST_MAX probes in a row are answered only over
+TCP, all messages to that member use TCP.
 
-One lost datagram in ten makes this happen to a member by chance once in days; it costs some links, and ends
-when one of the datagrams that are tried now and then is answered.
+At 10% packet loss this happens to a member by chance once in several days. It costs a few connections, and
+ends when one of the periodic UDP retries is answered.
 """
 
 from __future__ import annotations
@@ -18,8 +18,8 @@ LOST_MAX = 3
 TRY_PERIOD_MS = 30_000
 
 
-class Datagrams:
-    """Keeps `State.by_link`, from the answers to numbered probes."""
+class TcpFallback:
+    """Maintains `State.by_link`, the members reached over TCP, from the acks of numbered probes."""
 
     def __init__(self, state: State) -> None:
         self._state = state
@@ -29,21 +29,23 @@ class Datagrams:
         self._tries: dict[str, int] = {}
 
     def sent_by_link(self, peer: Peer, number: int) -> None:
-        """A probe has gone by a link, beside one that went as a datagram."""
+        """Records that a probe was sent over TCP after a UDP probe went unanswered."""
         self._by_link[peer.node_id] = number
 
-    def wants_try(self, peer: Peer) -> bool:
-        """Whether it is time to see if a datagram reaches one that gets none."""
+    def should_retry_udp(self, peer: Peer) -> bool:
+        """Returns whether it is time to retry UDP for a member that is reached over TCP."""
         tried_ms = self._tried_ms.get(peer.node_id)
         return tried_ms is not None and self._state.now_ms - tried_ms >= TRY_PERIOD_MS
 
-    def tried(self, peer: Peer, number: int) -> None:
-        """A probe has gone as a datagram to one that gets none."""
+    def retried_udp(self, peer: Peer, number: int) -> None:
+        """Records a UDP probe sent to a member that is reached over TCP."""
         self._tried_ms[peer.node_id] = self._state.now_ms
         self._tries[peer.node_id] = number
 
     def answered(self, peer: Peer, number: int) -> bool:
-        """A probe was answered; whether it is to be seen at once if that was by chance by a link only."""
+        """Handles an ack. Returns True if only TCP was answered and another probe should check UDP right
+        away.
+        """
         node_id = peer.node_id
         if node_id in self._state.by_link:
             if self._tries.get(node_id) == number:
@@ -61,7 +63,7 @@ class Datagrams:
             self._state.trace(
                 "warning",
                 f"Node {node_id} at {peer.host} answers at cluster bus port {peer.bus_port} by TCP, not by "
-                "UDP: what is for nodes like it goes by TCP. Let UDP pass at the bus ports: it costs less.",
+                "UDP. Falling back to TCP for such nodes. Allow UDP on the bus ports to reduce overhead.",
             )
         self._state.by_link.add(node_id)
         self._tried_ms[node_id] = self._state.now_ms
@@ -69,5 +71,5 @@ class Datagrams:
 
     def forget(self, node_id: str) -> None:
         self._state.by_link.discard(node_id)
-        for kept in (self._by_link, self._lost, self._tried_ms, self._tries):
-            kept.pop(node_id, None)
+        for table in (self._by_link, self._lost, self._tried_ms, self._tries):
+            table.pop(node_id, None)

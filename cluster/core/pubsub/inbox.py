@@ -18,14 +18,16 @@ from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import Publication, Published, ShardBatch
 
 GAP_MS = 3_000
-"""The wait for messages that nobody is known to retransmit: those from before our start, and those of release
-41037ec. Otherwise the wait is the node timeout, because a paused node may still hold them."""
+"""How long to wait for missing messages that no sender is known to retransmit: those from before our start,
+and those relayed by release 41037ec. For others the wait is the node timeout, because a paused node may still
+hold them.
+"""
 
 LATE_MS = 100
-"""A wait that ends this much late starts again: this node was paused, and the messages may be in a socket."""
+"""A wait that expires this late starts over: this node was paused, and the messages may be in its socket."""
 
 HELD_BYTES_MIN = 3 * WINDOW_BYTES
-"""Retransmission alone can put this much behind a gap, however low cluster-link-sendbuf-limit is."""
+"""The lowest limit on held bytes. Retransmission alone can queue this much behind a gap."""
 
 
 class _Item(NamedTuple):
@@ -36,7 +38,7 @@ class _Item(NamedTuple):
 
 @dataclass(slots=True)
 class _Stream:
-    """One sequence of one publisher. `fragments` are the parts so far of a large message."""
+    """One publisher's PUBLISH or SPUBLISH sequence. `fragments` holds a partly received large message."""
 
     life: int
     sharded: bool
@@ -56,7 +58,9 @@ class Inbox:
         self._waiting: dict[tuple[str, bool], _Stream] = {}
 
     def take(self, source: Peer, message: Published) -> None:
-        """Delivers what is next in order and holds the rest."""
+        """Delivers the messages that are next in their publisher's order, and holds those that follow a
+        gap.
+        """
         settings = self._state.settings
         key = message.origin, isinstance(message, ShardBatch)
         stream = self._streams.get(key)

@@ -35,7 +35,7 @@ class Frame:
 
 
 class Outbox:
-    """Methods return the frames to send now; the caller sends them."""
+    """The send window and backlog for one member. Methods return the frames that the caller must send now."""
 
     def __init__(self, first_number: int) -> None:
         self.next_number = first_number
@@ -45,12 +45,12 @@ class Outbox:
         self.timeouts = 0
         """Consecutive timeouts without an acknowledgement."""
         self.progress_ms = 0
-        """When the oldest frame became the oldest."""
+        """When the oldest frame in flight became the oldest. Its timeout counts from then at the earliest."""
         self._in_flight_bytes = 0
         self._timed_out_ms = 0
 
     def add(self, message: Published) -> None:
-        """Queues a message that has `next_number`."""
+        """Appends a message to the backlog. The caller has numbered it with `next_number`."""
         self.next_number += 1
         frame = Frame(message, FRAME_OVERHEAD_BYTES + sum(map(memory_bytes, message.publications)))
         self.backlog.append(frame)
@@ -70,14 +70,16 @@ class Outbox:
             frames.append(frame)
         return frames
 
-    def acknowledge(self, now_ms: int, receipt: PublishAck) -> list[Frame]:
-        """Removes the acknowledged frames. Returns earlier ones: a link keeps order, so they are lost."""
+    def acknowledge(self, now_ms: int, ack: PublishAck) -> list[Frame]:
+        """Removes the acknowledged frames, and returns earlier ones to resend: TCP keeps order, so they were
+        lost.
+        """
         self.timeouts = 0
         lost = []
         for position, (number, frame) in enumerate(list(self.in_flight.items())):
-            if number > receipt.last:
+            if number > ack.last:
                 break
-            if number >= receipt.first:
+            if number >= ack.first:
                 del self.in_flight[number]
                 self._in_flight_bytes -= frame.size
                 if position == 0:
@@ -93,8 +95,11 @@ class Outbox:
         return max(oldest.sent_ms, self.progress_ms) + backoff_ms + oldest.size // SLOWEST_BYTES_PER_MS
 
     def time_out(self, now_ms: int) -> list[Frame]:
-        """Retransmits only the oldest frame, because the member may just be slow. If it acknowledged that one
-        after the previous timeout but not the others, the link has lost those too."""
+        """Returns the frames to resend after a timeout.
+
+        Usually that is only the oldest frame, because the member may just be slow. If the member acked the
+        frame resent at the previous timeout but not the others, those were lost too, and all are resent.
+        """
         frames = list(self.in_flight.values())
         if frames[0].sent_ms >= self._timed_out_ms:
             del frames[1:]

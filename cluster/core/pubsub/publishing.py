@@ -36,7 +36,7 @@ from starling.protocol.gossip.codec import FRAME_BYTES_MAX, PUBLICATIONS_MAX
 DIRECT_NODES_MAX = 10
 """Clusters up to this size use no relays."""
 
-RECEIPT_MS = 20
+ACK_DELAY_MS = 20
 """How long an acknowledgement waits for more frames to cover."""
 
 WAIT_MIN_MS = 300
@@ -47,7 +47,7 @@ TIMEOUTS_BEFORE_BYPASS = 2
 LOG_PERIOD_MS = 5000
 
 FRAME_BYTES = 64 << 10
-"""A frame of several messages ends at this size."""
+"""A frame that batches several messages holds at most this many payload bytes."""
 
 MESSAGE_BYTES_MAX = FRAME_BYTES_MAX - FRAME_BYTES
 """Larger messages are sent in fragments, which release 41037ec cannot receive."""
@@ -57,8 +57,11 @@ FRAGMENT_BYTES = 1 << 20
 
 @dataclass(slots=True)
 class _Receiver:
-    """A member that we send to. `dropped` has, by publisher, the life and the number up to which messages for
-    it were dropped. `last_dropped` identifies the last of those, so that a fragmented one counts once."""
+    """The sending state for one member.
+
+    `dropped` maps each publisher to the (life, number) up to which its messages for this member were dropped.
+    `last_dropped` identifies the last dropped message, so that a fragmented one is counted once.
+    """
 
     outbox: Outbox
     dropped: dict[str, tuple[int, int]] = field(default_factory=dict)
@@ -75,18 +78,22 @@ class Publishing:
         self._inbox = Inbox(state)
         self._life = 0
         self._next = {False: 1, True: 1}
-        """By whether it is the sequence of SPUBLISH; so is `_written`."""
+        """The next sequence number for PUBLISH (key False) and SPUBLISH (key True). `_written` has the same
+        keys.
+        """
         self._written: dict[bool, list[bus.Publication]] = {}
         self._receivers: dict[str, _Receiver] = {}
         self._waiting: dict[str, Outbox] = {}
         self._runs: dict[str, tuple[int, int]] = {}
-        self._receipts_due: dict[str, int] = {}
+        self._acks_due: dict[str, int] = {}
         self._next_log_ms = 0
 
-    # our clients' messages
+    # Messages from our own clients
 
-    def publish(self, order: Publish) -> None:
-        self._written.setdefault(order.sharded, []).append(bus.Publication(order.channel, order.message))
+    def publish(self, command: Publish) -> None:
+        self._written.setdefault(command.sharded, []).append(
+            bus.Publication(command.channel, command.message)
+        )
 
     def flush(self) -> int | None:
         """Sends what was published in this loop iteration. Returns when tick() is due, if that changed."""
@@ -94,7 +101,7 @@ class Publishing:
             return None
         written, self._written = self._written, {}
         state, me = self._state, self._state.me.node_id
-        # Every run of the process has incarnations of its own.
+        # A `life` identifies one run of the process. An incarnation works, because restarts never reuse one.
         self._life = self._life or state.me.incarnation
         for sharded, publications in written.items():
             direct_ids = self._direct_ids(sharded=sharded)
@@ -112,7 +119,7 @@ class Publishing:
         return self.deadline_ms()
 
     def _direct_ids(self, *, sharded: bool) -> list[str] | None:
-        """All receivers of our own messages, or None where they are reached through relays."""
+        """Returns the ids of all direct receivers of our own messages, or None if relays are used."""
         state = self._state
         ids: Iterable[str] = state.member_ids
         if sharded:
@@ -122,7 +129,7 @@ class Publishing:
             return None
         return [node_id for node_id in ids if state.member(node_id) is not None]
 
-    # sending
+    # Sending
 
     def _relay(self, message: bus.Published, duty: Arc) -> None:
         """Splits a range of members among relays."""
@@ -207,7 +214,9 @@ class Publishing:
                 self._state.send(peer, message, reliable=True)
 
     def _floor(self, node_id: str, message: bus.Published) -> int:
-        """The number below which the receiver need not wait for this publisher's messages."""
+        """Returns the sequence number below which the receiver need not wait for this publisher's
+        messages.
+        """
         state, receiver = self._state, self._receivers[node_id]
         kind, origin = type(message), message.origin
         if origin == state.me.node_id and (
@@ -219,7 +228,7 @@ class Publishing:
         life, end = receiver.dropped.get(origin, (0, 0))
         return end if life == message.life else 0
 
-    def receive_receipt(self, source: Peer, message: bus.PublishAck) -> None:
+    def receive_ack(self, source: Peer, message: bus.PublishAck) -> None:
         receiver = self._receivers.get(source.node_id)
         if receiver is None:
             return
@@ -272,10 +281,12 @@ class Publishing:
             self._next_log_ms = self._state.now_ms + LOG_PERIOD_MS
             self._state.trace("warning", text)
 
-    # receiving
+    # Receiving
 
     def receive_sharded(self, message: bus.ShardPublished) -> None:
-        """SPUBLISH from a node that runs 41037ec, or does not know our capabilities yet."""
+        """Delivers an SPUBLISH from a node that runs release 41037ec or does not know our capabilities
+        yet.
+        """
         self._state.emit(Deliver(message.channel, message.message, sharded=True))
 
     def receive(self, source: Peer, message: bus.Published) -> None:
@@ -293,34 +304,36 @@ class Publishing:
             state.stats.publish_dropped += len(message.publications)
 
     def _is_news(self, source: Peer, number: int) -> bool:
-        """Schedules the acknowledgement of a frame. False if it is in the current run of received frames."""
+        """Schedules the ack of a frame. Returns False for a duplicate within the latest run of frame
+        numbers.
+        """
         first, last = self._runs.get(source.node_id, (number, number - 1))
         is_news = not first <= number <= last
         if is_news and number != last + 1:
             # An acknowledgement names one unbroken run, so the previous run needs its own.
-            if source.node_id in self._receipts_due:
-                self._send_receipt(source.node_id)
+            if source.node_id in self._acks_due:
+                self._send_ack(source.node_id)
             first = number
         self._runs[source.node_id] = (first, number if is_news else last)
-        self._receipts_due.setdefault(source.node_id, self._state.now_ms + RECEIPT_MS)
+        self._acks_due.setdefault(source.node_id, self._state.now_ms + ACK_DELAY_MS)
         return is_news
 
-    def _send_receipt(self, node_id: str) -> None:
+    def _send_ack(self, node_id: str) -> None:
         state = self._state
-        del self._receipts_due[node_id]
+        del self._acks_due[node_id]
         peer = state.member(node_id)
         if peer is not None:
             state.send(peer, bus.PublishAck(state.me.node_id, state.current_epoch, *self._runs[node_id]))
 
-    # time
+    # Timers
 
     def deadline_ms(self) -> int | None:
         inbox_ms = self._inbox.deadline_ms()
-        if not self._receipts_due and not self._waiting:
+        if not self._acks_due and not self._waiting:
             return inbox_ms
         timeout_ms = self._timeout_ms()
         deadlines = [outbox.deadline_ms(timeout_ms) for outbox in self._waiting.values()]
-        deadlines += self._receipts_due.values()
+        deadlines += self._acks_due.values()
         return min(deadlines if inbox_ms is None else [inbox_ms, *deadlines])
 
     def _timeout_ms(self) -> int:
@@ -328,8 +341,8 @@ class Publishing:
 
     def tick(self) -> None:
         now_ms = self._state.now_ms
-        for node_id in [node_id for node_id, due_ms in self._receipts_due.items() if due_ms <= now_ms]:
-            self._send_receipt(node_id)
+        for node_id in [node_id for node_id, due_ms in self._acks_due.items() if due_ms <= now_ms]:
+            self._send_ack(node_id)
         for node_id, outbox in list(self._waiting.items()):
             if outbox.in_flight and outbox.deadline_ms(self._timeout_ms()) <= now_ms:
                 self._time_out(self._state.peers[node_id], outbox)
@@ -339,7 +352,7 @@ class Publishing:
         if node_id in self._waiting:
             self._give_up(node_id, self._waiting[node_id])
         self._inbox.forget(node_id)
-        for table in (self._receivers, self._runs, self._receipts_due):
+        for table in (self._receivers, self._runs, self._acks_due):
             table.pop(node_id, None)
 
 
@@ -349,7 +362,7 @@ def _can_receive(peer: Peer, message: bus.Published) -> bool:
 
 
 def _frames(publications: list[bus.Publication]) -> Iterator[tuple[tuple[bus.Publication, ...], int, int]]:
-    """The publications of each frame, with its `part` and `parts`."""
+    """Batches or fragments messages into frames. Yields each frame's publications, `part` and `parts`."""
     batch: list[bus.Publication] = []
     batch_bytes = 0
     for publication in publications:

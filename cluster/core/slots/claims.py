@@ -23,7 +23,7 @@ from starling.protocol.gossip import slotset
 
 
 class SlotClaims:
-    """Works off `State.accepted`."""
+    """Claims the slots in `State.accepted` as soon as that is safe."""
 
     def __init__(self, state: State, slots: Slots, epochs: Epochs, grants: EpochGrants) -> None:
         self._state = state
@@ -33,11 +33,11 @@ class SlotClaims:
         self._replicated = 0
 
     def replicated(self, slots: int) -> None:
-        """The in-sync replicas have the ACCEPTED marks of these slots."""
+        """Records that the in-sync replicas have received the ACCEPTED marks of these slots."""
         self._replicated |= slots
 
     def update(self) -> None:
-        """Called after each input: claims what may be claimed now."""
+        """Claims the accepted slots that are ready. Called after each input."""
         state = self._state
         if state.accepted:
             self._drop_outdated()

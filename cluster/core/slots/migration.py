@@ -1,4 +1,4 @@
-"""A slot on its way from one primary to another: the SETSLOT family."""
+"""CLUSTER SETSLOT: the commands that open, close and complete a slot migration."""
 
 from __future__ import annotations
 
@@ -37,61 +37,64 @@ class Migration:
         return peer
 
     def _changed(self) -> None:
-        # After a power cut a lost mark would hide the keys that have moved.
+        # If a power loss dropped the migrating or importing mark, the keys that have moved would be
+        # unreachable.
         self._state.save(now=True, durable=bool(self._state.settings.write_acks))
         self._state.emit(ServingChanged())
 
-    def migrating(self, order: SetSlotMigrating) -> None:
+    def migrating(self, command: SetSlotMigrating) -> None:
         self._require_primary()
-        if self._state.owners[order.slot] is not self._state.me:
-            raise CommandRefused(f"ERR I'm not the owner of hash slot {order.slot}")
-        target = self._target(order.node_id, "I don't know about node")
-        before = self._state.member(self._state.migrating.get(order.slot, ""))
-        if before is not None and before is not target and self._can_go_on(before):
-            # Two tools at once: each would move some of the keys to its own target, and whichever target gets
-            # the slot last has the other one delete what it was given.
-            raise CommandRefused(f"ERR Hash slot {order.slot} is already migrating to {before.node_id}")
-        self._state.migrating[order.slot] = target.node_id
-        self._slots.let_go(1 << order.slot)
+        if self._state.owners[command.slot] is not self._state.me:
+            raise CommandRefused(f"ERR I'm not the owner of hash slot {command.slot}")
+        target = self._target(command.node_id, "I don't know about node")
+        before = self._state.member(self._state.migrating.get(command.slot, ""))
+        if before is not None and before is not target and self._can_continue(before):
+            # Two tools are migrating this slot at once. Each would move some keys to its own target, and the
+            # target that ends up without the slot would delete its keys.
+            raise CommandRefused(f"ERR Hash slot {command.slot} is already migrating to {before.node_id}")
+        self._state.migrating[command.slot] = target.node_id
+        self._slots.stop_defending(1 << command.slot)
         self._changed()
 
-    def _can_go_on(self, target: Peer) -> bool:
-        """Whether the target of a migration is up, or has a replica that can take over the moved keys."""
+    def _can_continue(self, target: Peer) -> bool:
+        """Returns whether the target of a migration is up, or has a replica that can take over the moved
+        keys.
+        """
         state = self._state
         shard = (target, *(state.peers[node_id] for node_id in state.replica_index.of(target.node_id)))
         return not target.is_replica and not all(peer.failed for peer in shard)
 
-    def importing(self, order: SetSlotImporting) -> None:
+    def importing(self, command: SetSlotImporting) -> None:
         self._require_primary()
-        if self._state.owners[order.slot] is self._state.me:
-            raise CommandRefused(f"ERR I'm already the owner of hash slot {order.slot}")
-        self._state.importing[order.slot] = self._target(order.node_id, "I don't know about node").node_id
+        if self._state.owners[command.slot] is self._state.me:
+            raise CommandRefused(f"ERR I'm already the owner of hash slot {command.slot}")
+        self._state.importing[command.slot] = self._target(command.node_id, "I don't know about node").node_id
         self._changed()
 
-    def stable(self, order: SetSlotStable) -> None:
+    def stable(self, command: SetSlotStable) -> None:
         self._require_primary()
-        self._state.importing.pop(order.slot, None)
-        self._state.migrating.pop(order.slot, None)
+        self._state.importing.pop(command.slot, None)
+        self._state.migrating.pop(command.slot, None)
         self._changed()
 
-    def node(self, order: SetSlotNode) -> None:
-        """Ends a migration at one node.
+    def node(self, command: SetSlotNode) -> None:
+        """Runs SETSLOT NODE, which completes a migration on this node.
 
-        The target takes a fresh config epoch without asking anyone: its claim must win over the source's. Two
-        targets that do so at the same time collide, which epochs.py settles; they claim different slots, so
-        that meanwhile nobody's slot is in doubt. With cluster-write-acks it asks first (slot_claims.py).
+        The target takes a new config epoch without agreement, because its claim must beat the source's. Two
+        targets that do so at once collide, which epochs.py resolves. They claim different slots, so ownership
+        stays clear meanwhile. With cluster-write-acks the target asks a majority first (claims.py).
         """
         self._require_primary()
         state = self._state
-        slot = order.slot
-        target = self._target(order.node_id, "Unknown node")
+        slot = command.slot
+        target = self._target(command.node_id, "Unknown node")
         was_mine = state.owners[slot] is state.me
-        if was_mine and target is not state.me and order.keys_left:
+        if was_mine and target is not state.me and command.keys_left:
             raise CommandRefused(
                 f"ERR Can't assign hashslot {slot} to a different node while I still hold keys "
                 "for this hash slot."
             )
-        if not order.keys_left:
+        if not command.keys_left:
             state.migrating.pop(slot, None)
         if target is not state.me:
             state.accepted = slotset.without(state.accepted, 1 << slot)
@@ -107,28 +110,29 @@ class Migration:
                 )
             self._slots.claim(1 << slot, imported=imported)
         elif was_mine:
-            self._slots.cede(slot, target)
+            self._slots.hand_over(slot, target)
         else:
-            # The owner's own word will follow: nothing here that the disk must have.
+            # The new owner's own claim will follow, so this change need not be saved at once.
             self._slots.bind(1 << slot, target)
-            if order.keys_left:
-                # An owner would have refused. The news was here before the tool, which may want the keys.
+            if command.keys_left:
+                # The target's claim arrived before this command, so the check for remaining keys did not
+                # apply. Reopen the slot, so that a tool can still move them.
                 self.keys_loaded(KeysLoaded((slot,)))
             return
         self._changed()
 
-    def keys_loaded(self, order: KeysLoaded) -> None:
-        """Sees to keys whose slots are not this node's, as a restored file may have them.
+    def keys_loaded(self, command: KeysLoaded) -> None:
+        """Handles keys in slots that this primary does not own, for example after restoring a file.
 
-        Nobody would ever find them: clients are sent to the owner, and no tool looks into a slot that is
-        closed. So a slot without an owner becomes this node's, and one of another's is marked as imported
-        from there: `--cluster fix` then hands the keys over. A replica has what its primary has.
+        Such keys would be unreachable: clients are redirected to the owner, and tools inspect only open
+        slots. This node therefore claims an unassigned slot, and marks another node's slot as importing, so
+        that `--cluster fix` moves the keys. A replica does nothing, because it mirrors its primary.
         """
         state = self._state
         if state.me.is_replica:
             return
         unassigned = []
-        for slot in order.slots:
+        for slot in command.slots:
             owner = state.owners[slot]
             if owner is None:
                 unassigned.append(slot)

@@ -1,8 +1,7 @@
-"""Open slots follow a failover of either side of a slot migration.
+"""Keeps a slot migration going when its source or target fails over.
 
-A primary sends its slot marks through the replication stream (cluster.server.slot_state), so a replica's
-marks match its data exactly. This component acts on a failover:
-
+A primary sends its slot marks (migrating, importing) through the replication stream
+(cluster.server.slot_state), so a replica's marks match its data exactly. After a failover:
 - The promoted replica inherits the marks.
 - The other side of the migration points its marks at the new primary.
 - The old primary steps down even if it had no slot to lose. Its successor adopts any that it still owns.
@@ -31,7 +30,7 @@ class SlotFailover:
         self._predecessor_id = state.me.primary_id
 
     def marks(self) -> dict[int, SlotMark]:
-        """The marks that this primary's replicas must have."""
+        """Returns the slot marks that this primary must replicate to its replicas."""
         state = self._state
         # A successor may take over a slot that was handed over a moment ago. It must redirect, not serve.
         migrating = self._slots.handed_over() | state.migrating
@@ -56,15 +55,17 @@ class SlotFailover:
             state.trace("notice", f"Took over {count} open slots from the previous primary")
 
     def marks_loaded(self) -> None:
-        """A restarted primary's AOF may have marks that did not reach nodes.conf before a crash."""
+        """Reopens the slots that a restarted primary's AOF marks as open. nodes.conf may lack them after a
+        crash.
+        """
         state = self._state
         if not state.me.is_replica and (count := self._open_marked_slots()):
             state.trace("notice", f"Reopened {count} slots that are open in the append only file")
-        # The data may be old. The source will repeat that it has handed a slot over.
+        # The loaded data may be old, so claim nothing yet. The source will repeat its hand-over message.
         state.accepted = 0
 
     def _open_marked_slots(self) -> int:
-        """Opens the slots of the replicated marks; how many were closed before."""
+        """Opens the slots that have replicated marks, and returns how many were newly opened."""
         state = self._state
         before = len(state.migrating) + len(state.importing)
         for slot, mark in state.replicated_marks.items():
@@ -82,11 +83,11 @@ class SlotFailover:
         return count
 
     def claim_changed(self, peer: Peer) -> None:
-        """A member has announced a new role, config epoch or slots."""
+        """Reacts to a member's new role, config epoch or slots, which may reveal a failover."""
         state = self._state
         primary = state.primary() or state.me
         if not primary.owned and shards.supersedes(state, peer, primary):
-            self._roles.follow_successor(peer)
+            self._roles.replicate_successor(peer)
         if state.me.is_replica:
             return
         if peer.node_id == self._predecessor_id:
@@ -124,8 +125,10 @@ class SlotFailover:
                 state.send(primary, notice, reliable=True)
 
     def receive_still_migrating(self, source: Peer, message: StillMigrating) -> None:
-        """Opens slots whose marks asynchronous replication did not deliver before the failover. Otherwise
-        clients would be redirected in a circle."""
+        """Marks slots as importing whose marks were not replicated to this node before it was promoted.
+
+        Otherwise the source and this node would redirect clients to each other forever.
+        """
         state = self._state
         slots = slotset.to_slots(message.slots & source.owned)
         missing = [slot for slot in slots if slot not in state.importing]

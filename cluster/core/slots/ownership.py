@@ -1,38 +1,15 @@
-"""Who owns which slot: all claims weighed against each other.
+"""Decides which node owns each slot, by resolving the claims of all members.
 
-A node claims its slots at its config epoch, as one versioned fact. A slot's owner is the claimant with the
-greatest config epoch (between equals, which epochs.py soon parts, the smaller node id: it is the one that
-will move up). That is a function of the facts alone, so nodes that know the same facts agree, in whatever
-order the facts came.
+A node claims its slots at its config epoch, in one versioned fact. The claimant with the greatest config
+epoch owns the slot. On a tie the smaller node id wins, because that node is about to take a greater epoch
+(failover/epochs.py). Ownership is a function of the facts alone, so nodes with the same facts agree, in
+whatever order the facts arrived.
 
-An administrator may bind a slot otherwise at one node (DELSLOTS or SETSLOT NODE about a slot of another). As
-in Redis that is this node's view only, until the next word of the owner: here for OVERRIDE_MS.
+While a slot changes hands, this node may know more than the claims show. states.py lists those temporary
+states and their transitions.
 
-What is deleted from its owner, nobody owns in that one's view, and the others go on sending clients to it.
-Were they told, all would refuse service, though mostly the very next command gives the slot an owner again.
-So the owner goes on claiming it until another node claims it too, and lets that one's claim win. (Restarted
-in between, it no longer does, and the slot is nobody's everywhere.)
-
-A primary that gives a slot away (SETSLOT NODE at the source) goes on claiming it until the new owner's claim
-is seen, and redirects to the new owner meanwhile. Were it to stop at once, the others would hold the slot for
-unassigned, and refuse service, whenever the tool tells the source before the target. But it must not claim
-the slot at a greater config epoch than it had then, which it comes to when it imports others: that claim
-would take the slot back from the new owner, who would delete the keys.
-
-The new owner may never have been told, because the tool was killed, or has forgotten it, because the power
-failed. Then each of the two would send clients to the other. So the one that gave the slot away says so every
-OVERRIDE_MS, and the other claims what it sees nobody else own.
-
-A new owner may not know the config epochs of those that had a slot before it: each took one a moment ago,
-when it got the slot itself. A claim that is too small loses, and as the others have given the slot away
-nobody would own it. So a new owner answers such a claim with a greater epoch of its own, for OVERRIDE_MS
-and as long as another is known to claim the slot, unless it is to give it away in turn. Two that were both
-told to take a slot would answer each other for ever: after ANSWERS_MAX the greater claim has it. What else
-the other claims is weighed before, or two that have slots of each other would go on too. And the claim of
-this node's own replica, which has taken its place, is taken for what it is.
-
-Only a primary owns slots. So a member for whom some are held, because others have said that it has them now,
-is taken for a primary, whatever its own last word was: a newer one is on its way.
+Only a primary owns slots. A member for which slots are held in such a state therefore counts as a primary
+even if its last claim says otherwise, because a newer claim is on its way.
 """
 
 from __future__ import annotations
@@ -54,7 +31,7 @@ from starling.protocol.gossip.messages import REPLICA_LOADING, ClaimFact, SlotsH
 from starling.protocol.gossip.slotset import without
 
 OVERRIDE_MS = 1000
-ANSWERS_MAX = 8
+OUTBIDS_MAX = 8
 
 
 class Slots:
@@ -77,16 +54,16 @@ class Slots:
         """What this node has got from others, who may claim it still."""
         self._imported_from: dict[str, int] = {}
         """The slots that this node has imported and not passed on, by the id of their previous shard."""
-        self._answers_left = 0
+        self._outbids_left = 0
         self._overridden = 0
         self._override_ends_ms: int | None = None
         self._stale: set[str] = set()
-        """Members that claim what they do not own. With the owners they are all the claimants there are."""
+        """The members that claim slots they do not own. They and the owners are the only claimants."""
         self._disputed = 0
-        """Slots outside of which none of them claims any."""
+        """A superset of the slots that the members in `_stale` claim."""
 
     def begin(self, base: SharedView) -> None:
-        """This node has known all of the base for long."""
+        """Finds the stale claims in the initial view of an already formed cluster."""
         for node_id in base.stale_ids:
             self._note_stale(self._state.peers[node_id])
 
@@ -105,14 +82,14 @@ class Slots:
             if self._imported:
                 others = filter(None, map(self._state.member, self._stale))
                 self._imported &= reduce(or_, (peer.claims for peer in others), 0)
-            self.weigh(ended)
+            self.resolve(ended)
 
     def merge(self, fact: ClaimFact) -> bool:
-        """Takes a member's claim; whether it was news."""
+        """Merges a member's claim into the view, and returns whether it was new."""
         state = self._state
         if fact.node_id == state.me.node_id:
-            # Our own word came back greater than we remember it: our disk has gone back. Say it anew, above
-            # that.
+            # The cluster knows a newer claim of ours than we do, so our nodes.conf was rolled back. Announce
+            # our current claim with a higher version.
             if fact.version > state.me.claim_version:
                 self._announcer.claim(above=fact.version)
             return False
@@ -133,71 +110,79 @@ class Slots:
         state.emit(ServingChanged())
         self._stale.add(peer.node_id)
         self._disputed |= peer.claims
-        # What is bound to this member here, and it now claims itself, needs no binding any more. Nothing is
-        # bound to a replica.
+        # An override in favor of this member is obsolete once it claims the slot itself, or becomes a
+        # replica.
         self._overridden = without(
             self._overridden, peer.owned if peer.is_replica else peer.claims & peer.owned
         )
-        heir = state.member(fact.primary_id or peer.node_id)
+        successor = state.member(fact.primary_id or peer.node_id)
         if peer.is_replica:
-            self._pass_on(peer.node_id, heir)
-        self._expect(heir, without(before, peer.claims))
+            self._pass_on(peer.node_id, successor)
+        self._expect(successor, without(before, peer.claims))
         changed = before | peer.claims if epoch_changed else before ^ peer.claims
-        if self._imported & peer.claims and self._answers_left and self._may_outbid():
-            self._answer(peer, changed)
-        self.weigh(changed)
+        if self._imported & peer.claims and self._outbids_left and self._may_outbid():
+            self._outbid(peer, changed)
+        self.resolve(changed)
         self._note_stale(peer)
         self._epochs.settle_collision(peer)
         return True
 
-    def _answer(self, peer: Peer, changed: int) -> None:
-        """Has this node's claim win over a late one to what it has imported, but for its own replica's."""
+    def _outbid(self, peer: Peer, changed: int) -> None:
+        """Takes a greater epoch to beat a late claim on slots that we imported, unless it is from our own
+        shard.
+
+        The peer's other slots are resolved first. Otherwise two nodes that imported slots from each other
+        would keep outbidding each other. A claim from our own shard means that our replica has replaced us.
+        """
         if self._state.shard_id(peer) != self._state.shard_id(self._state.me):
-            self.weigh(without(changed, self._imported & peer.claims))
-            self._answers_left -= self._epochs.outbid(peer)
+            self.resolve(without(changed, self._imported & peer.claims))
+            self._outbids_left -= self._epochs.outbid(peer)
 
     def _may_outbid(self) -> bool:
-        """Where nothing acknowledged may be lost, not while we may have been replaced without knowing it: a
-        greater epoch would take all slots back."""
+        """Returns whether this node may take a greater epoch without agreement.
+
+        With cluster-write-acks it may not if it could have been replaced without knowing it, because the
+        greater epoch would take all its slots back.
+        """
         state = self._state
         return not state.settings.write_acks or (state.is_ok and not state.claims_need_consent())
 
-    def _expect(self, heir: Peer | None, slots: int) -> None:
-        """A primary that has given slots away, or was replaced, may be heard before the one that has them
-        now. Until then they are held for its own still, or for those of the one that it follows: clients
-        would be refused as long as nobody owned them. The caller weighs them."""
+    def _expect(self, successor: Peer | None, slots: int) -> None:
+        """Holds the released slots that no other node claims for `successor`. The caller resolves
+        ownership.
+        """
         unclaimed = without(slots, sum(self._winners(slots).values())) if slots else 0
-        if unclaimed and heir is not None:
-            self._expected = _with(self._expected, heir.node_id, unclaimed)
+        if unclaimed and successor is not None:
+            self._expected = _with(self._expected, successor.node_id, unclaimed)
             self._override_ends_ms = self._state.now_ms + OVERRIDE_MS
 
-    def _pass_on(self, node_id: str, heir: Peer | None) -> None:
+    def _pass_on(self, node_id: str, successor: Peer | None) -> None:
         """What is held for a member that follows another now is held for that one."""
         ceded, expected = self._ceded.pop(node_id, 0), self._expected.pop(node_id, 0)
-        if heir is not None:
-            self._ceded = _with(self._ceded, heir.node_id, ceded)
-            self._expected = _with(self._expected, heir.node_id, expected)
+        if successor is not None:
+            self._ceded = _with(self._ceded, successor.node_id, ceded)
+            self._expected = _with(self._expected, successor.node_id, expected)
 
     def drop_peer(self, peer: Peer) -> None:
-        """A member has been forgotten: its slots go to whoever else claims them."""
+        """Gives a forgotten member's slots to their other claimants, or leaves them unassigned."""
         claimed, peer.claims = peer.claims | peer.owned, 0
         self._overridden = without(self._overridden, claimed)
-        self.weigh(claimed, leaving=peer)
+        self.resolve(claimed, leaving=peer)
 
-    def weigh(self, changed: int, leaving: Peer | None = None) -> None:
-        """Works out anew who owns these slots, and acts on what that means for this node."""
+    def resolve(self, changed: int, leaving: Peer | None = None) -> None:
+        """Recomputes the owners of the `changed` slots, and applies the consequences for this node."""
         state = self._state
         changed = without(changed, self._overridden)
         if not changed:
             return
         mine_before = state.me.owned
         primary = state.primary()
-        primarys_before = primary.owned if primary is not None else 0
+        primary_slots_before = primary.owned if primary is not None else 0
         self._move(changed, self._winners(changed), leaving)
-        self._after_weighing(mine_before, primary, primarys_before)
+        self._after_resolving(mine_before, primary, primary_slots_before)
 
     def _winners(self, slots: int) -> dict[str, int]:
-        """Who owns which of these slots by the claims alone."""
+        """Returns the slots that each node wins among `slots`, ignoring overrides."""
         winners: dict[str, int] = {}
         rest = slots
         for _, node_id, claims in self._contenders(slots):
@@ -216,8 +201,8 @@ class Slots:
                 claims = without(claims, _union(self._ceded) | self._deleted)
             if peer is not None and claims:
                 contenders.append((-peer.config_epoch, peer.node_id, claims))
-        # What we have given away counts for its new owner with the weight that our own claim had, and what is
-        # only expected counts less than any claim.
+        # A handed-over slot counts for its new owner at the epoch that our own claim had. An expected slot
+        # ranks below every claim.
         weighted = ((self._ceded, -self._ceded_epoch), (self._expected, 1))
         contenders += [
             (weight, node_id, slots & changed)
@@ -228,24 +213,27 @@ class Slots:
         return sorted(contenders)
 
     def _move(self, changed: int, taken: dict[str, int], leaving: Peer | None = None) -> None:
-        """Assigns slots, and tells whose they were."""
+        """Assigns slots to their new owners, and emits an event for each pair of old and new owner."""
         state = self._state
         before = self._assign(changed, taken, leaving)
         gains = [*taken.items(), ("", state.uncovered)]
         for source_id, slots in sorted(before.items()):
             for node_id, gained in gains:
                 if (moved := slots & gained) and node_id != source_id:
-                    giver, taker = source_id or "nobody", node_id or "nobody"
-                    text = f"{moved.bit_count()} slots of {giver} are {taker}'s now"
+                    old_owner, new_owner = source_id or "nobody", node_id or "nobody"
+                    text = f"{moved.bit_count()} slots moved from {old_owner} to {new_owner}"
                     state.emit(ClusterEvent("debug", text, "slots", node_id, source_id, slots=moved))
 
     def _assign(self, changed: int, taken: dict[str, int], leaving: Peer | None = None) -> dict[str, int]:
-        """Has these slots owned by those who have `taken` them, the rest by nobody; who had which of them."""
+        """Assigns the `changed` slots as given by `taken`, and unassigns the rest.
+
+        Returns which of these slots each node owned before, with "" for the unassigned ones.
+        """
         state = self._state
         before = {"": changed & state.uncovered}
         touched = state.owners.among(changed) | taken.keys()
         state.owners.give(changed, "")
-        given = 0
+        assigned = 0
         for node_id in touched:
             peer = leaving if leaving is not None and node_id == leaving.node_id else state.peers.get(node_id)
             if peer is None:
@@ -253,12 +241,12 @@ class Slots:
             before[node_id] = peer.owned & changed
             gains = taken.get(node_id, 0) if peer is not leaving else 0
             state.owners.give(gains, node_id)
-            given |= gains
+            assigned |= gains
             peer.owned = without(peer.owned, changed) | gains
             peer.is_replica = peer.primary_id is not None and not peer.owned
             state.owns_changed(peer)
             self._note_stale(peer)
-        state.uncovered = without(state.uncovered | changed, given)
+        state.uncovered = without(state.uncovered | changed, assigned)
         return before
 
     def _note_stale(self, peer: Peer) -> None:
@@ -270,7 +258,7 @@ class Slots:
             if not self._stale:
                 self._disputed = 0
 
-    def _after_weighing(self, mine_before: int, primary: Peer | None, primarys_before: int) -> None:
+    def _after_resolving(self, mine_before: int, primary: Peer | None, primary_slots_before: int) -> None:
         me = self._state.me
         lost = without(mine_before, me.owned)
         gained = without(me.owned, mine_before)
@@ -278,34 +266,34 @@ class Slots:
         winner = None
         if lost and not me.owned and not me.is_replica:
             winner = self._winner(lost, mine_before)
-        elif me.is_replica and primary is not None and primarys_before and not primary.owned:
-            winner = self._winner(primarys_before, primarys_before)
+        elif me.is_replica and primary is not None and primary_slots_before and not primary.owned:
+            winner = self._winner(primary_slots_before, primary_slots_before)
         if winner is None:
-            # Else all claims end in a moment, and are told then together with whose replica we are.
-            self._forget_settled()
+            # With a winner, we are about to drop all claims and announce that together with our new role.
+            self._drop_settled_claims()
         if lost or gained:
-            self._mine_changed(gained, lost, follows=winner is not None)
+            self._mine_changed(gained, lost, becomes_replica=winner is not None)
         if winner is not None:
             same_data = shards.same_shard(self._state, winner, me)
             self._state.trace(
                 "warning",
                 f"Configuration change detected. Reconfiguring myself as a replica of {winner.node_id}",
             )
-            self._roles.follow(winner, same_data=same_data)
+            self._roles.replicate(winner, same_data=same_data)
 
     def _reclaim(self, slots: int) -> None:
-        """Accepts freshly imported slots again that a late claim of their source has won back."""
+        """Accepts recently imported slots again after a late claim of their source has won them back."""
         state = self._state
-        if not (slots and self._answers_left and state.claims_need_consent()):
+        if not (slots and self._outbids_left and state.claims_need_consent()):
             return
         for node_id in state.owners.among(slots):
             owner = state.peers[node_id]
             if not shards.same_shard(state, owner, state.me):
                 self.accept(slots & owner.owned)
-        self._answers_left -= 1
+        self._outbids_left -= 1
 
     def accept(self, slots: int) -> None:
-        """Leaves it to slot_claims.py to claim these slots, and imports them until then."""
+        """Marks slots as accepted. They stay in the importing state until claims.py has claimed them."""
         state = self._state
         for slot in slotset.to_slots(slots):
             if owner_id := state.owners.id_of(slot) or state.importing.get(slot):
@@ -315,24 +303,30 @@ class Slots:
         state.emit(ServingChanged())
 
     def taken_back(self, slots: int) -> bool:
-        """Whether the shard that this node imported one of these slots from owns it again. That happens when
-        the source's replica is elected before it hears that the migration is over."""
+        """Returns whether the shard that this node imported one of these slots from owns it again.
+
+        That happens when the source's replica is elected before it learns that the migration has finished.
+        """
         state = self._state
         owners = (state.peers[node_id] for node_id in state.owners.among(slots))
         return any(slots & peer.owned & self._imported_from.get(state.shard_id(peer), 0) for peer in owners)
 
     def handed_over(self) -> dict[int, str]:
-        """The slots that this node has given away, until their new owner claims them; each with that node."""
+        """Maps each slot that this node has handed over to its new owner, until that node claims it."""
         return {slot: node_id for node_id, slots in self._ceded.items() for slot in slotset.to_slots(slots)}
 
     def _winner(self, lost: int, before: int) -> Peer | None:
-        """Whom to follow, now that the last slot is gone: who has taken over the shard, even if some of its
-        slots went elsewhere since; else who took that slot, if roles may move along with slots."""
+        """Returns the node to replicate now that this shard's primary has lost its last slot, or None.
+
+        That is the node that has taken over the shard, even if some slots have moved elsewhere since.
+        Otherwise it is the new owner of the lost slots, if it took exactly our slots or replica migration is
+        allowed.
+        """
         state = self._state
         shard_id = state.shard_id(state.me)
-        heirs = [peer for peer in state.members if peer.owned and state.shard_id(peer) == shard_id]
-        if heirs:
-            return max(heirs, key=lambda peer: peer.config_epoch)
+        successors = [peer for peer in state.members if peer.owned and state.shard_id(peer) == shard_id]
+        if successors:
+            return max(successors, key=lambda peer: peer.config_epoch)
         if self._may_hold_keys(lost):
             return None
         for slot in slotset.to_slots(lost):
@@ -343,35 +337,44 @@ class Slots:
         return None
 
     def _may_hold_keys(self, lost: int) -> bool:
-        """Whether this shard may have the only copy of some keys, though it has lost its last slots. A full
-        sync from another shard would destroy them."""
+        """Returns whether this shard may hold the only copy of some keys, although it has lost its last
+        slots.
+
+        A full sync from another shard would destroy those keys.
+        """
         state = self._state
         if state.me.is_replica:
-            # It follows its primary if that one moves.
+            # A replica stays for the present, and switches later if its primary does.
             return state.primary_imports() or bool(state.settings.write_acks)
-        unasked = without(lost, slotset.from_slots(state.migrating) | _union(self._ceded))
-        return bool(state.importing or self.taken_back(lost) or (unasked and state.settings.write_acks))
+        unexpected = without(lost, slotset.from_slots(state.migrating) | _union(self._ceded))
+        return bool(state.importing or self.taken_back(lost) or (unexpected and state.settings.write_acks))
 
-    def _mine_changed(self, gained: int, lost: int, *, follows: bool = False) -> None:
-        """`set_primary`: this node is about to be a replica of whoever has its slots now. It keeps the keys then
-        (the new primary has them too): a DEL of them would put its offset beyond the new primary's."""
+    def _mine_changed(self, gained: int, lost: int, *, becomes_replica: bool = False) -> None:
+        """Closes the migrations of slots that this node has gained or lost, and emits SlotsChanged.
+
+        With `becomes_replica`, this node is about to replicate the new owner, so it keeps the keys of the
+        lost slots. The new owner has them too, and deleting them would push our offset past the new
+        primary's.
+        """
         state = self._state
         if gained or lost:
-            anothers = () if follows else tuple(s for s in slotset.to_slots(lost) if state.owners.id_of(s))
+            dropped = (
+                () if becomes_replica else tuple(s for s in slotset.to_slots(lost) if state.owners.id_of(s))
+            )
             for slot in slotset.to_slots(lost):
                 state.migrating.pop(slot, None)
             for slot in slotset.to_slots(gained):
                 state.importing.pop(slot, None)
-            state.emit(SlotsChanged(tuple(slotset.to_slots(gained)), anothers))
+            state.emit(SlotsChanged(tuple(slotset.to_slots(gained)), dropped))
             if state.settings.write_acks:
-                # After a power cut this node must neither drop a slot that it has nor claim one that it gave.
+                # After a power loss this node must neither lack a slot that it gained nor claim one that it
+                # lost.
                 state.save(durable=True)
         state.emit(ServingChanged())
         state.save()
 
-    def _forget_settled(self) -> None:
-        """Stops claiming what others are now seen to own: our claim has lost, or what we gave away has
-        arrived."""
+    def _drop_settled_claims(self) -> None:
+        """Stops claiming the slots that we have lost, and released slots that another node now claims."""
         me, peers = self._state.me, self._state.peers
         self._ceded = {id_: held for id_, held in self._ceded.items() if id_ in peers and not me.is_replica}
         for node_id in self._state.owners.among(_union(self._ceded) | self._deleted):
@@ -381,10 +384,12 @@ class Slots:
         lost = without(me.claims, me.owned | kept)
         if lost:
             me.claims = without(me.claims, lost)
-            self._announcer.claim_less()
+            self._announcer.claim_unsaved()
 
     def bind(self, slots: int, owner: Peer | None) -> None:
-        """Has these slots owned by `owner` here, whatever the claims say, for OVERRIDE_MS."""
+        """Assigns slots to `owner` in this node's view. If the claims disagree, this lasts for
+        OVERRIDE_MS.
+        """
         winners = self._winners(slots)
         if owner is not None:
             against = without(slots, winners.get(owner.node_id, 0))
@@ -399,19 +404,19 @@ class Slots:
         mine = self._state.me.owned
         self._mine_changed(without(mine, mine_before), without(mine_before, mine))
 
-    def cede(self, slot: int, owner: Peer) -> None:
-        """Gives a slot of ours away; its owner's claim is awaited."""
+    def hand_over(self, slot: int, owner: Peer) -> None:
+        """Hands one of our slots over to `owner`. We keep claiming it until the new owner's claim arrives."""
         slots = 1 << slot
         self._ceded = _with(self._ceded, owner.node_id, slots)
         self._ceded_epoch = self._state.me.config_epoch
         if self._remind_ms is None:
             self._remind_ms = self._state.now_ms + OVERRIDE_MS
         self._overridden = without(self._overridden, slots)
-        self.let_go(slots)
-        self.weigh(slots)
+        self.stop_defending(slots)
+        self.resolve(slots)
 
     def _remind(self) -> None:
-        """Tells the new owners that do not claim them yet what they were given."""
+        """Reminds the new owners of the handed-over slots that they have not claimed yet."""
         state = self._state
         for node_id, slots in self._ceded.items():
             if (owner := state.member(node_id)) is not None:
@@ -419,25 +424,27 @@ class Slots:
                 state.send(owner, message, reliable=True)
         self._remind_ms = state.now_ms + OVERRIDE_MS if self._ceded else None
 
-    def receive_ceded(self, source: Peer, message: SlotsHandedOver) -> None:
-        """Claims what was given to this node, unless it has gone on to a third one since."""
+    def receive_handed_over(self, source: Peer, message: SlotsHandedOver) -> None:
+        """Claims the slots that `source` has handed over to this node, unless a third node owns them by
+        now.
+        """
         state = self._state
-        given = without(message.slots & (source.owned | state.uncovered), _union(self._ceded))
-        # A late message may be about a slot that has gone back since, for which the sender took a new epoch.
-        if not given or state.me.is_replica or message.epoch < source.config_epoch:
+        assigned = without(message.slots & (source.owned | state.uncovered), _union(self._ceded))
+        # A delayed message may be about a slot that has since moved back, which gave the sender a new epoch.
+        if not assigned or state.me.is_replica or message.epoch < source.config_epoch:
             return
         if state.claims_need_consent():
-            state.importing.update(dict.fromkeys(slotset.to_slots(given), source.node_id))
-            self.accept(given)
+            state.importing.update(dict.fromkeys(slotset.to_slots(assigned), source.node_id))
+            self.accept(assigned)
         elif self._may_outbid():
-            count = given.bit_count()
-            text = f"Claiming slots that node {source.node_id} has given to this one: {count}"
+            count = assigned.bit_count()
+            text = f"Claiming slots that node {source.node_id} has handed over: {count}"
             self._state.trace("notice", text)
             self._epochs.take_greatest()
-            self.claim(given, imported=True)
+            self.claim(assigned, imported=True)
 
-    def let_go(self, slots: int) -> None:
-        """Another node may take these now."""
+    def stop_defending(self, slots: int) -> None:
+        """Stops defending imported slots, because they are about to migrate to another node."""
         self._imported = without(self._imported, slots)
         self._imported_from = _without(self._imported_from, slots)
 
@@ -445,13 +452,13 @@ class Slots:
         return _union(self._ceded) if self._state.me.config_epoch > self._ceded_epoch else 0
 
     def claim(self, slots: int, *, imported: bool = False) -> None:
-        """Claims slots for this node and binds them here at once."""
+        """Claims slots for this node, and assigns them to it in our view at once."""
         self._take_back(slots)
         self._state.accepted = without(self._state.accepted, slots)
         if imported:
             self._note_sources(slots)
             if without(slots, self._imported) or not self._state.claims_need_consent():
-                self._answers_left = ANSWERS_MAX
+                self._outbids_left = OUTBIDS_MAX
             self._imported |= slots
             self._override_ends_ms = self._state.now_ms + OVERRIDE_MS
         self._state.me.claims |= slots
@@ -465,12 +472,12 @@ class Slots:
             self._imported_from = _with(self._imported_from, state.shard_id(source), slots & source.owned)
 
     def take_over(self, slots: int) -> None:
-        """Weighs after this node has become the owner of a whole shard."""
+        """Resolves ownership after this node was promoted and has claimed its former primary's slots."""
         self._overridden = without(self._overridden, slots)
         self._take_back(slots)
-        # What it imported in an earlier term may have moved on since.
-        self.let_go(slotset.ALL_SLOTS)
-        self.weigh(slots)
+        # Slots that this node imported when it was last a primary may have moved on since.
+        self.stop_defending(slotset.ALL_SLOTS)
+        self.resolve(slots)
 
     def _take_back(self, slots: int) -> None:
         """What was given away or deleted of these slots is this node's again."""
@@ -478,7 +485,7 @@ class Slots:
         self._deleted = without(self._deleted, slots)
 
     def add(self, slots: tuple[int, ...]) -> None:
-        """ADDSLOTS. Raises CommandRefused."""
+        """Runs CLUSTER ADDSLOTS. Raises CommandRefused."""
         seen: set[int] = set()
         for slot in slots:
             if self._state.owners.id_of(slot):
@@ -489,7 +496,7 @@ class Slots:
         self.claim(slotset.from_slots(slots))
 
     def delete(self, slots: tuple[int, ...]) -> None:
-        """DELSLOTS. Raises CommandRefused."""
+        """Runs CLUSTER DELSLOTS. Raises CommandRefused."""
         seen: set[int] = set()
         for slot in slots:
             if not self._state.owners.id_of(slot):
@@ -498,7 +505,7 @@ class Slots:
         self._drop(slotset.from_slots(slots))
 
     def flush(self) -> None:
-        """FLUSHSLOTS: DELSLOTS of all that this node owns."""
+        """Runs CLUSTER FLUSHSLOTS, which deletes all slots that this node owns."""
         self._drop(self._state.me.owned)
 
     def _drop(self, slots: int) -> None:
@@ -513,17 +520,17 @@ class Slots:
         seen.add(slot)
 
     def restore(self) -> None:
-        """Weighs what nodes.conf has claimed for all: no two claim the same there."""
+        """Assigns the slots loaded from nodes.conf, in which no two claims overlap."""
         for peer in self._state.peers.values():
             if peer.claims:
                 self._assign(peer.claims, {peer.node_id: peer.claims})
 
     def clear(self) -> None:
-        """CLUSTER RESET: nobody owns anything."""
+        """Unassigns all slots and drops all claims, for CLUSTER RESET."""
         self._ceded.clear()
         self._expected.clear()
         self._deleted = 0
-        self.let_go(slotset.ALL_SLOTS)
+        self.stop_defending(slotset.ALL_SLOTS)
         self._overridden = 0
         self._override_ends_ms = None
         for peer in self._state.peers.values():
@@ -552,7 +559,7 @@ def _with(held: dict[str, int], node_id: str, slots: int) -> dict[str, int]:
 def _is_news(peer: Peer, fact: ClaimFact) -> bool:
     if fact.version or peer.claim_version:
         return fact.version > peer.claim_version
-    # Both are as some nodes.conf had them, which keeps no versions, and the claimant may never come back to
-    # say it anew: any choice will do that is everyone's.
+    # Both claims come from a nodes.conf, which stores no versions, and the claimant may never return to renew
+    # its claim. Any ordering works as long as all nodes use the same one.
     known = (peer.config_epoch, peer.claims, peer.primary_id or "")
     return (fact.config_epoch, fact.slots, fact.primary_id) > known

@@ -1,4 +1,4 @@
-"""Where a request on a slot has to go.
+"""Decides whether this node serves a request for a slot, or replies MOVED, ASK, TRYAGAIN or CLUSTERDOWN.
 
 Source: https://redis.io/docs/latest/operate/oss_and_stack/reference/cluster-spec/ (redirection and
 resharding)
@@ -16,16 +16,17 @@ TRY_AGAIN = "TRYAGAIN Multiple keys request during rehashing of slot"
 
 
 def endpoint(state: State, peer: Peer) -> str:
-    """The host by which clients are told to reach a node; "" tells them to stay with the host that they
-    know."""
+    """Returns the host that clients are given for a node. "" tells them to reuse the host they
+    connected to.
+    """
     preferred = state.settings.preferred_endpoint
     if preferred == "hostname":
         return peer.hostname or "?"
     return peer.host if preferred == "ip" else ""
 
 
-def _redirect(state: State, word: str, slot: int, peer: Peer, *, by_tls: bool) -> str:
-    return f"{word} {slot} {endpoint(state, peer)}:{peer.port_for(by_tls=by_tls)}"
+def _redirect(state: State, code: str, slot: int, peer: Peer, *, by_tls: bool) -> str:
+    return f"{code} {slot} {endpoint(state, peer)}:{peer.port_for(by_tls=by_tls)}"
 
 
 def route(
@@ -41,7 +42,7 @@ def route(
     migrate: bool,
     by_tls: bool,
 ) -> str | None:
-    """None to go on, else the error. The order of the questions is Redis's."""
+    """Returns None if this node serves the request, otherwise the error. The checks run in Redis's order."""
     owner = state.owners[slot]
     if owner is None:
         return UNBOUND

@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 class MarkKind(StrEnum):
     MIGRATING = "migrating"
-    """Missing keys are on the other node. Lasts until the primary stops claiming the slot."""
+    """Missing keys are on the other node. The mark lasts until the primary stops claiming the slot."""
     IMPORTING = "importing"
     """Requests with ASKING are served here."""
     ACCEPTED = "accepted"
@@ -16,7 +16,7 @@ class MarkKind(StrEnum):
 
 
 class SlotMark(NamedTuple):
-    """`node_id` is the primary on the other side of the migration."""
+    """The replicated state of an open slot. `node_id` is the primary on the other side of the migration."""
 
     kind: MarkKind
     node_id: str

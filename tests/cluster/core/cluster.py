@@ -1,7 +1,7 @@
-"""Cores that pass each other messages: a virtual clock and one heap of events, no sockets.
+"""A small test cluster of Cores that exchange messages on a virtual clock, without sockets.
 
-Latency, loss, cuts between nodes, nodes that are stopped, killed and started again with the nodes.conf that
-they had.
+It simulates latency, packet loss, partitions, paused nodes, and crashes followed by a restart from
+nodes.conf.
 """
 
 from __future__ import annotations
@@ -41,9 +41,12 @@ from starling.protocol.gossip.messages import Message
 
 
 @dataclass(eq=False)
-class Node:
-    """One node of the harness. `disk` is its nodes.conf; `offset` what its replication stream is said to be
-    at; one that `lags` gets nothing more of its primary's."""
+class CoreNode:
+    """One node of the test cluster.
+
+    `disk` is its nodes.conf, and `offset` the replication offset that is reported to its core. A replica with
+    `lags` set stops catching up with its primary.
+    """
 
     name: str
     core: Core
@@ -70,18 +73,20 @@ class Cluster:
         self.latency_ms = latency_ms
         self.loss = loss
         self.now_ms = 1_000_000
-        self.nodes: dict[str, Node] = {}
-        self.by_address: dict[Address, Node] = {}
-        self.cut: Callable[[Node, Node], bool] = lambda source, target: False
+        self.nodes: dict[str, CoreNode] = {}
+        self.by_address: dict[Address, CoreNode] = {}
+        self.cut: Callable[[CoreNode, CoreNode], bool] = lambda source, target: False
         self.sent: list[tuple[int, str, str, Message]] = []
         self.trace: list[str] = []
         self._heap: list[tuple[int, int, Callable[[], None]]] = []
         self._number = 0
 
-    # making nodes
+    # Creating nodes
 
-    def add(self, name: str, *, host: str = "10.0.0.1", saved: str | None = None, **settings: object) -> Node:
-        """A node, new or (with `saved`) come back."""
+    def add(
+        self, name: str, *, host: str = "10.0.0.1", saved: str | None = None, **settings: object
+    ) -> CoreNode:
+        """Starts a new node, or restores one from the nodes.conf text in `saved`."""
         number = int(name.lstrip("n"))
         node_settings = Settings(node_timeout_ms=self.node_timeout_ms)
         for key, value in settings.items():
@@ -96,35 +101,37 @@ class Cluster:
             saved=saved,
         )
         address = Address("10.0.0.1", 17000 + number)
-        node = Node(name, core, address, saved)
+        node = CoreNode(name, core, address, saved)
         self._take(node)
         return node
 
-    def _take(self, node: Node) -> None:
+    def _take(self, node: CoreNode) -> None:
         self.nodes[node.name] = node
         self.by_address[node.address] = node
         self._after(node)
         self._status(node)
 
     def form(self, primaries: int, replicas: int = 0) -> None:
-        """A cluster as redis-cli makes it: primaries n1.., then their replicas in turn."""
+        """Forms a cluster as redis-cli does. The primaries are n1, n2, ..., and their replicas follow
+        round-robin.
+        """
         names = [f"n{number}" for number in range(1, primaries * (1 + replicas) + 1)]
         for epoch, name in enumerate(names, 1):
             self.add(name)
             self.execute(name, SetConfigEpoch(epoch))
-        for place, name in enumerate(names[:primaries]):
-            first, last = 16384 * place // primaries, 16384 * (place + 1) // primaries
+        for index, name in enumerate(names[:primaries]):
+            first, last = 16384 * index // primaries, 16384 * (index + 1) // primaries
             self.execute(name, AddSlots(tuple(range(first, last))))
         for name in names[1:]:
             self.meet(name, names[0])
         self.run_until(lambda: all(len(self.core(name).members) == len(names) - 1 for name in names), 5000)
-        for place, name in enumerate(names[primaries:]):
-            self.execute(name, Replicate(self.id(names[place % primaries]), 0))
+        for index, name in enumerate(names[primaries:]):
+            self.execute(name, Replicate(self.id(names[index % primaries]), 0))
         self.run_until(lambda: all(self.core(name).is_ok for name in names) and self.agree(), 10_000)
         self.run_until(lambda: all(self.core(name).synced for name in names[primaries:]), 10_000)
 
     def load(self, primaries: int, replicas: int = 0) -> None:
-        """The same, in the middle of its life and at once: all start from one view."""
+        """Creates an already formed cluster from one shared view, which is much faster than form()."""
         count = primaries * (1 + replicas)
         peers = [
             Peer(
@@ -132,22 +139,22 @@ class Cluster:
             )
             for number in range(1, count + 1)
         ]
-        for place, peer in enumerate(peers):
+        for index, peer in enumerate(peers):
             peer.incarnation = peer.claim_version = 1
-            if place < primaries:
-                first, last = 16384 * place // primaries, 16384 * (place + 1) // primaries
+            if index < primaries:
+                first, last = 16384 * index // primaries, 16384 * (index + 1) // primaries
                 peer.claims = peer.owned = slotset.from_ranges([(first, last - 1)])
-                peer.config_epoch = place + 1
+                peer.config_epoch = index + 1
             else:
-                peer.is_replica, peer.primary_id = True, peers[place % primaries].node_id
+                peer.is_replica, peer.primary_id = True, peers[index % primaries].node_id
         base = SharedView(peers, primaries)
         for number, peer in enumerate(peers, 1):
             settings = Settings(node_timeout_ms=self.node_timeout_ms)
             rng = random.Random(self.rng.getrandbits(64))
             core = Core.formed(settings, rng, self.now_ms + self.rng.randrange(1000), copy.copy(peer), base)
-            self._take(Node(f"n{number}", core, Address("10.0.0.1", 17000 + number)))
+            self._take(CoreNode(f"n{number}", core, Address("10.0.0.1", 17000 + number)))
 
-    # acting
+    # Commands and faults
 
     def core(self, name: str) -> Core:
         return self.nodes[name].core
@@ -158,10 +165,10 @@ class Cluster:
     def name_of(self, node_id: str | None) -> str:
         return next((node.name for node in self.nodes.values() if node.core.me.node_id == node_id), "?")
 
-    def execute(self, name: str, order: AdminCommand) -> str:
+    def execute(self, name: str, command: AdminCommand) -> str:
         node = self.nodes[name]
         try:
-            return node.core.execute(self.now_ms, order)
+            return node.core.execute(self.now_ms, command)
         finally:
             self._after(node)
 
@@ -172,8 +179,8 @@ class Cluster:
     def kill(self, name: str) -> None:
         self.nodes[name].alive = False
 
-    def restart(self, name: str) -> Node:
-        """Starts a killed node with what was on its disk."""
+    def restart(self, name: str) -> CoreNode:
+        """Restarts a node from its saved nodes.conf."""
         old = self.nodes[name]
         old.alive = False
         node = self.add(name, saved=old.disk)
@@ -181,11 +188,13 @@ class Cluster:
         return node
 
     def stop(self, name: str) -> None:
-        """SIGSTOP: nothing is done; what comes waits in the socket."""
+        """Pauses a node like SIGSTOP. Incoming messages wait in its socket."""
         self.nodes[name].paused = True
 
     def resume(self, name: str) -> None:
-        """SIGCONT: first what lay in the socket is read, then the timer fires: the worse order."""
+        """Resumes a node like SIGCONT. It reads its socket before its timer fires, which is the riskier
+        order.
+        """
         node = self.nodes[name]
         node.paused = False
         for source, message in node.held:
@@ -196,14 +205,14 @@ class Cluster:
         self._after(node)
 
     def split(self, *sides: set[str]) -> None:
-        """Cuts the network: a node reaches only those on its own side."""
+        """Partitions the network, so that each node reaches only the nodes on its own side."""
         side = {name: number for number, names in enumerate(sides) for name in names}
         self.cut = lambda source, target: side.get(source.name) != side.get(target.name)
 
     def heal(self) -> None:
         self.cut = lambda source, target: False
 
-    # time
+    # Time
 
     def run(self, duration_ms: int) -> None:
         end_ms = self.now_ms + duration_ms
@@ -212,10 +221,10 @@ class Cluster:
         self.now_ms = end_ms
 
     def run_until(self, condition: Callable[[], bool], limit_ms: int) -> int:
-        """Runs until it holds; how long that took. Fails when it never does."""
+        """Runs until the condition holds, and returns the elapsed milliseconds. Fails after `limit_ms`."""
         start_ms = self.now_ms
         while not condition():
-            assert self._heap, "nothing happens any more"
+            assert self._heap, "no events are left"
             assert self.now_ms - start_ms <= limit_ms, f"not within {limit_ms} ms"
             self._step()
         return self.now_ms - start_ms
@@ -228,25 +237,25 @@ class Cluster:
         self._number += 1
         heapq.heappush(self._heap, (when_ms, self._number, action))
 
-    # what goes on between the nodes
+    # Effects and message delivery
 
-    def _after(self, node: Node) -> None:
+    def _after(self, node: CoreNode) -> None:
         for effect in node.core.take_effects():
-            self._carry_out(node, effect)
+            self._apply_effect(node, effect)
         deadline_ms = node.core.deadline_ms()
         if deadline_ms is not None:
             self._at(max(deadline_ms, self.now_ms), lambda: self._timer(node))
 
-    def _status(self, node: Node) -> None:
-        following = node.core.me.primary_id
-        leader = next((n for n in self.nodes.values() if n.core.me.node_id == following), None)
-        up = leader is not None and leader.alive and not leader.paused and not self.cut(leader, node)
-        if up and leader is not None and node.offset < leader.offset and not node.lags:
-            node.offset = leader.offset
-        down_ms = 0 if up or following is None else self.now_ms
+    def _status(self, node: CoreNode) -> None:
+        primary_id = node.core.me.primary_id
+        primary = next((n for n in self.nodes.values() if n.core.me.node_id == primary_id), None)
+        up = primary is not None and primary.alive and not primary.paused and not self.cut(primary, node)
+        if up and primary is not None and node.offset < primary.offset and not node.lags:
+            node.offset = primary.offset
+        down_ms = 0 if up or primary_id is None else self.now_ms
         node.core.execute(self.now_ms, ReplicationStatus(node.offset, up, down_ms))
 
-    def _timer(self, node: Node) -> None:
+    def _timer(self, node: CoreNode) -> None:
         wanted_ms = node.core.deadline_ms()
         if node is not self.nodes.get(node.name) or not node.alive or node.paused:
             return
@@ -256,7 +265,7 @@ class Cluster:
         node.core.tick(self.now_ms)
         self._after(node)
 
-    def _carry_out(self, node: Node, effect: Effect) -> None:
+    def _apply_effect(self, node: CoreNode, effect: Effect) -> None:
         match effect:
             case Send():
                 self._send(node, effect)
@@ -277,7 +286,7 @@ class Cluster:
             case ServingChanged():
                 pass
 
-    def _send(self, node: Node, effect: Send) -> None:
+    def _send(self, node: CoreNode, effect: Send) -> None:
         target = self.by_address.get(effect.to)
         self.sent.append((self.now_ms, node.name, target.name if target else "?", effect.message))
         frame = encode(effect.message)
@@ -287,7 +296,7 @@ class Cluster:
         delay_ms = self.latency_ms + self.rng.randint(0, self.latency_ms)
         self._at(self.now_ms + delay_ms, lambda: self._deliver(node, target.name, decode(frame)))
 
-    def _deliver(self, source: Node, name: str, message: Message) -> None:
+    def _deliver(self, source: CoreNode, name: str, message: Message) -> None:
         target = self.nodes.get(name)
         if target is None or not target.alive or self.cut(source, target):
             return
@@ -297,9 +306,9 @@ class Cluster:
         target.core.receive(self.now_ms, source.address, message)
         self._after(target)
 
-    # looking
+    # Queries
 
-    def running(self) -> list[Node]:
+    def running(self) -> list[CoreNode]:
         return [node for node in self.nodes.values() if node.alive and not node.paused]
 
     def agree(self) -> bool:
@@ -309,7 +318,7 @@ class Cluster:
         return all(view == views[0] for view in views)
 
     def map(self, core: Core) -> list[tuple[str, list[tuple[int, int]]]]:
-        """Who owns what, as a node sees it."""
+        """Returns each primary's slot ranges, as this core sees them."""
         return [(peer.node_id, core.slot_ranges(peer.node_id)) for peer in core.primaries]
 
     def owner(self, slot: int, seen_by: str) -> str:
@@ -317,5 +326,5 @@ class Cluster:
         return self.name_of(peer.node_id if peer else None)
 
     def servers(self, slot: int) -> list[str]:
-        """The running nodes that would serve a client on this slot."""
+        """Returns the names of the running nodes that would serve this slot."""
         return [node.name for node in self.running() if node.core.serving[slot]]

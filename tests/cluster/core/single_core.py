@@ -1,4 +1,4 @@
-"""One core without a cluster around it: what it is told, and what it says."""
+"""Helpers that drive a single Core directly, with no other nodes and no network."""
 
 from __future__ import annotations
 
@@ -25,8 +25,10 @@ def node_id(number: int) -> str:
     return f"{number:040x}"
 
 
-def introduce(core: Core, number: int, *, slots: range | None = None, epoch: int = 0, of: int = 0) -> Address:
-    """Makes the core know a member as if nodes.conf had named it: a primary, or a replica of member `of`."""
+def add_member(
+    core: Core, number: int, *, slots: range | None = None, epoch: int = 0, of: int = 0
+) -> Address:
+    """Adds a member to the core's view, without a handshake: a primary, or a replica of member `of`."""
     address = Address("10.0.0.1", 17100 + number)
     source = core.members[0] if core.members else core.me
     fact = MemberFact(node_id(number), 1, address.host, 7100 + number, address.port)
@@ -43,8 +45,8 @@ def introduce(core: Core, number: int, *, slots: range | None = None, epoch: int
     return address
 
 
-def tell(core: Core, number: int, message: Message) -> list[Effect]:
-    """A member sends a message; what the core does about it."""
+def deliver(core: Core, number: int, message: Message) -> list[Effect]:
+    """Delivers a message from member `number` to the core, and returns the resulting effects."""
     core.receive(core.now_ms, Address("10.0.0.1", 17100 + number), message)
     return core.take_effects()
 
@@ -58,7 +60,7 @@ def sent(effects: list[Effect], kind: type[Message]) -> list[Send]:
 
 
 def pass_time(core: Core, duration_ms: int) -> list[Effect]:
-    """Nobody says anything for so long."""
+    """Advances the clock without delivering any message, and returns the resulting effects."""
     effects: list[Effect] = []
     end_ms = core.now_ms + duration_ms
     while (deadline_ms := core.deadline_ms() or end_ms) < end_ms:

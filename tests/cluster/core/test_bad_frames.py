@@ -1,6 +1,7 @@
-"""Frames that nobody should send: rubbish, cut, of another version, a stranger's, and old ones once more.
+"""Bad bus frames must not change any view or crash any node.
 
-They change no view and stop no node. STARLING_BUS_FRAMES says how many are tried.
+The frames are random, truncated, of another version, from non-members, or replayed. STARLING_BUS_FRAMES sets
+how many are tried.
 """
 
 from __future__ import annotations
@@ -19,19 +20,19 @@ from starling.cluster.core.admin_commands import AddSlots, DelSlots, FailoverCom
 from starling.cluster.core.effects import Address
 from starling.protocol.gossip.codec import MalformedFrame, decode, encode
 from starling.protocol.gossip.messages import Meet
-from tests.cluster.core.cluster import Cluster, Node
+from tests.cluster.core.cluster import Cluster, CoreNode
 from tests.protocol.gossip.strategies import messages
 
 FRAMES = int(os.environ.get("STARLING_BUS_FRAMES", "600"))
 BATCH = 20
-STRANGER = Address("10.9.9.9", 17001)
+NON_MEMBER = Address("10.9.9.9", 17001)
 
-Harm = Callable[["History"], tuple[str, Address, bytes]]
-"""Makes a frame, and says to whom it goes and from where it comes."""
+BadFrame = Callable[["History"], tuple[str, Address, bytes]]
+"""A function that returns the receiver's name, the source address and the bytes of a bad frame."""
 
 
 class History:
-    """A cluster that has been through much, and every frame that was sent meanwhile."""
+    """A cluster that has been through failovers, a pause and a partition, and every frame that it sent."""
 
     def __init__(self) -> None:
         self.cluster = cluster = Cluster(seed=3, node_timeout_ms=1000, loss=0.02)
@@ -55,36 +56,39 @@ class History:
             cluster.execute("n1", Publish(b"news", b"%d" % number, sharded=True))
         cluster.run(20_000)
         self.sent = [
-            (target, cluster.nodes[source].address, encode(said)) for _, source, target, said in cluster.sent
+            (target, cluster.nodes[source].address, encode(message))
+            for _, source, target, message in cluster.sent
         ]
         self.nodes = list(cluster.nodes.values())
-        self.before = [self._holds(node) for node in self.nodes]
+        self.before = [self._view(node) for node in self.nodes]
         self.hashes = self._hashes()
 
-    def _holds(self, node: Node) -> tuple[object, ...]:
-        """Roles, slots, epochs and state as a node sees them."""
+    def _view(self, node: CoreNode) -> tuple[object, ...]:
+        """Returns the roles, slots, epochs and cluster state that a node sees."""
         core = node.core
         lines = [line.split() for line in core.nodes_text().splitlines()]
-        # Not when it last pinged and heard whom.
+        # Leave out the ping-sent and pong-received times.
         return (sorted([*line[:4], *line[6:]] for line in lines), core.current_epoch, core.is_ok)
 
     def _hashes(self) -> list[int]:
-        """Of whole views, with the versions of all that is in them."""
+        """Returns each node's view hash, which also covers the versions of all facts."""
         return [node.core.view_hash for node in self.nodes]
 
     def receive(self, target: str, source: Address, frame: bytes) -> None:
-        """A node receives a frame, and does what it has to do about it."""
+        """Delivers a frame to a node and carries out the resulting effects."""
         node = self.cluster.nodes[target]
         node.core.receive(self.cluster.now_ms, source, decode(frame))
         self.cluster._after(node)
 
     def check(self, *, versions: bool = True) -> None:
-        """All see what they saw, and hold it in the same versions."""
-        assert [self._holds(node) for node in self.nodes] == self.before
+        """Asserts that no node's view has changed. With `versions`, the versions of its facts must
+        match too.
+        """
+        assert [self._view(node) for node in self.nodes] == self.before
         if versions:
             assert self._hashes() == self.hashes
         assert self.cluster.agree()
-        # The list of what was sent would grow for ever.
+        # Keep the log of sent messages from growing without bound.
         self.cluster.sent.clear()
 
 
@@ -101,67 +105,67 @@ def history() -> History:
     return found
 
 
-def resealed(frame: bytes) -> bytes:
-    """The frame with the checksum that fits it."""
+def with_checksum(frame: bytes) -> bytes:
+    """Returns the frame with its checksum recomputed."""
     return frame[:6] + struct.pack(">I12x", zlib.crc32(frame[22:], frame[3])) + frame[22:]
 
 
-def _cut(place: int, length: int) -> Harm:
+def _truncated(index: int, length: int) -> BadFrame:
     def make(history: History) -> tuple[str, Address, bytes]:
-        target, source, frame = history.sent[place % len(history.sent)]
+        target, source, frame = history.sent[index % len(history.sent)]
         return target, source, frame[: length % len(frame)]
 
     return make
 
 
-def _flipped(place: int, at: int, bits: int) -> Harm:
+def _flipped(index: int, at: int, bits: int) -> BadFrame:
     def make(history: History) -> tuple[str, Address, bytes]:
-        target, source, frame = history.sent[place % len(history.sent)]
+        target, source, frame = history.sent[index % len(history.sent)]
         at_ = at % len(frame)
         return target, source, frame[:at_] + bytes([frame[at_] ^ bits]) + frame[at_ + 1 :]
 
     return make
 
 
-def _of_another_version(place: int, at: int, bits: int) -> Harm:
-    """Magic, version or key id are others; the checksum fits."""
+def _of_another_version(index: int, at: int, bits: int) -> BadFrame:
+    """Changes a frame's magic, version or key id, and fixes its checksum."""
 
     def make(history: History) -> tuple[str, Address, bytes]:
-        target, source, frame = history.sent[place % len(history.sent)]
-        return target, source, resealed(frame[:at] + bytes([frame[at] ^ bits]) + frame[at + 1 :])
+        target, source, frame = history.sent[index % len(history.sent)]
+        return target, source, with_checksum(frame[:at] + bytes([frame[at] ^ bits]) + frame[at + 1 :])
 
     return make
 
 
-def _again(place: int) -> Harm:
-    return lambda history: history.sent[place % len(history.sent)]
+def _replayed(index: int) -> BadFrame:
+    return lambda history: history.sent[index % len(history.sent)]
 
 
-places = st.integers(0, 1 << 16)
+indexes = st.integers(0, 1 << 16)
 bits = st.integers(1, 255)
 malformed = st.one_of(
-    st.binary(max_size=200).map(lambda data: lambda _: ("n1", STRANGER, data)),
-    st.builds(_cut, places, places),
-    st.builds(_flipped, places, places, bits),
-    st.builds(_of_another_version, places, st.sampled_from([0, 1, 2, 4, 5]), bits),
+    st.binary(max_size=200).map(lambda data: lambda _: ("n1", NON_MEMBER, data)),
+    st.builds(_truncated, indexes, indexes),
+    st.builds(_flipped, indexes, indexes, bits),
+    st.builds(_of_another_version, indexes, st.sampled_from([0, 1, 2, 4, 5]), bits),
 )
-again = st.builds(_again, places)
-# A Meet is how strangers become members: whoever can reach the bus may join, as in Redis.
-strangers = messages.filter(lambda message: not isinstance(message, Meet)).map(
-    lambda message: lambda _: ("n1", STRANGER, encode(dataclasses.replace(message, sender="f" * 40)))
+replayed = st.builds(_replayed, indexes)
+# Meet is excluded: as in Redis, any node that can reach the bus may join with it.
+from_non_members = messages.filter(lambda message: not isinstance(message, Meet)).map(
+    lambda message: lambda _: ("n1", NON_MEMBER, encode(dataclasses.replace(message, sender="f" * 40)))
 )
-kinds = (malformed, malformed, malformed, again, again, again, strangers)
+kinds = (malformed, malformed, malformed, replayed, replayed, replayed, from_non_members)
 frames = st.sampled_from(kinds).flatmap(lambda kind: st.tuples(st.just(kind is malformed), kind))
 batches = st.lists(frames, min_size=BATCH, max_size=BATCH)
 
 
 @settings(max_examples=max(1, FRAMES // BATCH), deadline=None)
 @given(batch=batches, pause_ms=st.integers(0, 60))
-def test_bad_frames_change_no_view_and_stop_no_node(
-    history: History, batch: list[tuple[bool, Harm]], pause_ms: int
+def test_bad_frames_change_no_view_and_crash_no_node(
+    history: History, batch: list[tuple[bool, BadFrame]], pause_ms: int
 ) -> None:
-    for is_malformed, harm in batch:
-        target, source, frame = harm(history)
+    for is_malformed, make_frame in batch:
+        target, source, frame = make_frame(history)
         if is_malformed:
             with pytest.raises(MalformedFrame):
                 decode(frame)
@@ -171,21 +175,21 @@ def test_bad_frames_change_no_view_and_stop_no_node(
     history.check()
 
 
-def test_a_whole_history_once_more_changes_no_view(history: History) -> None:
-    for place, (target, source, frame) in enumerate(history.sent):
+def test_replaying_every_frame_changes_no_view(history: History) -> None:
+    for index, (target, source, frame) in enumerate(history.sent):
         history.receive(target, source, frame)
-        if place % 100 == 0:
+        if index % 100 == 0:
             history.cluster.run(5)
     history.cluster.run(3000)
     history.check()
 
 
-def test_a_history_told_to_the_wrong_nodes_makes_them_defend_themselves_and_no_more() -> None:
-    """Whoever is told of an accusation, though it was another's, says that it lives: with a new version."""
+def test_replaying_frames_to_the_wrong_nodes_only_raises_incarnations() -> None:
+    """A node refutes an accusation that was meant for another node, which changes only its incarnation."""
     history = History()
-    for place, (_, source, frame) in enumerate(history.sent):
-        history.receive(f"n{place % 6 + 1}", source, frame)
-        if place % 100 == 0:
+    for index, (_, source, frame) in enumerate(history.sent):
+        history.receive(f"n{index % 6 + 1}", source, frame)
+        if index % 100 == 0:
             history.cluster.run(5)
     history.cluster.run(3000)
     history.check(versions=False)

@@ -14,20 +14,20 @@ from starling.cluster.core.peers import Peer
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip.codec import encode
 from tests.cluster.core.cluster import Cluster
-from tests.cluster.core.single_core import introduce, make_core, node_id, sent, tell
+from tests.cluster.core.single_core import add_member, deliver, make_core, node_id, sent
 from tests.protocol.gossip.strategies import messages
 
-STRANGER = Address("10.9.9.9", 17999)
+NON_MEMBER = Address("10.9.9.9", 17999)
 
 
 @settings(max_examples=200)
 @given(messages)
-def test_a_stranger_who_does_not_ask_to_be_taken_in_changes_nothing(message: bus.Message) -> None:
+def test_a_non_member_changes_nothing_unless_it_sends_meet(message: bus.Message) -> None:
     core = make_core()
-    introduce(core, 1, slots=range(100), epoch=3)
+    add_member(core, 1, slots=range(100), epoch=3)
     assume(message.sender not in core.peers)
     before = (core.view_hash, core.nodes_text(), core.current_epoch, core.last_vote_epoch)
-    core.receive(core.now_ms, STRANGER, message)
+    core.receive(core.now_ms, NON_MEMBER, message)
     if not isinstance(message, bus.Meet):
         assert (core.view_hash, core.nodes_text(), core.current_epoch, core.last_vote_epoch) == before
         assert not [effect for effect in core.take_effects() if isinstance(effect, Send)]
@@ -35,17 +35,19 @@ def test_a_stranger_who_does_not_ask_to_be_taken_in_changes_nothing(message: bus
 
 @settings(max_examples=200, deadline=None)
 @given(st.lists(messages, max_size=4), st.booleans())
-def test_whatever_a_member_says_the_core_lives_on(said: list[bus.Message], about_us: bool) -> None:
+def test_the_core_survives_arbitrary_messages_from_members(
+    received: list[bus.Message], about_us: bool
+) -> None:
     core = make_core()
     core.execute(core.now_ms, AddSlots(tuple(range(50))))
-    introduce(core, 1, slots=range(100, 200), epoch=3)
-    introduce(core, 2, of=1)
-    for number, message in enumerate(said):
+    add_member(core, 1, slots=range(100, 200), epoch=3)
+    add_member(core, 2, of=1)
+    for number, message in enumerate(received):
         fields = {name: getattr(message, name) for name in message.__dataclass_fields__ if name != "kind"}
         fields["sender"] = node_id(1 + number % 2)
         if about_us and isinstance(message, bus.Update):
             fields["claim"] = bus.ClaimFact(core.me.node_id, 1 << 40, 5, "", 0)
-        tell(core, 1, type(message)(**fields))
+        deliver(core, 1, type(message)(**fields))
     for _ in range(20):
         deadline_ms = core.deadline_ms()
         assert deadline_ms is not None
@@ -54,9 +56,9 @@ def test_whatever_a_member_says_the_core_lives_on(said: list[bus.Message], about
     assert core.serving.count(1) in (0, core.me.owned.bit_count())
 
 
-def test_the_disk_has_it_before_anyone_hears_of_it() -> None:
+def test_a_claim_is_saved_before_it_is_sent() -> None:
     core = make_core()
-    introduce(core, 1)
+    add_member(core, 1)
     core.execute(core.now_ms, AddSlots((1,)))
     effects = core.take_effects()
     kinds = [type(effect) for effect in effects]
@@ -66,9 +68,9 @@ def test_the_disk_has_it_before_anyone_hears_of_it() -> None:
     assert make_core(saved=saved.text).me.incarnation > core.me.incarnation
 
 
-def test_inputs_that_are_carried_out_together_share_a_write() -> None:
+def test_inputs_whose_effects_are_taken_together_share_a_write() -> None:
     core = make_core()
-    introduce(core, 1)
+    add_member(core, 1)
     core.take_effects()
     core.execute(core.now_ms, AddSlots((1,)))
     core.execute(core.now_ms, SetSlotMigrating(1, node_id(1)))
@@ -84,7 +86,7 @@ def test_inputs_that_are_carried_out_together_share_a_write() -> None:
     assert any(isinstance(effect, Persist) for effect in core.take_effects())
 
 
-def test_one_seed_has_one_history() -> None:
+def test_a_run_is_determined_by_its_seed() -> None:
     def history(seed: int) -> list[str]:
         cluster = Cluster(seed, loss=0.05)
         cluster.form(3, 1)
@@ -100,9 +102,9 @@ def test_one_seed_has_one_history() -> None:
 
 def test_messages_are_counted_by_kind() -> None:
     core = make_core()
-    introduce(core, 1)
+    add_member(core, 1)
     before = core.messages_sent.get("pong", 0)
-    effects = tell(core, 1, bus.Probe(node_id(1), 0, 1, 0, 0, 0))
+    effects = deliver(core, 1, bus.Probe(node_id(1), 0, 1, 0, 0, 0))
     assert sent(effects, bus.Ack)
     assert core.messages_sent["pong"] == before + 1
     assert core.messages_received["ping"] == 1
@@ -110,7 +112,7 @@ def test_messages_are_counted_by_kind() -> None:
 
 def test_a_restarted_node_has_a_higher_incarnation() -> None:
     core = make_core()
-    introduce(core, 1)
+    add_member(core, 1)
     core.execute(core.now_ms, SaveConfig())
     saved = next(effect.text for effect in core.take_effects() if isinstance(effect, Persist))
     again = make_core(saved=saved)
@@ -119,22 +121,22 @@ def test_a_restarted_node_has_a_higher_incarnation() -> None:
     assert node_id(1) in again.peers
 
 
-def test_new_settings_are_told() -> None:
+def test_changed_settings_are_announced() -> None:
     core = make_core()
-    introduce(core, 1)
+    add_member(core, 1)
     core.settings.announce_hostname = "one.example.org"
     core.settings_changed(core.now_ms)
-    told = sent(core.take_effects(), bus.Rumors)
+    sends = sent(core.take_effects(), bus.Rumors)
     facts = [
-        rumor.fact for send in told if isinstance(send.message, bus.Rumors) for rumor in send.message.rumors
+        rumor.fact for send in sends if isinstance(send.message, bus.Rumors) for rumor in send.message.rumors
     ]
     assert any(isinstance(fact, bus.MemberFact) and fact.hostname == "one.example.org" for fact in facts)
     assert "one.example.org" in core.node_line(core.me.node_id)
 
 
-def test_only_what_must_outlive_a_power_cut_is_fsynced_at_once() -> None:
+def test_only_changes_that_must_survive_a_power_loss_are_fsynced_at_once() -> None:
     core = make_core()
-    introduce(core, 1)
+    add_member(core, 1)
     core.execute(core.now_ms, AddSlots((1,)))
     core.take_effects()
     core.execute(core.now_ms, SetSlotMigrating(1, node_id(1)))
@@ -161,10 +163,10 @@ def test_a_node_can_start_in_the_middle_of_a_formed_cluster() -> None:
     assert RoleChanged(primary.node_id, primary.host, primary.port) in cores[1].take_effects()
 
 
-def test_a_fail_that_only_nodes_conf_knows_is_found_anew() -> None:
-    """It has no certificate there, with which others could be convinced."""
+def test_a_fail_flag_in_nodes_conf_is_dropped_at_startup() -> None:
+    """nodes.conf does not store the voters that would prove the FAIL to other nodes."""
     core = make_core()
-    introduce(core, 1, slots=range(10), epoch=2)
+    add_member(core, 1, slots=range(10), epoch=2)
     peer = core.peers[node_id(1)]
     peer.failed, peer.failed_incarnation = True, peer.incarnation
     core.failure_flags_changed(peer)

@@ -1,4 +1,4 @@
-"""The events that a cluster tells of, as its nodes see them."""
+"""The cluster events (joins, failures, elections, slot moves) that each node emits."""
 
 from __future__ import annotations
 
@@ -7,11 +7,11 @@ from starling.cluster.core.effects import ClusterEvent
 from starling.cluster.core.gossip.statistics import LONG_MS
 from starling.protocol.gossip import messages as bus
 from tests.cluster.core.cluster import Cluster
-from tests.cluster.core.single_core import introduce, make_core, node_id, tell
+from tests.cluster.core.single_core import add_member, deliver, make_core, node_id
 
 
-def told(cluster: Cluster, by: str) -> list[tuple[str, str, str]]:
-    """What a node has told since it was last asked: kind, whom it is about, and the other one concerned."""
+def take_events(cluster: Cluster, by: str) -> list[tuple[str, str, str]]:
+    """Removes and returns a node's events, each as (kind, subject's name, other node's name)."""
     events = cluster.nodes[by].events
     found: list[tuple[str, str, str]] = [
         (event.kind, cluster.name_of(event.node_id), cluster.name_of(event.other_id)) for event in events
@@ -28,7 +28,7 @@ def formed(primaries: int, replicas: int = 0) -> Cluster:
     return cluster
 
 
-def test_a_cluster_that_forms() -> None:
+def test_forming_a_cluster_emits_join_and_role_events() -> None:
     cluster = Cluster(1)
     cluster.form(2, 1)
     events = [event for event in cluster.nodes["n1"].events if event.kind in ("started", "joined", "follows")]
@@ -41,13 +41,13 @@ def test_a_cluster_that_forms() -> None:
     assert {event.address for event in events} == {"", "10.0.0.1:7002", "10.0.0.1:7003", "10.0.0.1:7004"}
 
 
-def test_nothing_happens_to_a_cluster_at_rest() -> None:
+def test_an_idle_cluster_emits_no_events() -> None:
     cluster = formed(3, 1)
     cluster.run(60_000)
     assert not any(node.events for node in cluster.nodes.values())
 
 
-def test_a_primary_dies_is_replaced_and_comes_back() -> None:
+def test_events_of_a_failover_and_the_old_primarys_return() -> None:
     cluster = formed(3, 1)
     cluster.kill("n1")
     cluster.run_until(lambda: cluster.core("n4").me.owned > 0, 60_000)
@@ -56,7 +56,7 @@ def test_a_primary_dies_is_replaced_and_comes_back() -> None:
     assert {cluster.name_of(voter) for voter in fail.voters} == {"n2", "n3"}
     (slots,) = (event for event in cluster.nodes["n2"].events if event.kind == "slots")
     assert slots.slots == cluster.core("n4").me.owned
-    assert told(cluster, "n4") == [
+    assert take_events(cluster, "n4") == [
         ("pfail", "n1", "?"),
         ("fail", "n1", "?"),
         ("cluster-fail", "?", "?"),
@@ -66,17 +66,17 @@ def test_a_primary_dies_is_replaced_and_comes_back() -> None:
         ("slots", "n4", "n1"),
         ("cluster-ok", "?", "?"),
     ]
-    assert ("vote", "n4", "n1") in told(cluster, "n2")
+    assert ("vote", "n4", "n1") in take_events(cluster, "n2")
     cluster.restart("n1")
     cluster.run_until(lambda: cluster.core("n2").peers[cluster.id("n1")].is_replica, 60_000)
-    assert told(cluster, "n2") == [
+    assert take_events(cluster, "n2") == [
         ("pfail-cleared", "n1", "?"),
         ("fail-cleared", "n1", "?"),
         ("follows", "n1", "n4"),
     ]
 
 
-def test_a_member_that_is_forgotten() -> None:
+def test_forgetting_a_member_emits_events_for_it_and_its_slots() -> None:
     cluster = formed(3)
     leaver = cluster.id("n3")
     cluster.execute("n1", Forget(leaver))
@@ -86,7 +86,7 @@ def test_a_member_that_is_forgotten() -> None:
     assert not [kind for kind, *_ in events if kind == "promoted"]
 
 
-def test_an_election_that_nobody_votes_in() -> None:
+def test_an_election_without_votes_is_reported_as_lost() -> None:
     cluster = formed(3, 1)
     cluster.kill("n1")
     cluster.run_until(lambda: any(event.kind == "election" for event in cluster.nodes["n4"].events), 60_000)
@@ -94,28 +94,28 @@ def test_an_election_that_nobody_votes_in() -> None:
     cluster.run_until(
         lambda: any(event.kind == "election-lost" for event in cluster.nodes["n4"].events), 60_000
     )
-    (asked,) = (event for event in cluster.nodes["n4"].events if event.kind == "election")
+    (started,) = (event for event in cluster.nodes["n4"].events if event.kind == "election")
     (lost,) = (event for event in cluster.nodes["n4"].events if event.kind == "election-lost")
-    assert asked.epoch == lost.epoch > 0
+    assert started.epoch == lost.epoch > 0
 
 
-def test_views_that_differ_for_long() -> None:
+def test_a_long_view_mismatch_and_its_end_are_reported_once() -> None:
     core = make_core()
-    introduce(core, 1)
+    add_member(core, 1)
 
-    def hear(view: int) -> list[str]:
-        effects = tell(core, 1, bus.Probe(node_id(1), 0, 1, view, 0, 0))
+    def receive_hash(view: int) -> list[str]:
+        effects = deliver(core, 1, bus.Probe(node_id(1), 0, 1, view, 0, 0))
         return [effect.kind for effect in effects if isinstance(effect, ClusterEvent)]
 
-    assert hear(core.view_hash ^ 1) == []
+    assert receive_hash(core.view_hash ^ 1) == []
     core.tick(core.now_ms + LONG_MS)
     core.take_effects()
-    assert hear(core.view_hash ^ 1) == ["views-differ"]
-    assert hear(core.view_hash ^ 1) == []
-    assert hear(core.view_hash) == ["views-agree"]
+    assert receive_hash(core.view_hash ^ 1) == ["views-differ"]
+    assert receive_hash(core.view_hash ^ 1) == []
+    assert receive_hash(core.view_hash) == ["views-agree"]
 
 
-def test_a_reset() -> None:
+def test_a_reset_is_reported_with_the_new_id() -> None:
     core = make_core()
     core.take_effects()
     core.execute(core.now_ms, Reset(True, 0))

@@ -14,16 +14,16 @@ from starling.cluster.core.effects import Address, Persist
 from starling.cluster.core.health import RESTART_DELAY_MS
 from starling.protocol.gossip import messages as bus
 from tests.cluster.core.cluster import Cluster
-from tests.cluster.core.single_core import introduce, make_core, node_id, sent, tell
+from tests.cluster.core.single_core import add_member, deliver, make_core, node_id, sent
 
 
 def three(**settings: Any) -> Core:
-    """A primary in a cluster of three that covers all slots."""
+    """Returns one primary of a three-primary cluster that covers all slots."""
     core = make_core(**settings)
     core.execute(core.now_ms, SetConfigEpoch(1))
     core.execute(core.now_ms, AddSlots(tuple(range(6000))))
-    introduce(core, 1, slots=range(6000, 12000), epoch=2)
-    introduce(core, 2, slots=range(12000, 16384), epoch=3)
+    add_member(core, 1, slots=range(6000, 12000), epoch=2)
+    add_member(core, 2, slots=range(12000, 16384), epoch=3)
     return core
 
 
@@ -31,14 +31,14 @@ def update(core: Core) -> None:
     core.settings_changed(core.now_ms)
 
 
-def judge(core: Core, number: int, **verdict: bool) -> None:
+def set_flags(core: Core, number: int, **flags: bool) -> None:
     peer = core.peers[node_id(number)]
-    for name, value in verdict.items():
+    for name, value in flags.items():
         setattr(peer, name, value)
     core.failure_flags_changed(peer)
 
 
-def test_it_is_ok_when_all_slots_are_covered_and_a_majority_is_there() -> None:
+def test_the_state_is_ok_with_full_coverage_and_a_reachable_majority() -> None:
     core = three()
     assert core.is_ok
     assert core.serving == b"\1" * 6000 + bytes(10384)
@@ -46,26 +46,26 @@ def test_it_is_ok_when_all_slots_are_covered_and_a_majority_is_there() -> None:
 
 def test_a_replica_serves_its_primarys_slots_to_readers_only() -> None:
     core = make_core()
-    introduce(core, 1, slots=range(6000), epoch=2)
-    introduce(core, 2, slots=range(6000, 16384), epoch=3)
+    add_member(core, 1, slots=range(6000), epoch=2)
+    add_member(core, 2, slots=range(6000, 16384), epoch=3)
     core.execute(core.now_ms, Replicate(node_id(1), keys=0))
     assert core.is_ok
     assert not any(core.serving)
     assert core.reading == b"\1" * 6000 + bytes(10384)
-    judge(core, 2, failed=True)
+    set_flags(core, 2, failed=True)
     update(core)
     assert not any(core.reading)
 
 
-def test_a_new_cluster_does_not_wait() -> None:
+def test_a_new_cluster_becomes_ok_without_a_delay() -> None:
     cluster = Cluster()
     cluster.form(3, 1)
     assert cluster.now_ms - 1_000_000 < 1000
 
 
-def test_a_slot_without_an_owner_or_with_one_that_is_fail_is_uncovered() -> None:
+def test_a_failed_owner_takes_the_cluster_down_only_if_full_coverage_is_required() -> None:
     core = three()
-    judge(core, 1, failed=True)
+    set_flags(core, 1, failed=True)
     update(core)
     assert not any(core.serving)
     core.settings.require_full_coverage = False
@@ -74,13 +74,13 @@ def test_a_slot_without_an_owner_or_with_one_that_is_fail_is_uncovered() -> None
     assert core.serving.count(1) == 6000
 
 
-def test_without_a_majority_it_is_down_whatever_the_coverage_and_comes_back_after_a_while() -> None:
+def test_a_minority_is_down_and_serves_again_after_the_rejoin_delay() -> None:
     core = three(require_full_coverage=False)
     for number in (1, 2):
-        judge(core, number, suspected=True)
+        set_flags(core, number, suspected=True)
     update(core)
     assert not any(core.serving)
-    judge(core, 1, suspected=False)
+    set_flags(core, 1, suspected=False)
     update(core)
     assert not any(core.serving)
     core.now_ms += 1000
@@ -88,17 +88,17 @@ def test_without_a_majority_it_is_down_whatever_the_coverage_and_comes_back_afte
     assert any(core.serving)
 
 
-def test_an_open_slot_is_not_served_without_a_question() -> None:
+def test_a_migrating_slot_needs_a_routing_check() -> None:
     core = three()
     core.execute(core.now_ms, SetSlotMigrating(7, node_id(1)))
     assert [slot for slot in range(10) if not core.serving[slot]] == [7]
 
 
 def answer(core: Core, number: int, probe: int, *, stale: bool = False) -> None:
-    tell(core, number, bus.Ack(node_id(number), 3, probe, core.view_hash, 0, 0, stale))
+    deliver(core, number, bus.Ack(node_id(number), 3, probe, core.view_hash, 0, 0, stale))
 
 
-def test_who_wakes_up_late_serves_nobody_before_a_majority_has_answered() -> None:
+def test_a_resumed_node_serves_only_after_a_majority_has_acked() -> None:
     core = three()
     before = core._prober.next_number
     assert core.deadline_ms() is not None
@@ -117,7 +117,7 @@ def test_who_wakes_up_late_serves_nobody_before_a_majority_has_answered() -> Non
     assert core.is_ok
 
 
-def test_a_message_that_comes_before_the_tick_finds_it_asleep_as_well() -> None:
+def test_a_message_before_the_first_tick_also_ends_the_lease() -> None:
     core = three()
     core.receive(
         core.lease_ends_ms + 1, Address("10.0.0.1", 17101), bus.Probe(node_id(1), 3, 1, core.view_hash, 0, 0)
@@ -125,7 +125,7 @@ def test_a_message_that_comes_before_the_tick_finds_it_asleep_as_well() -> None:
     assert not core.is_ok
 
 
-def test_a_restarted_owner_waits_for_the_others_and_then_a_little() -> None:
+def test_a_restarted_owner_waits_for_acks_and_the_restart_delay() -> None:
     core = three()
     core.execute(core.now_ms, SaveConfig())
     saved = [effect.text for effect in core.take_effects() if isinstance(effect, Persist)][-1]
@@ -143,7 +143,7 @@ def test_a_restarted_owner_waits_for_the_others_and_then_a_little() -> None:
     assert again.now_ms - 1_000_100 == RESTART_DELAY_MS
 
 
-def test_a_restarted_owner_that_nobody_answers_serves_nobody() -> None:
+def test_a_restarted_owner_does_not_serve_without_acks() -> None:
     core = three(require_full_coverage=False)
     core.execute(core.now_ms, SaveConfig())
     saved = [effect.text for effect in core.take_effects() if isinstance(effect, Persist)][-1]
@@ -153,7 +153,7 @@ def test_a_restarted_owner_that_nobody_answers_serves_nobody() -> None:
         assert not again.is_ok
 
 
-def test_a_woken_primary_never_serves_beside_its_successor() -> None:
+def test_a_resumed_primary_never_serves_alongside_its_successor() -> None:
     for seed in range(8):
         cluster = Cluster(seed)
         cluster.form(3, 1)
@@ -169,12 +169,12 @@ def test_a_woken_primary_never_serves_beside_its_successor() -> None:
         assert cluster.core("n1").me.primary_id == cluster.id("n4")
 
 
-def test_whoever_voted_for_a_successor_keeps_the_old_primary_from_its_lease() -> None:
+def test_a_voter_for_a_successor_denies_the_old_primary_its_lease() -> None:
     core = three()
-    introduce(core, 3, of=1)
-    judge(core, 1, failed=True)
+    add_member(core, 3, of=1)
+    set_flags(core, 1, failed=True)
     request = bus.VoteRequest(node_id(3), 9, 9, 2, core.peers[node_id(1)].owned, False)
-    assert sent(tell(core, 3, request), bus.Vote)
-    (ack,) = sent(tell(core, 1, bus.Probe(node_id(1), 3, 1, 0, 0, 0)), bus.Ack)
+    assert sent(deliver(core, 3, request), bus.Vote)
+    (ack,) = sent(deliver(core, 1, bus.Probe(node_id(1), 3, 1, 0, 0, 0)), bus.Ack)
     assert isinstance(ack.message, bus.Ack)
     assert ack.message.stale

@@ -26,7 +26,7 @@ def base() -> SharedView:
     return SharedView(made, 5)
 
 
-def test_two_nodes_share_a_base_and_do_not_see_each_others_changes() -> None:
+def test_nodes_that_share_a_view_do_not_see_each_others_changes() -> None:
     shared = base()
     one, other = PeerTable(shared), PeerTable(shared)
     one[IDS[0]].suspected = True
@@ -37,7 +37,7 @@ def test_two_nodes_share_a_base_and_do_not_see_each_others_changes() -> None:
 
 
 @given(st.lists(st.tuples(st.sampled_from("gsd"), st.sampled_from([*IDS, "f" * 40]))))
-def test_a_table_over_a_base_is_a_mapping_like_any_other(steps: list[tuple[str, str]]) -> None:
+def test_a_peer_table_behaves_like_a_dict(steps: list[tuple[str, str]]) -> None:
     shared = base()
     table, model = PeerTable(shared), dict(shared.peers)
     for what, node_id in steps:
@@ -58,7 +58,7 @@ def test_a_table_over_a_base_is_a_mapping_like_any_other(steps: list[tuple[str, 
     }
 
 
-def test_a_base_knows_who_owns_what() -> None:
+def test_a_shared_view_indexes_slot_owners() -> None:
     shared = base()
     assert shared.primary_ids == (IDS[1], IDS[4])
     assert shared.owner_ids[:4] == [IDS[1], IDS[1], IDS[1], ""]
@@ -66,19 +66,19 @@ def test_a_base_knows_who_owns_what() -> None:
 
 
 @pytest.mark.parametrize("without", ["", *IDS])
-def test_ordered_peers_are_a_sequence_without_one(without: str) -> None:
+def test_ordered_peers_form_a_sequence_that_skips_one_id(without: str) -> None:
     shared = base()
     ordered = Ordered(PeerTable(shared), shared.ids, without)
     expected = [node_id for node_id in IDS if node_id != without]
     assert [peer.node_id for peer in ordered] == expected
-    assert [ordered[place].node_id for place in range(len(ordered))] == expected
+    assert [ordered[index].node_id for index in range(len(ordered))] == expected
     assert ordered[-1].node_id == expected[-1]
     assert [peer.node_id for peer in ordered[1:3]] == expected[1:3]
     with pytest.raises(IndexError):
         ordered[len(expected)]
 
 
-def test_owners_are_the_bases_until_one_changes() -> None:
+def test_the_owner_table_is_copied_on_write() -> None:
     shared = base()
     peers = PeerTable(shared)
     owners, untouched = Owners(peers, shared), Owners(PeerTable(shared), shared)
@@ -93,7 +93,7 @@ def test_owners_are_the_bases_until_one_changes() -> None:
 
 
 @given(st.sets(st.sampled_from(IDS)), st.sampled_from(IDS))
-def test_ids_stay_in_order(ids: set[str], node_id: str) -> None:
+def test_id_tuples_stay_sorted(ids: set[str], node_id: str) -> None:
     ordered = tuple(sorted(ids))
     assert with_id(ordered, node_id) == tuple(sorted(ids | {node_id}))
     assert without_id(ordered, node_id) == tuple(sorted(ids - {node_id}))

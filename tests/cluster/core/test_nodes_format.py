@@ -26,11 +26,11 @@ from starling.cluster.core.core import Core
 from starling.cluster.core.nodes_format import CorruptNodesConf, parse, saved_text
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.messages import ClaimFact
-from tests.cluster.core.single_core import introduce, make_core, node_id, rumor, tell
+from tests.cluster.core.single_core import add_member, deliver, make_core, node_id, rumor
 
 OWNER = "b56f67ce4c5945352a796592162b162cbaf1eff8"
 MYSELF = "e1811ddc16dd5b0f1ceeb7753ec071e4fd2adfe5"
-# As Redis 7.0.15 writes it.
+# A nodes.conf as written by Redis 7.0.15.
 REDIS = (
     f"{OWNER} 127.0.0.1:27102@37102 master - 0 1795229216129 4 connected 1-2 9\n"
     f"{MYSELF} 127.0.0.1:27101@37101 myself,slave {OWNER} 0 0 4 connected\n"
@@ -41,9 +41,9 @@ REDIS = (
 def busy() -> Core:
     core = make_core()
     core.execute(core.now_ms, AddSlots((1, 2, 3, 7, 16383)))
-    introduce(core, 1, slots=range(100, 200), epoch=4)
-    introduce(core, 2, of=1)
-    introduce(core, 3)
+    add_member(core, 1, slots=range(100, 200), epoch=4)
+    add_member(core, 2, of=1)
+    add_member(core, 3)
     core.peers[node_id(2)].failed = True
     core.peers[node_id(3)].suspected = True
     core.peers[node_id(3)].hostname = "three.example.org"
@@ -53,7 +53,7 @@ def busy() -> Core:
     return core
 
 
-def test_a_file_of_redis_is_read() -> None:
+def test_a_file_written_by_redis_is_parsed() -> None:
     snapshot = parse(REDIS)
     assert snapshot.me.node_id == MYSELF
     assert snapshot.me.primary_id == OWNER
@@ -71,12 +71,14 @@ def test_a_file_of_redis_is_read() -> None:
     ],
 )
 def test_blank_lines_and_the_order_of_lines_do_not_matter(text: str) -> None:
-    """An interrupted write of redis-server leaves blank lines at the end; the rest is people's."""
+    """An interrupted write by redis-server leaves trailing blank lines. The other cases come from hand
+    edits.
+    """
     assert parse(text).me.node_id == MYSELF
     assert parse(text).last_vote_epoch == 3
 
 
-def test_what_is_saved_is_read_back() -> None:
+def test_a_saved_view_is_restored() -> None:
     core = busy()
     again = make_core(saved=saved_text(core))
     kept = ("host", "port", "bus_port", "is_replica", "primary_id", "owned", "hostname")
@@ -91,22 +93,22 @@ def test_what_is_saved_is_read_back() -> None:
     assert again.me.incarnation > core.me.incarnation
 
 
-def test_slots_dealt_at_random_are_written_as_their_ranges() -> None:
-    """Some of them over the ends of the stretches in which the text is made."""
-    dice = Random(3)
+def test_randomly_assigned_slots_are_written_as_ranges() -> None:
+    """Some of the ranges cross the boundaries of the chunks in which the text is cached."""
+    rng = Random(3)
     core = make_core()
-    slots = {slot for slot in range(16384) if dice.random() < 0.5} | {2047, 2048, 4095, 4096, 4097, 16383}
+    slots = {slot for slot in range(16384) if rng.random() < 0.5} | {2047, 2048, 4095, 4096, 4097, 16383}
     core.execute(core.now_ms, AddSlots(tuple(sorted(slots))))
     for _ in range(3):
         ranges = slotset.to_ranges(core.me.owned)
-        words = [str(first) if first == last else f"{first}-{last}" for first, last in ranges]
-        assert core.node_line(core.me.node_id).split()[8:] == words
+        fields = [str(first) if first == last else f"{first}-{last}" for first, last in ranges]
+        assert core.node_line(core.me.node_id).split()[8:] == fields
         core.execute(
-            core.now_ms, DelSlots((dice.choice(sorted(slots & set(slotset.to_slots(core.me.owned)))),))
+            core.now_ms, DelSlots((rng.choice(sorted(slots & set(slotset.to_slots(core.me.owned)))),))
         )
 
 
-def test_a_line_is_written_anew_when_anything_in_it_has_changed() -> None:
+def test_a_cached_line_is_rebuilt_when_any_field_changes() -> None:
     core = busy()
     peer = core.peers[node_id(3)]
     changes: dict[str, object] = {
@@ -121,7 +123,7 @@ def test_a_line_is_written_anew_when_anything_in_it_has_changed() -> None:
         assert saved_text(core) != before, name
 
 
-def test_flags_are_redis_s() -> None:
+def test_flags_match_redis() -> None:
     core = busy()
     core.execute(core.now_ms, Meet("10.0.0.9", 7009, 17009))
     flags = {line.split()[0]: line.split()[2] for line in core.nodes_text().splitlines()}
@@ -142,62 +144,63 @@ def test_a_replica_is_shown_with_its_primarys_epoch() -> None:
     assert core.node_line(core.me.node_id).split()[3:7] == [node_id(1), "0", "0", "4"]
 
 
-def test_a_replica_whose_primary_is_no_member_has_none_there_and_the_file_is_read() -> None:
-    """It was told of before its primary was, or that one has been forgotten since."""
+def test_a_replica_with_an_unknown_primary_is_saved_and_restored() -> None:
+    """The replica became known before its primary did, or its primary has been forgotten."""
     core = make_core()
-    introduce(core, 1, of=9)
-    introduce(core, 2)
-    introduce(core, 3, of=2)
+    add_member(core, 1, of=9)
+    add_member(core, 2)
+    add_member(core, 3, of=2)
     core.execute(core.now_ms, Forget(node_id(2)))
     again = make_core(saved=saved_text(core))
     for number in (1, 3):
         assert again.peers[node_id(number)].is_replica
         assert again.node_line(node_id(number)).split()[2:4] == ["slave", "-"]
-    introduce(again, 9)
-    introduce(again, 1, of=9)
+    add_member(again, 9)
+    add_member(again, 1, of=9)
     assert again.node_line(node_id(1)).split()[2:4] == ["slave", node_id(9)]
 
 
-def test_slots_of_a_replica_are_nobodys() -> None:
-    """A redis-server that is a replica takes ADDSLOTS, tells nobody, and saves it."""
+def test_slots_on_a_replicas_line_are_ignored() -> None:
+    """A redis-server replica accepts ADDSLOTS and saves the slots, but never announces them."""
     snapshot = parse(REDIS.replace("0 0 4 connected\n", "0 0 4 connected 200\n"))
     assert snapshot.me.is_replica
     assert snapshot.me.claims == 0
 
 
-def some_order(dice: Random, core: Core) -> AdminCommand:
-    slot, slots = dice.randrange(8), tuple(slot for slot in range(8) if dice.random() < 0.3)
-    other = dice.choice((core.me.node_id, *map(node_id, range(1, 5))))
+def random_command(rng: Random, core: Core) -> AdminCommand:
+    slot, slots = rng.randrange(8), tuple(slot for slot in range(8) if rng.random() < 0.3)
+    other = rng.choice((core.me.node_id, *map(node_id, range(1, 5))))
     choices: tuple[AdminCommand, ...] = (
         AddSlots(slots), DelSlots(slots), FlushSlots(), SetSlotMigrating(slot, other),
         SetSlotImporting(slot, other), SetSlotNode(slot, other, 0), SetSlotNode(slot, other, 0),
-        Replicate(other, 0), Replicate(other, 0), FailoverCommand("TAKEOVER"), Forget(other), Reset(slot < 4, 0),
+        Replicate(other, 0), Replicate(other, 0), FailoverCommand("TAKEOVER"), Forget(other),
+        Reset(slot < 4, 0),
     )  # fmt: skip
-    return dice.choice(choices)
+    return rng.choice(choices)
 
 
-def some_claim(dice: Random) -> ClaimFact:
-    who, primary = node_id(dice.randrange(1, 5)), node_id(dice.randrange(1, 5))
-    version, epoch = dice.randrange(2, 30), dice.randrange(9)
-    if dice.random() < 0.5 and who != primary:
-        return ClaimFact(who, version, epoch, primary, 0)
-    return ClaimFact(who, version, epoch, "", dice.getrandbits(8) & dice.getrandbits(8))
+def random_claim(rng: Random) -> ClaimFact:
+    claimant, primary = node_id(rng.randrange(1, 5)), node_id(rng.randrange(1, 5))
+    version, epoch = rng.randrange(2, 30), rng.randrange(9)
+    if rng.random() < 0.5 and claimant != primary:
+        return ClaimFact(claimant, version, epoch, primary, 0)
+    return ClaimFact(claimant, version, epoch, "", rng.getrandbits(8) & rng.getrandbits(8))
 
 
 @pytest.mark.parametrize("seed", range(60))
-def test_whatever_comes_only_primaries_own_slots_and_what_is_saved_can_be_loaded(seed: int) -> None:
-    dice = Random(seed)
+def test_random_inputs_keep_slots_on_primaries_and_nodes_conf_loadable(seed: int) -> None:
+    rng = Random(seed)
     core = make_core(seed=seed)
     for number in range(1, 5):
-        introduce(core, number)
+        add_member(core, number)
     for _ in range(40):
-        if dice.random() < 0.5:
-            tell(core, dice.randrange(1, 5), rumor(1, some_claim(dice)))
-        elif dice.random() < 0.7:
+        if rng.random() < 0.5:
+            deliver(core, rng.randrange(1, 5), rumor(1, random_claim(rng)))
+        elif rng.random() < 0.7:
             with suppress(CommandRefused):
-                core.execute(core.now_ms, some_order(dice, core))
+                core.execute(core.now_ms, random_command(rng, core))
         else:
-            core.tick(core.now_ms + dice.choice((1, 50, 1000)))
+            core.tick(core.now_ms + rng.choice((1, 50, 1000)))
         peers = core.peers.values()
         assert not any(peer.is_replica and peer.owned for peer in peers)
         assert sum(peer.owned for peer in peers) == slotset.ALL_SLOTS ^ core.uncovered
@@ -206,7 +209,7 @@ def test_whatever_comes_only_primaries_own_slots_and_what_is_saved_can_be_loaded
         assert max(peer.config_epoch for peer in peers) <= core.current_epoch
 
 
-def test_a_file_cut_anywhere_is_refused() -> None:
+def test_a_file_truncated_anywhere_is_rejected() -> None:
     text = saved_text(busy())
     for end in range(len(text)):
         with pytest.raises(CorruptNodesConf, match=r"^line \d+: "):
@@ -219,22 +222,22 @@ def test_a_file_cut_anywhere_is_refused() -> None:
         ("vars currentEpoch", "vars currentEpohc", "no currentEpoch"),
         ("lastVoteEpoch 3", "lastVoteEpoch -3", "bad number '-3'"),
         ("myself,slave", "myself,slaev", "unknown flags"),
-        ("myself,slave", "myself,master", "only a slave"),
-        ("myself,", "", "no line is about this node"),
-        ("1-2 9", "1-2 2", "there twice"),
+        ("myself,slave", "myself,master", "only a replica"),
+        ("myself,", "", "no line has the myself flag"),
+        ("1-2 9", "1-2 2", "listed twice"),
         ("1-2 9", "2-1 9", "bad range"),
         ("1-2 9", "1-2 16384", "bad number"),
         ("1-2 9", "[1->-x]", "bad slot"),
         (":27102@37102", ":27102", "bad address"),
         (":27102@37102", ":99999@37102", "bad number"),
         ("b56f67ce", "X56f67ce", "bad node id"),
-        (f"myself,slave {OWNER}", "myself,slave -", "has to be known"),
-        (" 0 0 4 connected", "", "at least eight words"),
+        (f"myself,slave {OWNER}", "myself,slave -", "without a primary"),
+        (" 0 0 4 connected", "", "at least eight fields"),
         ("slave b56f67ce4c", "slave b56f67ce4d", "unknown primary"),
-        ("master - ", "myself,master - ", "a second line says myself"),
+        ("master - ", "myself,master - ", "a second line has the myself flag"),
     ],
 )
-def test_what_is_wrong_is_said(before: str, after: str, reason: str) -> None:
+def test_parse_errors_give_the_reason(before: str, after: str, reason: str) -> None:
     assert before in REDIS
     with pytest.raises(CorruptNodesConf, match=reason):
         parse(REDIS.replace(before, after, 1))
@@ -242,7 +245,7 @@ def test_what_is_wrong_is_said(before: str, after: str, reason: str) -> None:
 
 @settings(max_examples=300)
 @given(st.data())
-def test_a_damaged_file_is_read_or_refused(data: st.DataObject) -> None:
+def test_a_damaged_file_is_parsed_or_rejected_cleanly(data: st.DataObject) -> None:
     text = list(REDIS)
     for _ in range(data.draw(st.integers(1, 5))):
         text[data.draw(st.integers(0, len(text) - 1))] = data.draw(st.sampled_from("0a -\n[]>,:@é²"))
@@ -253,7 +256,7 @@ def test_a_damaged_file_is_read_or_refused(data: st.DataObject) -> None:
     assert snapshot.me in snapshot.peers
 
 
-def test_node_text_is_refused_whatever_it_is() -> None:
+def test_a_file_without_a_line_for_this_node_is_rejected() -> None:
     for text in ("", "\n", "vars currentEpoch 1 lastVoteEpoch 0\n", "\0\0\0", "vars\n"):
         with pytest.raises(CorruptNodesConf):
             make_core(saved=text)

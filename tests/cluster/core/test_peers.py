@@ -10,7 +10,7 @@ def peer() -> Peer:
     return Peer("a" * 40, "10.0.0.1", 7000, 17000, incarnation=3)
 
 
-def test_fail_holds_until_the_member_is_heard_of_at_a_higher_incarnation() -> None:
+def test_fail_holds_until_the_member_has_a_higher_incarnation() -> None:
     failed = peer()
     failed.failed, failed.failed_incarnation = True, 3
     assert failed.fail_holds()
@@ -18,7 +18,7 @@ def test_fail_holds_until_the_member_is_heard_of_at_a_higher_incarnation() -> No
     assert not failed.fail_holds()
 
 
-def test_the_digest_tells_versions_apart() -> None:
+def test_the_digest_changes_with_each_version() -> None:
     digests = set()
     for change in ({}, {"incarnation": 4}, {"claim_version": 1}, {"failed": True, "failed_incarnation": 3}):
         one = peer()
@@ -29,7 +29,7 @@ def test_the_digest_tells_versions_apart() -> None:
     assert peer().digest() == peer().digest()
 
 
-def test_a_claim_on_slots_that_are_anothers_is_stale() -> None:
+def test_a_claim_on_slots_that_the_member_does_not_own_is_stale() -> None:
     one = peer()
     one.claims, one.owned = 0b110, 0b010
     assert one.stale()
@@ -44,7 +44,7 @@ def test_a_peer_with_all_slots_can_be_printed() -> None:
     assert "version" in repr(one.claim_fact())
 
 
-def test_a_copy_is_the_same_and_changes_alone() -> None:
+def test_a_copy_is_equal_and_independent() -> None:
     one = Peer("a" * 40, "10.0.0.1", 7000, 17000, incarnation=5, claims=0b11, failed=True)
     other = copy.copy(one)
     assert asdict(other) == asdict(one)

@@ -1,15 +1,15 @@
 from __future__ import annotations
 
 from starling.cluster.core.admin_commands import AddSlots
-from tests.cluster.core.single_core import introduce, make_core, node_id
+from tests.cluster.core.single_core import add_member, make_core, node_id
 
 
-def test_the_views_count_slots_by_their_owners_state() -> None:
+def test_slots_are_counted_by_their_owners_state() -> None:
     core = make_core()
     core.execute(core.now_ms, AddSlots(tuple(range(10))))
-    introduce(core, 1, slots=range(100, 120), epoch=1)
-    introduce(core, 2, slots=range(200, 230), epoch=2)
-    introduce(core, 3, of=2)
+    add_member(core, 1, slots=range(100, 120), epoch=1)
+    add_member(core, 2, slots=range(200, 230), epoch=2)
+    add_member(core, 3, of=2)
     core.peers[node_id(1)].suspected = True
     core.peers[node_id(2)].failed = True
     assert (core.slots_assigned(), core.slots_ok(), core.slots_pfail(), core.slots_fail()) == (60, 10, 20, 30)

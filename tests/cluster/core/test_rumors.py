@@ -9,21 +9,21 @@ def spreading(*has: str) -> Spreading:
     return Spreading(MemberFact("a" * 40, 1, "10.0.0.1", 1, 2), 1000, set(has))
 
 
-def test_only_what_is_new_of_a_duty_is_taken_on() -> None:
+def test_only_new_members_of_a_duty_are_accepted() -> None:
     one = spreading("a")
-    assert one.take_on(Names(("a", "b", "c"))) == Names(("b", "c"))
-    assert one.take_on(Names(("c", "b", "a"))) is None
-    assert one.take_on(Names(("c", "d"))) == Names(("d",))
+    assert one.accept_duty(Names(("a", "b", "c"))) == Names(("b", "c"))
+    assert one.accept_duty(Names(("c", "b", "a"))) is None
+    assert one.accept_duty(Names(("c", "d"))) == Names(("d",))
     assert one.names == {"b", "c", "d"}
 
 
-def test_a_stretch_inside_another_is_taken_on_once() -> None:
+def test_a_range_inside_an_accepted_range_is_not_accepted_again() -> None:
     one = spreading()
-    assert one.take_on(Arc("b", "f")) == Arc("b", "f")
-    assert one.take_on(Arc("c", "e")) is None
-    assert one.take_on(Arc("c", "g")) == Arc("c", "g")
+    assert one.accept_duty(Arc("b", "f")) == Arc("b", "f")
+    assert one.accept_duty(Arc("c", "e")) is None
+    assert one.accept_duty(Arc("c", "g")) == Arc("c", "g")
 
 
-def test_who_has_it_is_left_out() -> None:
+def test_members_that_have_the_fact_are_left_out() -> None:
     one = spreading("b")
     assert one.open_names(Names(("a", "b", "c"))) == Names(("a", "c"))

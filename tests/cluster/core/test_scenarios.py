@@ -1,5 +1,4 @@
-"""Runs tests/scenarios/*.txt. With STARLING_REWRITE=1 in the environment it writes down what is printed
-instead."""
+"""Runs tests/scenarios/*.txt. Set STARLING_REWRITE=1 to update their expected output instead."""
 
 from __future__ import annotations
 

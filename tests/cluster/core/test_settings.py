@@ -1,10 +1,10 @@
 from __future__ import annotations
 
 from starling.cluster.core.settings import Settings
-from tests.cluster.core.single_core import introduce, make_core, node_id
+from tests.cluster.core.single_core import add_member, make_core, node_id
 
 
-def test_the_defaults_are_redis_s() -> None:
+def test_the_defaults_match_redis() -> None:
     settings = Settings()
     assert (settings.node_timeout_ms, settings.replica_validity_factor) == (15000, 10)
     assert settings.require_full_coverage
@@ -13,9 +13,9 @@ def test_the_defaults_are_redis_s() -> None:
     assert settings.preferred_endpoint == "ip"
 
 
-def test_what_is_changed_in_place_counts_from_then_on() -> None:
+def test_a_changed_node_timeout_takes_effect_at_once() -> None:
     core = make_core()
-    introduce(core, 1)
+    add_member(core, 1)
     core.settings.node_timeout_ms = 300
     core.settings_changed(core.now_ms)
     while not core.peers[node_id(1)].suspected:

@@ -8,29 +8,29 @@ from starling.cluster.core.effects import Effect, Persist, Send
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip import slotset
 from tests.cluster.core.cluster import Cluster
-from tests.cluster.core.single_core import introduce, make_core, node_id, rumor, sent, tell
+from tests.cluster.core.single_core import add_member, deliver, make_core, node_id, rumor, sent
 
 SLOTS = range(100, 200)
 
 
 def voter() -> Core:
-    """A primary with slots; member 1 is a FAIL primary, 2 and 3 are its replicas."""
+    """Returns a primary with slots. Member 1 is a FAIL primary, and members 2 and 3 are its replicas."""
     core = make_core()
     core.execute(core.now_ms, SetConfigEpoch(1))
     core.execute(core.now_ms, AddSlots(tuple(range(10))))
-    introduce(core, 1, slots=SLOTS, epoch=2)
-    introduce(core, 2, of=1)
-    introduce(core, 3, of=1)
+    add_member(core, 1, slots=SLOTS, epoch=2)
+    add_member(core, 2, of=1)
+    add_member(core, 3, of=1)
     core.peers[node_id(1)].failed = True
     return core
 
 
 def ask(core: Core, number: int, epoch: int, *, config_epoch: int = 2, force: bool = False) -> list[Effect]:
     request = bus.VoteRequest(node_id(number), epoch, epoch, config_epoch, slotset.from_slots(SLOTS), force)
-    return tell(core, number, request)
+    return deliver(core, number, request)
 
 
-def test_a_vote_is_on_disk_before_it_leaves() -> None:
+def test_a_vote_is_saved_before_it_is_sent() -> None:
     core = voter()
     effects = ask(core, 2, 9)
     kinds = [type(effect) for effect in effects]
@@ -39,14 +39,14 @@ def test_a_vote_is_on_disk_before_it_leaves() -> None:
     assert any(isinstance(effect, Persist) and "lastVoteEpoch 9" in effect.text for effect in effects)
 
 
-def test_one_vote_an_epoch_and_the_same_however_often_asked() -> None:
+def test_a_voter_grants_one_vote_per_epoch_and_repeats_it() -> None:
     core = voter()
     assert sent(ask(core, 2, 9), bus.Vote)
     assert not sent(ask(core, 3, 9), bus.Vote)
     assert sent(ask(core, 2, 9), bus.Vote)
 
 
-def test_who_comes_too_late_for_an_epoch_is_told_so() -> None:
+def test_a_second_candidate_in_an_epoch_is_refused_explicitly() -> None:
     core = voter()
     ask(core, 2, 9)
     (refused,) = sent(ask(core, 3, 9), bus.VoteRefused)
@@ -54,31 +54,31 @@ def test_who_comes_too_late_for_an_epoch_is_told_so() -> None:
     assert (refused.to.port, refused.message.election_epoch) == (17103, 9)
 
 
-def test_whoever_voted_for_a_candidate_does_so_again_in_its_next_epoch() -> None:
+def test_a_candidate_gets_the_vote_again_in_its_next_epoch() -> None:
     core = voter()
     assert sent(ask(core, 2, 9), bus.Vote)
     assert sent(ask(core, 2, 10), bus.Vote)
     assert not sent(ask(core, 3, 11), bus.Vote)
 
 
-def test_votes_for_other_shards_need_not_come_in_the_order_of_their_epochs() -> None:
+def test_votes_for_different_shards_may_come_in_any_epoch_order() -> None:
     core = voter()
-    introduce(core, 7, slots=range(900, 910), epoch=5)
-    introduce(core, 8, of=7)
+    add_member(core, 7, slots=range(900, 910), epoch=5)
+    add_member(core, 8, of=7)
     core.peers[node_id(7)].failed = True
     assert sent(ask(core, 2, 9), bus.Vote)
     assert not sent(
-        tell(core, 8, bus.VoteRequest(node_id(8), 9, 9, 5, slotset.from_slots(range(900, 910)), False)),
+        deliver(core, 8, bus.VoteRequest(node_id(8), 9, 9, 5, slotset.from_slots(range(900, 910)), False)),
         bus.Vote,
     )
     assert sent(
-        tell(core, 8, bus.VoteRequest(node_id(8), 9, 8, 5, slotset.from_slots(range(900, 910)), False)),
+        deliver(core, 8, bus.VoteRequest(node_id(8), 9, 8, 5, slotset.from_slots(range(900, 910)), False)),
         bus.Vote,
     )
     assert core.last_vote_epoch == 9
 
 
-def test_who_has_won_an_epoch_votes_only_above_it_as_whom_it_replaced_may_have_voted_up_to_there() -> None:
+def test_a_winner_votes_only_above_the_epoch_it_won() -> None:
     core = voter()
     core.me.config_epoch = 9
     assert sent(ask(core, 2, 8), bus.VoteRefused)
@@ -87,7 +87,7 @@ def test_who_has_won_an_epoch_votes_only_above_it_as_whom_it_replaced_may_have_v
     assert sent(ask(core, 2, 10), bus.Vote)
 
 
-def test_votes_about_one_primary_come_in_rising_epochs() -> None:
+def test_votes_about_one_primary_need_increasing_epochs() -> None:
     core = voter()
     assert sent(ask(core, 2, 9), bus.Vote)
     core.now_ms += 2000
@@ -96,7 +96,7 @@ def test_votes_about_one_primary_come_in_rising_epochs() -> None:
     assert sent(ask(core, 3, 10), bus.Vote)
 
 
-def test_a_reset_node_votes_from_the_beginning() -> None:
+def test_a_reset_node_may_vote_in_low_epochs_again() -> None:
     core = voter()
     assert sent(ask(core, 2, 9), bus.Vote)
     core.last_vote_epoch = 0
@@ -105,7 +105,7 @@ def test_a_reset_node_votes_from_the_beginning() -> None:
     assert sent(ask(core, 3, 7), bus.Vote)
 
 
-def test_a_restart_does_not_give_a_second_vote() -> None:
+def test_a_restarted_voter_does_not_vote_twice_in_an_epoch() -> None:
     core = voter()
     saved = next(effect.text for effect in ask(core, 2, 9) if isinstance(effect, Persist))
     again = make_core(saved=saved)
@@ -114,7 +114,7 @@ def test_a_restart_does_not_give_a_second_vote() -> None:
     assert sent(ask(again, 3, 10), bus.Vote)
 
 
-def test_no_second_vote_about_a_primary_before_its_time() -> None:
+def test_a_rival_candidate_gets_no_vote_for_two_node_timeouts() -> None:
     core = voter()
     assert sent(ask(core, 2, 9), bus.Vote)
     assert not sent(ask(core, 3, 10), bus.Vote)
@@ -122,7 +122,7 @@ def test_no_second_vote_about_a_primary_before_its_time() -> None:
     assert sent(ask(core, 3, 11), bus.Vote)
 
 
-def test_what_is_refused() -> None:
+def test_votes_are_denied_for_an_old_epoch_or_a_live_primary() -> None:
     core = voter()
     assert not sent(ask(core, 2, core.peers[node_id(1)].config_epoch), bus.Vote)
     core.peers[node_id(1)].failed = False
@@ -131,14 +131,14 @@ def test_what_is_refused() -> None:
     assert not sent(ask(core, 1, 23), bus.Vote)
 
 
-def test_an_epoch_that_the_asker_has_not_come_to_is_refused() -> None:
+def test_an_election_epoch_above_the_current_epoch_is_denied() -> None:
     core = voter()
     request = bus.VoteRequest(node_id(2), 5, bus.COUNTER_MAX, 2, slotset.from_slots(SLOTS), False)
-    assert not sent(tell(core, 2, request), bus.Vote)
+    assert not sent(deliver(core, 2, request), bus.Vote)
     assert sent(ask(core, 2, 6), bus.Vote)
 
 
-def test_a_stale_claim_is_told_who_owns_the_slots() -> None:
+def test_a_candidate_with_a_stale_claim_is_sent_the_current_owner() -> None:
     core = voter()
     effects = ask(core, 2, 9, config_epoch=1)
     assert not sent(effects, bus.Vote)
@@ -147,21 +147,23 @@ def test_a_stale_claim_is_told_who_owns_the_slots() -> None:
     assert update.message.claim.node_id == node_id(1)
 
 
-def test_who_owns_no_slots_does_not_vote() -> None:
+def test_a_node_without_slots_does_not_vote() -> None:
     core = make_core()
-    introduce(core, 1, slots=SLOTS, epoch=2)
-    introduce(core, 2, of=1)
+    add_member(core, 1, slots=SLOTS, epoch=2)
+    add_member(core, 2, of=1)
     core.peers[node_id(1)].failed = True
     assert not sent(ask(core, 2, 9), bus.Vote)
 
 
 def candidate(**settings: Any) -> Core:
-    """A replica of member 1, whose other primaries are 2 and 3; 4 is a sibling."""
+    """Returns a replica of member 1. Members 2 and 3 are the other primaries, and 4 is another replica
+    of 1.
+    """
     core = make_core(**settings)
-    introduce(core, 1, slots=SLOTS, epoch=1)
-    introduce(core, 2, slots=range(200, 300), epoch=2)
-    introduce(core, 3, slots=range(300, 400), epoch=3)
-    introduce(core, 4, of=1)
+    add_member(core, 1, slots=SLOTS, epoch=1)
+    add_member(core, 2, slots=range(200, 300), epoch=2)
+    add_member(core, 3, slots=range(300, 400), epoch=3)
+    add_member(core, 4, of=1)
     core.execute(core.now_ms, Replicate(node_id(1), 0))
     core.execute(core.now_ms, ReplicationStatus(500, True, 0))
     core.take_effects()
@@ -171,11 +173,11 @@ def candidate(**settings: Any) -> Core:
 def lose_primary(core: Core, *, link_down_for_ms: int = 0) -> None:
     core.execute(core.now_ms, ReplicationStatus(500, False, core.now_ms - link_down_for_ms))
     fail = bus.FailFact(node_id(1), 1, 3, 1, 0b11)
-    tell(core, 2, bus.Rumors(node_id(2), 0, 1, (bus.Rumor(fail),)))
+    deliver(core, 2, bus.Rumors(node_id(2), 0, 1, (bus.Rumor(fail),)))
 
 
 def run(core: Core, duration_ms: int) -> list[Effect]:
-    """Lets time pass, while every probe is answered."""
+    """Advances the clock and returns the effects. Every member except member 1 acks its probes."""
     end_ms = core.now_ms + duration_ms
     effects: list[Effect] = []
     while (deadline_ms := core.deadline_ms()) is not None and deadline_ms <= end_ms:
@@ -187,37 +189,37 @@ def run(core: Core, duration_ms: int) -> list[Effect]:
             if number != 1:
                 offset = core.peers[node_id(number)].replication_offset
                 ack = bus.Ack(node_id(number), 0, send.message.number, core.view_hash, offset, 0, False)
-                new += tell(core, number, ack)
+                new += deliver(core, number, ack)
         effects += new
     return effects
 
 
-def test_a_voter_and_whoever_has_taken_its_place_have_one_vote() -> None:
+def test_a_voter_and_its_successor_count_as_one_vote() -> None:
     core = candidate()
-    introduce(core, 5, of=2)
+    add_member(core, 5, of=2)
     lose_primary(core)
     run(core, 600)
     epoch = core.current_epoch
-    tell(core, 2, bus.Vote(node_id(2), epoch, epoch))
-    tell(core, 5, rumor(5, bus.ClaimFact(node_id(5), 9, 4, "", slotset.from_slots(range(200, 300)))))
-    tell(core, 5, bus.Vote(node_id(5), epoch, epoch))
+    deliver(core, 2, bus.Vote(node_id(2), epoch, epoch))
+    deliver(core, 5, rumor(5, bus.ClaimFact(node_id(5), 9, 4, "", slotset.from_slots(range(200, 300)))))
+    deliver(core, 5, bus.Vote(node_id(5), epoch, epoch))
     assert core.me.is_replica
-    tell(core, 3, bus.Vote(node_id(3), epoch, epoch))
+    deliver(core, 3, bus.Vote(node_id(3), epoch, epoch))
     assert not core.me.is_replica
 
 
-def test_a_majority_makes_a_primary() -> None:
+def test_a_majority_of_votes_promotes_the_replica() -> None:
     core = candidate()
     lose_primary(core)
-    asked = sent(run(core, 600), bus.VoteRequest)
-    assert {send.to.port for send in asked} == {17102, 17103}
+    requests = sent(run(core, 600), bus.VoteRequest)
+    assert {send.to.port for send in requests} == {17102, 17103}
     epoch = core.current_epoch
-    tell(core, 2, bus.Vote(node_id(2), epoch, epoch - 1))
-    tell(core, 4, bus.Vote(node_id(4), epoch, epoch))
-    tell(core, 2, bus.Vote(node_id(2), epoch, epoch))
-    tell(core, 2, bus.Vote(node_id(2), epoch, epoch))
+    deliver(core, 2, bus.Vote(node_id(2), epoch, epoch - 1))
+    deliver(core, 4, bus.Vote(node_id(4), epoch, epoch))
+    deliver(core, 2, bus.Vote(node_id(2), epoch, epoch))
+    deliver(core, 2, bus.Vote(node_id(2), epoch, epoch))
     assert core.primary() is not None
-    effects = tell(core, 3, bus.Vote(node_id(3), epoch, epoch))
+    effects = deliver(core, 3, bus.Vote(node_id(3), epoch, epoch))
     assert core.primary() is None
     assert core.me.config_epoch == epoch
     assert core.slot_ranges(core.me.node_id) == [(100, 199)]
@@ -225,47 +227,47 @@ def test_a_majority_makes_a_primary() -> None:
     assert kinds.index(Persist) < kinds.index(Send)
 
 
-def test_a_vote_of_one_whom_another_voter_has_voted_to_replace_does_not_count() -> None:
+def test_a_vote_does_not_count_if_another_voter_doubts_its_sender() -> None:
     core = candidate(write_acks=1)
     lose_primary(core)
     run(core, 600)
     epoch = core.current_epoch
-    tell(core, 2, bus.Vote(node_id(2), epoch, epoch, (), (node_id(3),)))
-    tell(core, 3, bus.Vote(node_id(3), epoch, epoch))
+    deliver(core, 2, bus.Vote(node_id(2), epoch, epoch, (), (node_id(3),)))
+    deliver(core, 3, bus.Vote(node_id(3), epoch, epoch))
     assert core.me.is_replica
-    # It may have been elected anew: both are asked again.
+    # The doubted voter may have been re-elected since, so both voters are asked again.
     assert {send.to.port for send in sent(run(core, 600), bus.VoteRequest)} == {17102, 17103}
-    tell(core, 2, bus.Vote(node_id(2), epoch, epoch))
+    deliver(core, 2, bus.Vote(node_id(2), epoch, epoch))
     assert not core.me.is_replica
 
 
-def test_an_epoch_that_is_another_shards_is_left_for_a_newer_one_at_once() -> None:
+def test_a_refused_candidate_retries_at_once_in_a_newer_epoch() -> None:
     core = candidate()
     lose_primary(core)
     run(core, 600)
     first = core.current_epoch
-    assert not sent(tell(core, 2, bus.VoteRefused(node_id(2), first, first - 1)), bus.VoteRequest)
-    assert not sent(tell(core, 2, bus.VoteRefused(node_id(2), first, first)), bus.VoteRequest)
-    assert not sent(tell(core, 4, bus.VoteRefused(node_id(4), first, first)), bus.VoteRequest)
-    tell(core, 3, bus.VoteRefused(node_id(3), first, first))
-    asked = sent(run(core, 0), bus.VoteRequest)
+    assert not sent(deliver(core, 2, bus.VoteRefused(node_id(2), first, first - 1)), bus.VoteRequest)
+    assert not sent(deliver(core, 2, bus.VoteRefused(node_id(2), first, first)), bus.VoteRequest)
+    assert not sent(deliver(core, 4, bus.VoteRefused(node_id(4), first, first)), bus.VoteRequest)
+    deliver(core, 3, bus.VoteRefused(node_id(3), first, first))
+    requests = sent(run(core, 0), bus.VoteRequest)
     assert core.current_epoch > first
-    assert {send.to.port for send in asked} == {17102, 17103}
-    tell(core, 2, bus.Vote(node_id(2), first, first))
-    tell(core, 3, bus.Vote(node_id(3), first, first))
+    assert {send.to.port for send in requests} == {17102, 17103}
+    deliver(core, 2, bus.Vote(node_id(2), first, first))
+    deliver(core, 3, bus.Vote(node_id(3), first, first))
     assert core.me.is_replica
 
 
-def test_the_dead_are_asked_only_when_the_living_do_not_suffice() -> None:
+def test_failed_voters_are_asked_only_from_the_second_round() -> None:
     core = candidate()
     core.peers[node_id(2)].failed = True
     lose_primary(core)
     effects = run(core, 1000)
-    asked = [send.to.port for send in sent(effects, bus.VoteRequest)]
-    assert asked[:2] == [17103, 17102]
+    requests = [send.to.port for send in sent(effects, bus.VoteRequest)]
+    assert requests[:2] == [17103, 17102]
 
 
-def test_the_one_with_less_of_the_data_waits() -> None:
+def test_the_replica_with_the_lower_offset_waits_longer() -> None:
     core = candidate()
     core.peers[node_id(4)].replication_offset = 600
     lose_primary(core)
@@ -273,7 +275,7 @@ def test_the_one_with_less_of_the_data_waits() -> None:
     assert sent(run(core, 600), bus.VoteRequest)
 
 
-def test_a_lost_election_is_tried_again_in_a_newer_epoch() -> None:
+def test_a_lost_election_is_retried_in_a_newer_epoch() -> None:
     core = candidate()
     lose_primary(core)
     run(core, 600)
@@ -283,7 +285,7 @@ def test_a_lost_election_is_tried_again_in_a_newer_epoch() -> None:
     assert epochs == {first, first + 1}
 
 
-def test_data_that_is_too_old_stands_for_nothing() -> None:
+def test_a_replica_with_too_old_data_starts_no_election() -> None:
     core = candidate()
     lose_primary(core, link_down_for_ms=60_000)
     assert not sent(run(core, 3000), bus.VoteRequest)
@@ -292,7 +294,7 @@ def test_data_that_is_too_old_stands_for_nothing() -> None:
     assert sent(run(core, 3000), bus.VoteRequest)
 
 
-def test_a_replica_that_was_never_in_step_or_is_being_copied_to_stands_for_nothing() -> None:
+def test_a_replica_that_never_synced_or_is_in_a_full_sync_starts_no_election() -> None:
     for status in (ReplicationStatus(0, False, 0), ReplicationStatus(500, False, 999_999, syncing=True)):
         core = candidate()
         core.synced = status.syncing
@@ -301,7 +303,7 @@ def test_a_replica_that_was_never_in_step_or_is_being_copied_to_stands_for_nothi
         assert not sent(run(core, 3000), bus.VoteRequest)
 
 
-def test_a_candidate_whose_data_is_no_longer_fit_does_not_wait_for_what_is_not_to_come() -> None:
+def test_a_candidate_whose_data_becomes_unfit_stops_without_busy_looping() -> None:
     core = candidate()
     lose_primary(core)
     assert sent(run(core, 600), bus.VoteRequest)
@@ -315,14 +317,14 @@ def test_a_candidate_whose_data_is_no_longer_fit_does_not_wait_for_what_is_not_t
     assert sent(run(core, 600), bus.VoteRequest)
 
 
-def test_no_failover_means_no_failover() -> None:
+def test_replica_no_failover_prevents_an_election() -> None:
     core = candidate(replica_no_failover=True)
     lose_primary(core)
     assert not sent(run(core, 3000), bus.VoteRequest)
     assert ",nofailover " in core.nodes_text()
 
 
-def test_many_shards_elect_at_once() -> None:
+def test_several_shards_fail_over_in_parallel() -> None:
     cluster = Cluster(4)
     cluster.form(7, 1)
     cluster.run(2000)

@@ -4,18 +4,18 @@ import pytest
 
 from starling.cluster.core.admin_commands import AddSlots, BumpEpoch, CommandRefused, SetConfigEpoch
 from tests.cluster.core.cluster import Cluster
-from tests.cluster.core.single_core import introduce, make_core
+from tests.cluster.core.single_core import add_member, make_core
 
 
-def test_bumpepoch_takes_the_greatest_unless_it_has_it() -> None:
+def test_bumpepoch_takes_the_greatest_epoch_unless_the_node_has_it() -> None:
     core = make_core()
     assert core.execute(core.now_ms, BumpEpoch()) == "BUMPED 1"
     assert core.execute(core.now_ms, BumpEpoch()) == "STILL 1"
-    introduce(core, 1, slots=range(2), epoch=8)
+    add_member(core, 1, slots=range(2), epoch=8)
     assert core.execute(core.now_ms, BumpEpoch()) == "BUMPED 9"
 
 
-def test_set_config_epoch_is_for_a_node_that_is_alone_and_has_none() -> None:
+def test_set_config_epoch_needs_a_lone_node_with_epoch_zero() -> None:
     core = make_core()
     for epoch, text in ((-1, "ERR Invalid config epoch specified: -1"),):
         with pytest.raises(CommandRefused) as refused:
@@ -26,12 +26,12 @@ def test_set_config_epoch_is_for_a_node_that_is_alone_and_has_none() -> None:
     assert (core.me.config_epoch, core.current_epoch) == (3, 3)
     with pytest.raises(CommandRefused, match=r"^ERR Node config epoch is already non-zero$"):
         core.execute(core.now_ms, SetConfigEpoch(4))
-    introduce(core, 1)
+    add_member(core, 1)
     with pytest.raises(CommandRefused, match="only when the node does not know any other node"):
         core.execute(core.now_ms, SetConfigEpoch(4))
 
 
-def test_all_that_began_with_one_epoch_end_with_their_own() -> None:
+def test_colliding_config_epochs_become_distinct() -> None:
     cluster = Cluster(9)
     for number in range(1, 8):
         cluster.add(f"n{number}")
@@ -45,8 +45,8 @@ def test_all_that_began_with_one_epoch_end_with_their_own() -> None:
     assert len(epochs) == 7
 
 
-def test_who_owns_no_slots_collides_with_nobody() -> None:
+def test_a_node_without_slots_ignores_an_epoch_collision() -> None:
     core = make_core()
     core.execute(core.now_ms, SetConfigEpoch(5))
-    introduce(core, 1, slots=range(3), epoch=5)
+    add_member(core, 1, slots=range(3), epoch=5)
     assert core.me.config_epoch == 5

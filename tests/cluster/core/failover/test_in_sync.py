@@ -1,4 +1,6 @@
-"""A primary and the voters agree on who is in sync."""
+"""A primary agrees with the voters on its in-sync replicas, holds a read lease, and recovers from a
+restart.
+"""
 
 from __future__ import annotations
 
@@ -22,20 +24,20 @@ from starling.protocol.gossip import slotset
 from starling.protocol.gossip.messages import SyncRecord
 from starling.protocol.position import Content, DataReport, Position
 from tests.cluster.core.failover.test_election import candidate, lose_primary, run
-from tests.cluster.core.single_core import introduce, make_core, node_id, rumor, sent, tell
+from tests.cluster.core.single_core import add_member, deliver, make_core, node_id, rumor, sent
 
 R2, R3 = node_id(2), node_id(3)
 
 
 def primary() -> Core:
-    """A primary with replicas 2 and 3; 4 and 5 are the other primaries."""
+    """Returns a primary with members 2 and 3 as its replicas. Members 4 and 5 are the other primaries."""
     core = make_core(write_acks=1)
     core.execute(core.now_ms, SetConfigEpoch(1))
     core.execute(core.now_ms, AddSlots(tuple(range(10))))
-    introduce(core, 4, slots=range(100, 200), epoch=4)
-    introduce(core, 5, slots=range(200, 300), epoch=5)
+    add_member(core, 4, slots=range(100, 200), epoch=4)
+    add_member(core, 5, slots=range(200, 300), epoch=5)
     for number in (2, 3):
-        address = introduce(core, number)
+        address = add_member(core, number)
         assert address
         core.peers[node_id(number)].is_replica = True
         core.peers[node_id(number)].primary_id = core.me.node_id
@@ -44,9 +46,9 @@ def primary() -> Core:
 
 def propose(core: Core, *members: str) -> SyncRecord:
     core.execute(core.now_ms, ProposeInSync(members))
-    asked = sent(core.take_effects(), bus.InSync)
-    assert len(asked) == 2
-    message = asked[0].message
+    requests = sent(core.take_effects(), bus.InSync)
+    assert len(requests) == 2
+    message = requests[0].message
     assert isinstance(message, bus.InSync)
     return message.record
 
@@ -55,13 +57,13 @@ def answer(
     core: Core, number: int, record: SyncRecord, *, taken: bool = True, fence: int = 0, doubts: str = ""
 ) -> list[Effect]:
     doubted = (doubts,) if doubts else ()
-    return tell(
+    return deliver(
         core, number,
         bus.InSyncAck(node_id(number), 0, record.term, record.version, taken, fence, doubted),
     )  # fmt: skip
 
 
-def test_a_majority_makes_an_agreement() -> None:
+def test_a_proposal_is_agreed_once_a_majority_has_stored_it() -> None:
     core = primary()
     record = propose(core, R2)
     assert (core.agreed_in_sync, core.proposed_in_sync) == (None, (R2,))
@@ -69,7 +71,7 @@ def test_a_majority_makes_an_agreement() -> None:
     assert core.agreed_in_sync == (R2,)
 
 
-def test_until_then_nothing_else_is_asked_and_who_is_silent_is_asked_again() -> None:
+def test_a_pending_proposal_blocks_others_and_is_resent_to_silent_voters() -> None:
     core = primary()
     record = propose(core, R2)
     core.execute(core.now_ms, ProposeInSync((R3,)))
@@ -83,15 +85,15 @@ def test_until_then_nothing_else_is_asked_and_who_is_silent_is_asked_again() -> 
 
 
 @pytest.mark.parametrize("steps_down", [False, True])
-def test_a_successor_does_not_count_itself_while_its_predecessor_may(steps_down: bool) -> None:
+def test_a_successor_does_not_count_itself_while_its_predecessor_may_count(steps_down: bool) -> None:
     core = candidate(write_acks=1)
     lose_primary(core)
     run(core, 600)
     for number in (2, 3):
-        tell(core, number, bus.Vote(node_id(number), core.current_epoch, core.current_epoch))
+        deliver(core, number, bus.Vote(node_id(number), core.current_epoch, core.current_epoch))
     won_ms = core.now_ms
     if steps_down:
-        tell(core, 2, rumor(2, bus.ClaimFact(node_id(1), 9, 1, core.me.node_id, 0)))
+        deliver(core, 2, rumor(2, bus.ClaimFact(node_id(1), 9, 1, core.me.node_id, 0)))
     core.execute(core.now_ms, ProposeInSync((node_id(4),)))
     core.take_effects()
     answer(core, 2, core.sync_records[core.me.node_id])
@@ -101,7 +103,7 @@ def test_a_successor_does_not_count_itself_while_its_predecessor_may(steps_down:
     assert core.agreed_in_sync == (node_id(4),)
 
 
-def test_an_old_or_refused_answer_counts_for_nothing() -> None:
+def test_an_outdated_or_negative_ack_does_not_count() -> None:
     core = primary()
     first = propose(core, R2)
     answer(core, 4, first)
@@ -112,10 +114,10 @@ def test_an_old_or_refused_answer_counts_for_nothing() -> None:
     assert second.version > first.version
 
 
-def test_a_voter_that_another_has_voted_to_replace_does_not_count_with_it() -> None:
+def test_an_ack_does_not_count_if_another_voter_doubts_its_sender() -> None:
     core = primary()
-    introduce(core, 6, slots=range(300, 400), epoch=6)
-    introduce(core, 7, slots=range(400, 500), epoch=7)
+    add_member(core, 6, slots=range(300, 400), epoch=6)
+    add_member(core, 7, slots=range(400, 500), epoch=7)
     core.execute(core.now_ms, ProposeInSync((R2,)))
     record = core.sync_records[core.me.node_id]
     answer(core, 4, record)
@@ -125,34 +127,36 @@ def test_a_voter_that_another_has_voted_to_replace_does_not_count_with_it() -> N
     assert core.agreed_in_sync == (R2,)
 
 
-def test_an_answer_counts_no_longer_than_an_election_lasts() -> None:
-    """Who has given it may have been replaced since, which a later answer says no more."""
+def test_an_ack_expires_after_the_election_timeout() -> None:
+    """The ack's sender may have been replaced since, and later acks from others no longer list it as
+    doubted.
+    """
     core = primary()
-    introduce(core, 6, slots=range(300, 400), epoch=6)
-    introduce(core, 7, slots=range(400, 500), epoch=7)
+    add_member(core, 6, slots=range(300, 400), epoch=6)
+    add_member(core, 7, slots=range(400, 500), epoch=7)
     core.execute(core.now_ms, ProposeInSync((R2,)))
-    (asked, *_) = sent(core.take_effects(), bus.InSync)
-    assert isinstance(asked.message, bus.InSync)
-    answer(core, 4, asked.message.record)
+    (requests, *_) = sent(core.take_effects(), bus.InSync)
+    assert isinstance(requests.message, bus.InSync)
+    answer(core, 4, requests.message.record)
     run(core, core.settings.election_ms)
-    answer(core, 5, asked.message.record)
+    answer(core, 5, requests.message.record)
     assert core.agreed_in_sync is None
-    answer(core, 4, asked.message.record)
+    answer(core, 4, requests.message.record)
     assert core.agreed_in_sync == (R2,)
 
 
-def test_a_new_epoch_is_told_the_voters() -> None:
+def test_a_new_config_epoch_repeats_the_proposal() -> None:
     core = primary()
     answer(core, 4, propose(core, R2))
     core.me.config_epoch = 17
     core.tick(core.now_ms + 1)
-    (asked, *_) = sent(core.take_effects(), bus.InSync)
-    assert isinstance(asked.message, bus.InSync)
-    assert asked.message.record.term == 17
+    (requests, *_) = sent(core.take_effects(), bus.InSync)
+    assert isinstance(requests.message, bus.InSync)
+    assert requests.message.record.term == 17
     assert core.agreed_in_sync == (R2,)
 
 
-def test_a_primary_that_was_voted_against_has_itself_elected_anew() -> None:
+def test_a_fenced_primary_has_itself_re_elected() -> None:
     core = primary()
     answer(core, 4, propose(core, R2), taken=False, fence=30)
     core.tick(core.now_ms + 100)
@@ -161,65 +165,65 @@ def test_a_primary_that_was_voted_against_has_itself_elected_anew() -> None:
     epoch = request.message.election_epoch
     assert epoch > 30
     for number in (4, 5):
-        tell(core, number, bus.Vote(node_id(number), epoch, epoch))
+        deliver(core, number, bus.Vote(node_id(number), epoch, epoch))
     assert core.me.config_epoch == epoch
 
 
-def test_a_primary_with_nothing_to_ask_learns_from_a_probes_answer_that_it_was_voted_against() -> None:
+def test_an_idle_primary_learns_from_a_probe_ack_that_it_is_fenced() -> None:
     core = primary()
     answer(core, 4, propose(core, R2))
-    assent(core, 4, doubts=core.me.node_id)
+    ack_probe(core, 4, doubts=core.me.node_id)
     core.tick(core.now_ms + 1)
     (request, *_) = sent(core.take_effects(), bus.VoteRequest)
     assert isinstance(request.message, bus.VoteRequest)
     epoch = request.message.election_epoch
     for number in (4, 5):
-        tell(core, number, bus.Vote(node_id(number), epoch, epoch))
+        deliver(core, number, bus.Vote(node_id(number), epoch, epoch))
     assert core.me.config_epoch == epoch
-    # An answer that was on its way meanwhile starts no other election, then or when the time of this is over.
-    assent(core, 4, doubts=core.me.node_id)
+    # An ack that was already in flight starts no second election, now or after the election timeout.
+    ack_probe(core, 4, doubts=core.me.node_id)
     for after_ms in (100, 2000):
         core.tick(core.now_ms + after_ms)
         assert not sent(core.take_effects(), bus.VoteRequest)
 
 
-def test_a_voter_lets_a_primary_hold_its_own_place_anew_but_not_one_that_was_replaced() -> None:
+def test_a_voter_re_elects_a_primary_unless_it_was_replaced() -> None:
     core = make_core()
     core.execute(core.now_ms, AddSlots(tuple(range(10))))
-    introduce(core, 1, slots=range(100, 200), epoch=2)
+    add_member(core, 1, slots=range(100, 200), epoch=2)
     request = bus.VoteRequest(node_id(1), 9, 9, 2, core.peers[node_id(1)].owned, True)
-    assert sent(tell(core, 1, request), bus.Vote)
-    introduce(core, 2, slots=range(100, 200), epoch=12)
+    assert sent(deliver(core, 1, request), bus.Vote)
+    add_member(core, 2, slots=range(100, 200), epoch=12)
     request = bus.VoteRequest(node_id(1), 14, 14, 2, core.peers[node_id(2)].owned, True)
-    assert not sent(tell(core, 1, request), bus.Vote)
+    assert not sent(deliver(core, 1, request), bus.Vote)
 
 
-def assent(core: Core, number: int, *, doubts: str = "", stale: bool = False) -> int:
-    """Has a voter answer the next probe; when that was sent."""
+def ack_probe(core: Core, number: int, *, doubts: str = "", stale: bool = False) -> int:
+    """Makes a voter ack the next probe, and returns the time at which that probe was sent."""
     core.tick(core.now_ms + 250)
     at_ms = core.now_ms
     probe = [each for each in sent(core.take_effects(), bus.Probe) if _goes_to(each, number)][-1]
     assert isinstance(probe.message, bus.Probe)
     doubted = (doubts,) if doubts else ()
-    tell(core, number, bus.Ack(node_id(number), 0, probe.message.number, 0, 0, 0, stale, doubted))
+    deliver(core, number, bus.Ack(node_id(number), 0, probe.message.number, 0, 0, 0, stale, doubted))
     return at_ms
 
 
-def test_the_lease_lasts_from_the_probe_that_a_majority_has_answered() -> None:
+def test_the_lease_counts_from_the_probe_that_a_majority_acked() -> None:
     core = primary()
     assert core.leased_until_ms() == 0
-    at_ms = assent(core, 4)
+    at_ms = ack_probe(core, 4)
     assert core.leased_until_ms() == at_ms + 1000 - 125
 
 
-def test_a_voter_that_another_has_voted_to_replace_gives_no_lease() -> None:
+def test_a_doubted_voter_does_not_extend_the_lease() -> None:
     core = primary()
-    introduce(core, 6, slots=range(300, 400), epoch=6)
-    introduce(core, 7, slots=range(400, 500), epoch=7)
-    assent(core, 4)
-    assent(core, 5, doubts=node_id(4))
+    add_member(core, 6, slots=range(300, 400), epoch=6)
+    add_member(core, 7, slots=range(400, 500), epoch=7)
+    ack_probe(core, 4)
+    ack_probe(core, 5, doubts=node_id(4))
     assert core.leased_until_ms() < core.now_ms
-    at_ms = assent(core, 6)
+    at_ms = ack_probe(core, 6)
     assert core.leased_until_ms() == at_ms - 250 + 1000 - 125
 
 
@@ -227,9 +231,9 @@ def _goes_to(send: Send, number: int) -> bool:
     return send.to.port == 17100 + number
 
 
-def test_who_calls_our_claim_stale_gives_no_lease() -> None:
+def test_an_ack_that_calls_our_claim_stale_grants_no_lease() -> None:
     core = primary()
-    assent(core, 4, stale=True)
+    ack_probe(core, 4, stale=True)
     assert core.leased_until_ms() == 0
 
 
@@ -249,31 +253,31 @@ def test_a_restarted_primary_serves_when_a_replica_of_an_older_release_declines_
     core.execute(core.now_ms + 2000, ReplicaReported(R2, guess, is_estimate=True))
     question, *_ = sent(core.take_effects(), bus.RestartedWithoutData)
     assert _goes_to(question, 2)
-    tell(core, 2, bus.RestartedWithoutDataAck(R2, 0, True))
+    deliver(core, 2, bus.RestartedWithoutDataAck(R2, 0, True))
     core.tick(core.now_ms + 1000)
     assert core.is_comparing_data
-    tell(core, 2, bus.RestartedWithoutDataAck(R2, 0, False))
+    deliver(core, 2, bus.RestartedWithoutDataAck(R2, 0, False))
     core.tick(core.now_ms + 1000)
     assert not core.is_comparing_data
 
 
-def test_a_restarted_primary_whose_slots_others_have_asks_for_nothing() -> None:
+def test_a_restarted_primary_that_has_lost_its_slots_stops_waiting() -> None:
     core = restarted(allow_replica_migration=False)
-    tell(core, 4, rumor(4, bus.ClaimFact(node_id(4), 2, 9, "", slotset.from_slots(range(400)))))
+    deliver(core, 4, rumor(4, bus.ClaimFact(node_id(4), 2, 9, "", slotset.from_slots(range(400)))))
     core.tick(core.now_ms + 1000)
     assert not core.me.is_replica
     assert not core.is_comparing_data
 
 
-def test_a_replica_takes_over_from_a_hollow_primary_if_it_has_the_data() -> None:
+def test_a_replica_takes_over_from_a_restarted_primary_if_it_has_the_data() -> None:
     for synced in (True, False):
         core = make_core(write_acks=1)
-        introduce(core, 1, slots=range(100, 200), epoch=2)
-        introduce(core, 4, slots=range(200, 300), epoch=4)
-        introduce(core, 5, slots=range(300, 400), epoch=5)
+        add_member(core, 1, slots=range(100, 200), epoch=2)
+        add_member(core, 4, slots=range(200, 300), epoch=4)
+        add_member(core, 5, slots=range(300, 400), epoch=5)
         core.me.is_replica, core.me.primary_id = True, node_id(1)
         core.execute(core.now_ms, ReplicationStatus(10, synced, 0))
-        effects = tell(core, 1, bus.RestartedWithoutData(node_id(1), 2))
+        effects = deliver(core, 1, bus.RestartedWithoutData(node_id(1), 2))
         (reply,) = sent(effects, bus.RestartedWithoutDataAck)
         assert isinstance(reply.message, bus.RestartedWithoutDataAck)
         assert reply.message.has_data is synced
@@ -281,39 +285,39 @@ def test_a_replica_takes_over_from_a_hollow_primary_if_it_has_the_data() -> None
         assert bool(sent(core.take_effects(), bus.VoteRequest)) is synced
 
 
-def test_a_replica_that_has_not_heard_of_its_new_primary_does_not_say_that_it_has_nothing() -> None:
+def test_a_replica_does_not_decline_before_it_knows_its_new_primary() -> None:
     core = candidate(write_acks=1)
-    assert not tell(core, 4, bus.RestartedWithoutData(node_id(4), 2))
-    tell(core, 4, rumor(4, bus.ClaimFact(node_id(4), 9, 9, "", core.peers[node_id(1)].claims, node_id(1))))
-    (reply,) = sent(tell(core, 4, bus.RestartedWithoutData(node_id(4), 2)), bus.RestartedWithoutDataAck)
+    assert not deliver(core, 4, bus.RestartedWithoutData(node_id(4), 2))
+    deliver(core, 4, rumor(4, bus.ClaimFact(node_id(4), 9, 9, "", core.peers[node_id(1)].claims, node_id(1))))
+    (reply,) = sent(deliver(core, 4, bus.RestartedWithoutData(node_id(4), 2)), bus.RestartedWithoutDataAck)
     assert isinstance(reply.message, bus.RestartedWithoutDataAck)
     assert reply.message.has_data
 
 
-def test_a_copy_that_a_restarted_primary_has_begun_before_does_not_replace_what_we_have() -> None:
+def test_a_replica_in_a_full_sync_defers_its_answer_to_a_restarted_primary() -> None:
     core = candidate(write_acks=1)
     core.execute(core.now_ms, ReplicationStatus(10, False, core.now_ms, syncing=True))
-    assert not tell(core, 1, bus.RestartedWithoutData(node_id(1), 2))
+    assert not deliver(core, 1, bus.RestartedWithoutData(node_id(1), 2))
     core.execute(core.now_ms, ReplicationStatus(10, False, core.now_ms))
-    (reply,) = sent(tell(core, 1, bus.RestartedWithoutData(node_id(1), 2)), bus.RestartedWithoutDataAck)
+    (reply,) = sent(deliver(core, 1, bus.RestartedWithoutData(node_id(1), 2)), bus.RestartedWithoutDataAck)
     assert isinstance(reply.message, bus.RestartedWithoutDataAck)
     assert reply.message.has_data
     core.execute(core.now_ms, ReplicationStatus(10, False, core.now_ms, void=True))
-    (reply,) = sent(tell(core, 1, bus.RestartedWithoutData(node_id(1), 2)), bus.RestartedWithoutDataAck)
+    (reply,) = sent(deliver(core, 1, bus.RestartedWithoutData(node_id(1), 2)), bus.RestartedWithoutDataAck)
     assert isinstance(reply.message, bus.RestartedWithoutDataAck)
     assert not reply.message.has_data
 
 
-@pytest.mark.parametrize("hollow", [False, True])
-def test_a_replaced_primary_has_what_it_acknowledged_until_its_successor_has_copied_it_back(
-    hollow: bool,
+@pytest.mark.parametrize("had_restarted", [False, True])
+def test_a_demoted_primary_has_usable_data_unless_it_had_just_restarted(
+    had_restarted: bool,
 ) -> None:
     core = primary()
     answer(core, 4, propose(core, R2))
-    core.is_comparing_data = hollow
-    tell(core, 2, rumor(2, bus.ClaimFact(R2, 9, 9, "", core.me.claims, core.me.node_id)))
+    core.is_comparing_data = had_restarted
+    deliver(core, 2, rumor(2, bus.ClaimFact(R2, 9, 9, "", core.me.claims, core.me.node_id)))
     assert core.me.primary_id == R2
     core.execute(core.now_ms, ReplicationStatus(10, False, core.now_ms))
-    (reply,) = sent(tell(core, 2, bus.RestartedWithoutData(R2, 9)), bus.RestartedWithoutDataAck)
+    (reply,) = sent(deliver(core, 2, bus.RestartedWithoutData(R2, 9)), bus.RestartedWithoutDataAck)
     assert isinstance(reply.message, bus.RestartedWithoutDataAck)
-    assert reply.message.has_data is not hollow
+    assert reply.message.has_data is not had_restarted

@@ -12,17 +12,17 @@ from starling.cluster.core.admin_commands import (
 from starling.cluster.core.effects import PauseWrites
 from starling.protocol.gossip import messages as bus
 from tests.cluster.core.cluster import Cluster
-from tests.cluster.core.single_core import introduce, make_core, node_id, sent, tell
+from tests.cluster.core.single_core import add_member, deliver, make_core, node_id, sent
 
 
-def test_the_primary_holds_its_writes_and_tells_the_offset_that_it_has_then() -> None:
+def test_the_primary_pauses_writes_and_then_reports_its_offset() -> None:
     core = make_core()
     core.execute(core.now_ms, AddSlots((1, 2)))
-    introduce(core, 1)
+    add_member(core, 1)
     claim = bus.ClaimFact(node_id(1), 5, 0, core.me.node_id, 0)
-    tell(core, 1, bus.Update(node_id(1), 0, claim))
+    deliver(core, 1, bus.Update(node_id(1), 0, claim))
     core.execute(core.now_ms, ReplicationStatus(100, False, 0))
-    effects = tell(core, 1, bus.PauseRequest(node_id(1), 0))
+    effects = deliver(core, 1, bus.PauseRequest(node_id(1), 0))
     assert PauseWrites(core.now_ms + 10_000) in effects
     core.tick(core.now_ms)
     assert not sent(core.take_effects(), bus.PausedOffset)
@@ -34,16 +34,18 @@ def test_the_primary_holds_its_writes_and_tells_the_offset_that_it_has_then() ->
     assert PauseWrites(0) in core.take_effects()
 
 
-def test_only_ones_own_replica_may_ask_for_a_pause() -> None:
+def test_only_a_primarys_own_replica_may_request_a_pause() -> None:
     core = make_core()
     core.execute(core.now_ms, AddSlots((1, 2)))
-    introduce(core, 1)
+    add_member(core, 1)
     assert not [
-        effect for effect in tell(core, 1, bus.PauseRequest(node_id(1), 0)) if isinstance(effect, PauseWrites)
+        effect
+        for effect in deliver(core, 1, bus.PauseRequest(node_id(1), 0))
+        if isinstance(effect, PauseWrites)
     ]
 
 
-def test_the_replica_waits_until_it_has_all_that_the_primary_had() -> None:
+def test_the_replica_waits_until_it_reaches_the_primarys_offset() -> None:
     cluster = Cluster()
     cluster.form(3, 1)
     cluster.run(1000)
@@ -57,7 +59,7 @@ def test_the_replica_waits_until_it_has_all_that_the_primary_had() -> None:
     assert pauses[-1] == 0
 
 
-def test_a_replica_that_does_not_catch_up_gives_up_and_the_primary_goes_on() -> None:
+def test_the_failover_times_out_if_the_replica_does_not_catch_up() -> None:
     cluster = Cluster()
     cluster.form(3, 1)
     cluster.run(1000)
@@ -70,11 +72,11 @@ def test_a_replica_that_does_not_catch_up_gives_up_and_the_primary_goes_on() -> 
     assert "Manual failover timed out." in cluster.nodes["n4"].log
 
 
-def test_what_is_refused() -> None:
+def test_failover_is_refused_on_a_primary_or_if_the_primary_has_failed() -> None:
     core = make_core()
     with pytest.raises(CommandRefused, match=r"^ERR You should send CLUSTER FAILOVER to a replica$"):
         core.execute(core.now_ms, FailoverCommand(""))
-    introduce(core, 1, slots=range(10), epoch=1)
+    add_member(core, 1, slots=range(10), epoch=1)
     core.execute(core.now_ms, Replicate(node_id(1), 0))
     core.peers[node_id(1)].failed = True
     with pytest.raises(
@@ -83,10 +85,10 @@ def test_what_is_refused() -> None:
         core.execute(core.now_ms, FailoverCommand(""))
 
 
-def test_force_asks_the_voters_though_the_primary_lives() -> None:
+def test_force_requests_votes_although_the_primary_is_up() -> None:
     core = make_core()
-    introduce(core, 1, slots=range(10), epoch=1)
-    introduce(core, 2, slots=range(10, 20), epoch=2)
+    add_member(core, 1, slots=range(10), epoch=1)
+    add_member(core, 2, slots=range(10, 20), epoch=2)
     core.execute(core.now_ms, Replicate(node_id(1), 0))
     core.take_effects()
     core.execute(core.now_ms, FailoverCommand("FORCE"))
@@ -98,7 +100,7 @@ def test_force_asks_the_voters_though_the_primary_lives() -> None:
 
 @pytest.mark.parametrize("primaries", [1, 2])
 @pytest.mark.parametrize("mode", ["", "FORCE"])
-def test_of_few_primaries_the_one_to_be_replaced_votes(primaries: int, mode: str) -> None:
+def test_with_one_or_two_primaries_the_replaced_one_votes(primaries: int, mode: str) -> None:
     cluster = Cluster()
     cluster.form(primaries, 1)
     cluster.run(1000)
@@ -108,21 +110,21 @@ def test_of_few_primaries_the_one_to_be_replaced_votes(primaries: int, mode: str
     assert cluster.servers(0) == [replica]
 
 
-def test_where_writes_wait_for_replicas_no_primary_votes_for_its_own_place() -> None:
+def test_with_write_acks_a_primary_does_not_vote_for_its_own_replacement() -> None:
     core = make_core(write_acks=1)
     core.execute(core.now_ms, AddSlots((1, 2)))
-    introduce(core, 1)
-    tell(core, 1, bus.Update(node_id(1), 0, bus.ClaimFact(node_id(1), 5, 0, core.me.node_id, 0)))
+    add_member(core, 1)
+    deliver(core, 1, bus.Update(node_id(1), 0, bus.ClaimFact(node_id(1), 5, 0, core.me.node_id, 0)))
     request = bus.VoteRequest(node_id(1), 9, 9, 0, core.me.owned, True)
-    assert not sent(tell(core, 1, request), bus.Vote)
+    assert not sent(deliver(core, 1, request), bus.Vote)
     core.settings.write_acks = 0
-    assert sent(tell(core, 1, request), bus.Vote)
+    assert sent(deliver(core, 1, request), bus.Vote)
 
 
-def test_takeover_asks_nobody() -> None:
+def test_takeover_requests_no_votes() -> None:
     core = make_core()
-    introduce(core, 1, slots=range(10), epoch=1)
-    introduce(core, 2, slots=range(10, 20), epoch=2)
+    add_member(core, 1, slots=range(10), epoch=1)
+    add_member(core, 2, slots=range(10, 20), epoch=2)
     core.execute(core.now_ms, Replicate(node_id(1), 0))
     core.take_effects()
     core.execute(core.now_ms, FailoverCommand("TAKEOVER"))
@@ -132,8 +134,8 @@ def test_takeover_asks_nobody() -> None:
 
 
 @pytest.mark.parametrize("seed", range(2, 8))
-def test_no_node_refuses_service_meanwhile(seed: int) -> None:
-    """The others may hear that the old primary has stepped down before they hear of the new one."""
+def test_the_cluster_state_stays_ok_during_a_manual_failover(seed: int) -> None:
+    """Other nodes may learn that the old primary has stepped down before they learn of the new one."""
     cluster = Cluster(seed)
     cluster.form(3, 1)
     cluster.run(1000)
@@ -146,8 +148,8 @@ def test_no_node_refuses_service_meanwhile(seed: int) -> None:
     assert not [line for node in cluster.nodes.values() for line in node.log if "state changed" in line]
 
 
-def test_the_stream_may_go_on_with_what_is_no_write() -> None:
-    """A client's WAIT has the primary ask for acknowledgements, which moves the offset on."""
+def test_the_replicas_offset_may_be_ahead_of_the_paused_offset() -> None:
+    """A client's WAIT makes the paused primary send REPLCONF GETACK, which advances the offset."""
     cluster = Cluster()
     cluster.form(3, 1)
     cluster.run(1000)

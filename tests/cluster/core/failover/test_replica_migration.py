@@ -7,18 +7,20 @@ from starling.cluster.core.core import Core
 from starling.cluster.core.effects import RoleChanged
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip.slotset import SLOTS
-from tests.cluster.core.single_core import introduce, make_core, node_id, sent, tell
+from tests.cluster.core.single_core import add_member, deliver, make_core, node_id, sent
 
 FIRST, LAST = "0" * 40, "f" * 40
 
 
 def spare(**settings: Any) -> Core:
-    """A replica of member 1, as are 12 and 13; 2 has the replica 14."""
+    """Returns a replica of member 1. Members 12 and 13 also replicate member 1, and 14 replicates
+    member 2.
+    """
     core = make_core(**settings)
-    introduce(core, 1, slots=range(SLOTS // 2), epoch=1)
-    introduce(core, 2, slots=range(SLOTS // 2, SLOTS), epoch=2)
+    add_member(core, 1, slots=range(SLOTS // 2), epoch=1)
+    add_member(core, 2, slots=range(SLOTS // 2, SLOTS), epoch=2)
     for number, of in ((12, 1), (13, 1), (14, 2)):
-        introduce(core, number, of=of)
+        add_member(core, number, of=of)
     core.execute(core.now_ms, Replicate(node_id(1), 0))
     core.execute(core.now_ms, ReplicationStatus(5, True, 0))
     core.take_effects()
@@ -26,7 +28,7 @@ def spare(**settings: Any) -> Core:
 
 
 def named(core: Core, node_id: str) -> Core:
-    """Gives this node another id."""
+    """Changes the core's node id, which decides whether it is the replica that migrates."""
     me = core.me
     del core.peers[me.node_id]
     me.node_id = node_id
@@ -41,10 +43,10 @@ def fail(core: Core, number: int) -> None:
     core.failure_flags_changed(peer)
 
 
-def followed(core: Core, duration_ms: int) -> list[str | None]:
-    """Whom it is told to follow while time passes and everyone answers."""
+def new_primaries(core: Core, duration_ms: int) -> list[str | None]:
+    """Advances the clock while all members ack, and returns the ids of the primaries the core switches to."""
     end_ms = core.now_ms + duration_ms
-    told: list[str | None] = []
+    primary_ids: list[str | None] = []
     while (deadline_ms := core.deadline_ms()) is not None and deadline_ms <= end_ms:
         core.tick(deadline_ms)
         effects = core.take_effects()
@@ -52,82 +54,82 @@ def followed(core: Core, duration_ms: int) -> list[str | None]:
             number = send.to.port - 17100
             assert isinstance(send.message, bus.Probe)
             ack = bus.Ack(node_id(number), 0, send.message.number, core.view_hash, 0, 0, False)
-            effects += tell(core, number, ack)
-        told += [effect.primary_id for effect in effects if isinstance(effect, RoleChanged)]
+            effects += deliver(core, number, ack)
+        primary_ids += [effect.primary_id for effect in effects if isinstance(effect, RoleChanged)]
     core.now_ms = end_ms
-    return told
+    return primary_ids
 
 
-def test_the_spare_replica_with_the_smallest_id_moves_after_a_while() -> None:
+def test_the_spare_replica_with_the_smallest_id_migrates_after_a_delay() -> None:
     core = named(spare(), FIRST)
     fail(core, 14)
-    assert followed(core, 4900) == []
-    assert followed(core, 1200) == [node_id(2)]
+    assert new_primaries(core, 4900) == []
+    assert new_primaries(core, 1200) == [node_id(2)]
     assert not core.synced
-    assert followed(core, 10_000) == []
+    assert new_primaries(core, 10_000) == []
 
 
-def test_another_one_does_not() -> None:
+def test_a_replica_with_a_greater_id_stays() -> None:
     core = named(spare(), LAST)
     fail(core, 14)
-    assert followed(core, 10_000) == []
+    assert new_primaries(core, 10_000) == []
 
 
-def test_a_dead_one_with_a_smaller_id_does_not_keep_it_back() -> None:
+def test_failed_replicas_with_smaller_ids_do_not_block_a_migration() -> None:
     core = spare()
-    introduce(core, 16, of=1)
+    add_member(core, 16, of=1)
     for number in (12, 13, 14):
         fail(core, number)
     named(core, node_id(15))
-    assert followed(core, 10_000) == [node_id(2)]
+    assert new_primaries(core, 10_000) == [node_id(2)]
 
 
-def test_the_barrier_and_the_permission_are_looked_at_when_it_is_time() -> None:
+def test_the_barrier_and_allow_replica_migration_are_checked_at_migration_time() -> None:
     core = named(spare(migration_barrier=3), FIRST)
     fail(core, 14)
-    assert followed(core, 10_000) == []
+    assert new_primaries(core, 10_000) == []
     core.settings.migration_barrier = 2
     core.settings.allow_replica_migration = False
-    assert followed(core, 10_000) == []
+    assert new_primaries(core, 10_000) == []
     core.settings.allow_replica_migration = True
     core.settings_changed(core.now_ms)
-    assert followed(core, 10_000) == [node_id(2)]
+    assert new_primaries(core, 10_000) == [node_id(2)]
 
 
-def test_the_time_begins_anew_when_the_orphan_had_a_replica_meanwhile() -> None:
+def test_the_delay_restarts_if_the_orphan_had_a_replica_meanwhile() -> None:
     core = named(spare(), FIRST)
     fail(core, 14)
-    assert followed(core, 4000) == []
+    assert new_primaries(core, 4000) == []
     core.peers[node_id(14)].failed = False
     core.failure_flags_changed(core.peers[node_id(14)])
-    assert followed(core, 1000) == []
+    assert new_primaries(core, 1000) == []
     fail(core, 14)
-    assert followed(core, 4000) == []
-    assert followed(core, 2000) == [node_id(2)]
+    assert new_primaries(core, 4000) == []
+    assert new_primaries(core, 2000) == [node_id(2)]
 
 
-def test_a_primary_that_never_had_a_replica_stays_alone() -> None:
+def test_a_primary_whose_replica_was_forgotten_gets_no_spare() -> None:
     core = spare()
     named(core, FIRST)
     core.execute(core.now_ms, Forget(node_id(14)))
     assert not core.peers[node_id(2)].wants_replicas
-    assert followed(core, 10_000) == []
+    assert new_primaries(core, 10_000) == []
 
 
-def test_first_slots_make_it_want_one_where_others_have_some() -> None:
+def test_a_new_primary_wants_a_replica_only_if_the_cluster_has_replicas() -> None:
     core = spare()
-    introduce(core, 3)
+    add_member(core, 3)
     assert not core.peers[node_id(3)].wants_replicas
     claim = bus.ClaimFact(node_id(3), 2, 9, "", 1)
     core._merge(claim, core.peers[node_id(3)])
     assert core.peers[node_id(3)].wants_replicas
     alone = make_core()
-    introduce(alone, 3, slots=range(10))
+    add_member(alone, 3, slots=range(10))
     alone.execute(alone.now_ms, AddSlots((20,)))
     assert not alone.peers[node_id(3)].wants_replicas
 
 
-def test_a_replica_that_does_not_answer_is_not_among_those_that_stay() -> None:
+def test_a_suspected_replica_does_not_count_toward_the_barrier() -> None:
     core = named(spare(migration_barrier=2), FIRST)
     suspect = core.peers[node_id(13)]
     suspect.suspected = True
@@ -146,18 +148,18 @@ def test_the_last_working_replica_stays_whatever_the_barrier_is() -> None:
     assert not core._spare._is_ours_to_move()
 
 
-def test_of_primaries_with_as_many_replicas_the_smallest_id_of_all_moves() -> None:
+def test_among_equally_large_shards_the_smallest_replica_id_migrates() -> None:
     for other, is_ours in ((5, False), (15, True)):
         core = named(spare(), node_id(11))
-        introduce(core, other, of=2)
-        introduce(core, 16, of=2)
+        add_member(core, other, of=2)
+        add_member(core, 16, of=2)
         assert core._spare._is_ours_to_move() is is_ours
 
 
-def test_a_primary_with_more_replicas_gives_one_first_unless_it_is_dead_itself() -> None:
+def test_the_shard_with_most_replicas_donates_unless_its_primary_has_failed() -> None:
     core = named(spare(), FIRST)
     for number in (15, 16, 17):
-        introduce(core, number, of=2)
+        add_member(core, number, of=2)
     assert not core._spare._is_ours_to_move()
     fail(core, 2)
     assert core._spare._is_ours_to_move()

@@ -12,12 +12,12 @@ from starling.cluster.core.admin_commands import (
 )
 from starling.cluster.core.effects import DataDiscarded, Persist, RoleChanged, SlotsChanged
 from starling.protocol.gossip import messages as bus
-from tests.cluster.core.single_core import introduce, make_core, node_id, rumor, tell
+from tests.cluster.core.single_core import add_member, deliver, make_core, node_id, rumor
 
 
-def test_a_replica_is_told_whom_to_follow_and_claims_nothing() -> None:
+def test_replicate_emits_one_role_change_and_claims_no_slots() -> None:
     core = make_core()
-    introduce(core, 1)
+    add_member(core, 1)
     core.execute(core.now_ms, Replicate(node_id(1), 0))
     effects = core.take_effects()
     assert [effect for effect in effects if isinstance(effect, RoleChanged)] == [
@@ -28,9 +28,9 @@ def test_a_replica_is_told_whom_to_follow_and_claims_nothing() -> None:
     assert not [effect for effect in core.take_effects() if isinstance(effect, RoleChanged)]
 
 
-def test_a_replica_follows_at_the_port_that_replication_is_to_use() -> None:
+def test_a_replica_uses_the_tls_port_when_tls_replication_is_on() -> None:
     core = make_core()
-    introduce(core, 1)
+    add_member(core, 1)
     core.peers[node_id(1)].tls_port = 7201
     core.execute(core.now_ms, Replicate(node_id(1), 0))
     core.take_effects()
@@ -40,19 +40,19 @@ def test_a_replica_follows_at_the_port_that_replication_is_to_use() -> None:
 
 
 @pytest.mark.parametrize(
-    ("order", "text"),
+    ("command", "text"),
     [
         (Replicate(node_id(9), 0), f"ERR Unknown node {node_id(9)}"),
         (Replicate(node_id(2), 0), "ERR I can only replicate a master, not a replica."),
         (Replicate(node_id(1), 5), "ERR To set a master the node must be empty and without assigned slots."),
     ],
 )
-def test_what_is_refused(order: Replicate, text: str) -> None:
+def test_an_invalid_replicate_is_refused(command: Replicate, text: str) -> None:
     core = make_core()
-    introduce(core, 1)
-    introduce(core, 2, of=1)
+    add_member(core, 1)
+    add_member(core, 2, of=1)
     with pytest.raises(CommandRefused) as refused:
-        core.execute(core.now_ms, order)
+        core.execute(core.now_ms, command)
     assert str(refused.value) == text
     core.execute(core.now_ms, AddSlots((1,)))
     with pytest.raises(CommandRefused):
@@ -61,10 +61,10 @@ def test_what_is_refused(order: Replicate, text: str) -> None:
         core.execute(core.now_ms, Replicate(core.me.node_id, 0))
 
 
-def test_a_new_node_is_a_primary_and_a_saved_replica_follows_at_once() -> None:
+def test_a_new_node_is_a_primary_and_a_restored_replica_replicates_at_once() -> None:
     core = make_core()
     assert not [effect for effect in core.take_effects() if isinstance(effect, RoleChanged)]
-    introduce(core, 1)
+    add_member(core, 1)
     core.execute(core.now_ms, Replicate(node_id(1), 0))
     core.execute(core.now_ms, SaveConfig())
     saved = [effect.text for effect in core.take_effects() if isinstance(effect, Persist)][-1]
@@ -72,9 +72,9 @@ def test_a_new_node_is_a_primary_and_a_saved_replica_follows_at_once() -> None:
     assert RoleChanged(node_id(1), "10.0.0.1", 7101) in again.take_effects()
 
 
-def test_the_winner_follows_nobody() -> None:
+def test_a_promoted_replica_stops_replicating_and_gains_the_slots() -> None:
     core = make_core()
-    introduce(core, 1, slots=range(3), epoch=1)
+    add_member(core, 1, slots=range(3), epoch=1)
     core.execute(core.now_ms, Replicate(node_id(1), 0))
     core.take_effects()
     core.execute(core.now_ms, FailoverCommand("TAKEOVER"))
@@ -85,7 +85,7 @@ def test_the_winner_follows_nobody() -> None:
 
 def test_a_replica_that_is_reset_keeps_no_data() -> None:
     core = make_core()
-    introduce(core, 1)
+    add_member(core, 1)
     core.execute(core.now_ms, Replicate(node_id(1), 0))
     core.take_effects()
     core.execute(core.now_ms, Reset(False, 9))
@@ -94,19 +94,19 @@ def test_a_replica_that_is_reset_keeps_no_data() -> None:
     assert DataDiscarded() in effects
 
 
-def test_a_replica_of_a_replica_follows_that_ones_primary() -> None:
+def test_a_replica_of_a_replica_switches_to_the_top_primary() -> None:
     core = make_core()
-    introduce(core, 1)
-    introduce(core, 2)
+    add_member(core, 1)
+    add_member(core, 2)
     core.execute(core.now_ms, Replicate(node_id(1), 0))
-    tell(core, 1, rumor(1, bus.ClaimFact(node_id(1), 2, 0, node_id(2), 0)))
+    deliver(core, 1, rumor(1, bus.ClaimFact(node_id(1), 2, 0, node_id(2), 0)))
     core.tick(core.now_ms + 1)
     assert core.me.primary_id == node_id(2)
 
 
 def test_a_shard_keeps_its_id_when_a_replica_takes_over() -> None:
     core = make_core()
-    introduce(core, 1, slots=range(3), epoch=1)
+    add_member(core, 1, slots=range(3), epoch=1)
     core.execute(core.now_ms, Replicate(node_id(1), 0))
     assert core.shard_id(core.me) == core.shard_id(core.peers[node_id(1)]) == node_id(1)
     core.execute(core.now_ms, FailoverCommand("TAKEOVER"))
@@ -119,9 +119,9 @@ def test_a_shard_keeps_its_id_when_a_replica_takes_over() -> None:
     assert make_core(saved=saved).me.shard_id == node_id(1)
     assert "shard-id" not in core.nodes_text()
 
-    # The old primary comes back and follows; alone again, it does not have the shard's id.
-    follower = bus.ClaimFact(node_id(1), 9, 9, core.me.node_id, 0)
-    tell(core, 1, rumor(1, follower))
+    # The old primary returns as a replica. After a reset, this node no longer has the shard's id.
+    demotion = bus.ClaimFact(node_id(1), 9, 9, core.me.node_id, 0)
+    deliver(core, 1, rumor(1, demotion))
     assert core.shard_id(core.peers[node_id(1)]) == node_id(1)
     core.execute(core.now_ms, Reset(False, 0))
     assert core.shard_id(core.me) not in (node_id(1), core.me.node_id)

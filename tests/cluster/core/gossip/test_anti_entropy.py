@@ -9,7 +9,7 @@ from starling.cluster.core.gossip import anti_entropy
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip.codec import fact_bytes
 from tests.cluster.core.cluster import Cluster
-from tests.cluster.core.single_core import introduce, make_core, node_id, rumor, sent, tell
+from tests.cluster.core.single_core import add_member, deliver, make_core, node_id, rumor, sent
 
 
 def probe(view: int) -> bus.Probe:
@@ -17,59 +17,59 @@ def probe(view: int) -> bus.Probe:
 
 
 def differ(core: Core, number: int = 1) -> list[Send]:
-    """A member tells of a view that is not ours, a while after the last time."""
+    """Delivers a mismatching view hash 250 ms later, and returns the view requests that the core sends."""
     core.now_ms += 250
-    return sent(tell(core, number, probe(core.view_hash ^ 1)), bus.ViewRequest)
+    return sent(deliver(core, number, probe(core.view_hash ^ 1)), bus.ViewRequest)
 
 
-def test_a_view_that_differs_from_more_than_a_rumor_is_pulled() -> None:
+def test_only_a_lasting_mismatch_starts_an_exchange() -> None:
     core = make_core()
-    introduce(core, 1)
+    add_member(core, 1)
     assert not differ(core)
-    assert not sent(tell(core, 1, probe(core.view_hash)), bus.ViewRequest)
+    assert not sent(deliver(core, 1, probe(core.view_hash)), bus.ViewRequest)
     assert not differ(core)
-    assert not sent(tell(core, 1, probe(core.view_hash ^ 1)), bus.ViewRequest)
+    assert not sent(deliver(core, 1, probe(core.view_hash ^ 1)), bus.ViewRequest)
     (request,) = differ(core)
     assert request.reliable
 
 
-def test_two_neighbours_that_have_missed_the_same_ask_the_others() -> None:
+def test_a_matching_neighbor_does_not_hide_mismatches_with_others() -> None:
     core = make_core()
     for number in range(1, 4):
-        introduce(core, number)
+        add_member(core, number)
     assert not differ(core, 1)
-    assert not sent(tell(core, 2, probe(core.view_hash ^ 1)), bus.ViewRequest)
-    assert not sent(tell(core, 3, probe(core.view_hash)), bus.ViewRequest)
+    assert not sent(deliver(core, 2, probe(core.view_hash ^ 1)), bus.ViewRequest)
+    assert not sent(deliver(core, 3, probe(core.view_hash)), bus.ViewRequest)
     assert differ(core, 1)
 
 
-def test_a_straggler_asks_whoever_it_meets() -> None:
+def test_mismatches_with_different_members_add_up() -> None:
     core = make_core()
     for number in range(1, 4):
-        introduce(core, number)
+        add_member(core, number)
     assert not differ(core, 1)
     assert differ(core, 2)
 
 
-def test_pulls_are_not_more_than_a_few_a_second() -> None:
+def test_exchanges_are_rate_limited() -> None:
     core = make_core()
-    introduce(core, 1)
+    add_member(core, 1)
     pulls = 0
     for _ in range(1000):
         core.now_ms += 1
-        pulls += len(sent(tell(core, 1, probe(core.view_hash ^ 1)), bus.ViewRequest))
+        pulls += len(sent(deliver(core, 1, probe(core.view_hash ^ 1)), bus.ViewRequest))
     assert 2 <= pulls <= 5
 
 
-def test_only_the_parts_that_differ_are_told_members_before_what_is_said_of_them() -> None:
+def test_a_reply_has_only_the_differing_parts_with_member_facts_first() -> None:
     core = make_core()
-    introduce(core, 1, slots=range(10), epoch=1)
-    introduce(core, 2, slots=range(10, 20), epoch=2)
+    add_member(core, 1, slots=range(10), epoch=1)
+    add_member(core, 2, slots=range(10, 20), epoch=2)
     far = f"{0xF << 156:040x}"
-    tell(core, 1, rumor(1, bus.MemberFact(far, 1, "10.0.0.1", 7999, 17999)))
-    tell(core, 1, rumor(1, bus.FailFact(node_id(2), 1, 2, 1, 0b11)))
+    deliver(core, 1, rumor(1, bus.MemberFact(far, 1, "10.0.0.1", 7999, 17999)))
+    deliver(core, 1, rumor(1, bus.FailFact(node_id(2), 1, 2, 1, 0b11)))
     own, *others = core.view.parts(16)
-    (answer,) = sent(tell(core, 1, bus.ViewRequest(node_id(1), 0, (own ^ 1, *others), False)), bus.View)
+    (answer,) = sent(deliver(core, 1, bus.ViewRequest(node_id(1), 0, (own ^ 1, *others), False)), bus.View)
     view = answer.message
     assert isinstance(view, bus.View)
     assert (view.count, view.parts, view.more) == (16, (0,), False)
@@ -79,40 +79,41 @@ def test_only_the_parts_that_differ_are_told_members_before_what_is_said_of_them
     assert far not in {fact.node_id for fact in view.facts}
 
 
-def test_an_answer_is_answered_with_what_is_known_better() -> None:
+def test_a_reply_is_answered_with_our_newer_facts() -> None:
     core = make_core()
-    introduce(core, 1, slots=range(10), epoch=1)
-    introduce(core, 2)
+    add_member(core, 1, slots=range(10), epoch=1)
+    add_member(core, 2)
     newer = bus.MemberFact(node_id(2), 9, "10.0.0.1", 7102, 17102)
     claim = core.peers[node_id(2)].claim_fact()
     mine: list[bus.Fact] = [core.me.member_fact(), core.me.claim_fact()]
     first: list[bus.Fact] = [core.peers[node_id(1)].member_fact()]
     (answer,) = sent(
-        tell(core, 1, bus.View(node_id(1), 0, (newer, claim, *mine, *first), 1, (0,), False, False)), bus.View
+        deliver(core, 1, bus.View(node_id(1), 0, (newer, claim, *mine, *first), 1, (0,), False, False)),
+        bus.View,
     )
     assert core.peers[node_id(2)].incarnation == 9
     assert isinstance(answer.message, bus.View)
     assert answer.message.facts == (core.peers[node_id(1)].claim_fact(),)
     assert answer.message.count == 0
-    assert not tell(core, 1, bus.View(node_id(1), 0, (newer,), 0, (), False, False))
+    assert not deliver(core, 1, bus.View(node_id(1), 0, (newer,), 0, (), False, False))
 
 
 @pytest.mark.parametrize("parts", [(0, 0), (1,)])
-def test_parts_that_there_are_not_or_not_so_often_are_not_answered(parts: tuple[int, ...]) -> None:
+def test_a_reply_with_repeated_or_invalid_parts_is_not_answered(parts: tuple[int, ...]) -> None:
     core = make_core()
-    introduce(core, 1)
-    assert not tell(core, 1, bus.View(node_id(1), 0, (), 1, parts, False, False))
+    add_member(core, 1)
+    assert not deliver(core, 1, bus.View(node_id(1), 0, (), 1, parts, False, False))
 
 
 @pytest.mark.parametrize("count", [0, 3, 2048])
-def test_hashes_of_no_known_division_are_not_answered(count: int) -> None:
+def test_an_invalid_number_of_parts_is_not_answered(count: int) -> None:
     core = make_core()
-    introduce(core, 1)
-    assert not tell(core, 1, bus.ViewRequest(node_id(1), 0, (1,) * count, False))
-    assert not tell(core, 1, bus.View(node_id(1), 0, (), count, (5000,), True, False))
+    add_member(core, 1)
+    assert not deliver(core, 1, bus.ViewRequest(node_id(1), 0, (1,) * count, False))
+    assert not deliver(core, 1, bus.View(node_id(1), 0, (), count, (5000,), True, False))
 
 
-def test_what_is_too_much_for_one_answer_comes_in_several(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_large_difference_is_sent_in_several_replies(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(anti_entropy, "ANSWER_BYTES_MAX", 2000)
     cluster = Cluster()
     cluster.load(60, 0)
@@ -125,14 +126,14 @@ def test_what_is_too_much_for_one_answer_comes_in_several(monkeypatch: pytest.Mo
     cluster.run(100)
     cluster.heal()
     begin = len(cluster.sent)
-    cluster.core(names[0])._antientropy.pull(cluster.core(names[0]).members[-1])
+    cluster.core(names[0])._anti_entropy.pull(cluster.core(names[0]).members[-1])
     cluster.run(50)
     views = [message for _, _, _, message in cluster.sent[begin:] if isinstance(message, bus.View)]
     assert sum(view.more for view in views) >= 3
     assert all(sum(map(fact_bytes, view.facts)) < 6000 for view in views)
 
 
-def test_with_every_rumor_lost_the_views_become_equal_all_the_same() -> None:
+def test_views_converge_even_if_every_rumor_is_lost() -> None:
     cluster = Cluster(3)
     cluster.form(3, 1)
     cluster.run(2000)
@@ -147,7 +148,7 @@ def test_with_every_rumor_lost_the_views_become_equal_all_the_same() -> None:
     assert len(cluster.core("n1").members) == 5
 
 
-def test_healed_halves_find_each_other_though_each_is_fail_to_the_other() -> None:
+def test_views_converge_after_a_partition_whose_sides_marked_each_other_fail() -> None:
     for seed in range(6):
         cluster = Cluster(seed, loss=0.02)
         cluster.form(6, 1)
@@ -160,73 +161,73 @@ def test_healed_halves_find_each_other_though_each_is_fail_to_the_other() -> Non
 
 
 def known(core: Core, *numbers: int) -> tuple[bus.Fact, ...]:
-    """What the core knows of itself and these."""
+    """Returns the core's facts about itself and about the members with these numbers."""
     peers = [core.me, *(core.peers[node_id(number)] for number in numbers)]
     return tuple(fact for peer in peers for fact in (peer.member_fact(), peer.claim_fact()))
 
 
-def test_the_rest_is_asked_for_as_long_as_anything_comes_of_it() -> None:
+def test_remaining_parts_are_requested_while_exchanges_bring_new_facts() -> None:
     core = make_core()
-    introduce(core, 1)
-    introduce(core, 2)
+    add_member(core, 1)
+    add_member(core, 2)
     nothing_new = bus.View(node_id(1), 0, known(core, 1, 2), 1, (0,), True, False)
-    assert not tell(core, 1, nothing_new)
+    assert not deliver(core, 1, nothing_new)
     we_know_better = bus.View(node_id(1), 0, known(core, 1), 1, (0,), True, False)
-    effects = tell(core, 1, we_know_better)
+    effects = deliver(core, 1, we_know_better)
     assert sent(effects, bus.View)
     assert sent(effects, bus.ViewRequest)
     newer = bus.MemberFact(node_id(2), 9, "10.0.0.1", 7102, 17102)
     facts = (newer, core.peers[node_id(2)].claim_fact(), *known(core, 1))
-    effects = tell(core, 1, bus.View(node_id(1), 0, facts, 1, (0,), True, False))
+    effects = deliver(core, 1, bus.View(node_id(1), 0, facts, 1, (0,), True, False))
     assert sent(effects, bus.ViewRequest)
     assert not sent(effects, bus.View)
 
 
 @pytest.mark.parametrize("spread", [False, True])
-def test_what_is_new_of_one_just_met_is_passed_on(spread: bool) -> None:
+def test_new_facts_are_gossiped_only_after_a_handshake(spread: bool) -> None:
     core = make_core()
-    introduce(core, 1)
-    introduce(core, 2)
+    add_member(core, 1)
+    add_member(core, 2)
     newer = bus.MemberFact(node_id(2), 9, "10.0.0.1", 7102, 17102)
-    introduce(core, 3)
-    effects = tell(core, 1, bus.View(node_id(1), 0, (newer,), 0, (), False, spread))
+    add_member(core, 3)
+    effects = deliver(core, 1, bus.View(node_id(1), 0, (newer,), 0, (), False, spread))
     assert {send.to.port for send in sent(effects, bus.Rumors)} == ({17103} if spread else set())
 
 
-def test_who_came_alone_does_not_repeat_what_it_is_told_to_those_who_told_it() -> None:
+def test_a_lone_joiner_does_not_gossip_the_clusters_own_facts_back() -> None:
     core = make_core()
-    introduce(core, 1)
-    introduce(core, 2)
+    add_member(core, 1)
+    add_member(core, 2)
     newcomer = bus.MemberFact(node_id(3), 1, "10.0.0.1", 7103, 17103)
     answer = bus.View(node_id(1), 0, (newcomer, *known(core, 1, 2)), 1, (0,), False, True)
-    assert not sent(tell(core, 1, answer), bus.Rumors)
+    assert not sent(deliver(core, 1, answer), bus.Rumors)
     newer = bus.MemberFact(node_id(3), 2, "10.0.0.1", 7103, 17103)
     lacks_another = bus.View(node_id(1), 0, (newer, *known(core, 1)), 1, (0,), False, True)
-    assert sent(tell(core, 1, lacks_another), bus.Rumors)
+    assert sent(deliver(core, 1, lacks_another), bus.Rumors)
 
 
-def test_who_tells_nothing_new_is_not_asked_to_pass_anything_on() -> None:
+def test_the_other_node_is_asked_to_gossip_only_if_it_sent_new_facts() -> None:
     core = make_core()
-    introduce(core, 1)
-    introduce(core, 2)
+    add_member(core, 1)
+    add_member(core, 2)
     for facts, passes_on in ((), False), ((bus.MemberFact(node_id(3), 1, "10.0.0.1", 7103, 17103),), True):
         message = bus.View(node_id(1), 0, (*known(core, 1), *facts), 1, (0,), False, True)
-        (answer,) = sent(tell(core, 1, message), bus.View)
+        (answer,) = sent(deliver(core, 1, message), bus.View)
         assert isinstance(answer.message, bus.View)
         assert answer.message.spread == passes_on
 
 
-def test_an_answer_has_a_part_however_large_and_begins_anywhere(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_reply_has_at_least_one_part_and_starts_at_a_random_one(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(anti_entropy, "ANSWER_BYTES_MAX", 1)
     core = make_core()
-    introduce(core, 1)
+    add_member(core, 1)
     for digit in range(1, 16):
         far = f"{digit << 156:040x}"
-        tell(core, 1, rumor(1, bus.MemberFact(far, 1, "10.0.0.1", 7200 + digit, 17200 + digit)))
+        deliver(core, 1, rumor(1, bus.MemberFact(far, 1, "10.0.0.1", 7200 + digit, 17200 + digit)))
     parts = set()
     for _ in range(50):
         nothing = bus.ViewRequest(node_id(1), 0, (0,) * 16, False)
-        (answer,) = sent(tell(core, 1, nothing), bus.View)
+        (answer,) = sent(deliver(core, 1, nothing), bus.View)
         assert isinstance(answer.message, bus.View)
         assert answer.message.more
         assert answer.message.facts

@@ -25,16 +25,16 @@ from starling.protocol.gossip.messages import (
     Rumors,
     fact_key,
 )
-from tests.cluster.core.cluster import Cluster, Node
+from tests.cluster.core.cluster import Cluster, CoreNode
 from tests.cluster.core.failover.test_replica_migration import named
-from tests.cluster.core.single_core import introduce, make_core, node_id, pass_time, rumor, sent, tell
+from tests.cluster.core.single_core import add_member, deliver, make_core, node_id, pass_time, rumor, sent
 
 
-class Memories:
-    """What each node has been told about who has which version of a fact, written down beside the nodes: who
-    sent it, who acknowledged it, whom these had told or would tell, and whom the first sender said was told.
+class RumorTracker:
+    """Independently tracks which members each node knows to have a rumor, and records redundant sends.
 
-    A node may forget a rumor when its time is over; so do we.
+    A node knows that a member has a rumor if the member sent or acked it, if an ack covered the member, or if
+    the first copy's bitmap did. Like the nodes, the tracker forgets a rumor when it expires.
     """
 
     def __init__(self, cluster: Cluster) -> None:
@@ -44,15 +44,15 @@ class Memories:
         self._known: dict[tuple[str, FactKey, int], set[str]] = {}
         self._times: dict[tuple[str, FactKey, int], Counter[str]] = {}
         self._begun_ms: dict[tuple[str, FactKey, int], int] = {}
-        self._asked: dict[tuple[str, str, int], tuple[Rumor, ...]] = {}
+        self._in_flight: dict[tuple[str, str, int], tuple[Rumor, ...]] = {}
         for node in cluster.running():
             self._watch(node)
 
-    def _watch(self, node: Node) -> None:
+    def _watch(self, node: CoreNode) -> None:
         receive, take_effects = node.core.receive, node.core.take_effects
 
         def received(now_ms: int, source: Address, message: Message) -> None:
-            self._hear(node, message)
+            self._on_receive(node, message)
             receive(now_ms, source, message)
 
         def taken() -> list[Effect]:
@@ -65,23 +65,23 @@ class Memories:
         node.core.receive = received  # type: ignore[method-assign]
         node.core.take_effects = taken  # type: ignore[method-assign]
 
-    def _hear(self, node: Node, message: Message) -> None:
+    def _on_receive(self, node: CoreNode, message: Message) -> None:
         if isinstance(message, Rumors):
-            for told in message.rumors:
-                is_first = not self._of(node, told) and not self._times.get(_key(node, told))
-                self._learn(node, told, message.sender, told.notified if is_first else 0)
+            for each in message.rumors:
+                is_first = not self._of(node, each) and not self._times.get(_key(node, each))
+                self._learn(node, each, message.sender, each.notified if is_first else 0)
         elif isinstance(message, RumorAcks):
-            asked = self._asked.get((node.name, message.sender, message.number), ())
-            for told, receipt in zip(asked, message.acks, strict=False):
-                if receipt.has_fact:
-                    self._learn(node, told, message.sender, receipt.notified)
+            in_flight = self._in_flight.get((node.name, message.sender, message.number), ())
+            for each, ack in zip(in_flight, message.acks, strict=False):
+                if ack.has_fact:
+                    self._learn(node, each, message.sender, ack.notified)
 
-    def _learn(self, node: Node, rumor: Rumor, who: str, told: int) -> None:
-        roster = node.core.member_ids
-        has = {node_id for place, node_id in enumerate(roster) if told >> place & 1}
-        self._of(node, rumor).update(has, (who,))
+    def _learn(self, node: CoreNode, rumor: Rumor, member_id: str, notified: int) -> None:
+        member_ids = node.core.member_ids
+        has = {node_id for index, node_id in enumerate(member_ids) if notified >> index & 1}
+        self._of(node, rumor).update(has, (member_id,))
 
-    def _of(self, node: Node, rumor: Rumor) -> set[str]:
+    def _of(self, node: CoreNode, rumor: Rumor) -> set[str]:
         key = _key(node, rumor)
         periods = max(PERIODS_MIN, 2 * math.ceil(math.log2(len(node.core.member_ids))))
         if self._cluster.now_ms - self._begun_ms.setdefault(key, self._cluster.now_ms) >= periods * PERIOD_MS:
@@ -90,20 +90,20 @@ class Memories:
             self._times.pop(key, None)
         return self._known.setdefault(key, set())
 
-    def _check(self, node: Node, to: Address, message: Rumors) -> None:
-        head = self._cluster.by_address[to]
-        self._asked[node.name, head.core.me.node_id, message.number] = message.rumors
+    def _check(self, node: CoreNode, to: Address, message: Rumors) -> None:
+        relay = self._cluster.by_address[to]
+        self._in_flight[node.name, relay.core.me.node_id, message.number] = message.rumors
         self.sends += len(message.rumors)
-        for told in message.rumors:
-            if head.core.me.node_id in self._of(node, told):
-                self.broken.append(f"{node.name} tells {head.name} of {told.fact}")
-            times = self._times.setdefault(_key(node, told), Counter())
-            times[head.name] += 1
-            if times[head.name] > SENDS_MAX:
-                self.broken.append(f"{node.name} tells {head.name} {times[head.name]} times of {told.fact}")
+        for each in message.rumors:
+            if relay.core.me.node_id in self._of(node, each):
+                self.broken.append(f"{node.name} sends {relay.name} {each.fact}")
+            times = self._times.setdefault(_key(node, each), Counter())
+            times[relay.name] += 1
+            if times[relay.name] > SENDS_MAX:
+                self.broken.append(f"{node.name} sends {relay.name} {times[relay.name]} times {each.fact}")
 
 
-def _key(node: Node, rumor: Rumor) -> tuple[str, FactKey, int]:
+def _key(node: CoreNode, rumor: Rumor) -> tuple[str, FactKey, int]:
     return node.name, fact_key(rumor.fact), rumor.fact.version
 
 
@@ -122,35 +122,35 @@ def idle(cluster: Cluster) -> bool:
     dead=st.integers(0, 6),
     loss=st.sampled_from([0.0, 0.05, 0.3]),
 )
-def test_nobody_is_told_who_is_known_to_have_it_and_each_rumor_stops(
+def test_no_rumor_is_sent_to_a_member_known_to_have_it_and_every_rumor_ends(
     seed: int, size: int, dead: int, loss: float
 ) -> None:
     cluster = Cluster(seed)
     cluster.load(size)
     for number in range(3, 3 + min(dead, size - 3)):
         cluster.kill(f"n{number}")
-    memories = Memories(cluster)
+    tracker = RumorTracker(cluster)
     cluster.loss = loss
     for name in ("n1", "n2", "n1"):
         cluster.execute(name, BumpEpoch())
         cluster.run(3)
     cluster.run_until(lambda: idle(cluster), 5000)
-    assert memories.sends >= len(cluster.running()) - 1
-    assert memories.broken == []
+    assert tracker.sends >= len(cluster.running()) - 1
+    assert tracker.broken == []
 
 
-def test_a_node_without_a_memory_would_be_seen(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_tracker_detects_redundant_sends(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Spreading, "open_names", lambda _, duty: duty)
     cluster = Cluster(1)
     cluster.load(8)
-    memories = Memories(cluster)
+    tracker = RumorTracker(cluster)
     cluster.execute("n1", BumpEpoch())
     cluster.run(20)
-    assert memories.broken
+    assert tracker.broken
 
 
 @pytest.mark.parametrize("size", [8, 32, BITMAP_MEMBERS, BITMAP_MEMBERS + 1, 200])
-def test_a_rumor_costs_about_one_message_a_node(size: int) -> None:
+def test_a_rumor_costs_about_one_message_per_node(size: int) -> None:
     cluster = Cluster(3)
     cluster.load(size)
     cluster.run(1000)
@@ -164,7 +164,7 @@ def test_a_rumor_costs_about_one_message_a_node(size: int) -> None:
 
 
 @pytest.mark.parametrize("size", [5, 12, 40, BITMAP_MEMBERS, BITMAP_MEMBERS + 1])
-def test_several_who_find_out_the_same_thing_do_not_rely_on_each_other_in_a_circle(size: int) -> None:
+def test_nodes_that_start_the_same_rumor_do_not_rely_on_each_other_in_a_cycle(size: int) -> None:
     for seed in range(12):
         cluster = Cluster(seed)
         cluster.load(size)
@@ -176,12 +176,12 @@ def test_several_who_find_out_the_same_thing_do_not_rely_on_each_other_in_a_circ
         for node in finders:
             node.core.receive(cluster.now_ms, dead.address, by_rumor)
             cluster._after(node)
-        # Sooner than a repetition or anti-entropy could help.
+        # This is too short for a retry or anti-entropy to help.
         cluster.run(20)
         assert all(fact.node_id in node.core.failing for node in cluster.running())
 
 
-def test_dead_heads_are_passed_over() -> None:
+def test_dead_relays_are_bypassed() -> None:
     cluster = Cluster(4)
     cluster.load(80)
     cluster.run(1000)
@@ -191,19 +191,19 @@ def test_dead_heads_are_passed_over() -> None:
     assert cluster.run_until(lambda: equal(cluster), 500) < 300
 
 
-def test_those_behind_a_head_that_is_forgotten_are_told_all_the_same() -> None:
+def test_the_duty_of_a_forgotten_relay_is_reassigned() -> None:
     cluster = Cluster(4)
     cluster.load(80)
     cluster.run(1000)
     cluster.execute("n1", BumpEpoch())
-    head = next(name for _, source, name, message in cluster.sent[::-1] if isinstance(message, Rumors))
-    cluster.kill(head)
-    cluster.execute("n1", Forget(cluster.id(head)))
+    relay = next(name for _, source, name, message in cluster.sent[::-1] if isinstance(message, Rumors))
+    cluster.kill(relay)
+    cluster.execute("n1", Forget(cluster.id(relay)))
     me, epoch = cluster.id("n1"), cluster.core("n1").me.config_epoch
-    told_ms = cluster.run_until(
+    took_ms = cluster.run_until(
         lambda: all(node.core.peers[me].config_epoch == epoch for node in cluster.running()), 2000
     )
-    assert told_ms < 120
+    assert took_ms < 120
 
 
 def test_an_idle_cluster_spreads_nothing() -> None:
@@ -217,8 +217,8 @@ def test_an_idle_cluster_spreads_nothing() -> None:
 
 def test_a_newer_version_replaces_the_older_in_flight() -> None:
     core = make_core()
-    introduce(core, 1)
-    introduce(core, 2)
+    add_member(core, 1)
+    add_member(core, 2)
     gossip = core._gossip
     for version in (5, 7, 6):
         gossip.spread(MemberFact(node_id(1), version, "10.0.0.1", 1, 2))
@@ -232,13 +232,13 @@ def test_a_newer_version_replaces_the_older_in_flight() -> None:
         gossip.flush()
         for send in sent(core.take_effects(), Rumors):
             assert isinstance(send.message, Rumors)
-            versions |= {told.fact.version for told in send.message.rumors}
+            versions |= {each.fact.version for each in send.message.rumors}
     assert versions == {9}
 
 
-def test_what_is_not_acknowledged_is_sent_again_and_then_given_up() -> None:
+def test_an_unacked_rumor_is_resent_and_then_given_up() -> None:
     core = make_core()
-    introduce(core, 1)
+    add_member(core, 1)
     core._gossip.spread(core.me.member_fact())
     sends = 0
     for _ in range(100):
@@ -250,24 +250,24 @@ def test_what_is_not_acknowledged_is_sent_again_and_then_given_up() -> None:
     assert core._gossip.is_idle()
 
 
-def test_a_late_node_hears_what_has_come_before_it_sends_anything_again() -> None:
+def test_a_stalled_node_reads_waiting_acks_before_it_resends() -> None:
     core = make_core()
-    introduce(core, 1)
+    add_member(core, 1)
     core._gossip.spread(core.me.member_fact())
     core._gossip.flush()
     (first,) = sent(core.take_effects(), Rumors)
     assert isinstance(first.message, Rumors)
     core.now_ms += PERIOD_MS
-    assert not sent(tell(core, 1, IndirectAck(node_id(1), 0, node_id(2))), Rumors)
-    tell(core, 1, RumorAcks(node_id(1), 0, first.message.number, 0, (RumorAck(True, ALL),)))
+    assert not sent(deliver(core, 1, IndirectAck(node_id(1), 0, node_id(2))), Rumors)
+    deliver(core, 1, RumorAcks(node_id(1), 0, first.message.number, 0, (RumorAck(True, ALL),)))
     core.tick(core.now_ms)
     assert not sent(core.take_effects(), Rumors)
 
 
-def test_a_node_that_is_late_itself_sends_less_often_again() -> None:
+def test_a_stalled_node_resends_less_often() -> None:
     def sends(late_ms: int) -> int:
         core = make_core(node_timeout_ms=5000)
-        introduce(core, 1)
+        add_member(core, 1)
         core.tick(core.deadline_ms() + late_ms)
         core.take_effects()
         core._gossip.spread(core.me.member_fact())
@@ -278,104 +278,104 @@ def test_a_node_that_is_late_itself_sends_less_often_again() -> None:
 
 def test_an_acknowledged_rumor_is_not_sent_again() -> None:
     core = make_core()
-    introduce(core, 1)
+    add_member(core, 1)
     before = core.stats.rumors
     core._gossip.spread(core.me.member_fact())
     core._gossip.flush()
     (send,) = sent(core.take_effects(), Rumors)
     assert isinstance(send.message, Rumors)
     assert (core.open_rumors, core.stats.rumors) == (1, before + 1)
-    tell(core, 1, RumorAcks(node_id(1), 0, send.message.number, 0, (RumorAck(True, ALL),)))
+    deliver(core, 1, RumorAcks(node_id(1), 0, send.message.number, 0, (RumorAck(True, ALL),)))
     assert core.open_rumors == 0
     assert core._gossip.is_idle()
     assert core._gossip.deadline_ms() is None
 
 
-def test_receipts_of_what_was_not_sent_are_passed_over() -> None:
+def test_acks_that_match_no_sent_batch_are_ignored() -> None:
     core = make_core()
-    introduce(core, 1)
-    introduce(core, 2)
+    add_member(core, 1)
+    add_member(core, 2)
     core._gossip.spread(core.me.member_fact())
     core._gossip.flush()
     rumors = [send.message for send in sent(core.take_effects(), Rumors)]
     numbers = [message.number for message in rumors]  # type: ignore[attr-defined]
-    tell(core, 1, RumorAcks(node_id(1), 0, 99, 0, (RumorAck(True, ALL),)))
-    tell(core, 1, RumorAcks(node_id(1), 0, numbers[0], 0, ()))
-    tell(core, 1, RumorAcks(node_id(1), 0, numbers[1], 0, (RumorAck(True, ALL),)))
+    deliver(core, 1, RumorAcks(node_id(1), 0, 99, 0, (RumorAck(True, ALL),)))
+    deliver(core, 1, RumorAcks(node_id(1), 0, numbers[0], 0, ()))
+    deliver(core, 1, RumorAcks(node_id(1), 0, numbers[1], 0, (RumorAck(True, ALL),)))
     assert not core._gossip.is_idle()
 
 
-def test_who_takes_nothing_on_leaves_the_rest_to_the_sender() -> None:
+def test_the_sender_covers_a_duty_that_the_relay_declines() -> None:
     core = make_core(gossip_fanout=1)
     for number in (1, 2, 3):
-        introduce(core, number)
+        add_member(core, number)
     core._gossip.spread(core.me.member_fact())
     core._gossip.flush()
-    told = []
+    notified = []
     for _ in range(3):
         (send,) = sent(core.take_effects(), Rumors)
         assert isinstance(send.message, Rumors)
         number = send.to.port - 17100
-        told.append(number)
-        tell_back = RumorAcks(node_id(number), 0, send.message.number, 4711, (RumorAck(True, 0),))
-        core.receive(core.now_ms, send.to, tell_back)
-    assert sorted(told) == [1, 2, 3]
+        notified.append(number)
+        ack = RumorAcks(node_id(number), 0, send.message.number, 4711, (RumorAck(True, 0),))
+        core.receive(core.now_ms, send.to, ack)
+    assert sorted(notified) == [1, 2, 3]
     assert core._gossip.is_idle()
 
 
-def test_a_rumor_heard_twice_is_acknowledged_twice_and_passed_on_once() -> None:
+def test_a_duplicate_rumor_is_acked_again_but_relayed_once() -> None:
     core = make_core()
-    introduce(core, 1)
-    introduce(core, 2)
+    add_member(core, 1)
+    add_member(core, 2)
     fact = MemberFact(node_id(1), 9, "10.0.0.1", 7101, 17101)
-    first = tell(core, 1, rumor(1, fact))
-    again = tell(core, 1, rumor(1, fact))
+    first = deliver(core, 1, rumor(1, fact))
+    again = deliver(core, 1, rumor(1, fact))
     assert len(sent(first, RumorAcks)) == len(sent(again, RumorAcks)) == 1
     assert [send.to.port for send in sent(first, Rumors)] == [17102]
     assert not sent(again, Rumors)
 
 
-def test_a_list_of_other_members_is_not_gone_by() -> None:
+def test_a_bitmap_over_a_different_member_list_is_not_used() -> None:
     core = make_core()
-    introduce(core, 1)
-    introduce(core, 2)
+    add_member(core, 1)
+    add_member(core, 2)
     fact = MemberFact(node_id(1), 9, "10.0.0.1", 7101, 17101)
-    effects = tell(core, 1, Rumors(node_id(1), 0, 5, (Rumor(fact, 4711, 1),)))
+    effects = deliver(core, 1, Rumors(node_id(1), 0, 5, (Rumor(fact, 4711, 1),)))
     (answer,) = sent(effects, RumorAcks)
     assert isinstance(answer.message, RumorAcks)
     assert (answer.message.number, answer.message.acks) == (5, (RumorAck(True, 0),))
     assert not sent(effects, Rumors)
 
 
-def test_a_stretch_is_told_to_those_in_it_and_a_second_time_to_nobody() -> None:
+def test_a_ring_range_is_relayed_only_once() -> None:
     core = make_core()
     for number in range(1, 5):
-        introduce(core, number)
+        add_member(core, number)
     mine = core.me.node_id
     around = sorted([mine, *(node_id(number) for number in range(1, 5))])
     until = around[(around.index(mine) + 2) % 5]
     fact = MemberFact(node_id(1), 9, "10.0.0.1", 7101, 17101)
     message = Rumors(node_id(1), 0, 5, (Rumor(fact, until=until),))
-    assert len(sent(tell(core, 1, message), Rumors)) == 2
-    assert not sent(tell(core, 1, message), Rumors)
+    assert len(sent(deliver(core, 1, message), Rumors)) == 2
+    assert not sent(deliver(core, 1, message), Rumors)
 
 
-def test_who_has_acknowledged_one_stretch_is_not_sent_another_again() -> None:
+def test_a_relay_that_acked_one_range_is_not_resent_another() -> None:
     core = make_core(gossip_fanout=1)
     for number in range(1, 5):
-        introduce(core, number)
+        add_member(core, number)
     mine = core.me.node_id
     around = sorted([mine, *(node_id(number) for number in range(1, 5))])
-    head, second, third, fourth = [*around[around.index(mine) + 1 :], *around[: around.index(mine)]]
+    relay, second, third, fourth = [*around[around.index(mine) + 1 :], *around[: around.index(mine)]]
     fact = MemberFact(third, 9, "10.0.0.1", 7101, 17101)
     sends = []
     for source, until in ((third, second), (fourth, fourth)):
         message = Rumors(source, 0, 5, (Rumor(fact, until=until),))
-        sends += sent(tell(core, int(source, 16), message), Rumors)
+        sends += sent(deliver(core, int(source, 16), message), Rumors)
     assert [send.to for send in sends] == [sends[0].to] * 2
     first = sends[0].message
     assert isinstance(first, Rumors)
-    tell(core, int(head, 16), RumorAcks(head, 0, first.number, 0, (RumorAck(True, ALL),)))
+    deliver(core, int(relay, 16), RumorAcks(relay, 0, first.number, 0, (RumorAck(True, ALL),)))
     core.now_ms += PERIOD_MS * PERIODS_MIN // 2
     core._gossip.tick()
     core._gossip.flush()
@@ -384,29 +384,29 @@ def test_who_has_acknowledged_one_stretch_is_not_sent_another_again() -> None:
 
 def test_an_old_version_is_acknowledged_and_harmless() -> None:
     core = make_core()
-    introduce(core, 1)
-    introduce(core, 2)
+    add_member(core, 1)
+    add_member(core, 2)
     core.peers[node_id(1)].incarnation = 9
-    effects = tell(core, 1, rumor(1, MemberFact(node_id(1), 3, "10.6.6.6", 1, 2)))
+    effects = deliver(core, 1, rumor(1, MemberFact(node_id(1), 3, "10.6.6.6", 1, 2)))
     assert sent(effects, RumorAcks)
     assert not sent(effects, Rumors)
     assert core.peers[node_id(1)].host == "10.0.0.1"
 
 
-def test_a_fact_about_a_stranger_is_not_acknowledged_until_it_is_introduced() -> None:
+def test_a_fact_about_an_unknown_node_is_rejected_until_its_member_fact_arrives() -> None:
     core = make_core()
-    introduce(core, 1)
+    add_member(core, 1)
     claim = ClaimFact(node_id(77), 3, 1, "", 1)
-    (answer,) = sent(tell(core, 1, rumor(1, claim)), RumorAcks)
+    (answer,) = sent(deliver(core, 1, rumor(1, claim)), RumorAcks)
     assert answer.message.acks == (RumorAck(False, 0),)  # type: ignore[attr-defined]
     member = MemberFact(node_id(77), 1, "10.0.0.1", 7177, 17177)
-    (answer,) = sent(tell(core, 1, rumor(1, claim, member)), RumorAcks)
-    assert [receipt.has_fact for receipt in answer.message.acks] == [True, True]  # type: ignore[attr-defined]
+    (answer,) = sent(deliver(core, 1, rumor(1, claim, member)), RumorAcks)
+    assert [ack.has_fact for ack in answer.message.acks] == [True, True]  # type: ignore[attr-defined]
 
 
-def test_who_could_not_take_it_is_told_again() -> None:
+def test_a_rejected_rumor_is_resent() -> None:
     core = make_core()
-    introduce(core, 1)
+    add_member(core, 1)
     core._gossip.spread(core.me.member_fact())
     sends = 0
     for _ in range(100):
@@ -415,14 +415,14 @@ def test_who_could_not_take_it_is_told_again() -> None:
         for send in sent(core.take_effects(), Rumors):
             sends += 1
             assert isinstance(send.message, Rumors)
-            tell(core, 1, RumorAcks(node_id(1), 0, send.message.number, 0, (RumorAck(False, 0),)))
+            deliver(core, 1, RumorAcks(node_id(1), 0, send.message.number, 0, (RumorAck(False, 0),)))
     assert sends == SENDS_MAX
 
 
 @pytest.mark.parametrize("count", [5, 80])
 def test_several_rumors_share_datagrams_that_are_not_too_long(count: int) -> None:
     core = make_core()
-    introduce(core, 1)
+    add_member(core, 1)
     for number in range(count):
         core._gossip.spread(MemberFact(node_id(100 + number), 1, "10.0.0.1", 1, 2))
     core._gossip.flush()
@@ -431,10 +431,10 @@ def test_several_rumors_share_datagrams_that_are_not_too_long(count: int) -> Non
     assert len(messages) < count / 4 + 1
 
 
-def test_a_rumor_ends_after_so_many_periods_whoever_is_left() -> None:
+def test_a_rumor_expires_even_if_members_remain() -> None:
     core = make_core(gossip_fanout=1)
     for number in range(1, 101):
-        introduce(core, number)
+        add_member(core, number)
     core._gossip.spread(core.me.member_fact())
     for _ in range(2000):
         core.now_ms += 1
@@ -444,9 +444,9 @@ def test_a_rumor_ends_after_so_many_periods_whoever_is_left() -> None:
     assert core._gossip.is_idle()
 
 
-def test_what_is_over_is_forgotten() -> None:
+def test_expired_rumors_are_dropped() -> None:
     core = make_core()
-    introduce(core, 1)
+    add_member(core, 1)
     for _ in range(100):
         core.execute(core.now_ms + 1000, BumpEpoch())
         core._announcer.member()
@@ -455,20 +455,20 @@ def test_what_is_over_is_forgotten() -> None:
 
 
 @pytest.mark.parametrize("number", [0, 5, 10])
-def test_who_has_it_already_owns_up_to_those_behind_it_as_seen_from_the_sender(number: int) -> None:
+def test_the_ack_of_a_duplicate_covers_only_members_between_receiver_and_sender(number: int) -> None:
     core = named(make_core(), node_id(number))
     for other in range(1, 10):
         if other != number:
-            introduce(core, other)
+            add_member(core, other)
     at = core.member_ids.index(core.me.node_id)
     around = [int(node_id, 16) for node_id in core.member_ids[at:] + core.member_ids[:at]]
     fact = FailFact(node_id(around[4]), 1, 9, 1, (1 << 9) - 1)
-    tell(core, around[-1], rumor(around[-1], fact))
-    for place in range(1, len(around) - 1):
-        sender = around[place]
+    deliver(core, around[-1], rumor(around[-1], fact))
+    for index in range(1, len(around) - 1):
+        sender = around[index]
         again = Rumors(node_id(sender), 0, 5, (Rumor(fact, core._gossip._members_hash(), 1),))
-        (answer,) = sent(tell(core, sender, again), RumorAcks)
+        (answer,) = sent(deliver(core, sender, again), RumorAcks)
         assert isinstance(answer.message, RumorAcks)
-        (receipt,) = answer.message.acks
-        told = {int(one, 16) for bit, one in enumerate(core.member_ids) if receipt.notified >> bit & 1}
-        assert told == set(around[:place])
+        (ack,) = answer.message.acks
+        notified = {int(one, 16) for bit, one in enumerate(core.member_ids) if ack.notified >> bit & 1}
+        assert notified == set(around[:index])

@@ -7,10 +7,10 @@ from starling.cluster.core.effects import Address, Effect
 from starling.cluster.core.gossip.round_trip import FIRST_MS, LATE_MS_MAX, MAX_MS, MIN_MS, RoundTrip
 from starling.cluster.core.peers import Peer
 from starling.protocol.gossip import messages as bus
-from tests.cluster.core.single_core import introduce, make_core, node_id, sent
+from tests.cluster.core.single_core import add_member, make_core, node_id, sent
 
 
-def test_the_wait_follows_the_answers() -> None:
+def test_the_timeout_tracks_the_samples() -> None:
     trip = RoundTrip()
     first = trip.timeout_ms(1)
     assert trip.smoothed_ms == 0
@@ -23,7 +23,7 @@ def test_the_wait_follows_the_answers() -> None:
     assert trip.smoothed_ms == pytest.approx(80, abs=1)
 
 
-def test_each_try_waits_twice_as_long_up_to_a_bound() -> None:
+def test_the_timeout_doubles_per_attempt_up_to_a_limit() -> None:
     trip = RoundTrip()
     for _ in range(100):
         trip.sample(20)
@@ -33,7 +33,7 @@ def test_each_try_waits_twice_as_long_up_to_a_bound() -> None:
     assert waits[-1] == MAX_MS + 1
 
 
-def test_answers_that_vary_are_waited_for_longer() -> None:
+def test_varying_samples_raise_the_timeout() -> None:
     steady, uneven = RoundTrip(), RoundTrip()
     for number in range(100):
         steady.sample(20)
@@ -41,7 +41,7 @@ def test_answers_that_vary_are_waited_for_longer() -> None:
     assert uneven.timeout_ms(1) > steady.timeout_ms(1) + 20
 
 
-def test_a_node_that_is_late_itself_waits_longer_for_a_while() -> None:
+def test_own_lateness_raises_the_timeout_for_a_while() -> None:
     trip = RoundTrip()
     usual = trip.timeout_ms(1)
     trip.woke(10_000, 300)
@@ -56,30 +56,30 @@ def test_a_node_that_is_late_itself_waits_longer_for_a_while() -> None:
     assert trip.timeout_ms(1) == usual
 
 
-def test_a_node_that_was_stopped_does_not_wait_for_as_long() -> None:
+def test_the_effect_of_a_long_suspension_is_capped() -> None:
     trip = RoundTrip()
     trip.woke(100_000, 90_000)
     assert trip.timeout_ms(1) <= FIRST_MS * 2 + 2 * LATE_MS_MAX
 
 
-def test_answers_that_take_longer_than_the_longest_wait_are_waited_for() -> None:
+def test_the_timeout_exceeds_its_limit_if_round_trips_do() -> None:
     trip = RoundTrip()
     for _ in range(100):
         trip.sample(3 * MAX_MS)
     assert 3 * MAX_MS < trip.timeout_ms(1) <= trip.timeout_ms(5) < 4 * MAX_MS
 
 
-def flock_of_five(node_timeout_ms: int = 5000) -> tuple[Core, Peer]:
-    """A core that has measured how long answers take, and a member that it may wait for."""
+def core_with_five_members(node_timeout_ms: int = 5000) -> tuple[Core, Peer]:
+    """Returns a core with five members and a settled round-trip estimate, and one of those members."""
     core = make_core(node_timeout_ms=node_timeout_ms)
     for number in range(1, 6):
-        introduce(core, number)
+        add_member(core, number)
     doubted(core, None, 10_000)
     return core, core.members[0]
 
 
 def answer(core: Core, effects: list[Effect], silent: Peer | None) -> None:
-    """All but one member answer their probes."""
+    """Makes every member except `silent` ack the probes in `effects`."""
     for send in sent(effects, bus.Probe):
         other = node_id(send.to.port - 17100)
         if (silent is None or other != silent.node_id) and isinstance(send.message, bus.Probe):
@@ -89,13 +89,15 @@ def answer(core: Core, effects: list[Effect], silent: Peer | None) -> None:
 
 
 def doubted(core: Core, silent: Peer | None, duration_ms: int) -> int | None:
-    """After how long this node tells others of a doubt. All but one member answer at once."""
+    """Returns the milliseconds until the core gossips a doubt, or None. All members but `silent` ack at
+    once.
+    """
     begin_ms = core.now_ms
     while core.now_ms - begin_ms < duration_ms:
         effects = core.take_effects()
         for send in sent(effects, bus.Rumors):
             assert isinstance(send.message, bus.Rumors)
-            if any(isinstance(told.fact, bus.SuspectFact) for told in send.message.rumors):
+            if any(isinstance(each.fact, bus.SuspectFact) for each in send.message.rumors):
                 return core.now_ms - begin_ms
         answer(core, effects, silent)
         core.tick(core.deadline_ms() or 0)
@@ -103,7 +105,7 @@ def doubted(core: Core, silent: Peer | None, duration_ms: int) -> int | None:
 
 
 def doubt_after_ms(core: Core, silent: Peer) -> int:
-    core._prober.probe(silent, helped=True)
+    core._prober.probe(silent, indirect=True)
     took_ms = doubted(core, silent, 5000)
     assert took_ms is not None
     return took_ms
@@ -114,30 +116,30 @@ def be_late(core: Core) -> None:
     answer(core, core.take_effects(), None)
 
 
-def test_who_was_late_is_slow_to_doubt_others_for_a_while() -> None:
-    healthy_ms = doubt_after_ms(*flock_of_five())
+def test_a_recently_stalled_node_is_slower_to_doubt_others() -> None:
+    healthy_ms = doubt_after_ms(*core_with_five_members())
     for quiet_ms, is_slow in ((1, True), (20_000, False)):
-        core, silent = flock_of_five()
+        core, silent = core_with_five_members()
         be_late(core)
         doubted(core, None, quiet_ms)
         assert (doubt_after_ms(core, silent) > 3 * healthy_ms) is is_slow
 
 
-def test_node_timeout_is_the_same_for_a_late_node() -> None:
-    """By it a primary that is cut off stops to serve."""
-    core, silent = flock_of_five(1000)
+def test_a_stall_does_not_extend_the_node_timeout() -> None:
+    """A partitioned primary relies on the node timeout to stop serving in time."""
+    core, silent = core_with_five_members(1000)
     be_late(core)
-    core._prober.probe(silent, helped=True)
+    core._prober.probe(silent, indirect=True)
     begin_ms = core.now_ms
     while not silent.suspected:
         core.tick(core.deadline_ms() or 0)
     assert core.now_ms - begin_ms == 1000
 
 
-def test_late_answers_to_what_was_sent_again_count() -> None:
-    core, silent = flock_of_five()
+def test_an_ack_that_arrives_after_a_retry_is_sampled() -> None:
+    core, silent = core_with_five_members()
     usual_ms = core.round_trip_ms
-    core._prober.probe(silent, helped=True)
+    core._prober.probe(silent, indirect=True)
     probes = [one.message for one in sent(core.take_effects(), bus.Probe) if one.to.port == silent.bus_port]
     first = probes[0]
     assert isinstance(first, bus.Probe)

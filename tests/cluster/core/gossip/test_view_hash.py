@@ -19,7 +19,7 @@ def filled() -> ViewHash:
 
 
 @pytest.mark.parametrize("count", [1, 2, 16, 1024])
-def test_a_change_is_seen_in_the_part_that_has_the_member_and_nowhere_else(count: int) -> None:
+def test_a_change_affects_only_the_part_that_contains_the_member(count: int) -> None:
     view = filled()
     before = view.parts(count)
     view.change(IDS[7], 8, 5000)
@@ -31,7 +31,7 @@ def test_a_change_is_seen_in_the_part_that_has_the_member_and_nowhere_else(count
     assert (view.parts(count), view.whole) == (before, filled().whole)
 
 
-def test_the_parts_together_are_all_members_once() -> None:
+def test_the_parts_cover_every_id_exactly_once() -> None:
     for count in (1, 8, PARTS_MAX):
         bounds = [part_bounds(part, count) for part in range(count)]
         assert all(one[1] == other[0] for one, other in pairwise(bounds))
@@ -39,7 +39,7 @@ def test_the_parts_together_are_all_members_once() -> None:
         assert bounds[-1][1] > "f" * 40
 
 
-def test_who_shares_the_parts_does_not_change_them() -> None:
+def test_changing_a_shared_hash_leaves_the_original_alone() -> None:
     base = filled()
     shared = ViewHash(base)
     shared.change(IDS[0], 1, 2)
@@ -48,6 +48,6 @@ def test_who_shares_the_parts_does_not_change_them() -> None:
     assert shared.parts(16) != base.parts(16)
 
 
-def test_more_members_have_more_parts_up_to_a_bound() -> None:
+def test_the_number_of_parts_grows_with_the_members_up_to_a_limit() -> None:
     assert [parts_for(members, 8) for members in (1, 8, 40, 1000, 10_000, 10**6)] == [1, 1, 4, 64, 1024, 1024]
     assert [count for count in range(-1, 2050) if is_count(count)] == [1 << bits for bits in range(11)]

@@ -7,26 +7,26 @@ from starling.cluster.core.core import Core
 from starling.cluster.core.effects import Address, Effect, Resolve, Send
 from starling.protocol.gossip import messages as bus
 from starling.tools.sim.cores.script import Script
-from tests.cluster.core.single_core import ME, introduce, make_core, node_id, pass_time, sent
+from tests.cluster.core.single_core import ME, add_member, make_core, node_id, pass_time, sent
 
 
-def hear(core: Core, number: int, host: str) -> list[Effect]:
-    """A member that was introduced sends something from this address."""
+def receive_from(core: Core, number: int, host: str) -> list[Effect]:
+    """Delivers a message from member `number` with `host` as its source address."""
     core.receive(core.now_ms, Address(host, 17100 + number), bus.IndirectAck(node_id(number), 0, node_id(9)))
     return core.take_effects()
 
 
-def seek(core: Core, host: str, *, target: str = "") -> list[Effect]:
-    """Member 1 says that this node was found there."""
+def report_address(core: Core, host: str, *, target: str = "") -> list[Effect]:
+    """Delivers a message in which member 1 says that it has reached this node at `host`."""
     message = bus.AddressHint(node_id(1), 0, target or core.me.node_id, host)
     core.receive(core.now_ms, Address("10.0.0.50", 17101, by_link=True), message)
     return core.take_effects()
 
 
-def test_who_is_heard_elsewhere_and_not_found_at_home_is_told() -> None:
+def test_a_member_that_is_silent_at_its_announced_address_is_sent_the_observed_one() -> None:
     core = make_core()
-    introduce(core, 1)
-    effects = hear(core, 1, "10.0.0.77")
+    add_member(core, 1)
+    effects = receive_from(core, 1, "10.0.0.77")
     assert [send.to for send in sent(effects, bus.Probe)] == [Address(ME.host, 17101)]
     assert not sent(effects, bus.AddressHint)
     found = sent(pass_time(core, 700), bus.AddressHint)
@@ -37,10 +37,10 @@ def test_who_is_heard_elsewhere_and_not_found_at_home_is_told() -> None:
     )
 
 
-def test_who_answers_at_home_may_send_from_anywhere() -> None:
+def test_a_member_that_answers_at_its_announced_address_may_send_from_another() -> None:
     core = make_core()
-    introduce(core, 1)
-    effects = hear(core, 1, "10.0.0.77")
+    add_member(core, 1)
+    effects = receive_from(core, 1, "10.0.0.77")
     end_ms = core.now_ms + 3000
     while core.now_ms < end_ms:
         for probe in sent(effects, bus.Probe):
@@ -52,12 +52,12 @@ def test_who_answers_at_home_may_send_from_anywhere() -> None:
         assert not sent(effects, bus.AddressHint)
 
 
-def test_an_answer_to_what_was_asked_of_another_is_no_proof_of_an_address() -> None:
-    """Two have changed places: each answers for the other."""
+def test_an_ack_of_a_probe_for_another_member_does_not_confirm_an_address() -> None:
+    """Two nodes have swapped addresses, so each acks the probes that are meant for the other."""
     core = make_core()
-    introduce(core, 1)
-    introduce(core, 2)
-    effects = hear(core, 1, "10.0.0.77")
+    add_member(core, 1)
+    add_member(core, 2)
+    effects = receive_from(core, 1, "10.0.0.77")
     (probe,) = sent(effects, bus.Probe)
     assert isinstance(probe.message, bus.Probe)
     answer = bus.Ack(node_id(1), 0, probe.message.number + 100, core.view_hash, 0, 0, False)
@@ -65,76 +65,76 @@ def test_an_answer_to_what_was_asked_of_another_is_no_proof_of_an_address() -> N
     assert sent(pass_time(core, 700), bus.AddressHint)
 
 
-def test_a_loopback_address_is_none_for_others() -> None:
+def test_a_loopback_address_is_corrected_at_once() -> None:
     core = make_core()
-    introduce(core, 1)
+    add_member(core, 1)
     core.peers[node_id(1)].host = "127.0.0.1"
-    assert sent(hear(core, 1, "10.0.0.77"), bus.AddressHint)
+    assert sent(receive_from(core, 1, "10.0.0.77"), bus.AddressHint)
 
 
-def test_a_loopback_address_will_do_where_all_are_on_one_host() -> None:
-    """A node that comes back to it from another address, which it had been given by mistake."""
+def test_a_loopback_address_is_adopted_if_all_members_are_on_one_host() -> None:
+    """This lets a node return to loopback after it was given another address by mistake."""
     core = make_core()
     for number in (1, 2):
-        introduce(core, number)
+        add_member(core, number)
         core.peers[node_id(number)].host = "127.0.0.1"
     core.peers[node_id(2)].host = "10.0.0.2"
-    seek(core, "127.0.0.1")
+    report_address(core, "127.0.0.1")
     assert core.me.host == ME.host
     core.peers[node_id(2)].host = "127.0.0.2"
-    seek(core, "127.0.0.1")
+    report_address(core, "127.0.0.1")
     assert core.me.host == "127.0.0.1"
 
 
-def test_a_node_takes_the_address_where_it_is_found_and_says_so() -> None:
+def test_a_node_adopts_and_announces_the_address_it_is_reached_at() -> None:
     core = make_core()
-    introduce(core, 1)
+    add_member(core, 1)
     before = core.me.incarnation
-    answers = sent(seek(core, "10.0.0.88"), bus.Rumors)
+    answers = sent(report_address(core, "10.0.0.88"), bus.Rumors)
     assert core.me.host == "10.0.0.88"
     assert core.me.incarnation > before
-    # Also to where it was asked from: who asks may be elsewhere, too.
+    # The reply goes to the source address too, because the sender may also have moved.
     assert Address("10.0.0.50", 17101) in [send.to for send in answers]
 
 
 @pytest.mark.parametrize("host", ["127.0.0.1", "0.0.0.0", "fe80::1", "nowhere", ""])
-def test_a_node_does_not_take_an_address_that_is_of_no_use(host: str) -> None:
+def test_an_unusable_address_is_not_adopted(host: str) -> None:
     core = make_core()
-    introduce(core, 1)
-    seek(core, host)
+    add_member(core, 1)
+    report_address(core, host)
     assert core.me.host == ME.host
 
 
-def test_a_node_stays_where_it_was_told_to_be_but_answers() -> None:
+def test_a_node_with_announce_ip_keeps_its_address_but_replies() -> None:
     core = make_core(announce_ip=ME.host)
-    introduce(core, 1)
-    assert sent(seek(core, "10.0.0.88"), bus.Rumors)
+    add_member(core, 1)
+    assert sent(report_address(core, "10.0.0.88"), bus.Rumors)
     assert core.me.host == ME.host
 
 
-def test_what_is_meant_for_another_is_not_listened_to() -> None:
+def test_an_address_meant_for_another_node_is_ignored() -> None:
     core = make_core()
-    introduce(core, 1)
-    assert not sent(seek(core, "10.0.0.88", target=node_id(2)), bus.Rumors)
+    add_member(core, 1)
+    assert not sent(report_address(core, "10.0.0.88", target=node_id(2)), bus.Rumors)
     assert core.me.host == ME.host
 
 
-def test_a_node_moves_once_in_node_timeout() -> None:
+def test_a_node_changes_its_address_at_most_once_per_node_timeout() -> None:
     core = make_core()
-    introduce(core, 1)
-    seek(core, "10.0.0.88")
-    seek(core, "10.0.0.89")
+    add_member(core, 1)
+    report_address(core, "10.0.0.88")
+    report_address(core, "10.0.0.89")
     assert core.me.host == "10.0.0.88"
     core.tick(core.now_ms + 1000)
-    seek(core, "10.0.0.89")
+    report_address(core, "10.0.0.89")
     assert core.me.host == "10.0.0.89"
 
 
-def test_who_does_not_answer_is_looked_for_by_name() -> None:
+def test_the_hostname_of_a_silent_member_is_resolved() -> None:
     core = make_core()
-    introduce(core, 1)
+    add_member(core, 1)
     core.peers[node_id(1)].hostname = "one.example"
-    core._prober.probe(core.peers[node_id(1)], helped=True)
+    core._prober.probe(core.peers[node_id(1)], indirect=True)
     assert Resolve(node_id(1), "one.example") in pass_time(core, 700)
     core.execute(core.now_ms, HostnameResolved(node_id(1), (ME.host, "10.0.0.77")))
     assert [send.to.host for send in sent(core.take_effects(), bus.AddressHint)] == ["10.0.0.77"]

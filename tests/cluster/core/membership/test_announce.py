@@ -5,14 +5,14 @@ from functools import partial
 
 from starling.cluster.core.admin_commands import SaveConfig
 from starling.cluster.core.effects import Persist, Send
-from tests.cluster.core.single_core import introduce, make_core
+from tests.cluster.core.single_core import add_member, make_core
 
 
-def test_each_announcement_has_a_new_incarnation_above_which_a_restart_begins() -> None:
+def test_each_announcement_raises_the_incarnation_and_a_restart_starts_above_it() -> None:
     core = make_core()
-    introduce(core, 1)
+    add_member(core, 1)
     core.execute(core.now_ms, SaveConfig())
-    kept = next(effect.text for effect in core.take_effects() if isinstance(effect, Persist))
+    saved = next(effect.text for effect in core.take_effects() if isinstance(effect, Persist))
     seen = [core.me.incarnation]
     announcements: list[Callable[[], None]] = [
         core._announcer.member,
@@ -27,15 +27,15 @@ def test_each_announcement_has_a_new_incarnation_above_which_a_restart_begins() 
         kinds = [type(effect) for effect in effects]
         if Persist in kinds:
             assert kinds.index(Persist) < kinds.index(Send)
-            kept = next(effect.text for effect in effects if isinstance(effect, Persist))
-        assert make_core(saved=kept).me.incarnation > seen[-1]
+            saved = next(effect.text for effect in effects if isinstance(effect, Persist))
+        assert make_core(saved=saved).me.incarnation > seen[-1]
     assert seen == sorted(set(seen))
     assert seen[-1] == 51
 
 
-def test_a_claim_shows_us_alive_as_well() -> None:
+def test_a_claim_is_announced_together_with_a_member_fact() -> None:
     core = make_core()
-    introduce(core, 1)
+    add_member(core, 1)
     core._announcer.claim()
     kinds = {type(spreading.fact).__name__ for spreading in core._gossip._spreading.values()}
     assert kinds == {"ClaimFact", "MemberFact"}

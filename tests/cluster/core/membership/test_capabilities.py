@@ -14,11 +14,14 @@ from starling.cluster.core.peers import Peer
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip.capabilities import ALL_CAPABILITIES, NO_CAPABILITIES, Capability
 from tests.cluster.core.cluster import Cluster
-from tests.cluster.core.single_core import introduce, make_core, node_id, rumor, sent, tell
+from tests.cluster.core.single_core import add_member, deliver, make_core, node_id, rumor, sent
 
 
 def restart_as_41037ec(cluster, name):
-    """Such a node sends no queries, answers them like any other rumors, and numbers its probes from 1."""
+    """Restarts a node as release 41037ec, which sends no capability queries and numbers its probes from 1.
+
+    That release answers a query like any other rumor message.
+    """
     core = cluster.restart(name).core
     for peer in core.members:
         core._capabilities.forget(peer.node_id)
@@ -51,7 +54,7 @@ def queries(cluster):
         (Capability(ALL_CAPABILITIES | 1 << 63), True, False),
     ],
 )
-def test_unknown_is_neither_supported_nor_lacking(capabilities, supports, lacks):
+def test_an_unknown_capability_is_neither_supported_nor_lacking(capabilities, supports, lacks):
     peer = Peer(node_id(1), "", 0, 0, capabilities=capabilities)
     assert (peer.supports(Capability.SLOT_FAILOVER), peer.lacks(Capability.SLOT_FAILOVER)) == (
         supports,
@@ -69,7 +72,7 @@ def test_capabilities_are_known_soon_after_a_meet_and_a_restart(loss, limit_ms):
     cluster.run_until(lambda: all_known(cluster), limit_ms)
 
 
-def test_a_formed_cluster_knows_them_and_sends_no_queries():
+def test_a_formed_cluster_sends_no_queries():
     cluster = Cluster()
     cluster.load(3, 1)
     assert all_known(cluster)
@@ -77,7 +80,7 @@ def test_a_formed_cluster_knows_them_and_sends_no_queries():
     assert not queries(cluster)
 
 
-def test_a_restart_in_a_large_cluster_is_paced_and_begins_with_the_own_shard():
+def test_queries_after_a_restart_are_paced_and_start_with_the_own_shard():
     cluster = Cluster()
     cluster.load(100, 1)
     cluster.run(1000)
@@ -145,12 +148,12 @@ def test_an_unreachable_member_is_asked_a_few_times_and_again_when_it_returns():
     cluster.run_until(lambda: all_known(cluster), 3000)
 
 
-def test_an_unknown_fact_is_acknowledged_and_the_known_ones_beside_it_are_taken():
+def test_an_unknown_fact_is_acked_and_known_facts_in_the_same_message_are_merged():
     core = make_core()
-    introduce(core, 1)
+    add_member(core, 1)
     unknown = bus.UnknownFact(99, b"later")
     members = [bus.MemberFact(node_id(number), 1, "10.0.0.1", 7000, 17000) for number in (2, 3)]
-    (answer,) = sent(tell(core, 1, rumor(1, unknown, members[0])), bus.RumorAcks)
+    (answer,) = sent(deliver(core, 1, rumor(1, unknown, members[0])), bus.RumorAcks)
     assert answer.message.acks[0] == bus.RumorAck(True, 0)
-    tell(core, 1, bus.View(node_id(1), 0, (unknown, members[1]), 1, (0,), False, False))
+    deliver(core, 1, bus.View(node_id(1), 0, (unknown, members[1]), 1, (0,), False, False))
     assert len(core.members) == 3

@@ -11,10 +11,10 @@ from starling.cluster.core.gossip.view_hash import PARTS_MAX
 from starling.cluster.core.membership.members import LATE_WELCOME_MS
 from starling.protocol.gossip import messages as bus
 from tests.cluster.core.cluster import Cluster
-from tests.cluster.core.single_core import introduce, make_core, node_id, rumor, sent, tell
+from tests.cluster.core.single_core import add_member, deliver, make_core, node_id, rumor, sent
 
 
-def test_a_chain_of_meets_makes_all_know_all() -> None:
+def test_a_chain_of_meets_forms_a_full_mesh() -> None:
     cluster = Cluster(2, loss=0.1)
     for number in range(1, 11):
         cluster.add(f"n{number}")
@@ -38,7 +38,7 @@ def test_two_clusters_become_one() -> None:
     assert took_ms < 2000
 
 
-def test_nodes_that_listen_on_every_address_learn_their_own() -> None:
+def test_nodes_that_listen_on_all_interfaces_learn_their_address() -> None:
     cluster = Cluster()
     cluster.add("n1", host="")
     cluster.add("n2", host="")
@@ -53,7 +53,7 @@ def test_nodes_that_listen_on_every_address_learn_their_own() -> None:
 @pytest.mark.parametrize(
     ("host", "port", "bus_port"), [("999.1.1.1", 70, 71), ("localhost", 70, 71), ("127.0.0.1", 70000, 80000)]
 )
-def test_meet_wants_an_address(host: str, port: int, bus_port: int) -> None:
+def test_meet_rejects_an_invalid_address(host: str, port: int, bus_port: int) -> None:
     with pytest.raises(CommandRefused, match=f"^ERR Invalid node address specified: {host}:{port}$"):
         make_core().execute(1_000_000, Meet(host, port, bus_port))
 
@@ -71,7 +71,7 @@ def test_a_handshake_that_is_not_answered_is_dropped() -> None:
     assert len(core.peers) == 1
 
 
-def test_who_is_to_be_met_again_is_tried_for_the_whole_time_again() -> None:
+def test_a_repeated_meet_restarts_the_handshake_timeout() -> None:
     core = make_core()
     for now_ms in (1_000_000, 1_000_900):
         core.execute(now_ms, Meet("10.0.0.9", 7009, 17009))
@@ -81,7 +81,7 @@ def test_who_is_to_be_met_again_is_tried_for_the_whole_time_again() -> None:
     assert len(core.peers) == 1
 
 
-def test_a_welcome_that_nobody_asked_for_is_not_listened_to() -> None:
+def test_an_unsolicited_welcome_is_ignored() -> None:
     core = make_core()
     member = bus.MemberFact(node_id(5), 1, "10.0.0.5", 7005, 17005)
     claim = bus.ClaimFact(node_id(5), 1, 9, "", 1)
@@ -92,7 +92,7 @@ def test_a_welcome_that_nobody_asked_for_is_not_listened_to() -> None:
     assert core.current_epoch == 0
 
 
-def test_who_meets_itself_stays_alone() -> None:
+def test_a_node_that_meets_itself_stays_alone() -> None:
     cluster = Cluster()
     cluster.add("n1")
     cluster.meet("n1", "n1")
@@ -100,7 +100,7 @@ def test_who_meets_itself_stays_alone() -> None:
     assert len(cluster.core("n1").peers) == 1
 
 
-def test_a_node_that_comes_back_elsewhere_is_found_there() -> None:
+def test_a_node_that_restarts_on_another_port_is_found_there() -> None:
     cluster = Cluster()
     cluster.form(3, 1)
     cluster.run(1000)
@@ -115,32 +115,32 @@ def test_a_node_that_comes_back_elsewhere_is_found_there() -> None:
         assert other.core.peers[node.core.me.node_id].port == 7014
 
 
-def test_a_replica_is_told_where_its_primary_has_gone() -> None:
+def test_a_replica_reconnects_when_its_primarys_address_changes() -> None:
     core = make_core()
-    introduce(core, 1)
+    add_member(core, 1)
     core.execute(core.now_ms, Replicate(node_id(1), 0))
     core.take_effects()
-    effects = tell(core, 1, rumor(1, bus.MemberFact(node_id(1), 5, "10.0.0.77", 7777, 17101)))
+    effects = deliver(core, 1, rumor(1, bus.MemberFact(node_id(1), 5, "10.0.0.77", 7777, 17101)))
     assert any(getattr(effect, "host", None) == "10.0.0.77" for effect in effects)
 
 
-def test_a_forgotten_node_is_not_taken_back_by_hearsay_for_a_minute() -> None:
+def test_gossip_does_not_bring_back_a_forgotten_node_for_a_minute() -> None:
     core = make_core()
-    introduce(core, 1)
-    introduce(core, 2)
+    add_member(core, 1)
+    add_member(core, 2)
     core.execute(core.now_ms, Forget(node_id(2)))
     assert any(isinstance(effect, Persist) for effect in core.take_effects())
     news = rumor(1, bus.MemberFact(node_id(2), 9, "10.0.0.1", 7102, 17102))
-    tell(core, 1, news)
+    deliver(core, 1, news)
     assert node_id(2) not in core.peers
     core.now_ms += 60_000
-    tell(core, 1, news)
+    deliver(core, 1, news)
     assert node_id(2) in core.peers
 
 
-def test_forgetting_has_its_limits() -> None:
+def test_forget_refuses_myself_my_primary_and_unknown_nodes() -> None:
     core = make_core()
-    introduce(core, 1)
+    add_member(core, 1)
     core.execute(core.now_ms, Replicate(node_id(1), 0))
     for unwanted, text in (
         (core.me.node_id, "ERR I tried hard but I can't forget myself..."),
@@ -152,9 +152,9 @@ def test_forgetting_has_its_limits() -> None:
         assert str(refused.value) == text
 
 
-def test_a_hard_reset_makes_a_new_node_and_a_soft_one_does_not() -> None:
+def test_only_a_hard_reset_changes_the_id_and_epoch() -> None:
     core = make_core()
-    introduce(core, 1, slots=range(100), epoch=7)
+    add_member(core, 1, slots=range(100), epoch=7)
     before = core.me.node_id
     core.execute(core.now_ms, Reset(False, 0))
     assert core.me.node_id == before
@@ -169,40 +169,40 @@ def test_a_hard_reset_makes_a_new_node_and_a_soft_one_does_not() -> None:
         core.execute(core.now_ms, Reset(True, 1))
 
 
-def test_a_member_may_not_name_a_version_without_end() -> None:
+def test_implausibly_large_counters_from_a_member_are_limited() -> None:
     core = make_core()
-    introduce(core, 1)
+    add_member(core, 1)
     claim = bus.MemberFact(core.me.node_id, bus.VERSION_MAX - 1, "10.0.0.1", 1, 1)
     before = core.me.incarnation
-    tell(core, 1, rumor(1, claim))
-    tell(core, 1, bus.Probe(node_id(1), bus.VERSION_MAX - 1, 1, 0, 0, bus.VERSION_MAX - 1))
+    deliver(core, 1, rumor(1, claim))
+    deliver(core, 1, bus.Probe(node_id(1), bus.VERSION_MAX - 1, 1, 0, 0, bus.VERSION_MAX - 1))
     assert (core.me.incarnation, core.current_epoch) == (before, bus.COUNTER_MAX)
 
 
 @pytest.mark.parametrize(
-    "boast",
+    "bad_fields",
     [
         {"member": bus.MemberFact(node_id(1), bus.COUNTER_MAX + 1, "10.0.0.1", 7101, 17101)},
         {"claim": bus.ClaimFact(node_id(1), 1, bus.COUNTER_MAX + 1, "", 1)},
         {"claim": bus.ClaimFact(node_id(2), 1, 1, "", 1)},
     ],
 )
-def test_a_stranger_who_says_what_nobody_would_believe_is_not_taken_in(boast: dict[str, Any]) -> None:
+def test_a_meet_with_implausible_facts_is_ignored(bad_fields: dict[str, Any]) -> None:
     core = make_core()
     member = bus.MemberFact(node_id(1), 1, "10.0.0.1", 7101, 17101)
     meet = bus.Meet(node_id(1), 0, member, bus.ClaimFact(node_id(1), 1, 0, "", 0), "10.0.0.1", node_id(6))
-    assert not sent(tell(core, 1, replace(meet, **boast)), bus.Welcome)
+    assert not sent(deliver(core, 1, replace(meet, **bad_fields)), bus.Welcome)
     assert core.member(node_id(1)) is None
-    assert sent(tell(core, 1, meet), bus.Welcome)
+    assert sent(deliver(core, 1, meet), bus.Welcome)
 
 
-def test_elections_go_on_where_a_lie_has_brought_the_epoch() -> None:
+def test_elections_work_after_a_bogus_message_has_raised_the_epoch_to_its_limit() -> None:
     cluster = Cluster()
     cluster.form(3, 1)
     liar = bus.MemberFact(node_id(9), 1, "10.0.0.9", 7109, 17109)
     meet = bus.Meet(node_id(9), bus.COUNTER_MAX, liar, bus.ClaimFact(node_id(9), 1, 0, "", 0), "", node_id(6))
-    tell(cluster.core("n3"), 9, meet)
-    tell(cluster.core("n3"), 9, bus.ViewRequest(node_id(9), 0, (0,), True))
+    deliver(cluster.core("n3"), 9, meet)
+    deliver(cluster.core("n3"), 9, bus.ViewRequest(node_id(9), 0, (0,), True))
     cluster.execute("n3", Forget(node_id(9)))
     cluster.run(3000)
     cluster.kill("n1")
@@ -211,22 +211,22 @@ def test_elections_go_on_where_a_lie_has_brought_the_epoch() -> None:
     assert cluster.core("n2").peers[cluster.id("n4")].config_epoch > bus.COUNTER_MAX
 
 
-def test_a_new_nodes_view_has_nothing_of_who_it_was() -> None:
+def test_a_hard_reset_removes_the_old_id_from_the_view_hash() -> None:
     core = make_core()
     core.execute(core.now_ms, Reset(True, 0))
     assert len([part for part in core.view.parts(PARTS_MAX) if part]) == 1
 
 
-def test_the_log_names_the_port_that_a_member_without_a_plain_one_has() -> None:
+def test_the_log_shows_the_tls_port_of_a_member_without_a_plain_port() -> None:
     core = make_core()
-    introduce(core, 1)
+    add_member(core, 1)
     moved = bus.MemberFact(node_id(1), 2, "10.0.0.1", 0, 17101, tls_port=7201)
-    (line,) = [effect.text for effect in tell(core, 1, rumor(1, moved)) if isinstance(effect, Trace)]
+    (line,) = [effect.text for effect in deliver(core, 1, rumor(1, moved)) if isinstance(effect, Trace)]
     assert line == f"Address updated for node {node_id(1)}, now 10.0.0.1:7201"
 
 
 def expire_a_handshake(cluster):
-    """n4 meets n1, a paused member of a cluster of three, until the handshake expires."""
+    """Makes n4 meet n1, a paused member of a three-node cluster, and runs until the handshake expires."""
     cluster.form(3)
     cluster.add("n4")
     cluster.run(100)
@@ -237,7 +237,9 @@ def expire_a_handshake(cluster):
 
 
 def sizes(cluster):
-    """How many nodes each one knows, once everything has settled. Nobody may be suspected."""
+    """Lets the cluster settle, asserts that no node is PFAIL or FAIL, and returns each node's member
+    count.
+    """
     cluster.run(10_000)
     assert not any(node.core.failing for node in cluster.running())
     return [len(node.core.peers) for node in cluster.running()]
@@ -325,6 +327,6 @@ def test_a_completed_handshake_is_not_repeated(order):
 
 def test_a_reset_is_fsynced():
     core = make_core()
-    introduce(core, 1)
+    add_member(core, 1)
     core.execute(core.now_ms, Reset(hard=False, keys=0))
     assert [effect.durable for effect in core.take_effects() if isinstance(effect, Persist)] == [True]

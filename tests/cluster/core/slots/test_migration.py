@@ -21,19 +21,19 @@ from starling.cluster.core.nodes_format import saved_text
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip import slotset
 from tests.cluster.core.cluster import Cluster
-from tests.cluster.core.single_core import introduce, make_core, node_id, pass_time, rumor, sent, tell
+from tests.cluster.core.single_core import add_member, deliver, make_core, node_id, pass_time, rumor, sent
 
 
 def source() -> Core:
     core = make_core()
     core.execute(core.now_ms, AddSlots((1, 2)))
-    introduce(core, 1, slots=range(10, 20), epoch=4)
-    introduce(core, 2, of=1)
+    add_member(core, 1, slots=range(10, 20), epoch=4)
+    add_member(core, 2, of=1)
     return core
 
 
 @pytest.mark.parametrize(
-    ("order", "text"),
+    ("command", "text"),
     [
         (SetSlotMigrating(9, node_id(1)), "ERR I'm not the owner of hash slot 9"),
         (SetSlotMigrating(1, node_id(7)), f"ERR I don't know about node {node_id(7)}"),
@@ -49,18 +49,18 @@ def source() -> Core:
         ),
     ],
 )
-def test_what_is_refused(order: AdminCommand, text: str) -> None:
+def test_an_invalid_setslot_is_refused_and_changes_nothing(command: AdminCommand, text: str) -> None:
     core = source()
     before = core.nodes_text()
     with pytest.raises(CommandRefused) as refused:
-        core.execute(core.now_ms, order)
+        core.execute(core.now_ms, command)
     assert str(refused.value) == text
     assert core.nodes_text() == before
 
 
-def test_a_replica_refuses() -> None:
+def test_setslot_is_refused_on_a_replica() -> None:
     core = make_core()
-    introduce(core, 1)
+    add_member(core, 1)
     core.execute(core.now_ms, Replicate(node_id(1), 0))
     with pytest.raises(CommandRefused, match=r"^ERR Please use SETSLOT only with masters\.$"):
         core.execute(core.now_ms, SetSlotStable(1))
@@ -77,9 +77,9 @@ def test_open_slots_are_shown_and_closed() -> None:
     assert core.node_line(core.me.node_id).endswith(" 1-2")
 
 
-def test_a_slot_on_its_way_is_given_to_no_other_node_as_long_as_the_first_can_take_it() -> None:
+def test_a_migrating_slot_cannot_get_a_second_target_while_the_first_is_usable() -> None:
     core = source()
-    introduce(core, 3, slots=range(30, 31), epoch=6)
+    add_member(core, 3, slots=range(30, 31), epoch=6)
     for _ in range(2):
         core.execute(core.now_ms, SetSlotMigrating(1, node_id(1)))
     with pytest.raises(CommandRefused, match=f"Hash slot 1 is already migrating to {node_id(1)}"):
@@ -95,7 +95,7 @@ def test_a_slot_on_its_way_is_given_to_no_other_node_as_long_as_the_first_can_ta
     core.execute(core.now_ms, SetSlotMigrating(1, node_id(1)))
 
 
-def test_what_a_primary_got_just_before_it_died_its_replica_takes_over() -> None:
+def test_a_replica_takes_over_slots_that_its_primary_imported_just_before_dying() -> None:
     cluster = Cluster(1)
     cluster.form(3, 1)
     replica = next(name for name in cluster.nodes if cluster.core(name).me.primary_id == cluster.id("n2"))
@@ -132,39 +132,39 @@ def test_the_source_claims_until_the_targets_claim_is_seen() -> None:
     core.tick(core.now_ms + 5000)
     assert core.owners[1] is core.peers[node_id(1)]
     claim = bus.ClaimFact(node_id(1), 2, 4, "", slotset.from_slots([1, *range(10, 20)]))
-    tell(core, 1, rumor(1, claim))
+    deliver(core, 1, rumor(1, claim))
     assert core.me.claims == slotset.from_slots([2])
     assert core.owners[1] is core.peers[node_id(1)]
 
 
-def test_a_third_node_that_is_told_too_early_waits_for_the_owners_word() -> None:
+def test_setslot_node_on_a_third_node_expires_without_the_new_owners_claim() -> None:
     core = make_core()
-    introduce(core, 1, slots=range(10), epoch=4)
-    introduce(core, 2, slots=range(10, 20), epoch=5)
+    add_member(core, 1, slots=range(10), epoch=4)
+    add_member(core, 2, slots=range(10, 20), epoch=5)
     core.execute(core.now_ms, SetSlotNode(3, node_id(2), 0))
     assert core.owners[3] is core.peers[node_id(2)]
     core.tick(core.now_ms + 1000)
     assert core.owners[3] is core.peers[node_id(1)]
 
 
-def test_keys_of_slots_that_are_not_its_own_make_a_node_take_or_import_them() -> None:
+def test_loaded_keys_in_foreign_slots_make_a_node_claim_or_import_them() -> None:
     core = source()
     core.execute(core.now_ms, KeysLoaded((1, 12, 500)))
     assert core.node_line(core.me.node_id).endswith(f" 1-2 500 [12-<-{node_id(1)}]")
     assert f"[12-<-{node_id(1)}]" in saved_text(core)
 
 
-def test_a_replica_has_the_keys_that_its_primary_has() -> None:
+def test_a_replica_ignores_loaded_keys_in_foreign_slots() -> None:
     core = make_core()
-    introduce(core, 1, slots=range(10), epoch=4)
+    add_member(core, 1, slots=range(10), epoch=4)
     core.execute(core.now_ms, Replicate(node_id(1), 0))
     core.execute(core.now_ms, KeysLoaded((1, 12)))
     assert core.importing == {}
     assert core.owners[12] is None
 
 
-def test_a_greater_epoch_takes_nothing_back_that_was_given_away() -> None:
-    """The new owner would lose the slot, and delete its keys."""
+def test_a_greater_epoch_does_not_win_back_a_handed_over_slot() -> None:
+    """Otherwise the new owner would lose the slot and delete its keys."""
     core = source()
     core.execute(core.now_ms, SetSlotNode(1, node_id(1), 0))
     assert core.me.claim_fact().slots == slotset.from_slots((1, 2))
@@ -176,23 +176,23 @@ def test_a_greater_epoch_takes_nothing_back_that_was_given_away() -> None:
     assert core.owners[1] is core.peers[node_id(1)]
 
 
-def test_a_new_owner_outbids_the_node_that_it_has_the_slot_from() -> None:
-    """That one had taken its config epoch a moment ago, and the word of it comes late."""
+def test_a_new_owner_outbids_a_late_claim_of_the_source() -> None:
+    """The source took a greater config epoch just before the migration, and that claim arrives late."""
     core = source()
     core.execute(core.now_ms, SetSlotImporting(12, node_id(1)))
     core.execute(core.now_ms, SetSlotNode(12, core.me.node_id, 0))
     late = bus.ClaimFact(node_id(1), 2, 9, "", slotset.from_slots(range(10, 20)))
-    tell(core, 1, rumor(1, late))
+    deliver(core, 1, rumor(1, late))
     assert core.me.config_epoch == 10
     assert core.slot_ranges(core.me.node_id) == [(1, 2), (12, 12)]
     core.execute(core.now_ms, SetSlotMigrating(12, node_id(1)))
-    tell(core, 1, rumor(1, bus.ClaimFact(node_id(1), 3, 11, "", late.slots)))
+    deliver(core, 1, rumor(1, bus.ClaimFact(node_id(1), 3, 11, "", late.slots)))
     assert core.slot_ranges(core.me.node_id) == [(1, 2)]
 
 
 @pytest.mark.parametrize("seed", range(30))
 def test_slots_stay_where_they_were_moved_last(seed: int) -> None:
-    """From node to node, before the last owner's claim has come round. Tools tell either side first."""
+    """Slots move on before the last owner's claim has spread, and either side may get SETSLOT NODE first."""
     rng = random.Random(seed)
     cluster = Cluster(seed, latency_ms=rng.choice([3, 10, 30]))
     cluster.form(3)
@@ -200,11 +200,11 @@ def test_slots_stay_where_they_were_moved_last(seed: int) -> None:
     owner = "n1"
     for _ in range(6):
         source, (target, third) = owner, rng.sample(sorted({"n1", "n2", "n3"} - {owner}), 2)
-        told = [*rng.sample([source, target], 2), third]
+        notified = [*rng.sample([source, target], 2), third]
         for slot in slots:
             cluster.execute(target, SetSlotImporting(slot, cluster.id(source)))
             cluster.execute(source, SetSlotMigrating(slot, cluster.id(target)))
-            for name in told:
+            for name in notified:
                 cluster.execute(name, SetSlotNode(slot, cluster.id(target), 0))
                 cluster.run(rng.choice([0, 0, 1, 5]))
         owner = target
@@ -213,28 +213,28 @@ def test_slots_stay_where_they_were_moved_last(seed: int) -> None:
     assert {cluster.owner(slot, name) for slot in slots for name in cluster.nodes} == {owner}
 
 
-def test_who_gave_a_slot_away_says_so_until_the_new_owner_claims_it() -> None:
+def test_the_source_repeats_the_hand_over_until_the_target_claims_the_slot() -> None:
     core = source()
     core.execute(core.now_ms, SetSlotNode(1, node_id(1), 0))
-    given = bus.SlotsHandedOver(core.me.node_id, core.current_epoch, slotset.from_slots([1]))
+    handed_over = bus.SlotsHandedOver(core.me.node_id, core.current_epoch, slotset.from_slots([1]))
     for _ in range(2):
-        assert [send.message for send in sent(pass_time(core, 1500), bus.SlotsHandedOver)] == [given]
-    tell(core, 1, rumor(1, bus.ClaimFact(node_id(1), 2, 4, "", slotset.from_slots([1, *range(10, 20)]))))
+        assert [send.message for send in sent(pass_time(core, 1500), bus.SlotsHandedOver)] == [handed_over]
+    deliver(core, 1, rumor(1, bus.ClaimFact(node_id(1), 2, 4, "", slotset.from_slots([1, *range(10, 20)]))))
     assert not sent(pass_time(core, 3000), bus.SlotsHandedOver)
 
 
-def test_a_node_claims_what_it_was_given_unless_a_third_one_has_it() -> None:
+def test_a_node_claims_handed_over_slots_unless_a_third_node_owns_them() -> None:
     core = source()
-    introduce(core, 3, slots=range(30, 31), epoch=6)
-    given = slotset.from_slots([10, 30, 40])
-    tell(core, 1, bus.SlotsHandedOver(node_id(1), 3, given))
+    add_member(core, 3, slots=range(30, 31), epoch=6)
+    handed_over = slotset.from_slots([10, 30, 40])
+    deliver(core, 1, bus.SlotsHandedOver(node_id(1), 3, handed_over))
     assert core.slot_ranges(core.me.node_id) == [(1, 2)], "the sender has taken a new epoch since"
-    tell(core, 1, bus.SlotsHandedOver(node_id(1), 4, given))
+    deliver(core, 1, bus.SlotsHandedOver(node_id(1), 4, handed_over))
     assert core.slot_ranges(core.me.node_id) == [(1, 2), (10, 10), (40, 40)]
     assert core.me.config_epoch == 7
 
 
-def test_the_other_side_of_a_move_may_be_forgotten() -> None:
+def test_the_other_side_of_a_migration_can_be_forgotten() -> None:
     core = source()
     core.execute(core.now_ms, SetSlotImporting(12, node_id(1)))
     core.execute(core.now_ms, SetSlotNode(12, core.me.node_id, 0))
@@ -244,32 +244,34 @@ def test_the_other_side_of_a_move_may_be_forgotten() -> None:
     assert (core.owners[12], core.owners[1]) == (core.me, None)
 
 
-def test_a_node_that_may_have_been_replaced_outbids_nobody() -> None:
+def test_a_node_that_may_have_been_replaced_does_not_outbid() -> None:
     core = make_core(write_acks=1)
     core.execute(core.now_ms, AddSlots((1, 2)))
-    introduce(core, 1, slots=range(10, 20), epoch=4)
+    add_member(core, 1, slots=range(10, 20), epoch=4)
     before = core.me.config_epoch
     assert not core.is_ok
-    tell(core, 1, bus.SlotsHandedOver(node_id(1), 4, slotset.from_slots([10])))
+    deliver(core, 1, bus.SlotsHandedOver(node_id(1), 4, slotset.from_slots([10])))
     assert (core.me.config_epoch, core.owners[10]) == (before, core.peers[node_id(1)])
 
 
-def test_what_was_imported_and_given_away_again_is_the_next_owners() -> None:
+def test_a_slot_that_was_imported_and_handed_over_again_is_not_defended() -> None:
     core = source()
     core.execute(core.now_ms, SetSlotImporting(12, node_id(1)))
     core.execute(core.now_ms, SetSlotNode(12, core.me.node_id, 0))
     core.execute(core.now_ms, SetSlotNode(12, node_id(1), 0))
     before = core.me.config_epoch
-    tell(core, 1, rumor(1, bus.ClaimFact(node_id(1), 2, before + 1, "", slotset.from_slots(range(10, 20)))))
+    deliver(
+        core, 1, rumor(1, bus.ClaimFact(node_id(1), 2, before + 1, "", slotset.from_slots(range(10, 20))))
+    )
     assert (core.me.config_epoch, core.owners[12]) == (before, core.peers[node_id(1)])
 
 
-def test_the_own_replica_that_has_taken_over_is_not_outbid() -> None:
+def test_a_node_does_not_outbid_its_own_successor() -> None:
     core = source()
     core.execute(core.now_ms, SetSlotImporting(12, node_id(1)))
     core.execute(core.now_ms, SetSlotNode(12, core.me.node_id, 0))
-    introduce(core, 3)
-    heir = bus.ClaimFact(node_id(3), 2, core.me.config_epoch + 1, "", core.me.owned, core.me.node_id)
-    tell(core, 3, rumor(3, heir))
+    add_member(core, 3)
+    successor = bus.ClaimFact(node_id(3), 2, core.me.config_epoch + 1, "", core.me.owned, core.me.node_id)
+    deliver(core, 3, rumor(3, successor))
     assert core.me.primary_id == node_id(3)
     assert core.owners[12] is core.peers[node_id(3)]

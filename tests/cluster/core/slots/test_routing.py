@@ -13,34 +13,40 @@ from starling.cluster.core.admin_commands import (
 )
 from starling.cluster.core.core import Core
 from starling.cluster.core.slots.routing import DOWN, DOWN_FOR_WRITES, TRY_AGAIN, UNBOUND
-from tests.cluster.core.single_core import introduce, make_core, node_id
+from tests.cluster.core.single_core import add_member, make_core, node_id
 
-MIGRATING, IMPORTED, MINE, ANOTHERS = 7, 9001, 1, 9000
+MIGRATING, IMPORTED, MINE, FOREIGN = 7, 9001, 1, 9000
 
 
 def primary(**settings: Any) -> Core:
     core = make_core(**settings)
     core.execute(core.now_ms, SetConfigEpoch(1))
     core.execute(core.now_ms, AddSlots(tuple(range(8192))))
-    introduce(core, 1, slots=range(8192, 16384), epoch=2)
+    add_member(core, 1, slots=range(8192, 16384), epoch=2)
     core.execute(core.now_ms, SetSlotMigrating(MIGRATING, node_id(1)))
     core.execute(core.now_ms, SetSlotImporting(IMPORTED, node_id(1)))
     return core
 
 
 def route(core: Core, slot: int, **question: object) -> str | None:
-    asked: dict[str, object] = {"writes": True, "readonly": False, "asking": False, "keys": 1, "missing": 0}
-    asked |= {"pubsub": False, "migrate": False, "by_tls": False}
-    return core.route(slot, **{**asked, **question})  # type: ignore[arg-type]
+    defaults: dict[str, object] = {
+        "writes": True,
+        "readonly": False,
+        "asking": False,
+        "keys": 1,
+        "missing": 0,
+    }
+    defaults |= {"pubsub": False, "migrate": False, "by_tls": False}
+    return core.route(slot, **{**defaults, **question})  # type: ignore[arg-type]
 
 
 @pytest.mark.parametrize(
     ("slot", "question", "answer"),
     [
         (MINE, {}, None),
-        (ANOTHERS, {}, f"MOVED {ANOTHERS} 10.0.0.1:7101"),
-        (ANOTHERS, {"asking": True}, f"MOVED {ANOTHERS} 10.0.0.1:7101"),
-        (ANOTHERS, {"writes": False, "readonly": True}, f"MOVED {ANOTHERS} 10.0.0.1:7101"),
+        (FOREIGN, {}, f"MOVED {FOREIGN} 10.0.0.1:7101"),
+        (FOREIGN, {"asking": True}, f"MOVED {FOREIGN} 10.0.0.1:7101"),
+        (FOREIGN, {"writes": False, "readonly": True}, f"MOVED {FOREIGN} 10.0.0.1:7101"),
         (MIGRATING, {}, None),
         (MIGRATING, {"missing": 1}, f"ASK {MIGRATING} 10.0.0.1:7101"),
         (MIGRATING, {"keys": 2, "missing": 2}, f"ASK {MIGRATING} 10.0.0.1:7101"),
@@ -53,13 +59,13 @@ def route(core: Core, slot: int, **question: object) -> str | None:
         (IMPORTED, {"migrate": True}, None),
     ],
 )
-def test_a_primary_answers_as_redis_does(slot: int, question: dict[str, object], answer: str | None) -> None:
+def test_a_primary_routes_as_redis_does(slot: int, question: dict[str, object], answer: str | None) -> None:
     assert route(primary(), slot, **question) == answer
 
 
-def test_only_what_is_imported_is_taken_in() -> None:
+def test_asking_is_accepted_only_for_importing_slots() -> None:
     core = primary()
-    assert [core.accepts_asking(slot) for slot in (MIGRATING, IMPORTED, MINE, ANOTHERS)] == [
+    assert [core.accepts_asking(slot) for slot in (MIGRATING, IMPORTED, MINE, FOREIGN)] == [
         False,
         True,
         False,
@@ -70,18 +76,18 @@ def test_only_what_is_imported_is_taken_in() -> None:
     assert not core.accepts_asking(IMPORTED)
 
 
-def test_a_replica_reads_for_its_primary_when_asked_to() -> None:
+def test_a_replica_serves_reads_only_after_readonly() -> None:
     core = make_core()
-    introduce(core, 1, slots=range(16384), epoch=2)
+    add_member(core, 1, slots=range(16384), epoch=2)
     core.execute(core.now_ms, Replicate(node_id(1), 0))
     assert route(core, 5, writes=False, readonly=True) is None
     assert route(core, 5, writes=False) == "MOVED 5 10.0.0.1:7101"
     assert route(core, 5, readonly=True) == "MOVED 5 10.0.0.1:7101"
 
 
-def test_what_is_said_when_the_cluster_is_down() -> None:
+def test_errors_while_the_cluster_is_down() -> None:
     core = make_core()
-    introduce(core, 1, slots=range(100), epoch=2)
+    add_member(core, 1, slots=range(100), epoch=2)
     assert not core.is_ok
     assert route(core, 500) == UNBOUND
     assert route(core, 5) == DOWN
@@ -102,10 +108,10 @@ def test_what_is_said_when_the_cluster_is_down() -> None:
         ("unknown-endpoint", "one.example.org", ""),
     ],
 )
-def test_the_preferred_endpoint(preferred: str, hostname: str, host: str) -> None:
+def test_redirects_use_the_preferred_endpoint_type(preferred: str, hostname: str, host: str) -> None:
     core = primary(preferred_endpoint=preferred)
     core.peers[node_id(1)].hostname = hostname
-    assert route(core, ANOTHERS) == f"MOVED {ANOTHERS} {host}:7101"
+    assert route(core, FOREIGN) == f"MOVED {FOREIGN} {host}:7101"
     assert core.endpoint(core.peers[node_id(1)]) == host
 
 
@@ -113,12 +119,12 @@ def test_the_preferred_endpoint(preferred: str, hostname: str, host: str) -> Non
     ("port", "tls_port", "plain", "by_tls"),
     [(7101, 0, 7101, 7101), (0, 7201, 7201, 7201), (7101, 7201, 7101, 7201)],
 )
-def test_a_client_is_sent_to_the_port_that_speaks_as_it_does(
+def test_redirects_use_the_tls_port_for_tls_clients(
     port: int, tls_port: int, plain: int, by_tls: int
 ) -> None:
     core = primary()
     core.peers[node_id(1)].port, core.peers[node_id(1)].tls_port = port, tls_port
-    assert route(core, ANOTHERS, by_tls=False) == f"MOVED {ANOTHERS} 10.0.0.1:{plain}"
-    assert route(core, ANOTHERS, by_tls=True) == f"MOVED {ANOTHERS} 10.0.0.1:{by_tls}"
+    assert route(core, FOREIGN, by_tls=False) == f"MOVED {FOREIGN} 10.0.0.1:{plain}"
+    assert route(core, FOREIGN, by_tls=True) == f"MOVED {FOREIGN} 10.0.0.1:{by_tls}"
     assert f" 10.0.0.1:{plain}@" in core.nodes_text(by_tls=False)
     assert f" 10.0.0.1:{by_tls}@" in core.nodes_text(by_tls=True)
