@@ -8,7 +8,7 @@ from starling.cluster.session.session cimport Session
 @cython.final
 cdef class Request:
     cdef public Session session
-    cdef public Entry entry
+    cdef public CommandEntry entry
     cdef public list argv, queued, queued_flags
     cdef public frozenset flags
 

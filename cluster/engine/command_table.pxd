@@ -25,8 +25,8 @@ cdef class CommandTable:
     cdef dict _entries
     cdef object _statistics, _adapt_library_command
 
-    cpdef Entry find(self, object argv)
-    cpdef Entry hot_subcommand(self, object argv)
+    cpdef CommandEntry find(self, object argv)
+    cpdef CommandEntry hot_subcommand(self, object argv)
 
 
 cpdef int common_slot(list keys) except -3

@@ -42,9 +42,6 @@ def apply_renames(renamed: tuple[tuple[str, ...], ...]) -> dict[bytes, CommandSp
     return specs
 
 
-named = apply_renames
-
-
 class CommandEntry:
     """A command or subcommand, with the properties that the engine needs for each request precomputed."""
 

@@ -83,10 +83,6 @@ class Engine:
         install_expiry_callbacks(server, propagation)
         server.refresh()
 
-    @property
-    def ended_ns(self) -> int:
-        return self.executor.ended_ns
-
     # Dispatch
 
     def serve(self, session: Session, argv: list[bytes]) -> Reply:

@@ -236,9 +236,9 @@ class ScriptCalls:
             if killed is not None:
                 return ErrorReply(killed)
         entry = self._hot.get(argv[0]) or self._table.find(argv)
-        refusal = UNKNOWN if entry is None else self._check_command(entry, argv)
-        if refusal is not None or entry is None:
-            error = ErrorReply(refusal or UNKNOWN)
+        message = UNKNOWN if entry is None else self._check_command(entry, argv)
+        if message is not None or entry is None:
+            error = ErrorReply(message or UNKNOWN)
             if entry is not None:
                 entry.stats.rejected_calls += 1
             self._server.statistics.count_error(error)
@@ -257,9 +257,9 @@ class ScriptCalls:
         context: Context = self._session.context
         client = context.client
         if client.restricted_user is not None and (
-            refusal := denied_in_script(server, client, entry.spec, argv)
+            message := denied_in_script(server, client, entry.spec, argv)
         ):
-            return refusal
+            return message
         assert running is not None  # only a running script can call commands
         if running.may_not_write and entry.may_replicate:
             return b"ERR Write commands are not allowed from read-only scripts."
@@ -267,9 +267,9 @@ class ScriptCalls:
             server.fast_path_allowed and not server.near_limit and self._replication.primary is None
         )
         if not fast_path_allowed:
-            refusal = self._check_server_state(Request(server, self._session, argv, entry, []), running)
-            if refusal is not None:
-                return refusal
+            message = self._check_server_state(Request(server, self._session, argv, entry, []), running)
+            if message is not None:
+                return message
         if entry.writes:
             running.has_written = True
         return None if server.core is None else self._check_slot(entry, argv, running)
@@ -290,9 +290,9 @@ class ScriptCalls:
                 checks.check_disk_errors,
                 checks.check_min_replicas,
             ):
-                refusal = check(self._server, request)
-                if type(refusal) is ErrorReply:
-                    return refusal
+                message = check(self._server, request)
+                if type(message) is ErrorReply:
+                    return message
         return checks.OOM if running.is_oom and "denyoom" in request.entry.flags else None
 
     def _check_slot(self, entry: CommandEntry, argv: list[bytes], running: RunningScript) -> bytes | None:
@@ -305,9 +305,9 @@ class ScriptCalls:
         if slot == NO_KEYS:
             return None
         if slot == SEVERAL_SLOTS or not self._serving_slots[slot]:
-            refusal = checks.check_slot(self._server, Request(self._server, self._session, argv, entry, []))
-            if type(refusal) is ErrorReply:
-                return _REDIRECTS.get(refusal, _NOT_LOCAL)
+            message = checks.check_slot(self._server, Request(self._server, self._session, argv, entry, []))
+            if type(message) is ErrorReply:
+                return _REDIRECTS.get(message, _NOT_LOCAL)
         if running.may_cross_slots or slot == running.slot:
             return None
         if running.slot >= 0:

@@ -267,7 +267,7 @@ class Replication:
             self.full_syncs += 1
             self.partial_refusals += not requested_id.startswith("?")
             return FullResync(
-                self.id, self.offset, self._parted_at(replica, requested_id, requested_offset)
+                self.id, self.offset, self._divergence_offset(replica, requested_id, requested_offset)
             ), reason
         assert self.backlog is not None
         self.partial_syncs += 1
@@ -277,7 +277,7 @@ class Replication:
             f"Sending {length} bytes of backlog starting from offset {requested_offset}."
         )
 
-    def _parted_at(self, replica: Replica, requested_id: str, requested_offset: int) -> int:
+    def _divergence_offset(self, replica: Replica, requested_id: str, requested_offset: int) -> int:
         """Returns the offset at which a former primary's history diverged from ours, or -1 if it did not or
         the peer is not a cluster node.
         """

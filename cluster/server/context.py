@@ -4,13 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from starling.cluster.server.host import BusLink as BusLink
-from starling.cluster.server.host import Host as Host
-from starling.cluster.server.host import Migration as Migration
-from starling.cluster.server.host import Usage as Usage
-from starling.cluster.server.server import MEMORY_MARGIN_BYTES as MEMORY_MARGIN_BYTES
-from starling.cluster.server.server import Runner as Runner
-from starling.cluster.server.server import Server as Server
+from starling.cluster.server.server import Server
 from starling.cluster.session.session import Session
 from starling.cluster.store.keyspace import Keyspace
 from starling.cluster.store.prefetch import prefetch

@@ -46,10 +46,6 @@ class Denial(NamedTuple):
     reason: Reason
     position: int
 
-    @property
-    def place(self) -> int:
-        return self.position
-
 
 def access_of(flags: Sequence[str]) -> int:
     """Maps the flags of a key specification to the permissions needed: READ, WRITE, both, or neither (as for

@@ -28,9 +28,9 @@ def test_commands_are_served_in_any_letter_case() -> None:
     ],
 )
 def test_invalid_requests_get_redis_error_messages(argv: tuple[str, ...], reply: bytes) -> None:
-    refused = EngineHarness().call(*argv)
-    assert isinstance(refused, ErrorReply)
-    assert refused == reply
+    error = EngineHarness().call(*argv)
+    assert isinstance(error, ErrorReply)
+    assert error == reply
 
 
 def test_errors_and_commands_are_counted() -> None:

@@ -21,9 +21,9 @@ from tests.support.engine_harness import EngineHarness
     ],
 )
 def test_unknown_commands_get_redis_error_messages(argv: tuple[str, ...], reply: bytes) -> None:
-    refused = EngineHarness().call(*argv)
-    assert isinstance(refused, ErrorReply)
-    assert refused == reply
+    error = EngineHarness().call(*argv)
+    assert isinstance(error, ErrorReply)
+    assert error == reply
 
 
 @pytest.mark.parametrize("name", ["POST", "Host:"])
