@@ -58,9 +58,9 @@ class TappedContext(Context):
         self.events.append((key, event, count))
         super().changed(key, event, count, database)
 
-    def noted(self, key: bytes, event: bytes, count: int = 1) -> None:
+    def metadata_changed(self, key: bytes, event: bytes, count: int = 1) -> None:
         self.events.append((key, event, count))
-        super().noted(key, event, count)
+        super().metadata_changed(key, event, count)
 
 
 class QuietHost:
