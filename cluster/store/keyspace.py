@@ -142,7 +142,8 @@ class Keyspace:
         if self.on_use is not None:
             self.on_use(entry)
         entry.access_ms = self.clock.now_ms
-        return value_in(entry)
+        value: Value = value_in(entry)
+        return value
 
     def entry(self, key: bytes) -> KeyEntry | None:
         """Like get(), but returns the entry, which also has the expiry and access time."""

@@ -13,7 +13,7 @@ from typing import Any, Final, TypeAlias
 from starling.cluster.store.values.large import Freeable, LargeCollection, shrink_dict
 
 _Value: TypeAlias = Any
-"""Stands for keyspace.Value, which cannot be imported here because the collection types import this module."""
+"""Stands for keyspace.Value, which cannot be imported here: the collection types import this module."""
 
 INITIAL_FREQUENCY = 5
 """The LFU counter of a new key. It is above 0 so that the key is not evicted before it can be accessed."""

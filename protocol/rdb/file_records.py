@@ -4,10 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TypeAlias
 
-if TYPE_CHECKING:
-    from starling.protocol.rdb.records import Record
+from starling.protocol.rdb.records import Record
 
 
 class KeyRecord:

@@ -10,13 +10,9 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final, TypeAlias
+from typing import Final, TypeAlias
 
-from starling.protocol.rdb.errors import BadFooter, BytesLeftOver, CorruptFile, CorruptPayload  # noqa: F401
-from starling.protocol.rdb.file_records import AuxField, DatabaseRecord, FilePart, FunctionLibrary  # noqa: F401
-
-if TYPE_CHECKING:
-    from starling.protocol.rdb.stream_node import StreamNode
+from starling.protocol.rdb.stream_node import StreamNode
 
 RDB_VERSION: Final = 10
 FIELD_ENDS_VERSION: Final = 12

@@ -18,15 +18,16 @@ from starling.protocol.keyslot import key_slot
 
 NOW_MS = 1000
 
-PACKED = """after count drop end enlarge find held_bytes is_marked large mark number pairs place rank_of scored
-    splice take word words copy encoding from_items"""
+PACKED = """after count drop end enlarge find held_bytes is_marked large mark number pairs place rank_of
+    scored splice take word words copy encoding from_items"""
 HASH = f"{PACKED} alter delete draw fields flat get items scan set"
 PUBLIC_NAMES = {
     Hash: HASH,
     ExpiringHash: f"{HASH} ends expire is_due next_ms noted_ms of persist purge shed",
     List: f"{PACKED} elements insert keep pop push remove replace slice",
     Set: f"{PACKED} add draw members remove scan take_one",
-    SortedSet: f"{PACKED} at lex_bounds names rank remove remove_ranks scan score score_bounds scores set slice",
+    SortedSet: f"""{PACKED} at lex_bounds names rank remove remove_ranks scan score score_bounds scores set
+        slice""",
 }
 KEYSPACE_NAMES = """clear clear_slot clock delete deletes_expired discard entry evict expire_fields expire_own
     expire_some expired expiry field_expiry filled_slots fixed_bytes get has_expired has_field_ends
@@ -37,7 +38,7 @@ KEYSPACE_NAMES = """clear clear_slot clock delete deletes_expired discard entry 
 
 
 def recording(size: int = 3) -> tuple[Recorder, RecordingKeyspace]:
-    """Returns a recorder and its `ctx.db`, for a database with a hash `h` and a set `s` of `size` elements."""
+    """Returns a recorder and its `ctx.db`, for a database with a hash `h` and a set `s` of this size."""
     database = Keyspace(Clock(NOW_MS))
     members = [b"%d" % number for number in range(size)]
     database.put(b"h", Hash.from_items((member, b"v") for member in members))
