@@ -30,7 +30,7 @@ _FAULTS = ("kill", "pause", "restart", "partition", "failover", "force-failover"
 
 
 @dataclass(frozen=True)
-class Failover:
+class CompletedFailover:
     """A completed failover: the ports of the failed primaries, and the longest time that one took."""
 
     ports: Sequence[int]
@@ -52,7 +52,7 @@ class Player:
         self, cluster: RunningCluster, output: Callable[[str], None], *, heal_runs_fix: bool = True
     ) -> None:
         self.faults: list[tuple[str, str]] = []
-        self.failovers: list[Failover] = []
+        self.failovers: list[CompletedFailover] = []
         self._cluster = cluster
         self._output = output
         self._heal_runs_fix = heal_runs_fix
@@ -226,7 +226,7 @@ class Player:
 
     def _wait_failover(self, timeout_s: float) -> None:
         ports = [node.port for node in self._cluster.pending_failovers()]
-        found = Failover(ports, round(self._cluster.wait_failover(timeout_s), 2))
+        found = CompletedFailover(ports, round(self._cluster.wait_failover(timeout_s), 2))
         self.failovers.append(found)
         self.log(f"failover of {', '.join(map(str, ports))} completed after {found.took_s} s")
 

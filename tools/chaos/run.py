@@ -8,7 +8,7 @@ from dataclasses import asdict, dataclass, field
 from typing import Any
 
 from starling.tools.admin.client import AdminError
-from starling.tools.chaos.player import Failover, Player
+from starling.tools.chaos.player import CompletedFailover, Player
 from starling.tools.chaos.scenario import HEAL, RESHARDS, Step
 from starling.tools.chaos.workload import Workload
 from starling.tools.testing.running import RunningCluster
@@ -21,7 +21,7 @@ class Report:
 
     faults: list[tuple[str, str]] = field(default_factory=list)
     """Each executed step with its time of day, to match against the nodes' logs."""
-    failovers: list[Failover] = field(default_factory=list)
+    failovers: list[CompletedFailover] = field(default_factory=list)
     acknowledged: int = 0
     unchecked: int = 0
     """The number of acknowledged writes that were not verified because the run was stopped."""

@@ -42,6 +42,22 @@ Where = Annotated[
         help="Any node of a running cluster on this machine. If omitted, a temporary cluster is started.",
     ),
 ]
+Minutes = Annotated[
+    float | None,
+    typer.Option(
+        min=0, help="Duration in minutes. By default, random faults run for 10 and a scenario runs once."
+    ),
+]
+Seed = Annotated[
+    int | None, typer.Option(help="Seed for random faults. The same seed repeats the same faults.")
+]
+WriteAcks = Annotated[
+    int,
+    typer.Option(min=0, help="The nodes' cluster-write-acks; 0 replicates asynchronously, like Redis."),
+]
+NodeTimeout = Annotated[int, typer.Option(min=1, help="The nodes' cluster-node-timeout in milliseconds.")]
+Primaries = Annotated[int, typer.Option(min=3, help="Number of primaries in the temporary cluster.")]
+Server = Annotated[str, typer.Option(help="Server program to run instead of Starling, such as redis-server.")]
 
 
 @app.command()
@@ -54,27 +70,13 @@ def chaos(
     scenario: Annotated[
         Path | None, typer.Option(help="Run the steps in this scenario file or Markdown page.")
     ] = None,
-    minutes: Annotated[
-        float | None,
-        typer.Option(
-            min=0, help="Duration in minutes. By default, random faults run for 10 and a scenario runs once."
-        ),
-    ] = None,
-    seed: Annotated[
-        int | None, typer.Option(help="Seed for random faults. The same seed repeats the same faults.")
-    ] = None,
-    primaries: Annotated[int, typer.Option(min=3, help="Number of primaries in the temporary cluster.")] = 3,
+    minutes: Minutes = None,
+    seed: Seed = None,
+    primaries: Primaries = 3,
     replicas: Annotated[int, typer.Option(min=1, help="Number of replicas per primary.")] = 2,
-    write_acks: Annotated[
-        int,
-        typer.Option(min=0, help="The nodes' cluster-write-acks; 0 replicates asynchronously, like Redis."),
-    ] = 1,
-    node_timeout_ms: Annotated[
-        int, typer.Option(min=1, help="The nodes' cluster-node-timeout in milliseconds.")
-    ] = 1000,
-    server: Annotated[
-        str, typer.Option(help="Server program to run instead of Starling, such as redis-server.")
-    ] = "",
+    write_acks: WriteAcks = 1,
+    node_timeout_ms: NodeTimeout = 1000,
+    server: Server = "",
     as_json: Annotated[bool, typer.Option("--json", help="Print only the final report, as JSON.")] = False,
     *,
     access: Access,
