@@ -20,7 +20,7 @@ from starling.tools.sim.cores.fault_search import SeedFailure, try_seed
 from starling.tools.sim.cores.goals import GoalResult, goals_at, measure_goals, sizes
 from starling.tools.sim.cores.measure import Case, Outcome, with_seed
 from starling.tools.sim.cores.plot import save as save_plot
-from starling.tools.sim.cores.runs import MEASURES, each, invalid_reason, measured, percentiles
+from starling.tools.sim.cores.runs import MEASURES, invalid_reason, measured, percentiles
 from starling.tools.sim.cores.scenario import play
 from starling.tools.sim.cores.script_args import (
     DELAY_MS_MAX,
@@ -35,6 +35,7 @@ from starling.tools.sim.history import kinds as history_kinds
 from starling.tools.sim.history.run import Outcome as HistoryOutcome
 from starling.tools.sim.history.run import try_history
 from starling.tools.sim.nodes.power_cuts import POLICIES, try_power_cuts
+from starling.tools.sim.parallel import run_jobs
 
 app = typer.Typer()
 
@@ -176,7 +177,7 @@ def faults(
     replay. Exits with 1 if any seed fails.
     """
     jobs = range(seed, seed + seeds)
-    results = progress(each(try_seed, jobs, workers=workers or None), seeds, "faults")
+    results = progress(run_jobs(try_seed, jobs, workers=workers or None), seeds, "faults")
     found = [broken for broken in results if broken is not None]
     if as_json:
         typer.echo(json.dumps({"seeds": seeds, "broken": [asdict(broken) for broken in found]}))
@@ -221,7 +222,7 @@ def history(
     """
     kinds = history_kinds.select(_kinds(only, "--only"), _kinds(without, "--without"))
     work = partial(try_history, acks=acks, kinds=kinds, with_timeline=timeline)
-    results = each(work, range(seed, seed + seeds), workers=workers or None)
+    results = run_jobs(work, range(seed, seed + seeds), workers=workers or None)
     results = _one_line_each(results) if brief and not as_json else progress(results, seeds, "history")
     found = sorted(results, key=lambda outcome: outcome.seed)
     broken = [outcome for outcome in found if outcome.is_broken]
@@ -293,7 +294,7 @@ def power_cuts(
     """
     _reject_unknown(appendfsync, POLICIES, "--appendfsync")
     jobs = [(number, policy) for policy in appendfsync or POLICIES for number in range(seed, seed + seeds)]
-    found = list(progress(each(try_power_cuts, jobs, workers=workers or None), len(jobs), "power cuts"))
+    found = list(progress(run_jobs(try_power_cuts, jobs, workers=workers or None), len(jobs), "power cuts"))
     broken = sorted((each for each in found if each.broken), key=lambda each: (each.policy, each.seed))
     if as_json:
         typer.echo(json.dumps([asdict(outcome) for outcome in found]))

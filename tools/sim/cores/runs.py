@@ -4,18 +4,13 @@ from __future__ import annotations
 
 import gc
 import math
-import multiprocessing
-import os
 from collections.abc import Callable, Iterator, Sequence
-from concurrent.futures import ProcessPoolExecutor, as_completed
-from typing import TypeVar
 
 from starling.tools.sim.cores import publish, redis_model
 from starling.tools.sim.cores.measure import MEASURES as GOSSIP_MEASURES
 from starling.tools.sim.cores.measure import Case, Outcome
+from starling.tools.sim.parallel import run_jobs
 
-_Job = TypeVar("_Job")
-_Result = TypeVar("_Result")
 _BIG = 3000
 """From this cluster size on, simulations run one at a time, because each needs most of the memory."""
 
@@ -39,23 +34,6 @@ def invalid_reason(measure: str, case: Case) -> str:
     return ""
 
 
-def each(
-    work: Callable[[_Job], _Result], jobs: Sequence[_Job], *, workers: int | None = None
-) -> Iterator[_Result]:
-    """Runs `work` on each job in worker processes, and yields the results in completion order."""
-    count = min(workers or os.cpu_count() or 1, len(jobs))
-    if count <= 1:
-        yield from map(work, jobs)
-        return
-    # Spawn instead of fork, so that workers inherit neither the memory that a large simulation left behind
-    # nor the parent's progress display.
-    context = multiprocessing.get_context("spawn")
-    with ProcessPoolExecutor(count, mp_context=context) as pool:
-        waiting = [pool.submit(work, job) for job in jobs]
-        for done in as_completed(waiting):
-            yield done.result()
-
-
 def _measured(job: tuple[str, Case]) -> Outcome:
     name, case = job
     # A simulation creates no cyclic garbage, and scanning millions of objects for it would dominate the run
@@ -74,7 +52,7 @@ def measured(name: str, cases: Sequence[Case], *, workers: int | None = None) ->
     """
     if workers is None and any(case.nodes >= _BIG for case in cases):
         workers = 1
-    yield from each(_measured, [(name, case) for case in cases], workers=workers)
+    yield from run_jobs(_measured, [(name, case) for case in cases], workers=workers)
 
 
 def percentile(values: Sequence[float], share: float) -> float:

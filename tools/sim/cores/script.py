@@ -73,7 +73,7 @@ from starling.cluster.spec.options import DIRECTIVES
 from starling.tools.sim.cores import script_args as parse
 from starling.tools.sim.cores.cluster import CoreCluster, SimNode
 from starling.tools.sim.cores.network import LinkConditions
-from starling.tools.sim.cores.script_args import Node, ScriptError
+from starling.tools.sim.cores.script_args import NodeName, ScriptError
 
 _FORMED_MAX = 200
 """The largest cluster that `form` accepts, because its run time is quadratic in the number of nodes."""
@@ -247,7 +247,7 @@ class Script:
         what, groups = ("the views", views) if len(views) > 1 else ("slot ownership", owners)
         return f"{what}: {' | '.join(' '.join(names) for names in groups.values())}"
 
-    def do_offset(self, name: Node, offset: parse.Count) -> None:
+    def do_offset(self, name: NodeName, offset: parse.Count) -> None:
         self.cluster.nodes[name].offset = offset
         self.cluster.links_changed()
 
@@ -269,38 +269,38 @@ class Script:
 
     # Node faults
 
-    def do_kill(self, name: Node) -> None:
+    def do_kill(self, name: NodeName) -> None:
         self.cluster.kill(name)
 
-    def do_power_cut(self, name: Node) -> None:
+    def do_power_cut(self, name: NodeName) -> None:
         self.cluster.power_cut(name)
 
-    def do_wipe(self, name: Node) -> None:
+    def do_wipe(self, name: NodeName) -> None:
         self.cluster.wipe(name)
 
-    def do_restart(self, name: Node) -> None:
+    def do_restart(self, name: NodeName) -> None:
         self.cluster.restart(name)
 
-    def do_move(self, name: Node, host: parse.Host) -> None:
+    def do_move(self, name: NodeName, host: parse.Host) -> None:
         self.cluster.restart(name, host=host)
 
-    def do_rejoin(self, name: Node, other: Node) -> None:
+    def do_rejoin(self, name: NodeName, other: NodeName) -> None:
         self.cluster.restart(name)
         self.cluster.meet(name, other)
 
-    def do_stop(self, name: Node) -> None:
+    def do_stop(self, name: NodeName) -> None:
         self.cluster.stop(name)
 
-    def do_resume(self, name: Node) -> None:
+    def do_resume(self, name: NodeName) -> None:
         self.cluster.resume(name)
 
-    def do_name(self, name: Node, hostname: parse.Hostname) -> None:
+    def do_name(self, name: NodeName, hostname: parse.Hostname) -> None:
         self.cluster.set_hostname(name, hostname)
 
-    def do_drift(self, name: Node, rate: parse.Rate) -> None:
+    def do_drift(self, name: NodeName, rate: parse.Rate) -> None:
         self.cluster.nodes[name].drift(rate, self.cluster.now_us)
 
-    def do_slow(self, name: Node, fsync_ms: parse.FsyncMs) -> None:
+    def do_slow(self, name: NodeName, fsync_ms: parse.FsyncMs) -> None:
         self.cluster.nodes[name].fsync_us = fsync_ms * 1000
 
     # Network faults
@@ -315,14 +315,14 @@ class Script:
         self.cluster.network.split(*sides)
         self.cluster.links_changed()
 
-    def do_cut(self, source: Node, target: Node) -> None:
+    def do_cut(self, source: NodeName, target: NodeName) -> None:
         self.cluster.network.cut(source, target)
         self.cluster.links_changed()
 
-    def do_flap(self, one: Node, other: Node, period_ms: parse.PeriodMs) -> None:
+    def do_flap(self, one: NodeName, other: NodeName, period_ms: parse.PeriodMs) -> None:
         self.cluster.network.flap(one, other, period_ms)
 
-    def do_filter(self, *names: Node) -> None:
+    def do_filter(self, *names: NodeName) -> None:
         self.cluster.network.filter(names)
 
     def do_heal(self) -> None:
@@ -339,7 +339,7 @@ class Script:
 
     # Admin commands
 
-    def do_order(self, name: Node, *args: str) -> None:
+    def do_order(self, name: NodeName, *args: str) -> None:
         named = [self.cluster.id(arg) if arg in self.cluster.nodes else arg for arg in args]
         command = parse_admin_command(named, self._meet)
         if not self.cluster.nodes[name].is_running:
@@ -351,7 +351,7 @@ class Script:
             reply = str(refused)
         self._print(f"{name}: {reply}")
 
-    def do_reshard(self, slot: parse.Slot, name: Node, count: parse.Count = 1000) -> None:
+    def do_reshard(self, slot: parse.Slot, name: NodeName, count: parse.Count = 1000) -> None:
         target = self.cluster.nodes[name]
         owners = [node for node in self.cluster.running() if node.core.me.owned >> slot & 1]
         if not target.is_running or not owners or target in owners:
@@ -391,7 +391,7 @@ class Script:
         ranges = [f"{first}-{last}" for first, last in core.slot_ranges(core.me.node_id)]
         return f"primary of {','.join(ranges) or 'nothing'} at {core.me.config_epoch}, {state}"
 
-    def do_view(self, name: Node) -> None:
+    def do_view(self, name: NodeName) -> None:
         core = self.cluster.core(name)
         seen = {self.cluster.name_of(peer.node_id): peer for peer in core.peers.values()}
         for other, peer in sorted(seen.items()):

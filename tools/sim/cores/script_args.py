@@ -80,7 +80,7 @@ _delay_ms = decimal(0.0, DELAY_MS_MAX)
 _share = decimal(0.0, 1.0)
 _links = {"latency": _delay_ms, "jitter": _delay_ms, "loss": _share}
 
-Node = NewType("Node", str)
+NodeName = NewType("NodeName", str)
 """The name of an existing node. The caller of bind_args() supplies the parser, as it knows the cluster."""
 NewNode = Annotated[str, _new_node]
 Host = Annotated[str, _host]
@@ -114,7 +114,7 @@ def bind_args(run: Callable[..., None], args: Sequence[str], node: Parser) -> in
     for name, value in arguments.arguments.items():
         parameter = signature.parameters[name]
         (parse,) = getattr(parameter.annotation, "__metadata__", (str,))
-        if parameter.annotation is Node:
+        if parameter.annotation is NodeName:
             parse = node
         is_variadic = parameter.kind is parameter.VAR_POSITIONAL
         arguments.arguments[name] = tuple(map(parse, value)) if is_variadic else parse(value)

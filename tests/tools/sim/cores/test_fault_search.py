@@ -16,9 +16,9 @@ from starling.protocol.gossip.messages import Vote
 from starling.tools.sim.cores.cluster import CoreCluster
 from starling.tools.sim.cores.fault_search import Plan, run_checked, try_seed
 from starling.tools.sim.cores.invariants import InvariantBroken, Invariants
-from starling.tools.sim.cores.runs import each
 from starling.tools.sim.cores.scenario import play
 from starling.tools.sim.cores.script import Script
+from starling.tools.sim.parallel import run_jobs
 
 SEEDS = 100
 SEEDS_AT_ONCE = 20
@@ -127,7 +127,7 @@ def test_exception_in_a_core_is_reported_as_a_failure(monkeypatch: pytest.Monkey
 
 
 def test_seeds_can_run_in_worker_processes() -> None:
-    assert list(each(try_seed, [1, 2], workers=2)) == [None, None]
+    assert list(run_jobs(try_seed, [1, 2], workers=2)) == [None, None]
 
 
 def test_plan_setup_runs_without_output() -> None:

@@ -3,12 +3,13 @@ from __future__ import annotations
 import pytest
 
 from starling.tools.sim.cores.measure import Case, Outcome, with_seed
-from starling.tools.sim.cores.runs import each, invalid_reason, measured, percentile, percentiles
+from starling.tools.sim.cores.runs import invalid_reason, measured, percentile, percentiles
+from starling.tools.sim.parallel import run_jobs
 
 
 def test_jobs_give_the_same_results_in_process_and_in_workers() -> None:
-    assert sorted(each(abs, [-1, 2, -3], workers=1)) == [1, 2, 3]
-    assert sorted(each(abs, [-1, 2, -3], workers=2)) == [1, 2, 3]
+    assert sorted(run_jobs(abs, [-1, 2, -3], workers=1)) == [1, 2, 3]
+    assert sorted(run_jobs(abs, [-1, 2, -3], workers=2)) == [1, 2, 3]
 
 
 def test_measured_returns_an_outcome_per_case() -> None:

@@ -4,7 +4,7 @@ import pytest
 
 from starling.tools.sim.cores.script_args import (
     Host,
-    Node,
+    NodeName,
     PeriodMs,
     ScriptError,
     bind_args,
@@ -13,7 +13,7 @@ from starling.tools.sim.cores.script_args import (
 )
 
 
-def command(name: Node, period_ms: PeriodMs = 5, *hosts: Host) -> None:
+def command(name: NodeName, period_ms: PeriodMs = 5, *hosts: Host) -> None:
     """A sample script command with a required, an optional and a variadic parameter."""
 
 
