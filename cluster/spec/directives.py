@@ -471,8 +471,6 @@ class Directives:
     hash_max_listpack_value = Memory(64, alias="hash-max-ziplist-value")
     """Maximum field or value size in a hash whose encoding is reported as listpack."""
     list_max_listpack_size = Integer(-2, -INT_MAX - 1, alias="list-max-ziplist-size")
-    """Size of a quicklist node, as reported and saved. Positive values count elements; -1 to -5
-    mean 4 to 64 kB."""
     list_compress_depth = Integer(0)
     set_max_intset_entries = Integer(512, 0, LONG_MAX)
     """Maximum members of an integer set whose encoding is reported as intset."""

@@ -30,7 +30,7 @@ _REASONS: Final = {
     "Writes are always sent to replicas without delay.": "repl-disable-tcp-nodelay",
     "A replica that cannot apply or persist a write logs the error and continues.": ""
     "propagation-error-behavior replica-ignore-disk-write-errors",
-    "Lists are not compressed in memory.": "list-compress-depth",
+    "Lists have a fixed, uncompressed layout in memory.": "list-max-listpack-size list-compress-depth",
     "One thread serves all clients.": "io-threads io-threads-do-reads",
     "Starling does not set CPU affinity; use taskset.": "server_cpulist bio_cpulist "
     "aof_rewrite_cpulist bgsave_cpulist",
