@@ -1,34 +1,33 @@
-# Every target first makes .venv with what it needs; pyproject.toml says what that is.
+# Each target first creates .venv and installs the dependencies that it needs from pyproject.toml.
 PYTHON ?= python3
-# What make test runs: all, or only these.
+# Arguments for pytest in `make test`. Empty runs all tests.
 TESTS ?=
-# Twice the usual two cores: tests that start processes wait for them, and others run meanwhile.
+# More workers than cores, because many tests spend their time waiting for processes.
 WORKERS ?= 4
 BIN := .venv/bin
-# Touched when .venv has what a node needs, and when it has what tests, lint and the compiler need as well.
+# Stamp files: .venv has the runtime dependencies (RUNNABLE), or the development ones too (STAMP).
 RUNNABLE := .venv/.runnable
 STAMP := .venv/.installed
 INSTALL := STARLING_HOT_PATH=interpreted $(BIN)/python -m pip install --quiet --disable-pip-version-check --editable
 
-# Some images set it. Six nodes that are compiled at each start take three times as long.
+# Some images set this. Without a bytecode cache, six nodes take three times as long to start.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: up down compiled wheels test parity failovers lint sim bench clean
+.PHONY: up down compiled wheels test parity failovers lint docs sim bench clean
 
 up: $(RUNNABLE)
 	$(BIN)/starling up --detach
 	@ls starling/compiled/*.json >/dev/null 2>&1 || \
-	echo "These nodes are interpreted. With a C compiler, make compiled lets new ones serve pipelines several times as fast."
+	echo "These nodes run the pure-Python build. For the faster compiled build, run make compiled and restart them."
 
 down: $(RUNNABLE)
 	$(BIN)/starling down
 
-# The hot path as C: nodes started from then on serve pipelines several times as fast. Needs a C compiler and a
-# few minutes.
+# Builds the compiled modules, which nodes use from their next start. Needs a C compiler and a few minutes.
 compiled: $(STAMP)
 	$(BIN)/python setup.py --quiet build_ext --inplace
 
-# One for each of these Pythons that is here, in dist/: it needs no compiler where it is installed.
+# Builds a binary wheel in dist/ for each of these Python versions that is installed.
 PYTHONS ?= python3.11 python3.12 python3.13 python3.14 python3.15
 wheels:
 	for python in $(PYTHONS); do \
@@ -40,8 +39,8 @@ wheels:
 test: $(STAMP)
 	$(BIN)/python -m pytest -n $(WORKERS) --dist loadgroup $(TESTS)
 
-# 200,000 requests of each family, scripts and functions among them, and 100,000 damaged payloads against a real
-# redis-server, from a fresh seed, which the last lines name: STARLING_PARITY_SEED=... plays the same again.
+# A long comparison with a real redis-server: 200,000 requests per command family and 100,000 corrupt payloads.
+# The seed is new each time and is printed at the end. STARLING_PARITY_SEED=... repeats a run.
 parity: $(STAMP)
 	STARLING_PARITY_COMMANDS=$${STARLING_PARITY_COMMANDS:-200000} \
 	STARLING_PARITY_RESTORES=$${STARLING_PARITY_RESTORES:-100000} \
@@ -51,7 +50,7 @@ parity: $(STAMP)
 	STARLING_PARITY_SEED=$${STARLING_PARITY_SEED:-$$(date +%s)000} \
 	$(BIN)/python -m pytest tests/parity -n $(WORKERS) --timeout 3600
 
-# 50 failovers, one after the other.
+# Runs 50 failovers in a row on real processes.
 failovers: $(STAMP)
 	STARLING_FAILOVERS=$${STARLING_FAILOVERS:-50} $(BIN)/python -m pytest tests/tools/testing/test_failovers.py
 
@@ -60,6 +59,10 @@ lint: $(STAMP)
 	$(BIN)/ruff format --check .
 	$(BIN)/mypy --strict
 	$(BIN)/lint-imports
+
+# Regenerates the reference pages from the declarations in the code.
+docs: $(STAMP)
+	$(BIN)/python -m starling.tools.reference
 
 sim: $(STAMP)
 	$(BIN)/starling sim faults --seeds 2000 --workers $(WORKERS)
@@ -74,7 +77,7 @@ $(BIN)/python:
 	$(PYTHON) -m venv .venv
 
 $(RUNNABLE): pyproject.toml | $(BIN)/python
-	@echo "Installing what a node needs. Libraries without a wheel for this Python are compiled, which takes minutes."
+	@echo "Installing the runtime dependencies. Libraries without a wheel for this Python are compiled, which takes minutes."
 	$(INSTALL) .
 	touch $@
 
