@@ -12,8 +12,9 @@ from starling.cluster.store.clock import Clock
 
 SLICE_NS = 1_000_000
 REST_MS = 3
-"""The pause between two slices. It limits all jobs together to 25% of the time, like active expiry in
-Redis.
+"""The pause between two slices.
+
+It limits all jobs together to 25% of the time, like active expiry in Redis.
 """
 
 

@@ -10,7 +10,6 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
-from pathlib import PurePosixPath
 
 from starling.cluster.engine.command_table import apply_renames
 from starling.cluster.node.world import Files
@@ -127,8 +126,9 @@ def _split_line(line: str) -> list[str]:
 
 
 def _values(args: list[str]) -> list[str]:
-    """Returns a directive's values. A directive with several values also accepts them as one quoted
-    argument.
+    """Returns a directive's values.
+
+    A directive with several values also accepts them as one quoted argument.
     """
     option = BY_NAME.get(args[0].lower())
     if option is not None and option.shown and option.several and len(args) == 2 and args[1]:
@@ -202,8 +202,3 @@ def _directive_of(line: str) -> str:
     args = split_args(stripped.encode(errors="surrogateescape")) or [b""]
     option = BY_NAME.get(args[0].decode(errors="replace").lower())
     return option.name if option is not None else ""
-
-
-def absolute(path: str, folder: str) -> str:
-    """Resolves a path relative to `folder`."""
-    return str(PurePosixPath(folder) / path)

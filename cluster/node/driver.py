@@ -34,16 +34,18 @@ from starling.cluster.spec.options import Options
 from starling.protocol.gossip.messages import Ack, IndirectAck, Message, Probe, ProbeRequest
 
 SYNC_DELAY_MS = 1000
-"""How long a non-durable write of nodes.conf may wait for its fsync. Resharding changes the file hundreds of
-times, and an fsync is slow.
+"""How long a non-durable write of nodes.conf may wait for its fsync.
+
+Resharding changes the file hundreds of times, and an fsync is slow.
 """
 
 RETRY_MS = 100
 """The delay before a failed tick or a failed write of nodes.conf is tried again."""
 
 HELD_MESSAGES_MAX = 4096
-"""The limit on outgoing messages that wait for nodes.conf to be written. Beyond it the oldest are dropped, as
-on a congested network.
+"""The limit on outgoing messages that wait for nodes.conf to be written.
+
+Beyond it the oldest are dropped, as on a congested network.
 """
 
 DEFERRED_MESSAGES_MAX = 16384
@@ -85,8 +87,9 @@ class CoreHost(Protocol):
 
 
 class CoreDriver:
-    """Connects the core to the bus, nodes.conf and the node. After each input it sets a single timer to the
-    core's next deadline.
+    """Connects the core to the bus, nodes.conf and the node.
+
+    After each input it sets a single timer to the core's next deadline.
     """
 
     def __init__(self, world: World, core: Core, bus: Bus, host: CoreHost, config_file: str) -> None:
@@ -324,8 +327,9 @@ class CoreDriver:
         self._apply_role(effect)
 
     def _apply_role(self, effect: RoleChanged) -> None:
-        """Applies a role change, retrying until it succeeds or is superseded. The core announces it only
-        once.
+        """Applies a role change, retrying until it succeeds or is superseded.
+
+        The core announces it only once.
         """
         if effect is not self._role or self._stopped:
             return
@@ -369,8 +373,9 @@ class CoreDriver:
 
 
 def update_settings(settings: Settings, options: Options, bus_port: int) -> None:
-    """Copies the cluster directives into the core's settings. `bus_port` is the port that the bus
-    listens on.
+    """Copies the cluster directives into the core's settings.
+
+    `bus_port` is the port that the bus listens on.
     """
     settings.node_timeout_ms = options.cluster_node_timeout
     settings.gossip_fanout = options.cluster_gossip_fanout

@@ -28,8 +28,9 @@ def error_text(error: BaseException) -> str:
 
 
 def is_shortage(error: BaseException) -> bool:
-    """Whether descriptors or memory ran out. Unlike a disk error, such a shortage ends when the load
-    drops.
+    """Whether descriptors or memory ran out.
+
+    Unlike a disk error, such a shortage ends when the load drops.
     """
     return isinstance(error, MemoryError) or (isinstance(error, OSError) and error.errno in _SHORTAGES)
 

@@ -11,8 +11,9 @@ _LINE_CHARACTERS_MAX = 1024
 
 
 class Log:
-    """The server log. `role` is C (child, or not yet started), M (primary) or S (replica). Lines below
-    `level` are suppressed.
+    """The server log.
+
+    `role` is C (child, or not yet started), M (primary) or S (replica). Lines below `level` are suppressed.
     """
 
     def __init__(self, write: Callable[[str], None], unix_ms: Callable[[], int], pid: int) -> None:

@@ -21,8 +21,9 @@ from starling.cluster.spec.options import Options
 
 _POLL_MS = 10
 _OVERDUE_MS = 2000
-"""A handover that is this far past its deadline is abandoned. That happens only if one of its timers
-failed.
+"""A handover that is this far past its deadline is abandoned.
+
+That happens only if one of its timers failed.
 """
 _FOREVER_MS = 1 << 62
 

@@ -17,8 +17,9 @@ from starling.cluster.spec.options import Options
 
 BY_SIGNAL: Final = "terminated by signal "
 STOPPED: Final = f"{BY_SIGNAL}10"
-"""The exit reason of a child that was killed on purpose, which is not a failure. Like Redis, Starling uses
-SIGUSR1 (10) for that.
+"""The exit reason of a child that was killed on purpose, which is not a failure.
+
+Like Redis, Starling uses SIGUSR1 (10) for that.
 """
 
 
@@ -130,8 +131,9 @@ class AppendFile(Protocol):
     def size_bytes(self) -> int: ...
 
     def write(self, data: bytes) -> None:
-        """Appends data, which then survives kill -9 but not necessarily a power cut. On OSError, none of
-        `data` remains in the file.
+        """Appends data, which then survives kill -9 but not necessarily a power cut.
+
+        On OSError, none of `data` remains in the file.
         """
 
     def sync(self) -> None:
@@ -195,8 +197,9 @@ class Files(Protocol):
         """Changes the working directory and returns its absolute path. Raises OSError."""
 
     def lock(self, name: str) -> bool:
-        """Takes an exclusive lock until the node exits. Returns False if another process holds it. Raises
-        OSError.
+        """Takes an exclusive lock until the node exits.
+
+        Returns False if another process holds it. Raises OSError.
         """
 
 
@@ -225,8 +228,9 @@ class World(Protocol):
     source_host: str
     on_error: Callable[[str, Exception], None]
     on_rejected: Callable[[PortKind], bytes]
-    """Called when a connection is rejected for lack of descriptors. Returns the bytes to send before
-    closing.
+    """Called when a connection is rejected for lack of descriptors.
+
+    Returns the bytes to send before closing.
     """
 
     def report_error(self, where: str, error: Exception) -> None:
@@ -355,16 +359,18 @@ class World(Protocol):
         """Resets the fork counters that usage() reports."""
 
     def allocated(self, *, force: bool = False) -> Allocated:
-        """Returns the allocator's statistics, for used_memory. The result may be cached unless a fresh count
-        is requested.
+        """Returns the allocator's statistics, for used_memory.
+
+        The result may be cached unless a fresh count is requested.
         """
 
     def release_memory(self) -> None:
         """Returns freed memory to the operating system."""
 
     def arm_watchdog(self, period_ms: int) -> None:
-        """Logs a stack trace unless this method is called again within `period_ms`. 0 disables the
-        watchdog.
+        """Logs a stack trace unless this method is called again within `period_ms`.
+
+        0 disables the watchdog.
         """
 
     def stall(self, duration_us: int) -> None:

@@ -270,8 +270,9 @@ class IncomingLink:
             self._link.abort()
 
     def _parse_hello(self, link: Link) -> bytes:
-        """Parses the peer's hello once it is complete, and returns the bytes that follow it. Raises
-        MalformedFrame.
+        """Parses the peer's hello once it is complete, and returns the bytes that follow it.
+
+        Raises MalformedFrame.
         """
         hello = self._hello
         magic = hello[: len(PLAIN_LINK)]

@@ -27,8 +27,9 @@ HELD_BYTES_PAUSE = 8 << 20
 UNSERVED_BYTES_PAUSE = 1 << 20
 """Reading from a blocked client stops once it has sent this many further bytes."""
 SLICE_NS = 2_000_000
-"""A client's time slice. When it is over, the client finishes its current request and yields to the
-others.
+"""A client's time slice.
+
+When it is over, the client finishes its current request and yields to the others.
 """
 PREPARED_NS = 1_000_000
 """The minimum interval between two calls of before_requests()."""

@@ -34,8 +34,9 @@ class ClientHost(Protocol):
     server: Server
 
     def before_requests(self) -> None:
-        """Checks that the node may still serve. Called before executing the requests of a read, at most once
-        per millisecond.
+        """Checks that the node may still serve.
+
+        Called before executing the requests of a read, at most once per millisecond.
         """
 
     def after_requests(self) -> None:
@@ -66,8 +67,9 @@ class Clients:
         self.prepared_ns = 0
         """The stopwatch time of the last before_requests() call."""
         self.is_reading_several = False
-        """True while the poller reads a batch of connections. after_requests() then runs once for the whole
-        batch.
+        """True while the poller reads a batch of connections.
+
+        after_requests() then runs once for the whole batch.
         """
         host.world.around_reads(self._begin_reads, self._end_reads)
         host.world.on_rejected = self._rejected
@@ -126,8 +128,9 @@ class Clients:
             connection.send_after_stream()
 
     def tick(self) -> None:
-        """Closes idle clients, enforces soft output limits and samples traffic rates. Called once a
-        second.
+        """Closes idle clients, enforces soft output limits and samples traffic rates.
+
+        Called once a second.
         """
         self.traffic.sample(self.host.world.now_ms())
         self.traffic.note_buffers([connection.buffers() for connection in self])

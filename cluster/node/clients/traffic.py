@@ -44,8 +44,9 @@ class Traffic:
         self._samples.append((now_ms, self._counts()))
 
     def note_buffers(self, buffers: list[tuple[int, int]]) -> None:
-        """Records the largest input and output buffer, given both sizes for each client. Called once a
-        second.
+        """Records the largest input and output buffer, given both sizes for each client.
+
+        Called once a second.
         """
         self._inputs.append(max([unserved for unserved, _ in buffers], default=0))
         self._outputs.append(max([unsent for _, unsent in buffers], default=0))

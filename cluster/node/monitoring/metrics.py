@@ -188,8 +188,9 @@ Labels = Mapping[str, object]
 
 
 class MetricFamily(NamedTuple):
-    """A metric and its samples. Unless `kind` is set, a name ending in `_total` is a counter and any other is
-    a gauge.
+    """A metric and its samples.
+
+    Unless `kind` is set, a name ending in `_total` is a counter and any other is a gauge.
     """
 
     name: str

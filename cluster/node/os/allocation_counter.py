@@ -1,5 +1,6 @@
-"""The pure-Python stub of the allocation counter. Only the Cython version can count Python's malloc()
-calls.
+"""The pure-Python stub of the allocation counter.
+
+Only the Cython version can count Python's malloc() calls.
 """
 
 from __future__ import annotations

@@ -93,8 +93,9 @@ RESERVE: Final = DescriptorReserve()
 
 
 def open_file(path: str | os.PathLike[str], flags: int, mode: int = 0o666) -> int:
-    """Like os.open(), but falls back on the reserve. Also usable as the `opener` of open(). Raises
-    OSError.
+    """Like os.open(), but falls back on the reserve.
+
+    Also usable as the `opener` of open(). Raises OSError.
     """
     return RESERVE.open(lambda: os.open(path, flags | os.O_CLOEXEC, mode))
 

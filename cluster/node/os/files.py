@@ -1,5 +1,6 @@
-"""File operations on the operating system. Files are replaced atomically, so that a crash leaves either the
-old or the new version.
+"""File operations on the operating system.
+
+Files are replaced atomically, so that a crash leaves either the old or the new version.
 """
 
 from __future__ import annotations
@@ -192,8 +193,9 @@ _SYNCING = threading.Lock()
 
 
 def _sync(name: str) -> None:
-    """Fsyncs a file and keeps it as `name` + SYNCED. A temporary hard link stops replace() from overwriting
-    the file in the meantime.
+    """Fsyncs a file and keeps it as `name` + SYNCED.
+
+    A temporary hard link stops replace() from overwriting the file in the meantime.
     """
     linked = f"{name}.syncing"
     with _SYNCING:

@@ -43,8 +43,9 @@ Write = Callable[[Iterable[bytes], int], None]
 
 
 class ForkedChild:
-    """The parent's handle on a forked child. Three pipes carry the child's output, its error message and its
-    progress reports.
+    """The parent's handle on a forked child.
+
+    Three pipes carry the child's output, its error message and its progress reports.
     """
 
     def __init__(
@@ -151,8 +152,9 @@ class ForkedChild:
             self._progress.record_report(*_REPORT.unpack(data[-_REPORT.size :]))
 
     def _ended(self) -> None:
-        """Collects the child's result. The data pipe closes only when the child exits, so this blocks only
-        briefly.
+        """Collects the child's result.
+
+        The data pipe closes only when the child exits, so this blocks only briefly.
         """
         self._take_reports()
         for descriptor in (self._data, self._reports):
@@ -216,8 +218,9 @@ class _ParentGone(BaseException):
 
 
 def _exit_with_parent(parent: int) -> None:
-    """Arranges for _ParentGone to be raised when the parent dies. Unwinding the stack then removes the
-    partial file.
+    """Arranges for _ParentGone to be raised when the parent dies.
+
+    Unwinding the stack then removes the partial file.
     """
 
     def stop(_number: int, _frame: object) -> None:

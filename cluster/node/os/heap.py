@@ -32,8 +32,9 @@ _LIBC.madvise.argtypes = (ctypes.c_size_t, ctypes.c_size_t, ctypes.c_int)
 
 
 class Heap:
-    """The glibc heap of this process. With another allocator, that heap never grows and this class does
-    nothing.
+    """The glibc heap of this process.
+
+    With another allocator, that heap never grows and this class does nothing.
     """
 
     def __init__(self) -> None:

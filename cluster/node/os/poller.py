@@ -323,8 +323,9 @@ class SocketLink:
             self._queue[:count] = [b"".join(self._queue[:count])]
 
     def _watch(self, events: int) -> None:
-        """Sets the socket's epoll events. With no events it is unregistered, because epoll would otherwise
-        keep reporting a hang-up.
+        """Sets the socket's epoll events.
+
+        With no events it is unregistered, because epoll would otherwise keep reporting a hang-up.
         """
         before = self._watched
         if events == before:

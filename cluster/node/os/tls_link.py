@@ -122,8 +122,9 @@ class TlsLink(SocketLink):
             self._peer_closed()
 
     def _fail(self, reason: str) -> None:
-        """Closes after a TLS error. Queued data is dropped; only OpenSSL's alert is sent, to give the peer
-        the reason.
+        """Closes after a TLS error.
+
+        Queued data is dropped; only OpenSSL's alert is sent, to give the peer the reason.
         """
         self._failure = reason
         self._queue.clear()

@@ -1,5 +1,6 @@
-"""The system calls on the request path, for non-blocking stream sockets. The compiled build uses
-transmit.pyx.
+"""The system calls on the request path, for non-blocking stream sockets.
+
+The compiled build uses transmit.pyx.
 """
 
 from __future__ import annotations
@@ -23,7 +24,8 @@ def receive(descriptor: int) -> bytes:
 
 
 def send(descriptor: int, data: bytes | bytearray, start: int) -> int:
-    """Sends data[start:] and returns how many bytes were accepted. Raises OSError, including
-    BlockingIOError.
+    """Sends data[start:] and returns how many bytes were accepted.
+
+    Raises OSError, including BlockingIOError.
     """
     return os.write(descriptor, memoryview(data)[start:] if start else data)

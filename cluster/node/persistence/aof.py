@@ -115,8 +115,9 @@ class AofWriter:
         return self._suspended_at_bytes is not None
 
     def replace_increment(self, manifest: Manifest) -> None:
-        """Resumes writing after a successful rewrite, in the last incremental file of `manifest`. On OSError
-        nothing changes.
+        """Resumes writing after a successful rewrite, in the last incremental file of `manifest`.
+
+        On OSError nothing changes.
         """
         assert self._suspended_at_bytes is not None
         self._switch(manifest)
@@ -129,8 +130,9 @@ class AofWriter:
         self._suspended_at_bytes = None
 
     def _switch(self, manifest: Manifest) -> None:
-        """Persists `manifest` and switches to its last incremental file. On OSError the old file stays in
-        use.
+        """Persists `manifest` and switches to its last incremental file.
+
+        On OSError the old file stays in use.
         """
         name = manifest.increments[-1].name
         # A file with this name can only be left over from a crash; no manifest ever listed it.
@@ -156,8 +158,9 @@ class AofWriter:
             self._clear_write_error()
 
     def adopt_increment(self, name: str) -> None:
-        """Renames the temporary file to a regular incremental file once the first base exists. Raises
-        OSError.
+        """Renames the temporary file to a regular incremental file once the first base exists.
+
+        Raises OSError.
         """
         self.flush(force=True)
         self._close()
@@ -220,8 +223,9 @@ class AofWriter:
     # Writing
 
     def flush(self, *, force: bool = False) -> None:
-        """Writes the AOF buffer to the file. With `force`, it does so even while a background fsync is
-        running.
+        """Writes the AOF buffer to the file.
+
+        With `force`, it does so even while a background fsync is running.
         """
         file, aof_buffer = self._file, self._aof_buffer
         if file is None or not aof_buffer.pending or self.is_suspended:
@@ -254,8 +258,9 @@ class AofWriter:
             self._publish_error()
 
     def _is_busy(self) -> bool:
-        """Whether to postpone the write under `everysec`. It would block behind the running fsync, and stall
-        all clients.
+        """Whether to postpone the write under `everysec`.
+
+        It would block behind the running fsync, and stall all clients.
         """
         if self._options.appendfsync != "everysec" or not self._syncing:
             self._postponed_since_ms = None

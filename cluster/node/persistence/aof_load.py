@@ -54,8 +54,9 @@ class AofLoader:
         self.loaded_bytes = 0
 
     def load(self) -> Work:
-        """Loads all files in steps. Afterwards `has_loaded` says whether there were any. On LoadError the
-        databases are left empty.
+        """Loads all files in steps.
+
+        Afterwards `has_loaded` says whether there were any. On LoadError the databases are left empty.
         """
         started_ms = self._world.now_ms()
         self.has_loaded = False
@@ -108,8 +109,9 @@ class AofLoader:
             self._log("notice", f"DB loaded from {kind} file {file.name}: {seconds:.3f} seconds")
 
     def _load_rdb(self, file: AofFile, parts: Iterator[bytes]) -> Generator[bool, None, tuple[int, bytes]]:
-        """Loads the file's RDB preamble, if it has one. Returns the offset where it ends and the bytes
-        already read past that offset.
+        """Loads the file's RDB preamble, if it has one.
+
+        Returns the offset where it ends and the bytes already read past that offset.
         """
         part = next(parts, b"")
         if not part.startswith(RDB_MAGIC):
@@ -206,8 +208,9 @@ class AofLoader:
             )
 
     def _end_truncated(self, file: AofFile, error: Truncated, *, is_last: bool) -> None:
-        """Truncates the last file's incomplete end if aof-load-truncated allows it. Otherwise raises
-        LoadError.
+        """Truncates the last file's incomplete end if aof-load-truncated allows it.
+
+        Otherwise raises LoadError.
         """
         where = f"{file.name}: {error} at offset {error.offset}"
         if not is_last:

@@ -49,11 +49,6 @@ class Loading:
         self._since_ms = 0
         self._logged_ms = 0
 
-    @property
-    def is_active(self) -> bool:
-        """Whether a load is in progress."""
-        return self._work is not None
-
     def begin(
         self,
         work: Work,

@@ -33,8 +33,9 @@ def _ignore(_failure: str) -> None:
 
 
 class RdbPersistence:
-    """Loads and saves the RDB file. `aux` returns the node's replication id and offset as RDB auxiliary
-    fields.
+    """Loads and saves the RDB file.
+
+    `aux` returns the node's replication id and offset as RDB auxiliary fields.
     """
 
     def __init__(
@@ -143,8 +144,9 @@ class RdbPersistence:
         self._log("notice", f"DB loaded from disk: {seconds:.3f} seconds")
 
     def full_sync_done(self) -> None:
-        """Finishes a full sync. With rdb-del-sync-files, the received file is deleted if persistence is
-        off.
+        """Finishes a full sync.
+
+        With rdb-del-sync-files, the received file is deleted if persistence is off.
         """
         options = self._options
         if options.rdb_del_sync_files and not options.save and not options.appendonly:

@@ -1,5 +1,6 @@
-"""Decides whether a cluster node may sync a replica. It must be that replica's primary, and must not have
-older data than the replica.
+"""Decides whether a cluster node may sync a replica.
+
+It must be that replica's primary, and must not have older data than the replica.
 """
 
 from __future__ import annotations

@@ -47,8 +47,9 @@ class FailoverCommand:
         self._forces = False
 
     def begin(self, target: tuple[str, int] | None, *, timeout_ms: int, forces: bool) -> None:
-        """Starts a failover to `target`, or to the first replica that catches up. `timeout_ms` 0 means no
-        timeout.
+        """Starts a failover to `target`, or to the first replica that catches up.
+
+        `timeout_ms` 0 means no timeout.
         """
         host = self._host
         self._target, self._forces = target, forces

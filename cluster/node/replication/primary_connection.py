@@ -3,8 +3,8 @@ effects.
 
 The link may break at any byte, and the peer may send anything. A snapshot and its replication id take effect
 only once it is complete and valid (see sync_receiver.py). If the old data was discarded for a snapshot that
-then failed to load, the node has no replication position (`Replication.data_discarded`), and the next connection
-does a full sync. Otherwise the next connection resumes after the last applied command.
+then failed to load, the node has no replication position (`Replication.data_discarded`), and the next
+connection does a full sync. Otherwise the next connection resumes after the last applied command.
 
 If the primary or CLIENT KILL closes a link that was in sync, the replica reconnects at once, before the
 backlog moves on. After any other failure it waits a second, to avoid a tight retry loop.
@@ -45,8 +45,9 @@ alive.
 
 
 class PrimaryConnection:
-    """One connection to the primary, as an Endpoint. When it ends, it schedules a reconnect unless stop() was
-    called.
+    """One connection to the primary, as an Endpoint.
+
+    When it ends, it schedules a reconnect unless stop() was called.
     """
 
     def __init__(
@@ -136,8 +137,9 @@ class PrimaryConnection:
         self._host.after_requests()
 
     def closed(self, reason: str) -> None:
-        """Handles a closed or failed connection. If a snapshot is still loading from disk, reconnecting waits
-        for it.
+        """Handles a closed or failed connection.
+
+        If a snapshot is still loading from disk, reconnecting waits for it.
         """
         self._link = None
         if self._receiver is not None and self._receiver.is_loading and not self._stopped:

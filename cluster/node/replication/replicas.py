@@ -57,8 +57,9 @@ class ReplicaLinks:
         self.connect((host, port))
 
     def connect(self, primary: tuple[str, int], *, is_resumed: bool = False) -> None:
-        """Opens a connection to the primary. `is_resumed` marks an immediate reconnect after a link that was
-        in sync.
+        """Opens a connection to the primary.
+
+        `is_resumed` marks an immediate reconnect after a link that was in sync.
         """
         self._primary_connection = PrimaryConnection(
             self._host,

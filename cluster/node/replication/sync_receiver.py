@@ -212,8 +212,9 @@ class SocketReceiver:
         self._discard()
 
     def _discard(self) -> None:
-        """Frees a partly loaded snapshot. It may hold gigabytes, which would otherwise stay until the next
-        sync.
+        """Frees a partly loaded snapshot.
+
+        It may hold gigabytes, which would otherwise stay until the next sync.
         """
         self._host.server.lazy_free.add_databases(self._fresh)
 

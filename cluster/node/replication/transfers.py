@@ -64,8 +64,9 @@ class TransferHost(Protocol):
 
 
 class TargetConnection:
-    """A connection to a MIGRATE target, as an Endpoint. It serves one transfer at a time and is cached for
-    reuse.
+    """A connection to a MIGRATE target, as an Endpoint.
+
+    It serves one transfer at a time and is cached for reuse.
     """
 
     def __init__(self, address: tuple[str, int]) -> None:
@@ -257,8 +258,9 @@ class Transfer:
             self._end(keeps_link=self._error is None)
 
     def lost(self, reason: str, *, was_connected: bool) -> None:
-        """Handles a closed connection. A cached connection may have been closed long ago, so in that case the
-        transfer retries on a new one.
+        """Handles a closed connection.
+
+        A cached connection may have been closed long ago, so in that case the transfer retries on a new one.
         """
         if self._is_over:
             return

@@ -11,8 +11,9 @@ from starling.cluster.node.os.world import OsWorld
 
 @pytest.fixture
 def world() -> Iterator[OsWorld]:
-    """An OsWorld that is closed after the test. An exception in a callback fails the test, unless the test
-    sets its own `on_error`.
+    """An OsWorld that is closed after the test.
+
+    An exception in a callback fails the test, unless the test sets its own `on_error`.
     """
     made = OsWorld()
     errors = []

@@ -18,8 +18,9 @@ def is_primary(host):
 
 
 class Migrating:
-    """A three-shard cluster that is ready to migrate slot 0. With `new_shard`, the target is a fourth shard
-    that has no slots yet.
+    """A three-shard cluster that is ready to migrate slot 0.
+
+    With `new_shard`, the target is a fourth shard that has no slots yet.
     """
 
     def __init__(self, acks, *, replicas=1, new_shard=False, seed=7, **settings):
@@ -103,8 +104,9 @@ class Migrating:
         self.cluster.network.cut([host.host for host in hosts], rest)
 
     def call(self, *args):
-        """Sends a command and follows MOVED and ASK like a cluster client. Raises NoReplyError on a redirect
-        loop.
+        """Sends a command and follows MOVED and ASK like a cluster client.
+
+        Raises NoReplyError on a redirect loop.
         """
         address, asking = self.third.host, False
         for _ in range(5):

@@ -31,8 +31,9 @@ MESSAGE = PauseRequest("a" * 40, 1)
 
 
 class Script:
-    """A fake core, bus and node for the driver. It records all calls in `events`, and each tick emits the
-    next list of effects.
+    """A fake core, bus and node for the driver.
+
+    It records all calls in `events`, and each tick emits the next list of effects.
     """
 
     def __init__(self, *ticks: list[Effect]) -> None:
@@ -51,8 +52,8 @@ class Script:
     def receive(self, now_ms: int, source: Address, message: Message) -> None:
         self.events.append(("receive", source, message))
 
-    def order(self, now_ms: int, order: object) -> str:
-        self.events.append(order)
+    def execute(self, now_ms: int, command: object) -> str:
+        self.events.append(command)
         return "OK"
 
     def tick(self, now_ms: int) -> None:

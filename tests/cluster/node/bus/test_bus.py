@@ -75,7 +75,7 @@ def test_both_ends_count_the_same_bytes() -> None:
 class ManyAddresses(SimWorld):
     """A host with several addresses, each of which routes to one other host."""
 
-    def _own(self, host: str) -> str:
+    def _bind_address(self, host: str) -> str:
         return host
 
     def address_towards(self, host: str, /) -> str:
@@ -178,7 +178,7 @@ def test_cryptography_is_not_imported_at_startup() -> None:
 def test_both_ends_log_the_peer_address_when_a_certificate_is_rejected(
     world: OsWorld, certificates: Certificates
 ) -> None:
-    untrusted = certificates.tls_failed
+    untrusted = certificates.untrusted
     presented = {
         "tls_client_cert_file": str(untrusted.certificate),
         "tls_client_key_file": str(untrusted.key),

@@ -1,5 +1,6 @@
-"""Send queues and hellos of bus links. Message delivery is tested in test_bus.py and
-test_encrypted_bus.py.
+"""Send queues and hellos of bus links.
+
+Message delivery is tested in test_bus.py and test_encrypted_bus.py.
 """
 
 from __future__ import annotations

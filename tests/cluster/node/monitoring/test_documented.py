@@ -26,7 +26,7 @@ def texts() -> list[str]:
     """Returns the metrics of a primary and its replica, after enough activity for every metric to appear."""
     cluster = SimCluster(1, 2, appendonly="yes")
     cluster.form(1)
-    cluster.fetch("SET", "key", "value")
+    cluster.ask("SET", "key", "value")
     cluster.hosts[0].call("LPUSH", "key", "value")
     servers = [host.node.server for host in cluster.hosts]
     cluster.until(lambda: any(each.is_online for each in servers[0].replication.replicas), 10_000)

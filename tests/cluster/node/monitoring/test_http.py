@@ -87,10 +87,10 @@ def test_protected_mode_hides_metrics_but_not_probes_from_remote_clients() -> No
 def test_prometheus_client_is_imported_only_with_a_metrics_port() -> None:
     program = (
         "import sys\n"
-        "from tests.cluster.node.single import Single\n"
-        "Single()\n"
+        "from tests.cluster.node.single import SingleNode\n"
+        "SingleNode()\n"
         "assert 'prometheus_client' not in sys.modules\n"
-        "Single(metrics_port='9121')\n"
+        "SingleNode(metrics_port='9121')\n"
         "assert 'prometheus_client' in sys.modules\n"
     )
     done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True)

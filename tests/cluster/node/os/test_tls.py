@@ -39,7 +39,7 @@ def test_an_encrypted_key_needs_its_password(certificates: Certificates) -> None
     }
     load_contexts(options(certificates, **locked, tls_key_file_pass=PASSWORD))
     for wrong in ("", "open barley"):
-        with pytest.raises(TlsError, match=r"Failed to load private key: .*locked.key .* wrong password"):
+        with pytest.raises(TlsError, match=r"Failed to load private key: .*encrypted.key .* wrong password"):
             load_contexts(options(certificates, **locked, tls_key_file_pass=wrong))
 
 
@@ -56,7 +56,7 @@ INVALID_SETTINGS = [
     {"tls-ca-cert-file": "", "tls-auth-clients": "no", "tls-replication": "yes"},
     {"tls-cert-file": "nowhere.crt"},
     {"tls-key-file": "nowhere.key"},
-    {"tls-key-file": "STRANGE"},
+    {"tls-key-file": "UNTRUSTED"},
     {"tls-ca-cert-file": "nowhere.crt"},
     {"tls-protocols": "TLSv9"},
     {"tls-protocols": "TLSv1.2  TLSv1.3"},
@@ -74,7 +74,7 @@ def test_configuration_errors_match_redis(
 ) -> None:
     """Only the start of each message is compared, because the details from the system and OpenSSL differ."""
     settings = {
-        name: str(certificates.tls_failed.key) if value == "STRANGE" else value
+        name: str(certificates.untrusted.key) if value == "UNTRUSTED" else value
         for name, value in (certificates.options() | invalid).items()
     }
     assert SERVER is not None

@@ -75,7 +75,7 @@ def test_unsent_data_is_discarded_when_the_peer_disconnects(
 
 @pytest.mark.parametrize(
     ("name", "alert"),
-    [("", "CERTIFICATE_REQUIRED"), ("expired", "CERTIFICATE_EXPIRED"), ("strange", "UNKNOWN_CA")],
+    [("", "CERTIFICATE_REQUIRED"), ("expired", "CERTIFICATE_EXPIRED"), ("untrusted", "UNKNOWN_CA")],
 )
 def test_a_client_with_a_bad_certificate_receives_the_tls_alert(
     world: OsWorld, certificates: Certificates, name: str, alert: str

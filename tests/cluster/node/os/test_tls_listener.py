@@ -49,7 +49,7 @@ def test_data_flows_both_ways_and_close_is_reported_once(secured: OsWorld) -> No
 @pytest.mark.parametrize(
     ("name", "reason"),
     [
-        ("strange", "SSL: certificate verify failed: "),
+        ("untrusted", "SSL: certificate verify failed: "),
         ("expired", "SSL: certificate verify failed: certificate has expired"),
     ],
 )
@@ -71,7 +71,7 @@ def test_a_server_with_an_untrusted_certificate_is_rejected(
     secured: OsWorld, certificates: Certificates
 ) -> None:
     accepted, client = Accepted(), Recorder()
-    untrusted = certificates.tls_failed
+    untrusted = certificates.untrusted
     secured.use_tls(
         options(certificates, tls_cert_file=str(untrusted.certificate), tls_key_file=str(untrusted.key))
     )
@@ -88,7 +88,7 @@ def test_new_certificates_apply_only_to_new_connections(secured: OsWorld, certif
     first, second = Recorder(), Recorder()
     secured.connect("127.0.0.1", listener.port, first, by_tls=True)
     run_until(secured, lambda: first.link is not None)
-    untrusted = certificates.tls_failed
+    untrusted = certificates.untrusted
     secured.use_tls(
         options(
             certificates,

@@ -1,5 +1,6 @@
-"""Tests loading in time slices. The simulated stopwatch does not advance while code runs, so these tests
-advance it themselves.
+"""Tests loading in time slices.
+
+The simulated stopwatch does not advance while code runs, so these tests advance it themselves.
 """
 
 from __future__ import annotations
@@ -42,7 +43,7 @@ def test_the_event_loop_runs_between_slices() -> None:
     raw = single.connect()
     slow = Slow(single, 3)
     single.node.loading.begin(slow.work(), slow, slow.ends.append)
-    assert single.node.loading.is_active
+    assert single.node.server.loading
     fields = single.node.engine_host.info_fields("persistence")
     assert (fields["loading"], fields["async_loading"], fields["loading_loaded_perc"]) == (1, 0, "25.00")
     single.simulation.run_for(10)

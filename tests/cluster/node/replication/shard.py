@@ -11,8 +11,9 @@ AOF = {"appendonly": "yes", "appendfsync": "always"}
 
 
 class Shard(SimCluster):
-    """A simulated cluster. `primary` and `replicas` are the first shard's hosts, named by their initial
-    roles.
+    """A simulated cluster.
+
+    `primary` and `replicas` are the first shard's hosts, named by their initial roles.
     """
 
     def __init__(self, shards=3, replicas=1, seed=1, **settings):
