@@ -77,7 +77,7 @@ def quicklist(ctx: Context, args: Sequence[bytes]) -> Reply:
     value = _entry(ctx, args[0]).value
     if encoding(value) != "quicklist":
         raise CommandError("ERR Not a quicklist encoded object.")
-    nodes = quicklist_nodes(ListRecord(value.elements, ctx.server.plain_bytes))  # type: ignore[union-attr]
+    nodes = quicklist_nodes(ListRecord(value.elements, ctx.server.plain_bytes))
     node_sizes = " ".join(str(len(content)) for _, content in nodes)
     ctx.server.host.log("notice", f"Quicklist: {len(value)} elements, node sizes in bytes: {node_sizes}")
     return Status(b"Quicklist structure printed on stdout")
