@@ -5,7 +5,6 @@ from __future__ import annotations
 import random
 
 from starling.cluster.core.effects import Address, ClusterEvent, Effect, Send, Trace
-from starling.cluster.core.followers import ReplicaIndex
 from starling.cluster.core.gossip.rumor_trace import RumorTrace
 from starling.cluster.core.gossip.statistics import GossipStats
 from starling.cluster.core.gossip.view_hash import ViewHash
@@ -13,6 +12,7 @@ from starling.cluster.core.member_list import (
     Ordered,
     Owners,
     PeerTable,
+    ReplicaIndex,
     SharedView,
     index_of,
     with_id,
