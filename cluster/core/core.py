@@ -45,7 +45,7 @@ from starling.cluster.core.admin_commands import (
     SetSlotStable,
 )
 from starling.cluster.core.effects import Address, ClusterEvent, Effect, Persist
-from starling.cluster.core.failover.election import Election
+from starling.cluster.core.failover.election import Election, ManualFailoverStatus
 from starling.cluster.core.failover.epoch_grants import EpochGrants
 from starling.cluster.core.failover.epochs import Epochs
 from starling.cluster.core.failover.in_sync import InSyncSets
@@ -62,8 +62,8 @@ from starling.cluster.core.member_list import SharedView
 from starling.cluster.core.membership.addresses import Addresses
 from starling.cluster.core.membership.announce import Announcer
 from starling.cluster.core.membership.capabilities import CapabilityExchange
-from starling.cluster.core.membership.members import Membership, make_node_id
-from starling.cluster.core.membership.probe import Prober
+from starling.cluster.core.membership.members import Membership, MembershipListener, make_node_id
+from starling.cluster.core.membership.probe import ProbeListener, Prober
 from starling.cluster.core.membership.suspicion import Suspicion
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.pubsub.publishing import Publishing
@@ -148,37 +148,67 @@ class Core(Queries):
             me.capabilities = ALL_CAPABILITIES
         super().__init__(settings, rng, now_ms, me, base)
         self._build_components()
+        self._collect_timers()
         self._deadline_ms: int | None = None
         self._persist_at: int | None = None
         self.lease_ends_ms = now_ms + settings.node_timeout_ms
 
     def _build_components(self) -> None:
+        """Creates the components, each after those that it calls directly.
+
+        A call in the other direction goes through a callback to one of the methods at the end of this class.
+        """
         self._round_trip = RoundTrip()
-        self._gossip = Gossip(self, self._round_trip)
+        self._gossip = Gossip(self, self._round_trip, self._merge_rumor)
+        self._anti_entropy = AntiEntropy(self, self._round_trip, self._gossip, self._merge)
         self._announcer = Announcer(self, self._gossip)
-        self._roles = Roles(self, self._announcer)
+
+        probe_listener = ProbeListener(
+            acked=self._acked,
+            alive=self._alive,
+            confirmed=self._confirmed,
+            doubted=self._doubted,
+            still_silent=self._still_silent,
+            probed_suspect=self._probed_suspect,
+        )
+        self._prober = Prober(self, self._round_trip, probe_listener)
+        self._suspicion = Suspicion(self, self._gossip, self._announcer, self._prober)
+        self._addresses = Addresses(self, self._announcer, self._prober)
+        self._capabilities = CapabilityExchange(self)
+
+        self._roles = Roles(self, self._announcer, self._abandon_failover)
         self._epochs = Epochs(self, self._announcer)
         self._slots = Slots(self, self._announcer, self._epochs, self._roles)
-        self._migration = Migration(self, self._slots, self._epochs)
-        self._addresses = Addresses(self, self._announcer)
         self._membership = Membership(
-            self, self._gossip, self._announcer, self._addresses, self._slots, self._roles
+            self,
+            self._gossip,
+            self._announcer,
+            self._addresses,
+            self._slots,
+            self._roles,
+            self._anti_entropy,
+            MembershipListener(self._member_changed, self._merge_claim, self._forgotten),
         )
-        self._anti_entropy = AntiEntropy(self, self._round_trip)
-        self._prober = Prober(self, self._round_trip)
-        self._suspicion = Suspicion(self, self._gossip, self._announcer)
+
+        self._manual_status = ManualFailoverStatus()
         self._records = SyncRecords(self)
-        self._election = Election(self, self._slots, self._roles, self._records)
-        self._manual = ManualFailover(self, self._election, self._epochs)
-        self._in_sync = InSyncSets(self, self._records, self._announcer)
+        self._in_sync = InSyncSets(self, self._records, self._announcer, self._prober)
+        self._election = Election(
+            self, self._slots, self._roles, self._records, self._prober, self._manual_status
+        )
+        self._manual = ManualFailover(self, self._manual_status, self._election, self._epochs, self._in_sync)
         self._restart = Restart(self, self._records, self._in_sync, self._manual)
         self._grants = EpochGrants(self, self._records, self._announcer, self._epochs, self._in_sync)
+        self._spare = SpareReplicas(self, self._roles)
+
+        self._migration = Migration(self, self._slots, self._epochs)
         self._slot_claims = SlotClaims(self, self._slots, self._epochs, self._grants)
         self._slot_failover = SlotFailover(self, self._slots, self._roles)
-        self._spare = SpareReplicas(self, self._roles)
         self._health = Health(self)
         self._publishing = Publishing(self)
-        self._capabilities = CapabilityExchange(self)
+
+    def _collect_timers(self) -> None:
+        """Lists the components that have timers, in the order in which tick() runs them."""
         timed_components = (
             self._gossip,
             self._membership,
@@ -197,34 +227,6 @@ class Core(Queries):
         self._deadlines = tuple(
             component.deadline_ms for component in (*timed_components, self._health, self._grants)
         )
-        self._connect_rooms()
-
-    def _connect_rooms(self) -> None:
-        self._gossip.merge = self._merge_rumor
-        self._anti_entropy.merge = self._merge
-        self._anti_entropy.spread = self._gossip.spread
-        self._membership.exchange_views = self._anti_entropy.exchange
-        self._membership.member_changed = self._member_changed
-        self._membership.merge_claim = self._merge_claim
-        self._membership.forgotten = self._forgotten
-        self._prober.answered = self._answered
-        self._prober.alive = self._suspicion.is_alive
-        self._prober.doubts = self._suspicion.doubt
-        self._prober.misses = self._addresses.try_other_addresses
-        self._prober.accuses = self._accuse
-        self._addresses.look = partial(self._prober.probe, indirect=True)
-        self._prober.assented = self._in_sync.probe_confirmed
-        self._in_sync.probe = self._prober.probe
-        self._suspicion.probe = self._prober.probe
-        self._suspicion.reset_timeout = self._prober.reset_timeout
-        self._suspicion.silent = self._prober.silent
-        self._suspicion.silent_ms = self._prober.silent_ms
-        self._election.probe = self._prober.probe
-        self._election.by_hand = self._manual.can_start
-        self._election.is_chosen = self._manual.is_chosen
-        self._election.by_hand_pending = self._manual.pending
-        self._manual.in_sync = lambda: self.agreed_in_sync if self.settings.write_acks else None
-        self._roles.abandon = self._abandon
 
     def _restore(self, loaded: nodes_format.SavedView) -> None:
         self.current_epoch = loaded.current_epoch
@@ -573,7 +575,7 @@ class Core(Queries):
             )
         self._anti_entropy.compare(peer, view)
 
-    def _answered(self, peer: Peer, message: bus.Ack) -> None:
+    def _acked(self, peer: Peer, message: bus.Ack) -> None:
         self._health.answered(peer.node_id, message.number, message.stale)
         self._election.note_doubts(peer, message.doubted)
         self._capabilities.heard_from(peer)
@@ -589,7 +591,19 @@ class Core(Queries):
             if owner is not peer:
                 self.send(peer, bus.Update(self.me.node_id, self.current_epoch, owner.claim_fact()))
 
-    def _accuse(self, peer: Peer) -> None:
+    def _alive(self, peer: Peer) -> None:
+        self._suspicion.is_alive(peer)
+
+    def _confirmed(self, peer: Peer, sent_ms: int, doubted: tuple[str, ...]) -> None:
+        self._in_sync.probe_confirmed(peer, sent_ms, doubted)
+
+    def _doubted(self, peer: Peer) -> None:
+        self._suspicion.doubt(peer)
+
+    def _still_silent(self, peer: Peer) -> None:
+        self._addresses.try_other_addresses(peer)
+
+    def _probed_suspect(self, peer: Peer) -> None:
         self._suspicion.send_member_fact(peer)
         self._addresses.try_other_addresses(peer)
 
@@ -600,7 +614,7 @@ class Core(Queries):
         self._publishing.forget(node_id)
         self._capabilities.forget(node_id)
 
-    def _abandon(self) -> None:
+    def _abandon_failover(self) -> None:
         self._election.abandon()
         self._manual.abandon()
 
@@ -673,7 +687,7 @@ class Core(Queries):
     @property
     def is_failing_over(self) -> bool:
         """Whether this node takes part in a manual failover, as the primary or as the replica."""
-        return self._manual.pending()
+        return self._manual_status.is_pending
 
     @property
     def has_in_sync_record(self) -> bool:

@@ -32,12 +32,13 @@ much of the outage, so both delays are capped at a quarter of the node timeout.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from dataclasses import dataclass
 
 from starling.cluster.core.effects import ClusterEvent
 from starling.cluster.core.failover import shards
 from starling.cluster.core.failover.roles import Roles
 from starling.cluster.core.failover.sync_records import SyncRecords, count_undoubted, settled
+from starling.cluster.core.membership.probe import Prober
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.slots.ownership import Slots
 from starling.cluster.core.state import State
@@ -59,16 +60,42 @@ BACKOFF_MS = 200
 VOTES_KEPT = 4096
 
 
+@dataclass(slots=True)
+class ManualFailoverStatus:
+    """The progress of a manual failover. ManualFailover updates it, and Election reads it."""
+
+    ends_ms: int | None = None
+    """When the manual failover times out, or None if there is none."""
+    can_start: bool = False
+    """Whether this replica may start its election now, although its primary is not FAIL."""
+    is_chosen: bool = False
+    """Whether our restarted primary has asked for this failover, because we have the newest data."""
+
+    @property
+    def is_pending(self) -> bool:
+        return self.ends_ms is not None
+
+
 class Election:
     """Implements both sides of an election: the candidate that requests votes and the voter that grants
     them.
     """
 
-    def __init__(self, state: State, slots: Slots, roles: Roles, records: SyncRecords) -> None:
+    def __init__(
+        self,
+        state: State,
+        slots: Slots,
+        roles: Roles,
+        records: SyncRecords,
+        prober: Prober,
+        manual: ManualFailoverStatus,
+    ) -> None:
         self._state = state
         self._records = records
         self._slots = slots
         self._roles = roles
+        self._prober = prober
+        self._manual = manual
         self._start_ms: int | None = None
         self._epoch: int | None = None
         self._rank = 0
@@ -83,10 +110,6 @@ class Election:
         self._voted_last = 0
         self._voted_up_to: int | None = None
         self._refusal = ""
-        self.probe: Callable[[Peer], None] = lambda _: None
-        self.by_hand: Callable[[], bool] = lambda: False
-        self.is_chosen: Callable[[], bool] = lambda: False
-        self.by_hand_pending: Callable[[], bool] = lambda: False
 
     def abandon(self) -> None:
         self._give_up()
@@ -145,9 +168,9 @@ class Election:
             return None
         if not primary.owned and not state.primary_imports():
             return None
-        if self.by_hand():
+        if self._manual.can_start:
             return primary
-        if self.by_hand_pending() or not primary.failed or state.settings.replica_no_failover:
+        if self._manual.is_pending or not primary.failed or state.settings.replica_no_failover:
             return None
         return primary
 
@@ -156,7 +179,9 @@ class Election:
         reason.
         """
         state = self._state
-        if self.by_hand() and (state.synced or self._replaces_restarted() or not state.settings.write_acks):
+        if self._manual.can_start and (
+            state.synced or self._replaces_restarted() or not state.settings.write_acks
+        ):
             return False
         timeout_ms = state.settings.node_timeout_ms
         age_ms = state.data_age_ms - timeout_ms  # Allow for the time it took to detect the failure.
@@ -175,7 +200,7 @@ class Election:
         return bool(reason)
 
     def _replaces_restarted(self) -> bool:
-        return self.is_chosen() and self._state.primary_is_comparing
+        return self._manual.is_chosen and self._state.primary_is_comparing
 
     def tick(self) -> None:
         primary = self._eligible_to_replace()
@@ -222,7 +247,7 @@ class Election:
     def _schedule(self, primary: Peer) -> None:
         state = self._state
         self.abandon()
-        if self.by_hand():
+        if self._manual.can_start:
             self._start_ms = state.now_ms
             return
         delay_ms = min(DELAY_MAX_MS, state.settings.node_timeout_ms // 4)
@@ -235,7 +260,7 @@ class Election:
             f"(rank #{self._rank}, offset {state.offset}).",
         )
         for sibling in self._siblings(primary):
-            self.probe(sibling)
+            self._prober.probe(sibling)
 
     def _siblings(self, primary: Peer) -> list[Peer]:
         state = self._state
@@ -254,7 +279,7 @@ class Election:
     def _wait_for_start(self, primary: Peer) -> None:
         state = self._state
         assert self._start_ms is not None
-        if not self.by_hand() and (rank := self._our_rank(primary)) > self._rank:
+        if not self._manual.can_start and (rank := self._our_rank(primary)) > self._rank:
             self._start_ms += (rank - self._rank) * RANK_DELAY_MS
             self._rank = rank
             state.trace("warning", f"Replica rank updated to #{rank}.")
@@ -264,7 +289,9 @@ class Election:
     def _take_epoch(self, primary: Peer, *, skip: int = 0) -> None:
         state = self._state
         dead = (peer.node_id for peer in state.failing.values() if peer.failed and peer.owned)
-        state.current_epoch += 1 if self.by_hand() else 1 + sum(node_id < primary.node_id for node_id in dead)
+        state.current_epoch += (
+            1 if self._manual.can_start else 1 + sum(node_id < primary.node_id for node_id in dead)
+        )
         state.current_epoch += skip
         self._epoch, self._primary_id = state.current_epoch, primary.node_id
         self._voters_records.clear()
@@ -287,7 +314,7 @@ class Election:
             self._epoch,
             primary.config_epoch,
             primary.owned,
-            self.by_hand(),
+            self._manual.can_start,
         )
         voted = settled(self._votes)
         for voter in state.primaries:
@@ -320,7 +347,7 @@ class Election:
         cluster-write-acks it is not: it would fence itself, and could not acknowledge writes if the election
         then failed. A restarted primary acknowledges nothing anyway, so it votes if its vote is needed.
         """
-        return self._is_unanimous() or (self.by_hand() and not self._state.settings.write_acks)
+        return self._is_unanimous() or (self._manual.can_start and not self._state.settings.write_acks)
 
     def _is_unanimous(self) -> bool:
         state = self._state
@@ -379,7 +406,7 @@ class Election:
         if primary is not None and self._is_open() and out_of_reach:
             self._lose()
             # Forced elections are not staggered, so without a random skip they would collide again.
-            self._take_epoch(primary, skip=state.rng.randint(0, 2) if self.by_hand() else 0)
+            self._take_epoch(primary, skip=state.rng.randint(0, 2) if self._manual.can_start else 0)
 
     def _absent_voters(self, primary: Peer | None) -> set[str]:
         """Returns the voters that will not vote: unreachable ones, and our primary unless it is asked."""
@@ -393,7 +420,7 @@ class Election:
         self._records.became_voter()
         self._state.current_epoch = max(self._state.current_epoch, config_epoch)
         self._state.trace("warning", f"configEpoch set to {config_epoch} after successful failover")
-        self._roles.abandon()
+        self._roles.abandon_failover()
         self._roles.promote(slots, config_epoch)
         self._slots.take_over(slots)
         if self._state.sync_records:

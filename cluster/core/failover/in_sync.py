@@ -23,11 +23,10 @@ successor therefore does not count itself for the same period, unless it has see
 
 from __future__ import annotations
 
-from collections.abc import Callable
-
 from starling.cluster.core.effects import ClusterEvent, InSyncChanged
 from starling.cluster.core.failover.sync_records import SyncRecords
 from starling.cluster.core.membership.announce import Announcer
+from starling.cluster.core.membership.probe import Prober
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import State
 from starling.protocol.gossip.messages import (
@@ -50,10 +49,11 @@ class InSyncSets:
     is the set in the latest record. It equals `agreed` when no proposal is pending.
     """
 
-    def __init__(self, state: State, records: SyncRecords, announcer: Announcer) -> None:
+    def __init__(self, state: State, records: SyncRecords, announcer: Announcer, prober: Prober) -> None:
         self._state = state
         self._records = records
         self._announcer = announcer
+        self._prober = prober
         self.agreed: tuple[str, ...] | None = None
         self.proposed: tuple[str, ...] | None = None
         self._record: SyncRecord | None = None
@@ -68,7 +68,6 @@ class InSyncSets:
         self._confirmations: dict[str, tuple[int, tuple[str, ...]]] = {}
         self._leased_ms = 0
         self._next_lease_ms = 0
-        self.probe: Callable[[Peer], None] = lambda _: None
 
     # Agreement
 
@@ -172,7 +171,7 @@ class InSyncSets:
             self._next_lease_ms = state.now_ms + max(1, state.settings.node_timeout_ms // 4)
             for voter in state.primaries:
                 if voter is not state.me and not voter.failed:
-                    self.probe(voter)
+                    self._prober.probe(voter)
         if self._record is not None:
             self._tick_record(self._record)
         if self._renews and state.now_ms >= self._next_renewal_ms:

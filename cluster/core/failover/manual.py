@@ -12,12 +12,11 @@ data.
 
 from __future__ import annotations
 
-from collections.abc import Callable
-
 from starling.cluster.core.admin_commands import CommandRefused, HandOver
 from starling.cluster.core.effects import PauseWrites
-from starling.cluster.core.failover.election import Election
+from starling.cluster.core.failover.election import Election, ManualFailoverStatus
 from starling.cluster.core.failover.epochs import Epochs
+from starling.cluster.core.failover.in_sync import InSyncSets
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import State
 from starling.protocol.gossip.messages import PausedOffset, PauseRequest, TakeOverRequest
@@ -31,35 +30,31 @@ CATCH_UP_MS = 10
 class ManualFailover:
     """Implements both the replica's and the primary's side of a manual failover."""
 
-    def __init__(self, state: State, election: Election, epochs: Epochs) -> None:
+    def __init__(
+        self,
+        state: State,
+        status: ManualFailoverStatus,
+        election: Election,
+        epochs: Epochs,
+        in_sync: InSyncSets,
+    ) -> None:
         self._state = state
+        self._status = status
         self._election = election
         self._epochs = epochs
-        self._ends_ms: int | None = None
+        self._in_sync = in_sync
         self._next_ms = 0
         # The replica's side
         self._primary_offset: int | None = None
-        self._can_start = False
-        self._is_chosen = False
         # The primary's side
         self._replica_id: str | None = None
         self._paused_status = 0
-        self.in_sync: Callable[[], tuple[str, ...] | None] = lambda: None
-
-    def can_start(self) -> bool:
-        return self._can_start
-
-    def pending(self) -> bool:
-        return self._ends_ms is not None
-
-    def is_chosen(self) -> bool:
-        return self._is_chosen
 
     def replace_restarted_primary(self) -> None:
         """Starts a forced failover, unless one is under way. Raises CommandRefused."""
-        if not self._can_start:
+        if not self._status.can_start:
             self.start("FORCE")
-        self._is_chosen = True
+        self._status.is_chosen = True
 
     def start(self, mode: str) -> None:
         """Runs CLUSTER FAILOVER with `mode` "", "FORCE" or "TAKEOVER". Raises CommandRefused."""
@@ -85,9 +80,9 @@ class ManualFailover:
         state.trace("warning", f"{'Forced' if mode else 'Manual'} failover user request accepted.")
 
     def _begin(self, *, forced: bool = False) -> None:
-        self._ends_ms = self._state.now_ms + TIMEOUT_MS
+        self._status.ends_ms = self._state.now_ms + TIMEOUT_MS
         self._next_ms = self._state.now_ms
-        self._can_start = forced
+        self._status.can_start = forced
 
     def hand_over(self, command: HandOver) -> None:
         """Asks the first eligible replica in the command to take over. Raises CommandRefused if there is
@@ -105,14 +100,14 @@ class ManualFailover:
         set.
         """
         is_our_replica = replica.primary_id == self._state.me.node_id
-        in_sync = self.in_sync()
+        in_sync = self._in_sync.agreed if self._state.settings.write_acks else None
         is_trusted = in_sync is None or replica.node_id in in_sync
         return (
             is_our_replica and is_trusted and not (replica.failed or replica.suspected or replica.no_failover)
         )
 
     def receive_take_over_request(self, source: Peer) -> None:
-        if source is not self._state.primary() or self.pending() or self._state.diverged:
+        if source is not self._state.primary() or self._status.is_pending or self._state.diverged:
             return
         self._begin()
         self._state.trace("warning", "Manual failover primary request accepted.")
@@ -123,28 +118,28 @@ class ManualFailover:
         """
         if self._replica_id is not None:
             self._state.emit(PauseWrites(0))
-        self._ends_ms = None
+        self._status.ends_ms = None
         self._primary_offset = None
-        self._can_start = self._is_chosen = False
+        self._status.can_start = self._status.is_chosen = False
         self._replica_id = None
 
     def deadline_ms(self) -> int | None:
-        if self._ends_ms is None:
+        if self._status.ends_ms is None:
             return None
-        return self._ends_ms if self._can_start else min(self._ends_ms, self._next_ms)
+        return self._status.ends_ms if self._status.can_start else min(self._status.ends_ms, self._next_ms)
 
     def tick(self) -> None:
         state = self._state
-        if self._ends_ms is None:
+        if self._status.ends_ms is None:
             return
-        if state.now_ms >= self._ends_ms:
+        if state.now_ms >= self._status.ends_ms:
             state.trace("warning", "Manual failover timed out.")
             self.abandon()
             self._election.abandon()
             return
         if self._replica_id is not None:
             self._send_offset()
-        elif not self._can_start:
+        elif not self._status.can_start:
             self._catch_up()
 
     def _catch_up(self) -> None:
@@ -155,7 +150,7 @@ class ManualFailover:
                 "warning",
                 "All master replication stream processed, manual failover can start.",
             )
-            self._can_start = True
+            self._status.can_start = True
         elif state.now_ms >= self._next_ms:
             # Once the offset is known the primary has paused writes, so check more often to keep the pause
             # short.
@@ -183,7 +178,7 @@ class ManualFailover:
         if self._replica_id == source.node_id:
             return
         self.abandon()
-        self._ends_ms = state.now_ms + TIMEOUT_MS
+        self._status.ends_ms = state.now_ms + TIMEOUT_MS
         self._replica_id = source.node_id
         self._paused_status = state.status_number
         self._next_ms = state.now_ms
@@ -191,7 +186,11 @@ class ManualFailover:
         state.emit(PauseWrites(state.now_ms + TIMEOUT_MS * PAUSE_FACTOR))
 
     def receive_offset(self, source: Peer, message: PausedOffset) -> None:
-        if source is self._state.primary() and self._ends_ms is not None and self._primary_offset is None:
+        if (
+            source is self._state.primary()
+            and self._status.ends_ms is not None
+            and self._primary_offset is None
+        ):
             self._primary_offset = message.offset
             self._next_ms = self._state.now_ms
             self._state.trace(

@@ -13,11 +13,11 @@ from starling.cluster.core.state import State
 class Roles:
     """Changes this node's role. `abandon_failover` ends any election or manual failover of the old role."""
 
-    def __init__(self, state: State, announcer: Announcer) -> None:
+    def __init__(self, state: State, announcer: Announcer, abandon_failover: Callable[[], None]) -> None:
         self._state = state
         self._announcer = announcer
+        self.abandon_failover = abandon_failover
         self._reported: RoleChanged | None = None
-        self.abandon: Callable[[], None] = lambda: None
 
     def replicate(self, primary: Peer, *, same_data: bool = False) -> None:
         """Makes this node a replica of `primary`.
@@ -37,7 +37,7 @@ class Roles:
         self._state.migrating.clear()
         self._state.importing.clear()
         self._state.accepted = 0
-        self.abandon()
+        self.abandon_failover()
         # After a power cut a replica must not come back as a primary, with its shard's keys.
         self._state.save(durable=True)
         self._announcer.claim()

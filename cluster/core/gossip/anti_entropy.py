@@ -25,6 +25,7 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections.abc import Callable, Iterable, Iterator
 
+from starling.cluster.core.gossip.dissemination import Gossip
 from starling.cluster.core.gossip.round_trip import RoundTrip
 from starling.cluster.core.gossip.view_hash import is_count, part_bounds, parts_for
 from starling.cluster.core.peers import Peer
@@ -55,15 +56,17 @@ ANSWER_BYTES_MAX = 512 << 10
 class AntiEntropy:
     """Runs both sides of a view exchange. `merge` adds a fact to the view and returns whether it was new."""
 
-    def __init__(self, state: State, round_trip: RoundTrip) -> None:
+    def __init__(
+        self, state: State, round_trip: RoundTrip, gossip: Gossip, merge: Callable[[Fact, Peer], bool]
+    ) -> None:
         self._state = state
+        self._gossip = gossip
+        self._merge = merge
         self._round_trip = round_trip
         self._differences = 0
         self._differing_since_ms = 0
         self._pulled_ms = -PULL_PERIOD_MS
         self._away = False
-        self.merge: Callable[[Fact, Peer], bool] = lambda _fact, _source: False
-        self.spread: Callable[[Fact, tuple[str, ...]], None] = lambda _fact, _has: None
 
     def compare(self, peer: Peer, view: int) -> None:
         """Compares a member's view hash with ours, and starts an exchange if the views keep differing."""
@@ -135,10 +138,10 @@ class AntiEntropy:
         is_answer = is_count(message.count) and _are_valid_parts(message.parts, message.count)
         facts = [fact for fact in message.facts if not isinstance(fact, UnknownFact)]
         newer = self._newer_facts(message, facts) if is_answer else []
-        news = [fact for fact in facts if self.merge(fact, source)]
+        news = [fact for fact in facts if self._merge(fact, source)]
         if message.spread and (newer or not is_answer):
             for fact in news:
-                self.spread(fact, (source.node_id,))
+                self._gossip.spread(fact, (source.node_id,))
         if newer:
             self._send_view(source, newer, 0, (), more=False, spread=message.spread and bool(news))
         if is_answer and message.more and (news or newer):

@@ -41,12 +41,11 @@ import math
 import zlib
 from bisect import bisect_left
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
-from starling.cluster.core.gossip.delegation import Arc, Duty, Names, Part, Ring, split
+from starling.cluster.core.gossip.delegation import Arc, Duty, Names, Part, Ring, covers, split
 from starling.cluster.core.gossip.round_trip import RoundTrip
 from starling.cluster.core.peers import Peer
-from starling.cluster.core.rumors import Spreading
 from starling.cluster.core.state import State
 from starling.protocol.gossip.codec import DATAGRAM_BYTES_MAX, RUMORS_BYTES, RUMORS_MAX, rumor_bytes
 from starling.protocol.gossip.messages import (
@@ -77,6 +76,43 @@ ALL = (1 << 64) - 1
 
 
 @dataclass(slots=True)
+class Spreading:
+    """A fact that this node is spreading, and the members that it has covered so far.
+
+    `has` holds the members known to have the fact or to get it from another node; this node never sends it to
+    them. `names` and `ranges` are the duties that this node has accepted, finished or not. `is_unsent` marks
+    a rumor that started here and has not been sent yet.
+    """
+
+    fact: Fact
+    expires_ms: int
+    has: set[str] = field(default_factory=set)
+    names: set[str] = field(default_factory=set)
+    ranges: list[Arc] = field(default_factory=list)
+    is_unsent: bool = False
+
+    def accept_duty(self, duty: Duty) -> Duty | None:
+        """Accepts a duty and returns what remains to be sent, or None if earlier duties already cover it."""
+        if isinstance(duty, Names):
+            new = tuple(
+                node_id for node_id in duty.ids if node_id not in self.has and node_id not in self.names
+            )
+            self.names.update(new)
+            return Names(new) if new else None
+        if isinstance(duty, Arc):
+            if any(covers(arc, duty) for arc in self.ranges):
+                return None
+            self.ranges.append(duty)
+        # A Ring duty is not recorded. This node is on the ring too, and may later be handed a range of it by
+        # a relay that relies on it to cover that range.
+        return duty
+
+    def open_names(self, duty: Names) -> Names:
+        """Returns the members of a duty that are not yet known to have the fact."""
+        return Names(tuple(node_id for node_id in duty.ids if node_id not in self.has))
+
+
+@dataclass(slots=True)
 class _Batch:
     """The rumors sent to one relay in one datagram, each with the duty that is delegated to the relay."""
 
@@ -90,8 +126,9 @@ class _Batch:
 class Gossip:
     """Sends, relays and acks rumors. `merge` adds a fact to the view and returns whether it was new."""
 
-    def __init__(self, state: State, round_trip: RoundTrip) -> None:
+    def __init__(self, state: State, round_trip: RoundTrip, merge: Callable[[Fact, Peer], bool]) -> None:
         self._state = state
+        self._merge = merge
         self._round_trip = round_trip
         self._spreading: dict[FactKey, Spreading] = {}
         self._open: list[tuple[Spreading, Duty]] = []
@@ -104,7 +141,6 @@ class Gossip:
         self._started = [0, 0]
         """The number of rumors that were new to this node in the current period and in the previous one."""
         self._held_until_ms = 0
-        self.merge: Callable[[Fact, Peer], bool] = lambda _fact, _source: False
 
     @property
     def open_rumors(self) -> int:
@@ -233,7 +269,7 @@ class Gossip:
         if isinstance(fact, UnknownFact):
             # Ack without accepting the duty, so that the sender covers those members itself.
             return RumorAck(True, 0)
-        news = self.merge(fact, source)
+        news = self._merge(fact, source)
         if fact.node_id not in self._state.peers:
             # The subject is not a known member yet. A negative ack makes the sender retry.
             return RumorAck(False, 0)

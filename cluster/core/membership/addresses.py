@@ -26,10 +26,11 @@ Edge cases:
 from __future__ import annotations
 
 import ipaddress
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 
 from starling.cluster.core.effects import Address, ClusterEvent, Resolve
 from starling.cluster.core.membership.announce import Announcer
+from starling.cluster.core.membership.probe import Prober
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import State
 from starling.protocol.gossip.messages import AddressHint, Rumor, Rumors
@@ -38,12 +39,12 @@ from starling.protocol.gossip.messages import AddressHint, Rumor, Rumors
 class Addresses:
     """Tracks the addresses at which members were observed, and updates this node's own address."""
 
-    def __init__(self, state: State, announcer: Announcer) -> None:
+    def __init__(self, state: State, announcer: Announcer, prober: Prober) -> None:
         self._state = state
         self._announcer = announcer
+        self._prober = prober
         self._observed_hosts: dict[str, str] = {}
         self._moved_ms: int | None = None
-        self.look: Callable[[Peer], None] = lambda _: None
 
     def learn(self, host: str) -> None:
         """Adopts `host` as this node's address, unless cluster-announce-ip is set or `host` is unusable."""
@@ -73,7 +74,7 @@ class Addresses:
         if peer.failing or (_is_loopback(peer.host) and not _is_loopback(host)):
             self._send_observed_address(peer, host)
         else:
-            self.look(peer)
+            self._prober.probe(peer, indirect=True)
 
     def try_other_addresses(self, peer: Peer) -> None:
         """Tries the observed address and the hostname of a member that does not answer at its announced

@@ -23,6 +23,7 @@ from starling.cluster.core.admin_commands import Meet as MeetCommand
 from starling.cluster.core.effects import Address, ClusterEvent, DataDiscarded, ServingChanged
 from starling.cluster.core.failover import shards
 from starling.cluster.core.failover.roles import Roles
+from starling.cluster.core.gossip.anti_entropy import AntiEntropy
 from starling.cluster.core.gossip.dissemination import Gossip
 from starling.cluster.core.membership.addresses import Addresses
 from starling.cluster.core.membership.announce import Announcer
@@ -53,7 +54,21 @@ def make_node_id(rng: random.Random) -> str:
     return f"{rng.getrandbits(160):040x}"
 
 
+@dataclass(frozen=True, slots=True)
+class MembershipListener:
+    """The callbacks through which membership changes reach the other components."""
+
+    member_changed: Callable[[Peer], None]
+    """Called when a member has joined or has announced a higher incarnation."""
+    merge_claim: Callable[[ClaimFact], bool]
+    """Merges the slot claim that came with a handshake, and returns whether it was new."""
+    forgotten: Callable[[str], None]
+    """Called with the id of a member that CLUSTER FORGET or RESET has removed."""
+
+
 class Membership:
+    """Runs handshakes, and adds, updates and removes members."""
+
     def __init__(
         self,
         state: State,
@@ -62,6 +77,8 @@ class Membership:
         addresses: Addresses,
         slots: Slots,
         roles: Roles,
+        anti_entropy: AntiEntropy,
+        listener: MembershipListener,
     ) -> None:
         self._state = state
         self._gossip = gossip
@@ -69,6 +86,8 @@ class Membership:
         self._addresses = addresses
         self._slots = slots
         self._roles = roles
+        self._anti_entropy = anti_entropy
+        self._listener = listener
         self._banned: dict[str, int] = {}
         self._next_meet_ms: int | None = None
         self._expired: dict[str, _Handshake] = {}
@@ -79,10 +98,6 @@ class Membership:
         """Nodes that were sent Welcome and have not confirmed, by id. They never expire, as this node may be
         paused.
         """
-        self.forgotten: Callable[[str], None] = lambda _: None
-        self.merge_claim: Callable[[ClaimFact], bool] = slots.merge
-        self.member_changed: Callable[[Peer], None] = lambda _: None
-        self.exchange_views: Callable[[Peer], None] = lambda _: None
 
     # Handshakes
 
@@ -196,7 +211,7 @@ class Membership:
         self._unconfirmed.setdefault(member.node_id, handshake).is_awaiting_welcome = False
         if self._next_meet_ms is None:
             self._next_meet_ms = state.now_ms + CONFIRM_PERIOD_MS
-        self.exchange_views(member)
+        self._anti_entropy.exchange(member)
         if member.host != placeholder.host:
             self._addresses.observed_at(member, placeholder.host)
 
@@ -253,7 +268,7 @@ class Membership:
             self._state.save(now=True)
             member = self._state.peers[fact.node_id]
             self._gossip.spread(member.member_fact(), (fact.node_id,))
-        if self.merge_claim(message.claim):
+        if self._listener.merge_claim(message.claim):
             self._gossip.spread(message.claim, (fact.node_id,))
 
     # Member facts
@@ -283,7 +298,7 @@ class Membership:
         elif fact.incarnation <= peer.incarnation:
             return False
         self._update(peer, fact, host)
-        self.member_changed(peer)
+        self._listener.member_changed(peer)
         return True
 
     def _update(self, peer: Peer, fact: MemberFact, host: str) -> None:
@@ -337,7 +352,7 @@ class Membership:
         self._redirect_open_slots(peer)
         self._state.remove(peer)
         self._gossip.forget(peer.node_id)
-        self.forgotten(peer.node_id)
+        self._listener.forgotten(peer.node_id)
         self._slots.drop_peer(peer)
         text = f"Node {peer.node_id} was forgotten"
         self._state.emit(
@@ -377,14 +392,14 @@ class Membership:
             self._roles.emit_role()
             state.emit(DataDiscarded())
         state.save(durable=True)
-        self._roles.abandon()
+        self._roles.abandon_failover()
         self._slots.clear()
         self._gossip.clear()
         for table in (self._expired, self._unconfirmed, self._applicants):
             table.clear()
         for peer in [peer for peer in state.peers.values() if peer is not me]:
             state.remove(peer)
-            self.forgotten(peer.node_id)
+            self._listener.forgotten(peer.node_id)
         # Take a new shard id, because the old shard may still use this node's id as its own.
         me.shard_id = make_node_id(state.rng)
         if command.hard:

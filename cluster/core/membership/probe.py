@@ -9,9 +9,10 @@ idle traffic. In each period every member is probed by some node, not by all.
 
 An unanswered probe is repeated after a few round trips, and other members are asked to probe too (SWIM's
 ping-req), so that a lost datagram or one broken path does not look like a failure. After several attempts the
-member is *doubted*, and the doubt is gossiped. The number of attempts grows with the cluster, because false
-doubts become more frequent and each one is sent to every member. A node that probes on request, or because of
-a doubt, does not ask others in turn. A member that has not answered for the node timeout becomes PFAIL.
+member is *doubted*, which is gossiped as a SuspectFact. The number of attempts grows with the cluster,
+because false doubts become more frequent and each one is sent to every member. A node that probes on request,
+or because of a doubt, does not ask others in turn. A member that has not answered for the node timeout
+becomes PFAIL.
 
 FAIL members are probed too, which is how the two sides of a healed partition find each other. A node that
 changed its address during the partition would never receive the acks, which go to its old address. A probe to
@@ -75,11 +76,33 @@ class _PendingProbe:
     doubted: bool = False
 
 
+@dataclass(frozen=True, slots=True)
+class ProbeListener:
+    """The callbacks through which the outcomes of probes reach the other components."""
+
+    acked: Callable[[Peer, Ack], None]
+    """Called for every direct ack."""
+    alive: Callable[[Peer], None]
+    """Called when a direct or indirect ack shows that a member is reachable at its address."""
+    confirmed: Callable[[Peer, int, tuple[str, ...]], None]
+    """Called when a member acks our latest probe without calling our slot claim stale.
+
+    The other arguments are the probe's send time and the primaries that the member has voted to replace.
+    """
+    doubted: Callable[[Peer], None]
+    """Called once when a member has missed enough probes to be doubted."""
+    still_silent: Callable[[Peer], None]
+    """Called after each unanswered probe of a doubted member."""
+    probed_suspect: Callable[[Peer], None]
+    """Called when a periodic probe goes to a member that is PFAIL or FAIL."""
+
+
 class Prober:
     """Sends and answers direct and indirect probes, and reports the outcomes to a ProbeListener."""
 
-    def __init__(self, state: State, round_trip: RoundTrip) -> None:
+    def __init__(self, state: State, round_trip: RoundTrip, listener: ProbeListener) -> None:
         self._state = state
+        self._listener = listener
         self._round_trip = round_trip
         self._tcp_fallback = TcpFallback(state)
         self._round: list[str] = []
@@ -94,12 +117,6 @@ class Prober:
         self._sample_due_ms = 0
         self._indirect_requests: dict[str, dict[str, int]] = {}
         self.next_number = FIRST_PROBE_NUMBER
-        self.answered: Callable[[Peer, Ack], None] = lambda _peer, _ack: None
-        self.alive: Callable[[Peer], None] = lambda _: None
-        self.assented: Callable[[Peer, int, tuple[str, ...]], None] = lambda _peer, _sent_ms, _doubted: None
-        self.doubts: Callable[[Peer], None] = lambda _: None
-        self.misses: Callable[[Peer], None] = lambda _: None
-        self.accuses: Callable[[Peer], None] = lambda _: None
 
     def deadline_ms(self) -> int | None:
         next_ms = min(self._next_ms, self._sample_due_ms) if self._sample else self._next_ms
@@ -152,7 +169,7 @@ class Prober:
             if peer.node_id not in self._waiting:
                 self.probe(peer, indirect=True)
                 if peer.suspected or peer.fail_holds():
-                    self.accuses(peer)
+                    self._listener.probed_suspect(peer)
 
     def _period_ms(self) -> int:
         return max(PERIOD_MIN_MS, min(PERIOD_MAX_MS, self._state.settings.node_timeout_ms // 2))
@@ -268,8 +285,8 @@ class Prober:
         elif wait.indirect:
             if not wait.doubted:
                 wait.doubted = True
-                self.doubts(peer)
-            self.misses(peer)
+                self._listener.doubted(peer)
+            self._listener.still_silent(peer)
 
     def _miss(self, peer: Peer) -> None:
         """Records an unanswered probe. If several members are silent, checks whether we are partitioned."""
@@ -340,7 +357,7 @@ class Prober:
             # Also sample an ack that arrives after a retry, or the timeout would never adapt to slow acks.
             self._round_trip.sample(self._state.now_ms - sent_ms)
             if message.number == next(reversed(wait.sent_ms)) and not message.stale:
-                self.assented(source, sent_ms, message.doubted)
+                self._listener.confirmed(source, sent_ms, message.doubted)
         # A probe sent to another member's address is acked by the node that is there now. That node is alive,
         # but this ack does not show that it is reachable at its own address.
         is_at_its_address = wait is None or message.number in wait.sent_ms
@@ -348,7 +365,7 @@ class Prober:
             self._is_alive(source)
         if self._tcp_fallback.answered(source, message.number):
             self.probe(source, indirect=True)
-        self.answered(source, message)
+        self._listener.acked(source, message)
         if not is_at_its_address:
             return
         for requester_id in self._indirect_requests.pop(source.node_id, ()):
@@ -374,7 +391,7 @@ class Prober:
         peer.reachable = True
         self._waiting.pop(peer.node_id, None)
         self._missed.discard(peer.node_id)
-        self.alive(peer)
+        self._listener.alive(peer)
 
     def receive_request(self, source: Peer, message: ProbeRequest) -> None:
         target = self._state.member(message.target_id)

@@ -21,7 +21,7 @@ same list. This is slower, but does not wait for the lists to converge.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from itertools import islice
 
 from starling.cluster.core.effects import ClusterEvent, ServingChanged
@@ -29,6 +29,7 @@ from starling.cluster.core.gossip.dissemination import Gossip
 from starling.cluster.core.gossip.view_hash import digest
 from starling.cluster.core.membership.announce import Announcer
 from starling.cluster.core.membership.failure_reports import ReportTable, bits
+from starling.cluster.core.membership.probe import Prober
 from starling.cluster.core.peers import Peer
 from starling.cluster.core.state import State
 from starling.protocol.gossip.messages import (
@@ -57,10 +58,11 @@ VOTERS_NAMED = 16
 class Suspicion:
     """Maintains the PFAIL and FAIL flags of all members, and exchanges failure reports."""
 
-    def __init__(self, state: State, gossip: Gossip, announcer: Announcer) -> None:
+    def __init__(self, state: State, gossip: Gossip, announcer: Announcer, prober: Prober) -> None:
         self._state = state
         self._gossip = gossip
         self._announcer = announcer
+        self._prober = prober
         self._reports = ReportTable()
         self._next_ms: int | None = None
         self._wait_ms = REPORT_PERIOD_MS
@@ -71,10 +73,6 @@ class Suspicion:
         self._rechecks = 0
         self._rechecks_since_ms = state.now_ms
         self._primaries: tuple[tuple[str, ...], tuple[str, ...], int] = ((), (), 0)
-        self.probe: Callable[[Peer], None] = lambda _: None
-        self.reset_timeout: Callable[[Peer], None] = lambda _: None
-        self.silent: Callable[[int], list[Peer]] = lambda _: []
-        self.silent_ms: Callable[[int], int | None] = lambda _: None
 
     def failure_reports(self, node_id: str) -> int:
         """Returns the number of other voters that report a member, for CLUSTER COUNT-FAILURE-REPORTS."""
@@ -104,14 +102,14 @@ class Suspicion:
 
     def deadline_ms(self) -> int | None:
         timeout_ms = self._state.settings.node_timeout_ms
-        waits = [wait for wait in (self.silent_ms(timeout_ms), self._next_ms) if wait is not None]
+        waits = [wait for wait in (self._prober.silent_ms(timeout_ms), self._next_ms) if wait is not None]
         waits += [peer.failed_since_ms + 2 * timeout_ms for peer in self._returning.values()]
         return min(waits, default=None)
 
     def tick(self) -> None:
         now_ms = self._state.now_ms
         self._report_after_promotion()
-        for peer in self.silent(self._state.settings.node_timeout_ms):
+        for peer in self._prober.silent(self._state.settings.node_timeout_ms):
             self._suspect(peer)
         for peer in list(self._returning.values()):
             self.clear_if_back(peer)
@@ -140,7 +138,7 @@ class Suspicion:
 
     def _check(self, peer: Peer) -> None:
         if self._state.me.owned and not peer.suspected and not peer.ping_sent_ms:
-            self.probe(peer)
+            self._prober.probe(peer)
 
     def _suspect(self, peer: Peer) -> None:
         peer.suspected = True
@@ -150,7 +148,7 @@ class Suspicion:
             ClusterEvent("debug", f"*** NODE {peer.node_id} possibly failing", "pfail", peer.node_id)
         )
         self._state.emit(ServingChanged())
-        self.probe(peer)
+        self._prober.probe(peer)
         self._report(peer)
 
     def _report(self, peer: Peer) -> None:
@@ -347,7 +345,7 @@ class Suspicion:
         self._reports.close(peer.node_id)
         # Restart the probe attempts, whether we suspected the member or only learned of its FAIL. The old
         # attempt count would be past the point at which TCP and indirect probes are tried.
-        self.reset_timeout(peer)
+        self._prober.reset_timeout(peer)
         if peer.failing:
             peer.reachable = True
         if peer.suspected and not peer.fail_holds():
@@ -363,7 +361,7 @@ class Suspicion:
             self._rechecks, self._rechecks_since_ms = 0, now_ms
         self._rechecks += 1
         if self._rechecks <= RECHECKS_MAX:
-            self.probe(peer)
+            self._prober.probe(peer)
 
     def clear_if_back(self, peer: Peer) -> None:
         """Clears a refuted FAIL as Redis does.

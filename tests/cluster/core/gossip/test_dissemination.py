@@ -9,8 +9,15 @@ from hypothesis import strategies as st
 
 from starling.cluster.core.admin_commands import BumpEpoch, Forget
 from starling.cluster.core.effects import Address, Effect, Send
-from starling.cluster.core.gossip.dissemination import ALL, BITMAP_MEMBERS, PERIOD_MS, PERIODS_MIN, SENDS_MAX
-from starling.cluster.core.rumors import Spreading
+from starling.cluster.core.gossip.delegation import Arc, Names
+from starling.cluster.core.gossip.dissemination import (
+    ALL,
+    BITMAP_MEMBERS,
+    PERIOD_MS,
+    PERIODS_MIN,
+    SENDS_MAX,
+    Spreading,
+)
 from starling.protocol.gossip.codec import DATAGRAM_BYTES_MAX, encode
 from starling.protocol.gossip.messages import (
     ClaimFact,
@@ -472,3 +479,27 @@ def test_the_ack_of_a_duplicate_covers_only_members_between_receiver_and_sender(
         (ack,) = answer.message.acks
         notified = {int(one, 16) for bit, one in enumerate(core.member_ids) if ack.notified >> bit & 1}
         assert notified == set(around[:index])
+
+
+def spreading_to_all_but(*has: str) -> Spreading:
+    return Spreading(MemberFact("a" * 40, 1, "10.0.0.1", 1, 2), 1000, set(has))
+
+
+def test_only_new_members_of_a_duty_are_accepted() -> None:
+    one = spreading_to_all_but("a")
+    assert one.accept_duty(Names(("a", "b", "c"))) == Names(("b", "c"))
+    assert one.accept_duty(Names(("c", "b", "a"))) is None
+    assert one.accept_duty(Names(("c", "d"))) == Names(("d",))
+    assert one.names == {"b", "c", "d"}
+
+
+def test_a_range_inside_an_accepted_range_is_not_accepted_again() -> None:
+    one = spreading_to_all_but()
+    assert one.accept_duty(Arc("b", "f")) == Arc("b", "f")
+    assert one.accept_duty(Arc("c", "e")) is None
+    assert one.accept_duty(Arc("c", "g")) == Arc("c", "g")
+
+
+def test_members_that_have_the_fact_are_left_out() -> None:
+    one = spreading_to_all_but("b")
+    assert one.open_names(Names(("a", "b", "c"))) == Names(("a", "c"))

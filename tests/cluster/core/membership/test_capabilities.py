@@ -26,7 +26,7 @@ def restart_as_41037ec(cluster, name):
     for peer in core.members:
         core._capabilities.forget(peer.node_id)
     core._capabilities = Mock(receive_query=core._gossip.receive_rumors)
-    core._membership.member_changed = Mock()
+    core._membership._listener = replace(core._membership._listener, member_changed=Mock())
     numbers, make_probe = count(1), core._prober._message
     core._prober._message = lambda peer: replace(make_probe(peer), number=next(numbers))
 
