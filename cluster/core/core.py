@@ -73,7 +73,7 @@ from starling.cluster.core.slots.claims import SlotClaims
 from starling.cluster.core.slots.migration import Migration
 from starling.cluster.core.slots.open_slots import SlotFailover
 from starling.cluster.core.slots.ownership import Slots
-from starling.cluster.core.slots.states import SlotMark
+from starling.cluster.core.slots.states import SlotMark, SlotStates
 from starling.protocol.gossip import messages as bus
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.capabilities import ALL_CAPABILITIES
@@ -161,7 +161,8 @@ class Core(Queries):
         self._round_trip = RoundTrip()
         self._gossip = Gossip(self, self._round_trip, self._merge_rumor)
         self._anti_entropy = AntiEntropy(self, self._round_trip, self._gossip, self._merge)
-        self._announcer = Announcer(self, self._gossip)
+        slot_states = SlotStates()
+        self._announcer = Announcer(self, self._gossip, slot_states)
 
         probe_listener = ProbeListener(
             acked=self._acked,
@@ -178,7 +179,7 @@ class Core(Queries):
 
         self._roles = Roles(self, self._announcer, self._abandon_failover)
         self._epochs = Epochs(self, self._announcer)
-        self._slots = Slots(self, self._announcer, self._epochs, self._roles)
+        self._slots = Slots(self, slot_states, self._announcer, self._epochs, self._roles)
         self._membership = Membership(
             self,
             self._gossip,

@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-
 from starling.cluster.core.gossip.dissemination import Gossip
+from starling.cluster.core.slots.states import SlotStates
 from starling.cluster.core.state import State
 from starling.protocol.gossip.messages import Update
 from starling.protocol.gossip.slotset import without
@@ -21,10 +20,10 @@ class Announcer:
     INCARNATIONS_AHEAD at a time, so that few announcements wait for an fsync.
     """
 
-    def __init__(self, state: State, gossip: Gossip) -> None:
+    def __init__(self, state: State, gossip: Gossip, slot_states: SlotStates) -> None:
         self._state = state
         self._gossip = gossip
-        self.given_away: Callable[[], int] = lambda: 0
+        self._slot_states = slot_states
 
     def raise_incarnation(self, above: int = 0, *, claims: bool = False) -> None:
         """Moves this node to a new incarnation greater than `above`. The caller announces it.
@@ -66,7 +65,7 @@ class Announcer:
     def claim_unsaved(self, above: int = 0) -> None:
         """Announces the claim without saving it first. This is safe as long as the claim gains no slots."""
         me = self._state.me
-        me.claims = without(me.claims, self.given_away())
+        me.claims = without(me.claims, self._slot_states.unclaimable(me.config_epoch))
         self.raise_incarnation(above, claims=True)
         self._gossip.spread(me.claim_fact())
         # The incarnation has changed too. A node that has marked us FAIL needs the member fact to clear that.

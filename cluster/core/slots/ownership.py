@@ -25,37 +25,42 @@ from starling.cluster.core.failover.roles import Roles
 from starling.cluster.core.member_list import SharedView
 from starling.cluster.core.membership.announce import Announcer
 from starling.cluster.core.peers import Peer
+from starling.cluster.core.slots.states import (
+    DEFENDED,
+    DELETED,
+    EXPECTED,
+    HANDED_OVER,
+    IMPORTED,
+    OVERRIDDEN,
+    OVERRIDE_MS,
+    SlotEvent,
+    SlotStates,
+)
 from starling.cluster.core.state import State
 from starling.protocol.gossip import slotset
 from starling.protocol.gossip.messages import REPLICA_LOADING, ClaimFact, SlotsHandedOver
 from starling.protocol.gossip.slotset import without
 
-OVERRIDE_MS = 1000
 OUTBIDS_MAX = 8
+"""How often this node outbids competing claims on imported slots before it lets the greater claim win.
+
+Without a limit, two nodes that were both told to take a slot would outbid each other forever.
+"""
 
 
 class Slots:
-    def __init__(self, state: State, announcer: Announcer, epochs: Epochs, roles: Roles) -> None:
+    """Merges slot claims, keeps each slot's owner up to date, and runs ADDSLOTS and DELSLOTS."""
+
+    def __init__(
+        self, state: State, states: SlotStates, announcer: Announcer, epochs: Epochs, roles: Roles
+    ) -> None:
         self._state = state
         self._announcer = announcer
         self._epochs = epochs
         self._roles = roles
-        self._ceded: dict[str, int] = {}
-        """What this node has given away, by new owner, whose claim has not been seen yet."""
-        self._ceded_epoch = 0
-        """This node's config epoch when it last did."""
+        self._states = states
         self._remind_ms: int | None = None
-        announcer.given_away = self._given_away
-        self._expected: dict[str, int] = {}
-        """What nobody claims for the moment, by the member who knows more of it."""
-        self._deleted = 0
-        """What DELSLOTS has taken from this node, and nobody else has claimed yet."""
-        self._imported = 0
-        """What this node has got from others, who may claim it still."""
-        self._imported_from: dict[str, int] = {}
-        """The slots that this node has imported and not passed on, by the id of their previous shard."""
         self._outbids_left = 0
-        self._overridden = 0
         self._override_ends_ms: int | None = None
         self._stale: set[str] = set()
         """The members that claim slots they do not own. They and the owners are the only claimants."""
@@ -76,12 +81,13 @@ class Slots:
         if self._remind_ms is not None and self._state.now_ms >= self._remind_ms:
             self._remind()
         if self._override_ends_ms is not None and self._state.now_ms >= self._override_ends_ms:
-            ended = self._overridden | _union(self._expected)
-            self._overridden, self._override_ends_ms = 0, None
-            self._expected.clear()
-            if self._imported:
+            ended = self._states.slots_in(OVERRIDDEN, EXPECTED)
+            self._override_ends_ms = None
+            self._states.apply(SlotEvent.TIMEOUT, slotset.ALL_SLOTS)
+            if defended := self._states.slots_in(DEFENDED):
                 others = filter(None, map(self._state.member, self._stale))
-                self._imported &= reduce(or_, (peer.claims for peer in others), 0)
+                contested = reduce(or_, (peer.claims for peer in others), 0)
+                self._states.apply(SlotEvent.UNCONTESTED, without(defended, contested))
             self.resolve(ended)
 
     def merge(self, fact: ClaimFact) -> bool:
@@ -112,15 +118,15 @@ class Slots:
         self._disputed |= peer.claims
         # An override in favor of this member is obsolete once it claims the slot itself, or becomes a
         # replica.
-        self._overridden = without(
-            self._overridden, peer.owned if peer.is_replica else peer.claims & peer.owned
+        self._states.apply(
+            SlotEvent.OWNER_UPDATED, peer.owned if peer.is_replica else peer.claims & peer.owned
         )
         successor = state.member(fact.primary_id or peer.node_id)
         if peer.is_replica:
-            self._pass_on(peer.node_id, successor)
+            self._states.change_holder(peer.node_id, successor.node_id if successor is not None else None)
         self._expect(successor, without(before, peer.claims))
         changed = before | peer.claims if epoch_changed else before ^ peer.claims
-        if self._imported & peer.claims and self._outbids_left and self._may_outbid():
+        if self._states.slots_in(DEFENDED) & peer.claims and self._outbids_left and self._may_outbid():
             self._outbid(peer, changed)
         self.resolve(changed)
         self._note_stale(peer)
@@ -135,7 +141,7 @@ class Slots:
         would keep outbidding each other. A claim from our own shard means that our replica has replaced us.
         """
         if self._state.shard_id(peer) != self._state.shard_id(self._state.me):
-            self.resolve(without(changed, self._imported & peer.claims))
+            self.resolve(without(changed, self._states.slots_in(DEFENDED) & peer.claims))
             self._outbids_left -= self._epochs.outbid(peer)
 
     def _may_outbid(self) -> bool:
@@ -153,26 +159,19 @@ class Slots:
         """
         unclaimed = without(slots, sum(self._winners(slots).values())) if slots else 0
         if unclaimed and successor is not None:
-            self._expected = _with(self._expected, successor.node_id, unclaimed)
+            self._states.apply(SlotEvent.CLAIM_DROPPED, unclaimed, successor.node_id)
             self._override_ends_ms = self._state.now_ms + OVERRIDE_MS
-
-    def _pass_on(self, node_id: str, successor: Peer | None) -> None:
-        """What is held for a member that follows another now is held for that one."""
-        ceded, expected = self._ceded.pop(node_id, 0), self._expected.pop(node_id, 0)
-        if successor is not None:
-            self._ceded = _with(self._ceded, successor.node_id, ceded)
-            self._expected = _with(self._expected, successor.node_id, expected)
 
     def drop_peer(self, peer: Peer) -> None:
         """Gives a forgotten member's slots to their other claimants, or leaves them unassigned."""
         claimed, peer.claims = peer.claims | peer.owned, 0
-        self._overridden = without(self._overridden, claimed)
+        self._states.apply(SlotEvent.OWNER_UPDATED, claimed)
         self.resolve(claimed, leaving=peer)
 
     def resolve(self, changed: int, leaving: Peer | None = None) -> None:
         """Recomputes the owners of the `changed` slots, and applies the consequences for this node."""
         state = self._state
-        changed = without(changed, self._overridden)
+        changed = without(changed, self._states.slots_in(OVERRIDDEN))
         if not changed:
             return
         mine_before = state.me.owned
@@ -198,16 +197,16 @@ class Slots:
             peer = state.peers.get(node_id)
             claims = peer.claims & changed if peer is not None else 0
             if peer is state.me:
-                claims = without(claims, _union(self._ceded) | self._deleted)
+                claims = without(claims, self._states.slots_in(HANDED_OVER, DELETED))
             if peer is not None and claims:
                 contenders.append((-peer.config_epoch, peer.node_id, claims))
         # A handed-over slot counts for its new owner at the epoch that our own claim had. An expected slot
         # ranks below every claim.
-        weighted = ((self._ceded, -self._ceded_epoch), (self._expected, 1))
+        weighted = ((HANDED_OVER, -self._states.hand_over_epoch), (EXPECTED, 1))
         contenders += [
             (weight, node_id, slots & changed)
-            for held, weight in weighted
-            for node_id, slots in held.items()
+            for slot_state, weight in weighted
+            for node_id, slots in self._states.by_holder(slot_state).items()
             if slots & changed
         ]
         return sorted(contenders)
@@ -262,7 +261,7 @@ class Slots:
         me = self._state.me
         lost = without(mine_before, me.owned)
         gained = without(me.owned, mine_before)
-        self._reclaim(lost & self._imported)
+        self._reclaim(lost & self._states.slots_in(DEFENDED))
         winner = None
         if lost and not me.owned and not me.is_replica:
             winner = self._winner(lost, mine_before)
@@ -309,11 +308,13 @@ class Slots:
         """
         state = self._state
         owners = (state.peers[node_id] for node_id in state.owners.among(slots))
-        return any(slots & peer.owned & self._imported_from.get(state.shard_id(peer), 0) for peer in owners)
+        imported = self._states.by_holder(IMPORTED)
+        return any(slots & peer.owned & imported.get(state.shard_id(peer), 0) for peer in owners)
 
     def handed_over(self) -> dict[int, str]:
         """Maps each slot that this node has handed over to its new owner, until that node claims it."""
-        return {slot: node_id for node_id, slots in self._ceded.items() for slot in slotset.to_slots(slots)}
+        held = self._states.by_holder(HANDED_OVER)
+        return {slot: node_id for node_id, slots in held.items() for slot in slotset.to_slots(slots)}
 
     def _winner(self, lost: int, before: int) -> Peer | None:
         """Returns the node to replicate now that this shard's primary has lost its last slot, or None.
@@ -346,7 +347,7 @@ class Slots:
         if state.me.is_replica:
             # A replica stays for the present, and switches later if its primary does.
             return state.primary_imports() or bool(state.settings.write_acks)
-        unexpected = without(lost, slotset.from_slots(state.migrating) | _union(self._ceded))
+        unexpected = without(lost, slotset.from_slots(state.migrating) | self._states.slots_in(HANDED_OVER))
         return bool(state.importing or self.taken_back(lost) or (unexpected and state.settings.write_acks))
 
     def _mine_changed(self, gained: int, lost: int, *, becomes_replica: bool = False) -> None:
@@ -376,11 +377,12 @@ class Slots:
     def _drop_settled_claims(self) -> None:
         """Stops claiming the slots that we have lost, and released slots that another node now claims."""
         me, peers = self._state.me, self._state.peers
-        self._ceded = {id_: held for id_, held in self._ceded.items() if id_ in peers and not me.is_replica}
-        for node_id in self._state.owners.among(_union(self._ceded) | self._deleted):
-            self._ceded = _without(self._ceded, peers[node_id].claims)
-            self._deleted = without(self._deleted, peers[node_id].claims)
-        kept = _union(self._ceded) | self._deleted
+        for node_id, slots in list(self._states.by_holder(HANDED_OVER).items()):
+            if node_id not in peers or me.is_replica:
+                self._states.apply(SlotEvent.HAND_OVER_CANCELLED, slots)
+        for node_id in self._state.owners.among(self._states.slots_in(HANDED_OVER, DELETED)):
+            self._states.apply(SlotEvent.NEW_OWNER_CLAIMED, peers[node_id].claims)
+        kept = self._states.slots_in(HANDED_OVER, DELETED)
         lost = without(me.claims, me.owned | kept)
         if lost:
             me.claims = without(me.claims, lost)
@@ -395,7 +397,7 @@ class Slots:
             against = without(slots, winners.get(owner.node_id, 0))
         else:
             against = sum(winners.values())
-        self._overridden |= against
+        self._states.apply(SlotEvent.OVERRIDE, against)
         if against:
             self._override_ends_ms = self._state.now_ms + OVERRIDE_MS
         mine_before = self._state.me.owned
@@ -407,29 +409,30 @@ class Slots:
     def hand_over(self, slot: int, owner: Peer) -> None:
         """Hands one of our slots over to `owner`. We keep claiming it until the new owner's claim arrives."""
         slots = 1 << slot
-        self._ceded = _with(self._ceded, owner.node_id, slots)
-        self._ceded_epoch = self._state.me.config_epoch
+        self._states.apply(SlotEvent.HAND_OVER, slots, owner.node_id)
+        self._states.hand_over_epoch = self._state.me.config_epoch
         if self._remind_ms is None:
             self._remind_ms = self._state.now_ms + OVERRIDE_MS
-        self._overridden = without(self._overridden, slots)
-        self.stop_defending(slots)
         self.resolve(slots)
 
     def _remind(self) -> None:
         """Reminds the new owners of the handed-over slots that they have not claimed yet."""
         state = self._state
-        for node_id, slots in self._ceded.items():
+        held = self._states.by_holder(HANDED_OVER)
+        for node_id, slots in held.items():
             if (owner := state.member(node_id)) is not None:
                 message = SlotsHandedOver(state.me.node_id, state.current_epoch, slots)
                 state.send(owner, message, reliable=True)
-        self._remind_ms = state.now_ms + OVERRIDE_MS if self._ceded else None
+        self._remind_ms = state.now_ms + OVERRIDE_MS if held else None
 
     def receive_handed_over(self, source: Peer, message: SlotsHandedOver) -> None:
         """Claims the slots that `source` has handed over to this node, unless a third node owns them by
         now.
         """
         state = self._state
-        assigned = without(message.slots & (source.owned | state.uncovered), _union(self._ceded))
+        assigned = without(
+            message.slots & (source.owned | state.uncovered), self._states.slots_in(HANDED_OVER)
+        )
         # A delayed message may be about a slot that has since moved back, which gave the sender a new epoch.
         if not assigned or state.me.is_replica or message.epoch < source.config_epoch:
             return
@@ -445,21 +448,17 @@ class Slots:
 
     def stop_defending(self, slots: int) -> None:
         """Stops defending imported slots, because they are about to migrate to another node."""
-        self._imported = without(self._imported, slots)
-        self._imported_from = _without(self._imported_from, slots)
-
-    def _given_away(self) -> int:
-        return _union(self._ceded) if self._state.me.config_epoch > self._ceded_epoch else 0
+        self._states.apply(SlotEvent.MIGRATE, slots)
 
     def claim(self, slots: int, *, imported: bool = False) -> None:
         """Claims slots for this node, and assigns them to it in our view at once."""
-        self._take_back(slots)
+        self._states.apply(SlotEvent.CLAIM, slots)
         self._state.accepted = without(self._state.accepted, slots)
         if imported:
             self._note_sources(slots)
-            if without(slots, self._imported) or not self._state.claims_need_consent():
+            if without(slots, self._states.slots_in(DEFENDED)) or not self._state.claims_need_consent():
                 self._outbids_left = OUTBIDS_MAX
-            self._imported |= slots
+            self._states.apply(SlotEvent.DEFEND, slots)
             self._override_ends_ms = self._state.now_ms + OVERRIDE_MS
         self._state.me.claims |= slots
         self._announcer.claim()
@@ -469,20 +468,14 @@ class Slots:
         state = self._state
         for node_id in state.owners.among(slots):
             source = state.peers[node_id]
-            self._imported_from = _with(self._imported_from, state.shard_id(source), slots & source.owned)
+            self._states.apply(SlotEvent.IMPORT, slots & source.owned, state.shard_id(source))
 
     def take_over(self, slots: int) -> None:
         """Resolves ownership after this node was promoted and has claimed its former primary's slots."""
-        self._overridden = without(self._overridden, slots)
-        self._take_back(slots)
+        self._states.apply(SlotEvent.TAKE_OVER, slots)
         # Slots that this node imported when it was last a primary may have moved on since.
-        self.stop_defending(slotset.ALL_SLOTS)
+        self._states.apply(SlotEvent.PROMOTED, slotset.ALL_SLOTS)
         self.resolve(slots)
-
-    def _take_back(self, slots: int) -> None:
-        """What was given away or deleted of these slots is this node's again."""
-        self._ceded = _without(self._ceded, slots)
-        self._deleted = without(self._deleted, slots)
 
     def add(self, slots: tuple[int, ...]) -> None:
         """Runs CLUSTER ADDSLOTS. Raises CommandRefused."""
@@ -509,8 +502,9 @@ class Slots:
         self._drop(self._state.me.owned)
 
     def _drop(self, slots: int) -> None:
-        self._take_back(slots)
-        self._deleted |= slots & self._state.me.claims
+        claims = self._state.me.claims
+        self._states.apply(SlotEvent.DELETE_CLAIMED, slots & claims)
+        self._states.apply(SlotEvent.DELETE_OTHER, without(slots, claims))
         self.bind(slots, None)
 
     @staticmethod
@@ -527,11 +521,7 @@ class Slots:
 
     def clear(self) -> None:
         """Unassigns all slots and drops all claims, for CLUSTER RESET."""
-        self._ceded.clear()
-        self._expected.clear()
-        self._deleted = 0
-        self.stop_defending(slotset.ALL_SLOTS)
-        self._overridden = 0
+        self._states.apply(SlotEvent.RESET, slotset.ALL_SLOTS)
         self._override_ends_ms = None
         for peer in self._state.peers.values():
             peer.claims = 0
@@ -541,19 +531,6 @@ class Slots:
         self._state.migrating.clear()
         self._state.importing.clear()
         self._state.emit(ServingChanged())
-
-
-def _union(held: dict[str, int]) -> int:
-    return reduce(or_, held.values(), 0)
-
-
-def _without(held: dict[str, int], slots: int) -> dict[str, int]:
-    return {node_id: left for node_id, each in held.items() if (left := without(each, slots))}
-
-
-def _with(held: dict[str, int], node_id: str, slots: int) -> dict[str, int]:
-    """These slots are held for this node, and for no other."""
-    return _without(held, slots) | {node_id: held.get(node_id, 0) | slots} if slots else held
 
 
 def _is_news(peer: Peer, fact: ClaimFact) -> bool:
