@@ -90,7 +90,7 @@ class Eviction:
         if (over > 0) != bool(server.statistics.memory_exceeded_since_ms):
             server.statistics.exceeds_memory(over > 0, server.clock.now_ms)
         self._spare_bytes = min(-over, ESTIMATED_BYTES_MIN)
-        self._spare_until_ns, self._spare_below_bytes = memory.kept_until_ns, limit_bytes
+        self._spare_until_ns, self._spare_below_bytes = memory.cached_until_ns, limit_bytes
         return over <= 0 or self.has_more or is_paused
 
     def _free(self, over: int, written_bytes: int) -> int:

@@ -141,7 +141,7 @@ def _fatal(reason: str, number: int = 0, line: str = "") -> str:
     return f"\n*** FATAL CONFIG FILE ERROR (Redis 7.0.15) ***\n{where}{reason}\n"
 
 
-def rewrite(files: Files, path: str, options: Options, *, has_defaults: bool = False) -> str | None:
+def rewrite(files: Files, path: str, options: Options, *, include_defaults: bool = False) -> str | None:
     """Performs CONFIG REWRITE, keeping the file's comments and order. Returns an error message on failure."""
     if not path:
         return "The server is running without a config file"
@@ -149,18 +149,18 @@ def rewrite(files: Files, path: str, options: Options, *, has_defaults: bool = F
         old = files.read(path)
         text = (old or b"").decode(errors="surrogateescape")
         files.write_atomically(
-            path, rewritten(text, options, has_defaults=has_defaults).encode(errors="surrogateescape")
+            path, rewritten(text, options, include_defaults=include_defaults).encode(errors="surrogateescape")
         )
     except OSError as error:
         return f"Rewriting config file: {error.strerror}"
     return None
 
 
-def rewritten(text: str, options: Options, *, has_defaults: bool = False) -> str:
+def rewritten(text: str, options: Options, *, include_defaults: bool = False) -> str:
     """Returns the config file `text`, updated to match `options`.
 
     Existing directives are replaced where they stand, and their surplus lines are removed. Other directives
-    are appended if they differ from their defaults, or always with `has_defaults`.
+    are appended if they differ from their defaults, or always with `include_defaults`.
     """
     wanted = {
         name: [f"{name} {line}" for line in option.lines(options.value(option))]
@@ -185,7 +185,7 @@ def rewritten(text: str, options: Options, *, has_defaults: bool = False) -> str
         line
         for name, lines in options.render()
         if name not in line_names
-        for line in (wanted[name] if has_defaults else lines if wanted[name] else ())
+        for line in (wanted[name] if include_defaults else lines if wanted[name] else ())
     ]
     if new and _REWRITE_MARK not in out:
         out += ["", _REWRITE_MARK]

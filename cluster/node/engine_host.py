@@ -73,8 +73,8 @@ class NodeEngineHost:
     def save_in_background(self, *, may_wait: bool) -> str:
         return self._node.rdb.request_bgsave(may_wait=may_wait, is_nested=self._node.engine.is_nested())
 
-    def all_flushed(self, *, by_stream: bool) -> None:
-        self._node.rdb.flushed(saves_now=not by_stream)
+    def all_flushed(self, *, from_stream: bool) -> None:
+        self._node.rdb.flushed(saves_now=not from_stream)
 
     def rewrite_append_only_file(self) -> str:
         return self._node.aof_rewriter.request_rewrite(is_nested=self._node.engine.is_nested())
@@ -105,7 +105,7 @@ class NodeEngineHost:
     def abort_failover(self) -> None:
         self._node.failover.abort("Failover manually aborted")
 
-    def become_replica_link(self, session: Session, kind: str, argv: list[bytes]) -> Reply:
+    def handle_sync_command(self, session: Session, kind: str, argv: list[bytes]) -> Reply:
         return self._node.replicas.attach(session, kind, argv)
 
     def option_changed(self, name: str) -> None:
@@ -122,13 +122,13 @@ class NodeEngineHost:
     def secret(self, size_bytes: int) -> bytes:
         return self._node.world.secret(size_bytes)
 
-    def rewrite_config(self, *, has_defaults: bool = False) -> str | None:
+    def rewrite_config(self, *, include_defaults: bool = False) -> str | None:
         node = self._node
         # Users from an ACL file are saved by ACL SAVE instead.
         lines = () if node.options.aclfile else node.server.users.lines()
         node.options.user = tuple(tuple(line.split(" ")) for line in lines)
         return config_file.rewrite(
-            node.world.files, self.config_path, node.options, has_defaults=has_defaults
+            node.world.files, self.config_path, node.options, include_defaults=include_defaults
         )
 
     def crash(self, exit_code: int) -> None:

@@ -117,10 +117,10 @@ class Host(Protocol):
         Returns the reply text, which is an error if it starts with ERR.
         """
 
-    def all_flushed(self, *, by_stream: bool) -> None:
+    def all_flushed(self, *, from_stream: bool) -> None:
         """Updates the files after FLUSHALL, so that a restart cannot bring the data back.
 
-        `by_stream` is true if the command came from the primary or from the AOF.
+        `from_stream` is true if the command came from the primary or from the AOF.
         """
 
     def rewrite_append_only_file(self) -> str:
@@ -154,7 +154,7 @@ class Host(Protocol):
     def abort_failover(self) -> None:
         """Aborts the FAILOVER in progress."""
 
-    def become_replica_link(self, session: Session, kind: str, argv: list[bytes]) -> Reply:
+    def handle_sync_command(self, session: Session, kind: str, argv: list[bytes]) -> Reply:
         """Handles REPLCONF, PSYNC or SYNC on a client connection."""
 
     def soon(self, call: Callable[[], None]) -> None:
@@ -170,8 +170,8 @@ class Host(Protocol):
         timeout.
         """
 
-    def rewrite_config(self, *, has_defaults: bool = False) -> str | None:
-        """Rewrites the config file, including default values if `has_defaults` is set. Returns an error
+    def rewrite_config(self, *, include_defaults: bool = False) -> str | None:
+        """Rewrites the config file, including default values if `include_defaults` is set. Returns an error
         message on failure.
         """
 

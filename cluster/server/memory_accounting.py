@@ -91,9 +91,9 @@ class Allocated:
     large_bytes: int
     handshake_bytes_max: int = 0
     """An upper bound on the bytes that belong to pending TLS handshakes."""
-    kept_until_ns: int = 0
+    cached_until_ns: int = 0
     """The Clock.stopwatch_ns() time until which this measurement is cached, unless a new one is forced."""
-    has_libraries: bool = True
+    includes_native_libraries: bool = True
     """Whether `large_bytes` includes the allocations of Lua and OpenSSL."""
 
 
@@ -144,7 +144,7 @@ class MemoryAccounting:
         since.
         """
         is_imprecise = self._estimated_bytes > self._estimated_bytes_max
-        if is_imprecise or self._clock.stopwatch_ns() >= self._counted.kept_until_ns:
+        if is_imprecise or self._clock.stopwatch_ns() >= self._counted.cached_until_ns:
             self._use_measurement(self._host.allocated(force=is_imprecise))
         used = max(0, self._counted_bytes + self._estimated_bytes)
         self.peak_bytes = max(self.peak_bytes, used)
@@ -156,7 +156,7 @@ class MemoryAccounting:
         now_ns = self._clock.stopwatch_ns()
         if self._recounts_paid_ns < now_ns + RECOUNTS_AHEAD_NS:
             self._use_measurement(self._host.allocated(force=True))
-            self._recounts_paid_ns = max(0, self._recounts_paid_ns - now_ns) + self._counted.kept_until_ns
+            self._recounts_paid_ns = max(0, self._recounts_paid_ns - now_ns) + self._counted.cached_until_ns
 
     def _use_measurement(self, counted: Allocated) -> None:
         """Makes `counted` the current measurement and resets the estimate."""
@@ -172,16 +172,16 @@ class MemoryAccounting:
             self._counts = 0
             self._sample(SAMPLE_DECAY * min(1.0, self._sampled_at_blocks / max(1, counted.small_blocks)))
             self._sampled_at_blocks = counted.small_blocks
-        lua = self._lua_bytes() if counted.has_libraries else 0
+        lua = self._lua_bytes() if counted.includes_native_libraries else 0
         large = counted.large_bytes - self._start.large_bytes - lua - tables
         self._counted_bytes = self._small_bytes(counted.small_blocks - self._start.small_blocks) + large
 
     @property
-    def kept_until_ns(self) -> int:
+    def cached_until_ns(self) -> int:
         """The Clock.stopwatch_ns() time until which used_bytes() changes only by estimates, as long as those
         stay small.
         """
-        return self._counted.kept_until_ns
+        return self._counted.cached_until_ns
 
     def limited_bytes(self) -> int:
         """Returns the part of used memory that counts toward `maxmemory`.

@@ -91,8 +91,8 @@ class RecordingHost:
     def save_in_background(self, *, may_wait: bool) -> str:
         return f"ERR {self.refuses}" if self.refuses else "Background saving started"
 
-    def all_flushed(self, *, by_stream: bool) -> None:
-        self.changed.append("stream flushed" if by_stream else "flushed")
+    def all_flushed(self, *, from_stream: bool) -> None:
+        self.changed.append("stream flushed" if from_stream else "flushed")
 
     def rewrite_append_only_file(self) -> str:
         return f"ERR {self.refuses}" if self.refuses else "Background append only file rewriting started"
@@ -118,7 +118,7 @@ class RecordingHost:
     def abort_failover(self) -> None:
         self.changed.append("failover aborted")
 
-    def become_replica_link(self, session: Session, kind: str, argv: list[bytes]) -> Reply:
+    def handle_sync_command(self, session: Session, kind: str, argv: list[bytes]) -> Reply:
         raise AssertionError("no replica is expected here")
 
     def option_changed(self, name: str) -> None:
@@ -135,7 +135,7 @@ class RecordingHost:
     def secret(self, size_bytes: int) -> bytes:
         return bytes(range(size_bytes % 256))
 
-    def rewrite_config(self, *, has_defaults: bool = False) -> str | None:
+    def rewrite_config(self, *, include_defaults: bool = False) -> str | None:
         return self.refuses or None
 
     def crash(self, exit_code: int) -> None:

@@ -106,8 +106,8 @@ class QuietHost:
     def option_changed(self, name: str) -> None:
         self.lines.append(("debug", f"changed {name}"))
 
-    def all_flushed(self, *, by_stream: bool) -> None:
-        self.lines.append(("debug", "flushed by the stream" if by_stream else "flushed"))
+    def all_flushed(self, *, from_stream: bool) -> None:
+        self.lines.append(("debug", "flushed by the stream" if from_stream else "flushed"))
 
     def read_users(self) -> str:
         raise FileNotFoundError(2, "No such file or directory")

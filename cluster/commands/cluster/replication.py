@@ -253,7 +253,7 @@ def replconf(ctx: Context, *_args: bytes) -> Reply:
         except ValueError as error:
             raise CommandError(f"ERR {error}") from None
         return OK
-    return ctx.server.host.become_replica_link(ctx.session, "REPLCONF", ctx.argv)
+    return ctx.server.host.handle_sync_command(ctx.session, "REPLCONF", ctx.argv)
 
 
 @command(
@@ -267,7 +267,7 @@ def replconf(ctx: Context, *_args: bytes) -> Reply:
 )
 def psync(ctx: Context, _replication_id: bytes, _offset: bytes, *_more: bytes) -> Reply:
     """Starts replication on this connection, with a partial resync if possible."""
-    return ctx.server.host.become_replica_link(ctx.session, "PSYNC", ctx.argv)
+    return ctx.server.host.handle_sync_command(ctx.session, "PSYNC", ctx.argv)
 
 
 @command(
@@ -279,7 +279,7 @@ def psync(ctx: Context, _replication_id: bytes, _offset: bytes, *_more: bytes) -
 )
 def sync(ctx: Context) -> Reply:
     """Starts replication on this connection with a full sync."""
-    return ctx.server.host.become_replica_link(ctx.session, "SYNC", ctx.argv)
+    return ctx.server.host.handle_sync_command(ctx.session, "SYNC", ctx.argv)
 
 
 def _require_cluster(ctx: Context) -> None:

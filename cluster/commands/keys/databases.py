@@ -127,7 +127,7 @@ def flushdb(ctx: Context, *args: bytes) -> Reply:
 def flushall(ctx: Context, *args: bytes) -> Reply:
     """Removes all keys of all databases."""
     _flush(ctx, ctx.server.databases, args)
-    ctx.server.host.all_flushed(by_stream=ctx.session.kind is Kind.PRIMARY)
+    ctx.server.host.all_flushed(from_stream=ctx.session.kind is Kind.PRIMARY)
     _flushed(ctx)
     return OK
 

@@ -113,7 +113,7 @@ def leak(_ctx: Context, args: Sequence[bytes]) -> Reply:
 
 def rewrite_config(ctx: Context, _args: Sequence[bytes]) -> Reply:
     """Handles DEBUG CONFIG-REWRITE-FORCE-ALL: rewrites the config file, including default values."""
-    reason = ctx.server.host.rewrite_config(has_defaults=True)
+    reason = ctx.server.host.rewrite_config(include_defaults=True)
     if reason:
         raise CommandError(f"ERR CONFIG-REWRITE-FORCE-ALL failed: {reason}")
     return OK

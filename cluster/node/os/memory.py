@@ -64,14 +64,14 @@ class OsMemory:
         requested.
         """
         start_ns = time.perf_counter_ns()
-        if force or self._cached is None or start_ns >= self._cached.kept_until_ns:
+        if force or self._cached is None or start_ns >= self._cached.cached_until_ns:
             counted = self._count()
             end_ns = time.perf_counter_ns()
-            each_bytes = HANDSHAKE_BYTES_MAX if counted.has_libraries else HANDSHAKE_OWN_BYTES_MAX
+            each_bytes = HANDSHAKE_BYTES_MAX if counted.includes_native_libraries else HANDSHAKE_OWN_BYTES_MAX
             self._cached = replace(
                 counted,
                 handshake_bytes_max=self._handshakes() * each_bytes,
-                kept_until_ns=end_ns + CACHE_TIME_FACTOR * (end_ns - start_ns),
+                cached_until_ns=end_ns + CACHE_TIME_FACTOR * (end_ns - start_ns),
             )
         return self._cached
 
@@ -84,7 +84,7 @@ class OsMemory:
 def _counter() -> Callable[[], Allocated]:
     """Returns the best measuring function that this build and C library support."""
     if start_counting():
-        return lambda: Allocated(sys.getallocatedblocks(), counted_bytes(), has_libraries=False)
+        return lambda: Allocated(sys.getallocatedblocks(), counted_bytes(), includes_native_libraries=False)
     try:
         mallinfo = ctypes.CDLL(None).mallinfo2
     except (AttributeError, OSError):

@@ -82,7 +82,7 @@ def test_the_lua_heap_does_not_count() -> None:
     measured = MemoryAccounting(process, Clock(), (), lua_bytes=lambda: 4000)
     process.measurement = Allocated(1000, 60_000)
     assert (measured.used_bytes(), measured.limited_bytes()) == (6000, 6000)
-    process.measurement = Allocated(1000, 60_000, has_libraries=False)
+    process.measurement = Allocated(1000, 60_000, includes_native_libraries=False)
     assert measured.used_bytes() == 10_000
 
 
@@ -143,9 +143,9 @@ def test_a_cached_measurement_is_reused_unless_much_is_written() -> None:
     _, process = accounting()
     now_ns = [0]
     measured = MemoryAccounting(process, Clock(stopwatch_ns=lambda: now_ns[0]), ())
-    process.measurement = Allocated(1000, 51_000, kept_until_ns=10)
+    process.measurement = Allocated(1000, 51_000, cached_until_ns=10)
     assert measured.used_bytes() == 1000
-    process.measurement = Allocated(1000, 52_000, kept_until_ns=20)
+    process.measurement = Allocated(1000, 52_000, cached_until_ns=20)
     assert measured.used_bytes() == 1000
     now_ns[0] = 10
     assert measured.used_bytes() == 2000
@@ -159,7 +159,7 @@ def test_forced_measurements_take_a_bounded_share_of_the_time() -> None:
     measured = MemoryAccounting(process, Clock(0, lambda: now_ns), ())
     for now_ns, counts in ((0, 4), (RECOUNTS_AHEAD_NS // 2, 6), (100 * RECOUNTS_AHEAD_NS, 10)):
         for _ in range(20):
-            process.measurement = Allocated(0, 0, kept_until_ns=now_ns + RECOUNTS_AHEAD_NS // 4)
+            process.measurement = Allocated(0, 0, cached_until_ns=now_ns + RECOUNTS_AHEAD_NS // 4)
             measured.recount()
         assert process.forced == counts
 

@@ -146,7 +146,9 @@ def test_memory_of_pending_handshakes_is_reported_separately(secured: OsWorld) -
     silent = [socket.create_connection(("127.0.0.1", listener.port)) for _ in range(40)]
     secured.connect("127.0.0.1", listener.port, client, by_tls=True)
     run_until(secured, lambda: client.link is not None)
-    held_bytes = len(silent) * (HANDSHAKE_BYTES_MAX if before.has_libraries else HANDSHAKE_OWN_BYTES_MAX)
+    held_bytes = len(silent) * (
+        HANDSHAKE_BYTES_MAX if before.includes_native_libraries else HANDSHAKE_OWN_BYTES_MAX
+    )
     run_until(secured, lambda: secured.allocated(force=True).handshake_bytes_max == held_bytes)
     assert secured.allocated().large_bytes - before.large_bytes < len(silent) * (100 << 10)
     for each in silent:
