@@ -165,11 +165,11 @@ def test_ipv6(network: Network) -> None:
 
 def test_a_partition_and_its_healing(network: Network) -> None:
     three(network)
-    alone, *others = network.hosts
-    alone.drop("iifname eth0")
-    network.until("the cut to be seen", lambda: alone.info()["cluster_state"] == "fail")
+    isolated, *others = network.hosts
+    isolated.drop("iifname eth0")
+    network.until("the partition to be detected", lambda: isolated.info()["cluster_state"] == "fail")
     network.until(
         "the others to see it", lambda: all("master,fail" in host.members().values() for host in others)
     )
-    alone.drop()
+    isolated.drop()
     network.settle()

@@ -498,7 +498,7 @@ def pubsub(r: Recorder) -> None:
     sharded.sunsubscribe("{t}shard")
     messages.append(_message(sharded, sharded=True))
     sharded.close()
-    r.note("heard", lambda: messages)
+    r.note("messages", lambda: messages)
     r.help_of("PUBSUB", "{t}")
 
 
