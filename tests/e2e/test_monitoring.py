@@ -89,7 +89,7 @@ def test_misbehaving_http_clients_do_not_affect_redis_clients(cluster: RunningCl
     with socket.create_connection((HOST, port)) as endless, pytest.raises(OSError):
         while True:
             endless.sendall(b"x" * 65536)
-    assert get(port, "/live") == (200, "This node is alive\n")
+    assert get(port, "/live") == (200, "This node lives\n")
     assert scrape(port)[key("redis_connected_clients")] < 20
     assert client.call("PING") in (b"PONG", "PONG")
     for each in stalled:

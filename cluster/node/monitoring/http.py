@@ -115,7 +115,7 @@ class HttpConnection:
         elif method not in ("GET", "HEAD"):
             self._refuse(HTTPStatus.METHOD_NOT_ALLOWED, headers={"Allow": "GET, HEAD"})
         elif path == "/live":
-            self._respond(HTTPStatus.OK, b"This node is alive\n")
+            self._respond(HTTPStatus.OK, b"This node lives\n")
         elif path == "/ready":
             reason = why_not_ready(host.server)
             if reason:

@@ -18,7 +18,7 @@ def single() -> SingleNode:
 def test_each_path_returns_its_status_and_body(single: SingleNode) -> None:
     status, body = fetch(single, "/metrics")
     assert (status, body[:6], body[-1:]) == (200, b"# HELP", b"\n")
-    assert fetch(single, "/live") == (200, b"This node is alive\n")
+    assert fetch(single, "/live") == (200, b"This node lives\n")
     assert fetch(single, "/ready?verbose") == (200, b"This node is ready\n")
     assert fetch(single, "/") == (404, b"Available paths: /metrics, /live, /ready\n")
     assert fetch(single, "/metrics", "POST") == (405, b"Method Not Allowed\n")
