@@ -14,7 +14,7 @@ from tests.support.engine_harness import NOW_MS, Client, EngineHarness
     ("text", "left_ms"),
     [("0", 0), ("1", 1000), ("0.0001", 1), ("1.5", 1500), ("0x10", 16000), ("1e3", 10**6), ("-0.0001", 0)],
 )
-def test_seconds(text: str, left_ms: int) -> None:
+def test_a_timeout_in_seconds_is_rounded_up_to_a_deadline(text: str, left_ms: int) -> None:
     deadline_ms = timeout_s(EngineHarness().client.session.context, text.encode())
     assert deadline_ms == (NOW_MS + left_ms if left_ms else 0)
 
@@ -31,7 +31,7 @@ def test_non_numeric_timeouts_are_rejected(text: bytes) -> None:
         timeout_s(EngineHarness().client.session.context, text)
 
 
-def test_milliseconds() -> None:
+def test_a_timeout_in_milliseconds_becomes_a_deadline() -> None:
     context = EngineHarness().client.session.context
     assert timeout_ms(context, b"250") == NOW_MS + 250
     assert timeout_ms(context, b"0") == 0

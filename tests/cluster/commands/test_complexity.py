@@ -25,7 +25,9 @@ pytestmark = pytest.mark.skipif(starling.IS_COMPILED, reason="the compiled build
 
 SIZES = (2_000, 20_000)
 WHOLE_MAX = 1_000
-"""A low split threshold, so that both sizes use several dicts and pay the same fixed cost to pick one."""
+"""Collections above this size are split into several dicts. The test lowers it so that both sizes are split
+and pay the same fixed cost to pick a dict.
+"""
 SCANS = {"set": "SSCAN", "hash": "HSCAN", "zset": "ZSCAN"}
 REQUESTS = 11
 STEPS_RATIO_MAX = 1.5
@@ -111,7 +113,7 @@ def test_cost_does_not_grow_with_size(nodes: dict[tuple[str, int], Local], trace
 
 
 def test_the_counters_detect_linear_work() -> None:
-    """Guards the test above: HGETALL's copy and LPOS's walk must show up in the measurements."""
+    """Checks the measurement itself: HGETALL's copy and LPOS's linear search must show up in the counters."""
     walk = Case("HGETALL", "hash", lambda n, size: ("HGETALL", "k"))
     scan = Case("LPOS", "list", lambda n, size: ("LPOS", "k", "absent"))
     node = filled("hash", 5000)

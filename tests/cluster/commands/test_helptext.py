@@ -35,5 +35,5 @@ def test_help_names_every_subcommand() -> None:
 
 
 @pytest.mark.parametrize("name", ["CLIENT", "COMMAND", "CONFIG", "LATENCY", "MEMORY", "SLOWLOG"])
-def test_containers_help(name: str) -> None:
+def test_each_container_command_replies_with_its_own_help(name: str) -> None:
     assert EngineHarness().call(name, "HELP") == help_of(name)

@@ -28,9 +28,9 @@ from tests.cluster.commands.test_arguments import error_from
     ],
 )
 def test_sums_of_long_doubles(left: bytes, right: bytes, total: bytes) -> None:
-    made = add_long_doubles(long_double(left), long_double(right))
-    assert made is not None
-    assert format_long_double(made) == total
+    result = add_long_doubles(long_double(left), long_double(right))
+    assert result is not None
+    assert format_long_double(result) == total
 
 
 def test_infinite_sums_return_none() -> None:

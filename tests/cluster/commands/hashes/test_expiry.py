@@ -11,11 +11,11 @@ import pytest
 from starling.cluster.spec.errors import WRONG_TYPE
 from starling.cluster.store.field_expiry import FieldExpiry
 from starling.protocol.rdb.records import FIELD_EXPIRY_MAX_MS as LATEST
-from starling.protocol.resp.types import OK, Reply
+from starling.protocol.resp.types import NULL_ARRAY, OK, Reply
 from tests.support.local import NOW_MS, Local
 
 NO_FIELDS = "ERR Mandatory argument FIELDS is missing or not at the right position"
-OTHER_COUNT = "ERR The `numfields` parameter must match the number of arguments"
+COUNT_MISMATCH = "ERR The `numfields` parameter must match the number of arguments"
 
 
 @pytest.fixture
@@ -64,7 +64,7 @@ def test_every_expire_variant_is_propagated_as_hpexpireat(local: Local, command:
 @pytest.mark.parametrize(
     ("condition", "replies"), [("NX", [0, 1]), ("XX", [1, 0]), ("GT", [0, 0]), ("LT", [1, 1]), ("gt", [0, 0])]
 )
-def test_conditions(local: Local, condition: str, replies: list[int]) -> None:
+def test_nx_xx_gt_and_lt_conditions(local: Local, condition: str, replies: list[int]) -> None:
     """Field `a` expires later than the requested time. Field `b` has no expiry, which counts as infinite."""
     run(local, "HPEXPIRE h 2000 FIELDS 1 a")
     assert run(local, f"HPEXPIRE h 1000 {condition} FIELDS 2 a b") == replies
@@ -99,7 +99,7 @@ def test_a_missing_key_reports_every_field_missing(local: Local) -> None:
     assert local.written == []
 
 
-def test_persist(local: Local) -> None:
+def test_hpersist_removes_the_expiry_and_is_propagated_only_then(local: Local) -> None:
     run(local, "HEXPIRE h 10 FIELDS 1 a")
     local.written.clear()
     assert run(local, "HPERSIST h FIELDS 3 a b nothing") == [1, -1, -2]
@@ -135,8 +135,8 @@ def test_persist(local: Local) -> None:
         ("HEXPIRE h 1 FIELDS x a", "ERR Parameter `numFields` should be greater than 0"),
         ("HTTL h FIELDS 0 a", "ERR Number of fields must be a positive integer"),
         ("HPERSIST h FIELDS -1 a", "ERR Number of fields must be a positive integer"),
-        ("HEXPIRE h 1 FIELDS 2 a", OTHER_COUNT),
-        ("HTTL h FIELDS 1 a b", OTHER_COUNT),
+        ("HEXPIRE h 1 FIELDS 2 a", COUNT_MISMATCH),
+        ("HTTL h FIELDS 1 a b", COUNT_MISMATCH),
         ("HEXPIRE h 1 FIELDS 1", "ERR wrong number of arguments for 'hexpire' command"),
         ("HTTL h FIELDS 1", "ERR wrong number of arguments for 'httl' command"),
     ],
@@ -181,7 +181,7 @@ def test_the_key_is_deleted_when_its_last_field_expires(local: Local) -> None:
     assert run(local, "HTTL h FIELDS 1 a") == [-1]
 
 
-def test_a_write_finds_expired_fields_gone(local: Local) -> None:
+def test_a_write_treats_expired_fields_as_missing(local: Local) -> None:
     run(local, "HPEXPIRE h 100 FIELDS 3 a b c")
     local.now_ms += 100
     assert run(local, "HSETNX h a 9") == 1
@@ -195,7 +195,7 @@ def test_field_expiry_aborts_a_watching_transaction(local: Local) -> None:
     local.engine.tick()
     run(local, "MULTI")
     run(local, "PING")
-    assert run(local, "EXEC") != [b"PONG"]
+    assert run(local, "EXEC") is NULL_ARRAY
 
 
 @pytest.mark.parametrize("command", ["RENAME h new", "COPY h new", "RESTORE new 0 payload"])
@@ -210,7 +210,7 @@ def test_field_expiry_survives_rename_copy_and_restore(local: Local, command: st
     assert run(local, "HKEYS new") == [b"b", b"c"]
 
 
-def test_encodings(local: Local) -> None:
+def test_a_field_expiry_changes_the_encoding_to_listpackex(local: Local) -> None:
     assert run(local, "OBJECT ENCODING h") == b"listpack"
     run(local, "HEXPIRE h 10 FIELDS 1 a")
     assert run(local, "OBJECT ENCODING h") == b"listpackex"

@@ -68,7 +68,7 @@ def test_hrandfield_rejects_a_huge_negative_count() -> None:
     assert local.call("HRANDFIELD", "h", -(1 << 40)) == b"ERR value is out of range"
 
 
-def test_a_reply_does_not_change_with_the_hash() -> None:
+def test_a_later_hset_does_not_alter_an_earlier_reply() -> None:
     local = Local()
     local.call("HSET", "h", "a", 1)
     before = local.call("HGETALL", "h")

@@ -18,11 +18,11 @@ def local() -> Local:
 
 
 def test_sort_store_fires_an_event_and_is_propagated(local: Local) -> None:
-    assert local.call("SORT", "k", "STORE", "made") == 3
-    assert local.events == [(b"made", b"sortstore", 3)]
-    assert local.written == [[b"SORT", b"k", b"STORE", b"made"]]
-    assert local.call("SORT", "none", "STORE", "made") == 0
-    assert local.events[1:] == [(b"made", b"del", 1)]
+    assert local.call("SORT", "k", "STORE", "dest") == 3
+    assert local.events == [(b"dest", b"sortstore", 3)]
+    assert local.written == [[b"SORT", b"k", b"STORE", b"dest"]]
+    assert local.call("SORT", "none", "STORE", "dest") == 0
+    assert local.events[1:] == [(b"dest", b"del", 1)]
 
 
 def test_sort_without_store_is_not_propagated(local: Local) -> None:
@@ -31,9 +31,9 @@ def test_sort_without_store_is_not_propagated(local: Local) -> None:
 
 
 def test_sort_store_clears_the_destination_ttl(local: Local) -> None:
-    local.call("SET", "made", "x", "EX", 1000)
-    local.call("SORT", "k", "STORE", "made")
-    assert local.call("TTL", "made") == -1
+    local.call("SET", "dest", "x", "EX", 1000)
+    local.call("SORT", "k", "STORE", "dest")
+    assert local.call("TTL", "dest") == -1
 
 
 def test_cluster_mode_rejects_patterns_and_cross_slot_stores() -> None:
@@ -46,8 +46,8 @@ def test_cluster_mode_rejects_patterns_and_cross_slot_stores() -> None:
         b"ERR GET option of SORT denied in Cluster mode."
     )
     assert local.call("SORT", "k", "BY", "nosort") == [b"2", b"1"]
-    assert local.call("SORT", "k", "STORE", "{k}made") == 2
-    assert local.call("SORT", "k", "STORE", "made") == ErrorReply(
+    assert local.call("SORT", "k", "STORE", "{k}dest") == 2
+    assert local.call("SORT", "k", "STORE", "dest") == ErrorReply(
         b"CROSSSLOT Keys in request don't hash to the same slot"
     )
 
@@ -55,5 +55,5 @@ def test_cluster_mode_rejects_patterns_and_cross_slot_stores() -> None:
 def test_a_stored_alpha_sort_compares_past_nul_bytes(local: Local) -> None:
     local.call("RPUSH", "zeros", b"\0b", b"\0a", b"")
     assert local.call("SORT", "zeros", "ALPHA") == [b"\0b", b"\0a", b""]
-    local.call("SORT", "zeros", "ALPHA", "STORE", "made")
-    assert local.call("LRANGE", "made", 0, -1) == [b"", b"\0a", b"\0b"]
+    local.call("SORT", "zeros", "ALPHA", "STORE", "dest")
+    assert local.call("LRANGE", "dest", 0, -1) == [b"", b"\0a", b"\0b"]

@@ -1,4 +1,4 @@
-"""Tests CONFIG GET and CONFIG SET against a fake host."""
+"""Tests CONFIG GET, SET and REWRITE against a fake host."""
 
 from __future__ import annotations
 
@@ -77,3 +77,43 @@ def test_persistence_settings_cannot_change_while_loading(harness: EngineHarness
         b"maxmemory": b"0",
     }
     assert harness.call("CONFIG", "SET", "save", "60 1") == OK
+
+
+def test_config_set_notifies_the_host_and_is_atomic() -> None:
+    harness = EngineHarness()
+    assert harness.call("CONFIG", "SET", "maxclients", "10", "hz", "20") == OK
+    assert harness.host.changed == ["maxclients", "hz"]
+    harness.host.refuses = "Address already in use"
+    assert harness.call("CONFIG", "SET", "port", "7000") == (
+        b"ERR CONFIG SET failed (possibly related to argument 'port') - Address already in use"
+    )
+    assert harness.options.port == 6379
+    assert harness.call("CONFIG", "GET", "MAXCL*", "port") == {b"port": b"6379", b"maxclients": b"10"}
+
+
+@pytest.mark.parametrize(
+    ("args", "reply"),
+    [
+        (("nosuch", "1"), b"ERR Unknown option or number of arguments for CONFIG SET - 'nosuch'"),
+        (("user", "x"), b"ERR Unknown option or number of arguments for CONFIG SET - 'user'"),
+        (("hz", "1", "x"), b"ERR syntax error"),
+        (
+            ("hz", "1", "hz", "2"),
+            b"ERR CONFIG SET failed (possibly related to argument 'hz') - duplicate parameter",
+        ),
+        (
+            ("port", "x"),
+            b"ERR CONFIG SET failed (possibly related to argument 'port') - argument couldn't be parsed into "
+            b"an integer",
+        ),
+    ],
+)
+def test_config_set_rejects_invalid_arguments(args: tuple[str, ...], reply: bytes) -> None:
+    assert EngineHarness().call("CONFIG", "SET", *args) == reply
+
+
+def test_config_rewrite() -> None:
+    harness = EngineHarness()
+    assert harness.call("CONFIG", "REWRITE") == OK
+    harness.host.refuses = "The server is running without a config file"
+    assert harness.call("CONFIG", "REWRITE") == b"ERR The server is running without a config file"

@@ -28,6 +28,6 @@ def test_attributes_precede_the_reply_only_in_resp3() -> None:
 def test_unknown_types_and_resp2_pushes_are_rejected() -> None:
     assert type(sample(b"push", 3)) is Push
     for name, protocol in ((b"push", 2), (b"what", 3), (b"", 3)):
-        with pytest.raises(CommandError) as error_reply:
+        with pytest.raises(CommandError) as caught:
             sample(name, protocol)
-        assert type(error_reply.value.reply) is ErrorReply
+        assert type(caught.value.reply) is ErrorReply

@@ -1,4 +1,4 @@
-"""Tests INFO's sections and statistics. test_process.py checks its field names against Redis."""
+"""Tests INFO's sections, field names and statistics."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ import pytest
 from starling.cluster.commands.server.info import ON_REQUEST, SECTIONS
 from starling.protocol.resp.types import Verbatim
 from tests.support.engine_harness import EngineHarness
+from tests.support.oracle import Oracle
 
 
 @pytest.fixture
@@ -56,3 +57,50 @@ def test_keyspace_section_omits_empty_databases(harness: EngineHarness) -> None:
     assert "db0:keys=1,expires=0" in text
     assert "db1:" not in text
     assert "db2:keys=1,expires=1" in text
+
+
+def fields(reply: object) -> dict[str, str]:
+    assert isinstance(reply, Verbatim)
+    rows = (row for row in reply.text.decode().split("\r\n") if ":" in row)
+    return dict(row.split(":", 1) for row in rows)
+
+
+@pytest.mark.parity
+def test_info_has_the_fields_of_redis_in_their_order(oracle: Oracle) -> None:
+    measured = ("cmdstat_", "errorstat_", "latency_", "db")
+    theirs = oracle.call("INFO", "everything").text.decode().split("\r\n")
+    reply = EngineHarness().call("INFO", "everything")
+    assert isinstance(reply, Verbatim)
+    names = [row.split(":")[0] for row in theirs if not row.startswith(measured)]
+    ours = [row.split(":")[0] for row in reply.text.decode().split("\r\n") if not row.startswith(measured)]
+    ours.remove("starling_version")
+    ours.remove("starling_hot_path")
+    persistence = {name for name in names if name.startswith("rdb_")} | {"rdb_last_save_time"}
+    assert [name for name in ours if name not in persistence] == [
+        name for name in names if name not in persistence
+    ]
+
+
+def test_info_reflects_executed_commands() -> None:
+    harness = EngineHarness()
+    for argv in (("SET", "k", "v"), ("SET", "j", "v", "EX", "9"), ("GET", "k"), ("GET", "no"), ("NOSUCH",)):
+        harness.call(*argv)
+    info = fields(harness.call("INFO", "everything"))
+    assert info["db0"] == "keys=2,expires=1,avg_ttl=0"
+    assert (info["keyspace_hits"], info["keyspace_misses"]) == ("1", "1")
+    assert info["errorstat_ERR"] == "count=1"
+    assert info["cmdstat_set"].startswith("calls=2,")
+    assert (info["redis_mode"], info["cluster_enabled"], info["role"]) == ("standalone", "0", "master")
+    assert "cmdstat_set" not in fields(harness.call("INFO"))
+    assert list(fields(harness.call("INFO", "cluster"))) == ["cluster_enabled"]
+    assert fields(harness.call("INFO", "nosuch")) == {}
+
+
+def test_config_resetstat() -> None:
+    harness = EngineHarness()
+    harness.call("GET", "k")
+    harness.call("NOSUCH")
+    harness.call("CONFIG", "RESETSTAT")
+    info = fields(harness.call("INFO", "everything"))
+    assert (info["keyspace_misses"], info["total_error_replies"]) == ("0", "0")
+    assert "cmdstat_get" not in info

@@ -66,7 +66,7 @@ def test_list_filters() -> None:
     assert harness.call("COMMAND", "LIST", "FILTERBY", "X", "y") == b"ERR syntax error"
 
 
-def test_a_subcommand_and_an_unknown_one() -> None:
+def test_command_info_finds_subcommands_and_returns_null_for_unknown_names() -> None:
     reply = EngineHarness().call("COMMAND", "INFO", "config|get", "nosuch", "get|x")
     assert isinstance(reply, list)
     assert isinstance(reply[0], list)

@@ -36,5 +36,5 @@ def test_the_graph_wraps_after_80_columns() -> None:
     ("seconds", "expected"),
     [(0, "0s"), (59, "59s"), (60, "1m"), (7199, "1h"), (86399, "23h"), (200000, "2d")],
 )
-def test_ages(seconds: int, expected: str) -> None:
+def test_ages_use_the_largest_unit_that_fits(seconds: int, expected: str) -> None:
     assert age(seconds) == expected

@@ -8,7 +8,7 @@ from starling.protocol.resp.types import OK
 from tests.support.engine_harness import EngineHarness
 
 
-def test_usage() -> None:
+def test_usage_grows_with_the_value() -> None:
     harness = EngineHarness()
     harness.call("SET", "small", "x")
     harness.call("SET", "large", "x" * 10_000)
@@ -44,7 +44,7 @@ def test_usage_rejects_invalid_arguments(args: tuple[str, ...], error: bytes) ->
     assert EngineHarness().call("MEMORY", "USAGE", "k", *args) == error
 
 
-def test_stats() -> None:
+def test_stats_reports_allocations_and_keys() -> None:
     harness = EngineHarness()
     harness.call("SET", "k", "v", "EX", "100")
     harness.host.rss_bytes += 1 << 20
@@ -55,7 +55,7 @@ def test_stats() -> None:
     assert b"overhead.hashtable.main" in stats[b"db.0"]  # type: ignore[operator]
 
 
-def test_doctor() -> None:
+def test_doctor_reports_a_high_peak_and_exceeded_maxmemory() -> None:
     harness = EngineHarness()
     assert b"too little" in harness.client.raw("MEMORY", "DOCTOR")
     harness.host.rss_bytes += 100 << 20

@@ -110,3 +110,18 @@ def test_percentiles_in_info(harness: EngineHarness) -> None:
     assert lines() == ["latency_percentiles_usec_get:p0=1.000,p100=15.039"]
     harness.call("CONFIG", "RESETSTAT")
     assert lines() == []
+
+
+def test_slowlog_and_latency() -> None:
+    harness = EngineHarness()
+    harness.call("CONFIG", "SET", "slowlog-log-slower-than", "1000", "latency-monitor-threshold", "5")
+    harness.stopwatch.step_usec = 6000
+    harness.call("SET", "k", "v")
+    harness.stopwatch.step_usec = 0
+    entries = harness.call("SLOWLOG", "GET")
+    assert entries == [[0, NOW_MS // 1000, 6000, [b"SET", b"k", b"v"], b"127.0.0.1:5000", b""]]
+    assert harness.call("SLOWLOG", "LEN") == 1
+    assert harness.call("LATENCY", "LATEST") == [[b"command", NOW_MS // 1000, 6, 6]]
+    assert harness.call("LATENCY", "HISTORY", "command") == [[NOW_MS // 1000, 6]]
+    assert (harness.call("LATENCY", "RESET"), harness.call("LATENCY", "LATEST")) == (1, [])
+    assert (harness.call("SLOWLOG", "RESET"), harness.call("SLOWLOG", "LEN")) == (OK, 0)

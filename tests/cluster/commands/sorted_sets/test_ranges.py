@@ -27,14 +27,14 @@ def test_reversed_ranks_count_from_the_highest_score(local: Local) -> None:
     assert local.call("ZRANGE", "z", -2, -1, "REV") == [b"b", b"a"]
 
 
-def test_a_stored_range(local: Local) -> None:
+def test_zrangestore_stores_the_range_or_deletes_the_destination(local: Local) -> None:
     assert local.call("ZRANGESTORE", "y", "z", "(1", "3", "BYSCORE") == 2
     assert local.call("ZRANGE", "y", 0, -1, "WITHSCORES") == [b"b", 2.0, b"c", 3.0]
     assert local.call("ZRANGESTORE", "y", "none", 0, -1) == 0
     assert local.events == [(b"y", b"zrangestore", 1), (b"y", b"del", 1)]
 
 
-def test_removed_ranges(local: Local) -> None:
+def test_removing_ranges_fires_keyspace_events(local: Local) -> None:
     assert local.call("ZREMRANGEBYSCORE", "z", "(3", "inf") == 1
     assert local.call("ZREMRANGEBYRANK", "z", 0, 0) == 1
     assert local.call("ZREMRANGEBYRANK", "z", 7, 9) == 0
@@ -49,7 +49,7 @@ def test_removed_ranges(local: Local) -> None:
     ]
 
 
-def test_counts(local: Local) -> None:
+def test_zcount_and_zlexcount(local: Local) -> None:
     assert local.call("ZCOUNT", "z", "(1", 3) == 2
     assert local.call("ZCOUNT", "z", 3, 1) == 0
     assert local.call("ZLEXCOUNT", "none", "-", "+") == 0

@@ -17,7 +17,7 @@ from starling.cluster.store.values.stream_groups import Group
 from starling.protocol.stream_id import HALF_MAX, ID_MAX, make_id
 
 
-def test_intervals() -> None:
+def test_range_bounds_are_parsed_to_inclusive_ids() -> None:
     assert (first_id(b"-"), last_id(b"+")) == (0, ID_MAX)
     assert (first_id(b"5"), last_id(b"5")) == (make_id(5, 0), make_id(5, HALF_MAX))
     assert (first_id(b"(5-1"), last_id(b"(5-1")) == (make_id(5, 2), make_id(5, 0))

@@ -27,7 +27,7 @@ def branches(rows: list[bytes], depth: int = 0) -> int:
 
 
 @given(st.sets(keys, min_size=1, max_size=30))
-def test_nodes_of_the_radix_tree(rows: set[bytes]) -> None:
+def test_the_radix_tree_node_count_matches_a_recursive_count(rows: set[bytes]) -> None:
     ordered = sorted(rows)
     assert radix_tree_nodes([int.from_bytes(row, "big") for row in ordered]) == branches(ordered)
 
@@ -36,7 +36,7 @@ def test_an_empty_radix_tree_has_one_node() -> None:
     assert radix_tree_nodes([]) == 1
 
 
-def test_a_stream_with_a_group() -> None:
+def test_xinfo_reports_consumers_and_pending_entries() -> None:
     local = Local()
     local.call("XADD", "s", "1-1", "f", "v")
     local.call("XGROUP", "CREATE", "s", "g", 0)

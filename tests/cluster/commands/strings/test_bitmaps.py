@@ -12,11 +12,11 @@ EXPIRES_MS = NOW_MS + 5000
 
 @pytest.fixture
 def local() -> Local:
-    made = Local()
-    made.call("SET", "k", b"\x80", "PXAT", EXPIRES_MS)
-    made.events.clear()
-    made.written.clear()
-    return made
+    node = Local()
+    node.call("SET", "k", b"\x80", "PXAT", EXPIRES_MS)
+    node.events.clear()
+    node.written.clear()
+    return node
 
 
 @pytest.mark.parametrize(
@@ -54,17 +54,17 @@ def test_setbit_does_not_alter_earlier_replies_or_copies(local: Local) -> None:
 
 
 @pytest.mark.parametrize(
-    ("operation", "made"),
+    ("operation", "result"),
     [("DIFF", b"\x08\x00"), ("diff1", b"\x02\x01"), ("ANDOR", b"\x05\x00"), ("ONE", b"\x0a\x01")],
 )
-def test_diff_andor_and_one_are_propagated_as_set(operation: str, made: bytes) -> None:
+def test_diff_andor_and_one_are_propagated_as_set(operation: str, result: bytes) -> None:
     local = Local()
     for key, value in (("x", b"\x0d"), ("y", b"\x07"), ("z", b"\x04\x01")):
         local.call("SET", key, value)
     local.written.clear()
     assert local.call("BITOP", operation, "d", "x", "y", "z") == 2
-    assert local.call("GET", "d") == made
-    assert local.written == [[b"SET", b"d", made]]
+    assert local.call("GET", "d") == result
+    assert local.written == [[b"SET", b"d", result]]
     assert local.call("BITOP", operation, "d", "none", "none") == 0
     assert local.written[1:] == [[b"DEL", b"d"]]
 

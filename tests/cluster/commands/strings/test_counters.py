@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from starling.protocol.resp.types import ErrorReply
 from tests.support.local import Local
 
 
@@ -27,6 +28,6 @@ def test_a_failed_increment_changes_nothing() -> None:
     local.call("SET", "k", "9223372036854775807")
     local.written.clear()
     for command in ("INCR k", "INCRBY k x", "INCRBYFLOAT k nan", "DECRBY k -9223372036854775808"):
-        assert isinstance(local.call(*command.split()), bytes)
+        assert isinstance(local.call(*command.split()), ErrorReply)
     assert local.written == []
     assert local.call("GET", "k") == b"9223372036854775807"
