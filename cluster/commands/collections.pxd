@@ -1,4 +1,4 @@
 from starling.cluster.server.context cimport Context
 
 
-cpdef object removed(Context ctx, object key, bytes event, long long count, object value)
+cpdef object report_removed(Context ctx, object key, bytes event, long long count, object value)

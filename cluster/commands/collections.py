@@ -24,7 +24,7 @@ NO_KEYS: Final = "ERR numkeys should be greater than 0"
 _S = TypeVar("_S", Hash, Set, SortedSet)
 
 
-def removed(ctx: Context, key: bytes, event: bytes, count: int, value: Sized) -> None:
+def report_removed(ctx: Context, key: bytes, event: bytes, count: int, value: Sized) -> None:
     """Reports that `count` members were removed from a collection, and deletes the key if it is now empty."""
     ctx.changed(key, event, count)
     if not len(value) and ctx.db.delete(key):

@@ -23,7 +23,7 @@ TIME_UNITS: Final = {
 
 
 COMPARISONS: Final = (b"IFEQ", b"IFNE", b"IFDEQ", b"IFDNE")
-"""Accepts that compare the current value (IFEQ, IFNE) or its digest (IFDEQ, IFDNE) with an argument."""
+"""The options that compare a key's value (IFEQ, IFNE) or its digest (IFDEQ, IFDNE) with an argument."""
 
 
 @dataclass(slots=True)

@@ -31,7 +31,7 @@ container("CLIENT", "Inspects and manages client connections", group="connection
 
 @command("CLIENT HELP", group="connection", since="5.0.0", flags="LOADING STALE")
 def client_help(_ctx: Context) -> Reply:
-    """Lists the subcommands."""
+    """Lists the CLIENT subcommands."""
     return help_of("CLIENT")
 
 

@@ -150,5 +150,5 @@ def pubsub_numpat(ctx: Context) -> Reply:
 
 @command("PUBSUB HELP", group="pubsub", since="6.2.0", flags="LOADING STALE", acl="-PUBSUB")
 def pubsub_help(_ctx: Context) -> Reply:
-    """Lists the subcommands."""
+    """Lists the PUBSUB subcommands."""
     return help_of("PUBSUB")

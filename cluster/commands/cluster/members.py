@@ -38,12 +38,12 @@ def core_of(ctx: Context) -> Core:
     return ctx.server.core
 
 
-def run_admin_command(ctx: Context, order: AdminCommand) -> Reply:
+def run_admin_command(ctx: Context, admin_command: AdminCommand) -> Reply:
     """Runs an admin command in the cluster core. Raises CommandError if the core rejects it."""
     core = core_of(ctx)
     try:
-        # Use the core's own time, which advances on its next tick. The wall clock that commands use may jump.
-        return Status(core.execute(core.now_ms, order).encode())
+        # Pass the core's monotonic time as of its last tick. The wall clock that commands use may jump.
+        return Status(core.execute(core.now_ms, admin_command).encode())
     except CommandRefused as error:
         raise CommandError(str(error)) from None
 
@@ -60,7 +60,7 @@ def key_count(ctx: Context) -> int:
 
 @command("CLUSTER HELP", group="cluster", since="5.0.0", flags="LOADING STALE")
 def cluster_help(ctx: Context) -> Reply:
-    """Lists the subcommands."""
+    """Lists the CLUSTER subcommands."""
     core_of(ctx)
     return help_of("cluster")
 

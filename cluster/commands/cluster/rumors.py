@@ -31,7 +31,7 @@ _NAMES: Final[dict[type[Fact], bytes]] = {
     tips=NONDETERMINISTIC,
 )
 def cluster_rumors(ctx: Context, since: bytes) -> Reply:
-    """Returns the new rumors that reached this node after an ID, and the node that sent each.
+    """Lists the gossip updates (rumors) received after a given trace ID, with their senders.
 
     Tracing starts with the first call and stops one minute after the last call.
     """

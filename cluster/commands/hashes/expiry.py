@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 
 from starling.cluster.commands.arguments import integer
-from starling.cluster.commands.collections import removed
+from starling.cluster.commands.collections import report_removed
 from starling.cluster.commands.expirations import expires_now
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import command
@@ -185,7 +185,7 @@ def set_field_expiries(
         return replies, []
     if deletes:
         changed = list(dict.fromkeys(changed))
-        removed(ctx, key, b"hdel", len(changed), value)
+        report_removed(ctx, key, b"hdel", len(changed), value)
         return replies, [b"HDEL", key, *changed]
     ctx.db.track_field_expiry(key, value)
     ctx.changed(key, b"hexpire", len(changed))

@@ -6,7 +6,7 @@ Source: https://redis.io/docs/latest/commands/?group=hash
 from __future__ import annotations
 
 from starling.cluster.commands.arguments import integer
-from starling.cluster.commands.collections import pairs, random_count, removed, scan, wrong_arity
+from starling.cluster.commands.collections import pairs, random_count, report_removed, scan, wrong_arity
 from starling.cluster.commands.long_doubles import (
     LONG_ZERO,
     add_long_doubles,
@@ -145,7 +145,7 @@ def hdel(ctx: Context, key: bytes, *fields: bytes) -> Reply:
         return 0
     count = sum(map(value.delete, fields))
     if count:
-        removed(ctx, key, b"hdel", count, value)
+        report_removed(ctx, key, b"hdel", count, value)
     return count
 
 

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from starling.cluster.commands.arguments import integer_between
-from starling.cluster.commands.collections import removed, wrong_arity
+from starling.cluster.commands.collections import report_removed, wrong_arity
 from starling.cluster.commands.expirations import TIME_UNITS
 from starling.cluster.commands.hashes.expiry import (
     FIELDS,
@@ -49,7 +49,7 @@ def hgetdel(ctx: Context, key: bytes, *args: bytes) -> Reply:
         if value.delete(field):
             deleted.append(field)
     if deleted:
-        removed(ctx, key, b"hdel", len(deleted), value)
+        report_removed(ctx, key, b"hdel", len(deleted), value)
         ctx.propagate_instead([[b"HDEL", key, *deleted]])
     return found
 

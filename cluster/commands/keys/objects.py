@@ -108,7 +108,7 @@ def references(value: Value) -> int:
 
 @command("OBJECT HELP", group="generic", since="6.2.0", flags="LOADING STALE")
 def object_help(_ctx: Context) -> Reply:
-    """Lists the subcommands."""
+    """Lists the OBJECT subcommands."""
     return help_of("OBJECT")
 
 

@@ -101,13 +101,14 @@ def restore_asking(ctx: Context, key: bytes, ttl_text: bytes, payload: bytes, *a
         if args[-1] != RETURNING:
             _check_fence(ctx, key, args[-1])
         elif _is_stale_copy(ctx, key):
-            return OK  # the sender may now delete it
+            return OK  # our value is newer, so the sender may delete its copy
         args = args[:-2]
-        del ctx.argv[-2:]  # replicas and the AOF get a command that Redis understands
+        del ctx.argv[-2:]  # strip FENCE, which a Redis replica would not understand
     return restore_(ctx, key, ttl_text, payload, *args)
 
 
 def _is_stale_copy(ctx: Context, key: bytes) -> bool:
+    """Whether a key that a migration target is sending back is a stale copy from an interrupted MIGRATE."""
     state = ctx.server.slot_state
     is_in_doubt = key in state.in_doubt.get(key_slot(key), ())
     return is_in_doubt and (ctx.db.peek(key) is None or state.may_replace(key))

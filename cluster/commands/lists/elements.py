@@ -8,7 +8,7 @@ from __future__ import annotations
 from itertools import islice
 
 from starling.cluster.commands.arguments import integer, positive
-from starling.cluster.commands.collections import removed, wrong_arity
+from starling.cluster.commands.collections import report_removed, wrong_arity
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import NO_SUCH_KEY, OUT_OF_RANGE, SYNTAX, CommandError
@@ -83,7 +83,7 @@ def _pop(ctx: Context, key: bytes, count: tuple[bytes, ...], left: bool) -> Repl
     if count:
         return pop_elements(ctx, key, value, limit, left=left)
     element = value.pop(left)
-    removed(ctx, key, b"lpop" if left else b"rpop", 1, value)
+    report_removed(ctx, key, b"lpop" if left else b"rpop", 1, value)
     return element
 
 
@@ -91,7 +91,7 @@ def pop_elements(ctx: Context, key: bytes, value: List, count: int, *, left: boo
     """Pops up to `count` elements from one end, reports the change, and returns them in pop order."""
     found: list[Reply] = [value.pop(left) for _ in range(min(count, len(value)))]
     if found:
-        removed(ctx, key, b"lpop" if left else b"rpop", len(found), value)
+        report_removed(ctx, key, b"lpop" if left else b"rpop", len(found), value)
     return found
 
 
@@ -158,7 +158,7 @@ def ltrim(ctx: Context, key: bytes, start: bytes, stop: bytes) -> Reply:
     if value is not None:
         size = len(value)
         value.keep(*bounds(first, last, size))
-        removed(ctx, key, b"ltrim", size - len(value), value)
+        report_removed(ctx, key, b"ltrim", size - len(value), value)
     return OK
 
 
@@ -172,7 +172,7 @@ def lrem(ctx: Context, key: bytes, count: bytes, element: bytes) -> Reply:
         return 0
     deleted = value.remove(element, limit)
     if deleted:
-        removed(ctx, key, b"lrem", deleted, value)
+        report_removed(ctx, key, b"lrem", deleted, value)
     return deleted
 
 

@@ -5,7 +5,7 @@ Source: https://redis.io/docs/latest/commands/?group=list
 
 from __future__ import annotations
 
-from starling.cluster.commands.collections import parse_mpop_args, removed
+from starling.cluster.commands.collections import parse_mpop_args, report_removed
 from starling.cluster.commands.lists.elements import pop_elements
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import command
@@ -51,7 +51,7 @@ def move(ctx: Context, source: bytes, destination: bytes, *, from_left: bool, to
         destination_list = ctx.db.typed_or_new(destination, List)
     destination_list.push((element,), to_left)
     ctx.changed(destination, b"lpush" if to_left else b"rpush", 0)
-    removed(ctx, source, b"lpop" if from_left else b"rpop", 1, source_list)
+    report_removed(ctx, source, b"lpop" if from_left else b"rpop", 1, source_list)
     return element
 
 

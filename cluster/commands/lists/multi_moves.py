@@ -11,7 +11,7 @@ from typing import Final
 
 from starling.cluster.commands.arguments import integer_between
 from starling.cluster.commands.blocking import timeout_s, wait_for
-from starling.cluster.commands.collections import removed
+from starling.cluster.commands.collections import report_removed
 from starling.cluster.commands.lists.moves import is_left
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import command
@@ -99,7 +99,7 @@ def _attempt(ctx: Context, move: _Move) -> Reply:
         destination_list = ctx.db.typed_or_new(move.destination, List)
     destination_list.push(moved[::-1] if move.to_left else moved, move.to_left)
     ctx.changed(move.destination, b"lpush" if move.to_left else b"rpush", 0)
-    removed(ctx, move.source, b"lpop" if move.from_left else b"rpop", len(moved), source_list)
+    report_removed(ctx, move.source, b"lpop" if move.from_left else b"rpop", len(moved), source_list)
     ctx.propagate_instead(_as_redis7_commands(move, moved))
     return [*moved]
 

@@ -118,7 +118,7 @@ container("SCRIPT", "Manages Lua scripts", group="scripting", since="2.6.0")
 
 @command("SCRIPT DEBUG", "mode={YES | SYNC | NO}", group="scripting", since="3.2.0", flags="NOSCRIPT")
 def script_debug(_ctx: Context, mode: bytes) -> Reply:
-    """Accepts only NO, because Starling has no Lua debugger."""
+    """Sets the script debug mode; only NO is accepted, because there is no Lua debugger."""
     if mode.upper() not in (b"YES", b"SYNC", b"NO"):
         raise CommandError("ERR Use SCRIPT DEBUG YES/SYNC/NO")
     if mode.upper() != b"NO":
@@ -128,7 +128,7 @@ def script_debug(_ctx: Context, mode: bytes) -> Reply:
 
 @command("SCRIPT HELP", group="scripting", since="5.0.0", flags="LOADING STALE")
 def script_help(_ctx: Context) -> Reply:
-    """Lists the subcommands."""
+    """Lists the SCRIPT subcommands."""
     return help_of("SCRIPT")
 
 
@@ -153,12 +153,14 @@ def script_flush(ctx: Context, *args: bytes) -> Reply:
 
 @command("SCRIPT KILL", group="scripting", since="2.6.0", flags="NOSCRIPT ALLOW_BUSY", tips=ON_ANY_SHARD)
 def script_kill(ctx: Context) -> Reply:
-    """Stops the running Lua script unless it has written."""
+    """Stops the running Lua script unless it has already written data."""
     return kill(ctx, is_function=False)
 
 
 def kill(ctx: Context, *, is_function: bool) -> Reply:
-    """Stops the running script or function. Raises CommandError if there is none or it has written."""
+    """Stops the running script or function. Raises CommandError if there is none or it has already written
+    data.
+    """
     running = ctx.server.scripting.running
     if running is None or running.killed is not None:
         raise CommandError("NOTBUSY No scripts in execution right now.")

@@ -36,7 +36,7 @@ _DEPENDS = "Depends on the function"
          flags=f"{SCRIPT_FLAGS} MAY_REPLICATE", keys=GUESSED_WRITING,
          complexity=_DEPENDS)  # fmt: skip
 def fcall(ctx: Context, name: bytes, count: bytes, *args: bytes) -> Reply:
-    """Runs a function."""
+    """Runs a function from a loaded library."""
     return _call(ctx, name, count, args, reads_only=False)
 
 
@@ -228,5 +228,5 @@ def function_kill(ctx: Context) -> Reply:
 
 @command("FUNCTION HELP", group="scripting", since="7.0.0", flags="LOADING STALE")
 def function_help(_ctx: Context) -> Reply:
-    """Lists the subcommands."""
+    """Lists the FUNCTION subcommands."""
     return help_of("FUNCTION")

@@ -37,7 +37,7 @@ container("ACL", "Manages users and their permissions", group="server", since="6
 
 @command("ACL HELP", group="server", since="6.0.0", flags="LOADING STALE")
 def acl_help(_ctx: Context) -> Reply:
-    """Lists the subcommands."""
+    """Lists the ACL subcommands."""
     return help_of("ACL")
 
 

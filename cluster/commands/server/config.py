@@ -21,7 +21,7 @@ container("CONFIG", "Reads and changes the configuration", group="server", since
 
 @command("CONFIG HELP", group="server", since="5.0.0", flags="LOADING STALE")
 def config_help(_ctx: Context) -> Reply:
-    """Lists the subcommands."""
+    """Lists the CONFIG subcommands."""
     return help_of("CONFIG")
 
 

@@ -23,19 +23,19 @@ KEY_NUMBER_FIELDS = {"range": ("lastkey", "keystep", "limit"), "keynum": ("keynu
 @command("COMMAND", group="server", since="2.8.13", arity=-1, flags=FLAGS, acl="CONNECTION", tips=ANY_ORDER,
          complexity=ALL_COMMANDS)  # fmt: skip
 def command_(ctx: Context) -> Reply:
-    """Describes all commands."""
+    """Returns the arity, flags and key positions of all commands."""
     return [describe(spec) for spec in ctx.server.runner.specs().values()]
 
 
 @command("COMMAND HELP", group="server", since="5.0.0", flags=FLAGS, acl="CONNECTION")
 def command_help(_ctx: Context) -> Reply:
-    """Lists the subcommands."""
+    """Lists the COMMAND subcommands."""
     return help_of("COMMAND")
 
 
 @command("COMMAND COUNT", group="server", since="2.8.13", flags=FLAGS, acl="CONNECTION")
 def command_count(ctx: Context) -> Reply:
-    """Counts the commands."""
+    """Returns the number of commands that the server supports."""
     return len(ctx.server.runner.specs())
 
 
@@ -43,7 +43,7 @@ def command_count(ctx: Context) -> Reply:
          tips=ANY_ORDER, complexity=LOOKED_UP,
          history=(("7.0.0", "Describes all commands if no name is given."),))  # fmt: skip
 def command_info(ctx: Context, *names: bytes) -> Reply:
-    """Describes some commands, or all."""
+    """Returns the arity, flags and key positions of the given commands, or of all commands."""
     if not names:
         return command_(ctx)
     return [None if spec is None else describe(spec) for spec in (_find(ctx, name) for name in names)]

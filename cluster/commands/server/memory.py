@@ -153,5 +153,5 @@ def memory_purge(ctx: Context) -> Reply:
 
 @command("MEMORY HELP", group="server", since="4.0.0", flags="LOADING STALE")
 def memory_help(_ctx: Context) -> Reply:
-    """Lists the subcommands."""
+    """Lists the MEMORY subcommands."""
     return help_of("MEMORY")

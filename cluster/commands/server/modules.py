@@ -18,7 +18,7 @@ container("MODULE", "Provides stubs for the Redis module commands", group="serve
 
 @command("MODULE HELP", group="server", since="5.0.0", flags="LOADING STALE")
 def module_help(_ctx: Context) -> Reply:
-    """Lists the subcommands."""
+    """Lists the MODULE subcommands."""
     return help_of("MODULE")
 
 
@@ -31,7 +31,7 @@ def module_list(_ctx: Context) -> Reply:
 
 @command("MODULE LOAD", "path [arg+]", group="server", since="4.0.0", flags=LOADS)
 def module_load(ctx: Context, path: bytes, *_arguments: bytes) -> Reply:
-    """Always fails, because Redis modules are not supported."""
+    """Fails with an error, because Redis modules cannot be loaded."""
     ctx.server.host.log(
         "warning", f"Module {path.decode(errors='replace')} not loaded: Redis modules are not supported"
     )
@@ -41,11 +41,11 @@ def module_load(ctx: Context, path: bytes, *_arguments: bytes) -> Reply:
 @command("MODULE LOADEX", "path [configs=CONFIG+ {name value}] [args=ARGS (arg)+]", group="server",
          since="7.0.0", flags=LOADS)  # fmt: skip
 def module_loadex(ctx: Context, path: bytes, *_arguments: bytes) -> Reply:
-    """Always fails, because Redis modules are not supported."""
+    """Fails with an error, because Redis modules cannot be loaded."""
     return module_load(ctx, path)
 
 
 @command("MODULE UNLOAD", "name", group="server", since="4.0.0", flags=LOADS)
 def module_unload(_ctx: Context, _name: bytes) -> Reply:
-    """Always fails, because no module can be loaded."""
+    """Fails with an error, because no Redis module is ever loaded."""
     raise CommandError("ERR Error unloading module: no such module with that name")

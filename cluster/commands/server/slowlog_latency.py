@@ -24,7 +24,7 @@ container("SLOWLOG", "Inspects the slow log", group="server", since="2.2.12")
 
 @command("SLOWLOG HELP", group="server", since="6.2.0", flags="LOADING STALE")
 def slowlog_help(_ctx: Context) -> Reply:
-    """Lists the subcommands."""
+    """Lists the SLOWLOG subcommands."""
     return help_of("SLOWLOG")
 
 
@@ -84,7 +84,7 @@ container("LATENCY", "Inspects latency spikes", group="server", since="2.8.13")
 
 @command("LATENCY HELP", group="server", since="2.8.13", flags="LOADING STALE")
 def latency_help(_ctx: Context) -> Reply:
-    """Lists the subcommands."""
+    """Lists the LATENCY subcommands."""
     return help_of("LATENCY")
 
 

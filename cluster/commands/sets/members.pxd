@@ -1,6 +1,6 @@
 cimport cython
 
-from starling.cluster.commands.collections cimport removed
+from starling.cluster.commands.collections cimport report_removed
 from starling.cluster.server.context cimport Context
 from starling.cluster.store.values.set cimport Set
 

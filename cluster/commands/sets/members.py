@@ -6,7 +6,7 @@ Source: https://redis.io/docs/latest/commands/?group=set
 from __future__ import annotations
 
 from starling.cluster.commands.arguments import positive
-from starling.cluster.commands.collections import random_count, removed, scan
+from starling.cluster.commands.collections import random_count, report_removed, scan
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import SYNTAX, CommandError
@@ -49,7 +49,7 @@ def srem(ctx: Context, key: bytes, *members: bytes) -> Reply:
         return 0
     count = sum(map(value.remove, members))
     if count:
-        removed(ctx, key, b"srem", count, value)
+        report_removed(ctx, key, b"srem", count, value)
     return count
 
 
@@ -97,7 +97,7 @@ def smove(ctx: Context, source: bytes, destination: bytes, member: bytes) -> Rep
         return int(member in source_set)
     if not source_set.remove(member):
         return 0
-    removed(ctx, source, b"srem", 1, source_set)
+    report_removed(ctx, source, b"srem", 1, source_set)
     if destination_set is None:
         destination_set = ctx.db.typed_or_new(destination, Set)
     if destination_set.add(member, ctx.server.options):
@@ -122,7 +122,7 @@ def _pop(ctx: Context, key: bytes) -> Reply:
     member = value.pop_random(ctx.server.random)
     # The choice is random, so propagate the member that was removed instead of SPOP.
     ctx.rewritten = [[b"SREM", key, member] if len(value) else [b"DEL", key]]
-    removed(ctx, key, b"spop", 1, value)
+    report_removed(ctx, key, b"spop", 1, value)
     return member
 
 
@@ -140,7 +140,7 @@ def _pop_several(ctx: Context, key: bytes, count: int) -> Reply:
             value.remove(member)
         if 0 < left * SPOP_REBUILD_RATIO <= len(found):
             ctx.db.replace_value(key, Set.from_items(value, ctx.server.options))
-        removed(ctx, key, b"spop", len(found), value)
+        report_removed(ctx, key, b"spop", len(found), value)
     return SetReply(found)
 
 

@@ -41,7 +41,10 @@ _AGGREGATES: dict[bytes, _Aggregate] = {
 
 
 class _Unscored(Mapping[bytes, float]):
-    """Gives each member the score 1, without copying: an intersection may look up only a few of them."""
+    """A read-only view that maps each member to the score 1.
+
+    It avoids copying the members, because an intersection may look up only a few of them.
+    """
 
     def __init__(self, members: Mapping[bytes, object]) -> None:
         self._members = members

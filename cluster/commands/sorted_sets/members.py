@@ -8,7 +8,7 @@ from __future__ import annotations
 import math
 
 from starling.cluster.commands.arguments import double, format_double
-from starling.cluster.commands.collections import pairs, random_count, random_indexes, removed, scan
+from starling.cluster.commands.collections import pairs, random_count, random_indexes, report_removed, scan
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import SYNTAX, CommandError
@@ -109,7 +109,7 @@ def zrem(ctx: Context, key: bytes, *members: bytes) -> Reply:
         return 0
     count = sum(map(value.remove, members))
     if count:
-        removed(ctx, key, b"zrem", count, value)
+        report_removed(ctx, key, b"zrem", count, value)
     return count
 
 

@@ -6,7 +6,7 @@ Source: https://redis.io/docs/latest/commands/?group=sorted-set
 from __future__ import annotations
 
 from starling.cluster.commands.arguments import positive
-from starling.cluster.commands.collections import pairs, parse_mpop_args, removed
+from starling.cluster.commands.collections import pairs, parse_mpop_args, report_removed
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import SYNTAX, CommandError
@@ -51,7 +51,7 @@ def pop_members(
     if not lowest:
         found.reverse()
     if found:
-        removed(ctx, key, b"zpopmin" if lowest else b"zpopmax", len(found), value)
+        report_removed(ctx, key, b"zpopmin" if lowest else b"zpopmax", len(found), value)
     return found
 
 

@@ -1,7 +1,7 @@
 cimport cython
 
 from starling.cluster.commands.arguments cimport integer, score_range
-from starling.cluster.commands.collections cimport removed
+from starling.cluster.commands.collections cimport report_removed
 from starling.cluster.server.context cimport Context
 from starling.cluster.store.values.ranges cimport ScoreRange
 from starling.cluster.store.values.sorted_set cimport SortedSet

@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Final
 
 from starling.cluster.commands.arguments import integer, lex_range, score_range
-from starling.cluster.commands.collections import pairs, removed, store_result
+from starling.cluster.commands.collections import pairs, report_removed, store_result
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import SYNTAX, CommandError
@@ -42,8 +42,9 @@ _READERS: Final = {"rank": _rank_range, "score": score_range, "lex": lex_range}
 
 
 class _RangeOptions:
-    """Accepts of a range command. `by` and `reverse` are None until the command or an option sets
-    them.
+    """The options of a sorted set range command such as ZRANGE.
+
+    `by` and `reverse` are None until the command or an option sets them.
     """
 
     __slots__ = ("by", "limit", "offset", "reverse", "with_scores")
@@ -233,5 +234,5 @@ def _remove(ctx: Context, key: bytes, within: _Range, event: bytes) -> int:
         return 0
     deleted = value.remove_ranks(*_find(value, within))
     if deleted:
-        removed(ctx, key, event, len(deleted), value)
+        report_removed(ctx, key, event, len(deleted), value)
     return len(deleted)

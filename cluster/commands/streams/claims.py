@@ -155,7 +155,7 @@ def _entry_reply(id_: int, items: Items, *, just_id: bool) -> Reply:
 def _owner(ctx: Context, ref: GroupRef, name: bytes, delivered_ms: int) -> Consumer:
     """Returns the claiming consumer, creating it if needed, and updates its seen time."""
     if not name and not delivered_ms and ctx.session.kind is Kind.PRIMARY:
-        return ref.group.unowned  # this is how XNACK is propagated
+        return ref.group.unowned  # XNACK is propagated as an XCLAIM with no consumer and time 0
     found = ref.group.consumers.get(name)
     if found is None:
         return add_consumer(ctx, ref.key, ref.group, name)

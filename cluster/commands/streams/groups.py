@@ -115,7 +115,7 @@ def delete_consumer(ctx: Context, key: bytes, name: bytes, consumer: bytes) -> R
 
 @command("XGROUP HELP", group="stream", since="5.0.0", flags="LOADING STALE")
 def help_(_ctx: Context) -> Reply:
-    """Lists the subcommands."""
+    """Lists the XGROUP subcommands."""
     return help_of("XGROUP")
 
 

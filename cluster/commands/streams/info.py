@@ -83,7 +83,7 @@ def consumers(ctx: Context, key: bytes, name: bytes) -> Reply:
 
 @command("XINFO HELP", group="stream", since="5.0.0", flags="LOADING STALE")
 def help_(_ctx: Context) -> Reply:
-    """Lists the subcommands."""
+    """Lists the XINFO subcommands."""
     return help_of("XINFO")
 
 

@@ -29,7 +29,7 @@ _BLOCKED_COUNT_DEFAULT: Final = 1000
 """The most entries that a blocked client receives on wake-up if it gave no COUNT."""
 
 _NEW: Final = ID_MAX
-"""The ID that ">" stands for. As in Redis, spelling out the maximum ID means the same."""
+"""The ID that XREADGROUP's ">" stands for. As in Redis, passing the maximum ID explicitly means the same."""
 
 _DOLLAR: Final = (
     "ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer"

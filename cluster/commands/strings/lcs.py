@@ -123,11 +123,11 @@ def _length(first: bytes, second: bytes) -> int:
 
 
 def _matches(first: bytes, second: bytes) -> Iterator[tuple[int, int]]:
-    """The index in each string of every byte of the LCS, last byte first.
+    """Yields the index in each string of every byte of the LCS, last byte first.
 
-    Several subsequences may be equally long, so this walks back as Redis does: it takes equal bytes, else
-    drops a byte of `second` if that loses nothing, else a byte of `first`. The walk within one row is a
-    search for the highest bit of `stops`.
+    Several subsequences may be equally long, so this backtracks as Redis does. It takes equal bytes if it
+    can. Otherwise it skips a byte of `second` if that does not shorten the LCS, or else a byte of `first`.
+    Backtracking within one row is a search for the highest set bit of `stops`.
     """
     is_swapped = len(first) > len(second)
     short, long = (second, first) if is_swapped else (first, second)
