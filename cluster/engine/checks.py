@@ -20,13 +20,13 @@ from starling.cluster.spec.errors import LOADING
 from starling.protocol.resp.types import LATER, ErrorReply, Reply
 
 PASS: Final = None
-"""Returned by a check that does not object to the request."""
+"""A pre-execution check returns this to let the request proceed."""
 
 OOM: Final = b"OOM command not allowed when used memory > 'maxmemory'."
 
 
 class Request:
-    """A request that is being checked.
+    """The input of the pre-execution checks: one request, its client and its command table entry.
 
     For EXEC, `queued` holds the transaction's commands. `flags` are the command's flags, adjusted for the
     flags that its script declares, if any.
@@ -148,7 +148,8 @@ def check_slot(server: Server, request: Request) -> Reply:
         # Remove duplicates, so that a repeated key does not make this a multi-key request.
         peek = server.databases[0].peek
         keys = list(dict.fromkeys(keys))
-        # A key in doubt (see SlotState) is served here even if it is missing: the target's copy is stale.
+        # A key whose MIGRATE had an unknown outcome (see SlotState) is served here even if it is missing,
+        # because the target's copy may be stale.
         in_doubt = server.slot_state.in_doubt.get(slot, ())
         missing = len([1 for key in keys if peek(key) is None and key not in in_doubt])
     session = request.session
@@ -319,7 +320,7 @@ def _touches_transfer(server: Server, request: Request) -> bool:
 
 
 def may_run_together(queued: list[tuple[CommandEntry, list[bytes]]], serving: Sequence[int] | None) -> bool:
-    """Returns whether an EXEC may skip the checks, provided that the node allows the fast path.
+    """Returns whether EXEC may skip the pre-execution checks, provided that the node allows the fast path.
 
     Every queued command must have keys and must not run scripts, and all keys must be in one slot that is set
     in `serving`. Commands without keys are excluded because they may change how the client is served (ASKING,

@@ -46,20 +46,20 @@ class CommandEntry:
     """A command or subcommand, with the properties that the engine needs for each request precomputed."""
 
     __slots__ = (
+        "allowed_in_scripts",
         "argc_min",
-        "asks",
-        "first",
+        "first_arg_index",
         "first_key",
         "flags",
-        "grows",
         "handler",
         "has_fixed_arity",
+        "implies_asking",
         "is_container",
+        "is_denyoom",
         "is_keyed",
         "key_step",
         "last_key",
         "may_replicate",
-        "may_script",
         "name",
         "only_reads",
         "runs_scripts",
@@ -85,12 +85,13 @@ class CommandEntry:
         self.may_replicate = spec.writes or "may_replicate" in self.flags
         # Pub/sub messages must reach subscribers on replicas, but must not be replayed from the AOF.
         self.targets = REPLICAS if "pubsub" in self.flags else ALL
-        self.may_script = "noscript" not in self.flags
+        self.allowed_in_scripts = "noscript" not in self.flags
         self.runs_scripts = "runs_scripts" in self.flags
-        self.grows = "denyoom" in self.flags
-        self.asks = "asking" in self.flags
+        self.is_denyoom = "denyoom" in self.flags
+        self.implies_asking = "asking" in self.flags
         self.only_reads = not (self.may_replicate or self.runs_scripts)
-        self.first = spec.name.count("|") + 1
+        self.first_arg_index = spec.name.count("|") + 1
+        """The index in argv of the handler's first argument: 1 for a command, 2 for a subcommand."""
         self.is_container = spec.handler is None
         """True for a command such as CONFIG, which has subcommands but no handler of its own."""
         self.subcommands: dict[bytes, CommandEntry] = {}
@@ -155,8 +156,8 @@ class CommandTable:
         return entry
 
     def hot_subcommand(self, argv: Sequence[bytes]) -> CommandEntry | None:
-        """Returns the request's subcommand if its parent has been looked up before and it may use the fast
-        path.
+        """Looks up a subcommand for the fast path. Returns None if the subcommand is unknown or protected, or
+        if its parent command has not been used yet.
         """
         container = self._entries.get(argv[0].lower())
         if container is None or len(argv) < 2:

@@ -69,7 +69,7 @@ class Engine:
         )
         sessions = Sessions(server, self._applier.session, self._forget_client)
 
-        # These are bound directly to the parts that implement them, so delegation costs no extra call.
+        # The delegated methods are bound directly, so that delegation costs no extra call.
         self.open, self.close = sessions.open, sessions.close
         self.open_primary, self.close_primary = sessions.open_primary, sessions.close_primary
         self.run, self.is_nested = executor.call_from_exec, executor.is_nested
@@ -86,9 +86,9 @@ class Engine:
     # Dispatch
 
     def serve(self, session: Session, argv: list[bytes]) -> Reply:
-        """Serves a request and returns its reply.
+        """Serves a client request and returns its reply.
 
-        LATER means that the reply will come through session.finish(), and NO_REPLY that there is none.
+        The result is LATER if the reply will come through session.finish(), and NO_REPLY if there is none.
         """
         entry = self._hot.get(argv[0])
         if entry is None:
@@ -115,15 +115,15 @@ class Engine:
         if server.near_limit and not entry.only_reads:
             if not self._eviction.run():
                 return self._serve_checked(session, argv)
-            if entry.grows:
+            if entry.is_denyoom:
                 server.memory.wrote(argv)
         if entry.runs_scripts:
             return self._run_sliced(session, entry, argv)
         return self.executor.call(session, entry, argv)
 
     def _serve_in_transaction(self, session: Session, entry: CommandEntry, argv: list[bytes]) -> Reply:
-        """Continues the fast path inside MULTI: queues the command, or runs EXEC if its queue needs no
-        checks.
+        """Handles a fast path request inside MULTI: queues the command, or runs EXEC directly if the queued
+        commands need no pre-execution checks.
         """
         server = self._server
         fast_path_allowed = (
@@ -156,11 +156,11 @@ class Engine:
             return True
         if session.readonly and entry.only_reads:
             return bool(self._core.reading[slot])
-        return entry.asks and self._core.accepts_asking(slot)
+        return entry.implies_asking and self._core.accepts_asking(slot)
 
     def _run_sliced(self, session: Session, entry: CommandEntry, argv: list[bytes]) -> Reply:
-        """Runs a request that executes scripts. It may take long, so it yields to the event loop between
-        slices.
+        """Runs a request that executes scripts, in time slices so that a long script cannot block the event
+        loop.
         """
         job = partial(self.executor.call_checked, session, entry, argv)
         return self._script_calls.run_sliced(job, session)
@@ -277,8 +277,8 @@ class Engine:
     # Topology changes
 
     def serving_changed(self) -> None:
-        """Reacts to a change in the slots that this node serves: drops lost shard channels and retries
-        requests.
+        """Reacts to a change in the slots that this node serves: drops the shard channels of lost slots and
+        retries postponed requests.
         """
         core, pubsub = self._core, self._server.pubsub
         if core is not None and pubsub.shard_channel_count:

@@ -14,9 +14,9 @@ cdef class Eviction:
     cdef Server _server
     cdef Propagation _propagation
     cdef Evictor _evictor
-    cdef Py_ssize_t _spare_bytes
-    cdef long long _spare_until_ns, _full_at_dirty
-    cdef object _spare_below_bytes
+    cdef Py_ssize_t _headroom_bytes
+    cdef long long _headroom_until_ns, _full_at_dirty
+    cdef object _headroom_maxmemory
     cdef public bint has_more
 
     @cython.locals(server=Server)

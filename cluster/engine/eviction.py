@@ -39,9 +39,7 @@ keys, one memory check then makes room for several writes.
 SAMPLED_MEMBERS = 5
 
 LAZY_FREE_STEPS = 10
-"""The number of lazy-free steps that one request performs, which take about as long as its evictions
-would.
-"""
+"""One request performs this many lazy-free steps, which take about as long as its evictions would."""
 
 
 class Eviction:
@@ -51,9 +49,9 @@ class Eviction:
         self._server = server
         self._propagation = propagation
         self._evictor = Evictor(server.databases, server.options, server.random)
-        self._spare_bytes = self._spare_until_ns = self._spare_below_bytes = 0
-        """The headroom found by the last check, when that measurement expires, and the `maxmemory` that it
-        assumed.
+        self._headroom_bytes = self._headroom_until_ns = self._headroom_maxmemory = 0
+        """These cache the last memory check: the bytes free below `maxmemory`, the time at which that figure
+        expires, and the `maxmemory` value that it assumed.
         """
         self._full_at_dirty = -1
         """The value of `server.dirty` when memory was last found full. Any later write may have freed
@@ -70,12 +68,12 @@ class Eviction:
         server = self._server
         memory, limit_bytes = server.memory, server.options.maxmemory
         if (
-            memory.written_bytes < self._spare_bytes
-            and limit_bytes == self._spare_below_bytes
-            and server.clock.stopwatch_ns() < self._spare_until_ns
+            memory.written_bytes < self._headroom_bytes
+            and limit_bytes == self._headroom_maxmemory
+            and server.clock.stopwatch_ns() < self._headroom_until_ns
         ):
             return True
-        self.has_more, self._spare_bytes = False, 0
+        self.has_more, self._headroom_bytes = False, 0
         written_bytes, memory.written_bytes = memory.written_bytes, 0
         if server.loading or not server.limits_memory():
             return True
@@ -89,8 +87,8 @@ class Eviction:
                 over = memory.limited_bytes() - limit_bytes
         if (over > 0) != bool(server.statistics.memory_exceeded_since_ms):
             server.statistics.exceeds_memory(over > 0, server.clock.now_ms)
-        self._spare_bytes = min(-over, ESTIMATED_BYTES_MIN)
-        self._spare_until_ns, self._spare_below_bytes = memory.cached_until_ns, limit_bytes
+        self._headroom_bytes = min(-over, ESTIMATED_BYTES_MIN)
+        self._headroom_until_ns, self._headroom_maxmemory = memory.cached_until_ns, limit_bytes
         return over <= 0 or self.has_more or is_paused
 
     def _free(self, over: int, written_bytes: int) -> int:

@@ -1,6 +1,6 @@
 """Calls command handlers and does the bookkeeping around each call, like call() in Redis.
 
-That covers statistics, MONITOR, client tracking, propagation of writes and waking blocked clients.
+The bookkeeping covers statistics, MONITOR, client tracking, propagation of writes and waking blocked clients.
 """
 
 from __future__ import annotations
@@ -21,7 +21,9 @@ from starling.cluster.spec.errors import CommandError
 from starling.protocol.resp.types import ErrorReply, Reply
 
 HIDDEN_FROM_MONITOR = frozenset(("admin", "skip_monitor"))
-"""MONITOR does not show commands with these flags after they run. EVAL and the like are shown before."""
+"""Commands with these flags are not sent to MONITOR after they run. Admin commands are never shown, and EVAL
+and the like are shown before they run, so that they precede the commands that they call.
+"""
 
 _SavedRequest = tuple[int, Session | None, list[tuple[int, list[bytes], int]], int]
 """The state of a request whose script has yielded: nesting depth, client, pending writes and time."""
@@ -62,7 +64,7 @@ class Executor:
             self._feed_monitors(session, entry, argv)
         began_ns = self._clock.stopwatch_ns()
         try:
-            reply = invoke(entry.handler, context, argv, entry.first)
+            reply = invoke(entry.handler, context, argv, entry.first_arg_index)
         except CommandError as error:
             reply = error.reply
             context.rewritten = None
@@ -102,7 +104,9 @@ class Executor:
         return reply
 
     def call_checked(self, session: Session, entry: CommandEntry, argv: list[bytes]) -> Reply:
-        """Like call(), but also honours CLIENT NO-TOUCH, which keeps a client off the fast path."""
+        """Runs a command like call(), and also honours CLIENT NO-TOUCH. The fast path can skip this because
+        it never serves NO-TOUCH clients.
+        """
         if not session.no_touch:
             return self.call(session, entry, argv)
         database = session.context.db
@@ -151,7 +155,7 @@ class Executor:
         context.argv = argv
         reply: Reply
         try:
-            reply = invoke(entry.handler, context, argv, entry.first)
+            reply = invoke(entry.handler, context, argv, entry.first_arg_index)
         except CommandError as error:
             reply = error.reply
         except Exception:

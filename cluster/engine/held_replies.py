@@ -7,11 +7,11 @@ from __future__ import annotations
 from collections import deque
 from dataclasses import dataclass
 
-WRITE_REFUSAL = (
+WRITE_TIMEOUT_ERROR = (
     b"-NOREPLICAS Not enough replicas have acknowledged the write in time. It may have been applied, and may "
     b"still be lost.\r\n"
 )
-READ_REFUSAL = (
+READ_TIMEOUT_ERROR = (
     b"-NOREPLICAS What this node holds could not be confirmed by the others in time. Nothing was changed.\r\n"
 )
 
@@ -30,8 +30,8 @@ class AckRequirement:
     deadline_ms: int
     writes: bool
     redirects: bool = False
-    """True if the reply sends the client to another shard, so that enough replicas must have the offset
-    too.
+    """True if the reply sends the client to another shard, as ASK does. Such a reply waits, like a write,
+    until the configured number of replicas have acknowledged `offset`.
     """
 
 
@@ -71,7 +71,7 @@ class HeldReplies:
             if may_send or requirement is None:
                 out += data
             elif now_ms >= requirement.deadline_ms:
-                out += WRITE_REFUSAL if requirement.writes else READ_REFUSAL
+                out += WRITE_TIMEOUT_ERROR if requirement.writes else READ_TIMEOUT_ERROR
             else:
                 break
             queue.popleft()

@@ -21,7 +21,9 @@ KEY_MIGRATING = "TRYAGAIN The command writes to a key that is being migrated"
 
 
 def record_effects(propagation: Propagation, entry: CommandEntry) -> None:
-    """Makes a command propagate its effects, and never the request itself."""
+    """Wraps the handler of a `load-library` command, so that its writes are propagated as built-in commands
+    and the request itself is never propagated.
+    """
     entry.handler = partial(_call, propagation, entry, entry.handler)
     entry.targets = 0
 
@@ -41,8 +43,10 @@ def _call(
 
 
 def _attempt(outer: Context, ctx: LibraryContext, attempt: Callable[[bytes], Reply], key: bytes) -> Reply:
-    """Retries a blocked command. Errors become replies here; otherwise the engine would propagate the
-    request.
+    """Retries a blocked `load-library` command.
+
+    Exceptions are converted to replies here. If one reached the engine, it would propagate the request
+    itself.
     """
     outer.propagate_instead([])
     try:
@@ -73,7 +77,7 @@ def _check_write(entry: CommandEntry, ctx: Context, key: bytes) -> CommandError 
         return CommandError(KEY_MIGRATING)
     if entry.writes:
         return None
-    if server.scripting.running is not None and server.scripting.running.may_not_write:
+    if server.scripting.running is not None and server.scripting.running.is_read_only:
         return CommandError("ERR Write commands are not allowed from read-only scripts.")
     request = checks.Request(server, ctx.session, ctx.argv, entry, [])
     request.flags |= {"write"}

@@ -163,7 +163,7 @@ class ScriptCalls:
             ctx.argv,
             server.clock.stopwatch_ns(),
             is_function=is_function,
-            may_not_write=reads_only or "no-writes" in declared,
+            is_read_only=reads_only or "no-writes" in declared,
             is_oom="allow-oom" not in declared and server.near_limit and not server.perform_evictions(),
             may_cross_slots=may_cross_slots,
             slot=-1 if may_cross_slots else self._declared_slot(ctx.argv),
@@ -181,8 +181,9 @@ class ScriptCalls:
         return reply
 
     def _run_nested(self, start: Callable[[], Reply]) -> Reply:
-        """Handles run() in a library command that a script has called. The nested calls are part of that
-        script, with the same ACL user and restrictions.
+        """Runs the `starling.extending.run()` body of a `load-library` command that a script has called.
+
+        The nested calls are part of that script, with the same ACL user and restrictions.
         """
         protocol = self.protocol
         try:
@@ -191,8 +192,8 @@ class ScriptCalls:
             self.protocol = protocol
 
     def _check(self, flags: frozenset[str] | None, session: Session, *, reads_only: bool) -> None:
-        """Raises CommandError if the script's flags forbid running it here. The generic checks do not cover
-        these cases.
+        """Raises CommandError if the script's shebang flags forbid running it here: in cluster mode, on a
+        stale replica, or through a read-only command such as EVAL_RO.
         """
         server, declared = self._server, flags or frozenset()
         if "no-cluster" in declared and server.core is not None:
@@ -251,7 +252,7 @@ class ScriptCalls:
         argc = len(argv)
         if argc != entry.argc_min and (argc < entry.argc_min or entry.has_fixed_arity):
             return b"ERR Wrong number of args calling Redis command from script"
-        if not entry.may_script:
+        if not entry.allowed_in_scripts:
             return b"ERR This Redis command is not allowed from script"
         server, running = self._server, self._scripting.running
         context: Context = self._session.context
@@ -261,7 +262,7 @@ class ScriptCalls:
         ):
             return message
         assert running is not None  # only a running script can call commands
-        if running.may_not_write and entry.may_replicate:
+        if running.is_read_only and entry.may_replicate:
             return b"ERR Write commands are not allowed from read-only scripts."
         fast_path_allowed = (
             server.fast_path_allowed and not server.near_limit and self._replication.primary is None

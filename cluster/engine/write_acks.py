@@ -108,7 +108,7 @@ class WriteAcks:
             if reply is QUEUED or not (redirects or self._is_about_data(argv)):
                 return None
         self._written = max(self._written, self._server.slot_state.write_offset)
-        # The data that this node had at the start of its term counts as acknowledged.
+        # The data that this node had when it became primary counts as acknowledged.
         redirects = redirects and self._written > self._term_offset
         if (
             self.acknowledged if redirects else self.confirmed
@@ -204,7 +204,7 @@ class WriteAcks:
             self._server.refresh()
 
     def role_changed(self, now_ms: int) -> None:
-        """Starts a new term after a promotion or demotion. Replies still held from the old term become
+        """Resets the acknowledgement state after a promotion or demotion. Replies that are still held become
         errors.
         """
         self.release(abort=True)
@@ -245,16 +245,20 @@ class WriteAcks:
             self._owned_ms = now_ms
 
     def _was_without_slots(self) -> bool:
-        """Returns whether this node has had no slots for so long that no held reply can concern one."""
+        """Returns whether this node has owned no slots for longer than the write ack timeout, so that no held
+        reply can concern a slot.
+        """
         timeout_ms = self._server.options.cluster_write_acks_timeout_ms
         return self._owned_ms is None or self._now_ms - self._owned_ms > timeout_ms
 
     def _has_no_successor(self) -> bool:
-        """Returns whether this primary has no slots for which a replica could be elected."""
+        """Returns whether no replica could be elected to replace this primary, because it has no slots."""
         return self._core is not None and not self._core.can_be_failed_over() and self._was_without_slots()
 
     def _agreed(self) -> tuple[str, ...] | None:
-        """Returns the in-sync set that the voters have agreed on, or None if there is none or it is empty."""
+        """Returns the IDs of the in-sync replicas that the voting primaries have agreed on, or None if there
+        are none.
+        """
         if self._has_no_successor():
             return tuple(sorted(self._online() & self._acked.keys())) or None
         agreed = self._core.agreed_in_sync if self._core is not None else None
@@ -269,7 +273,8 @@ class WriteAcks:
         core = self._core
         assert core is not None
         agreed = self._agreed()
-        # Until a set is agreed, the data present at the start of the term counts as answered.
+        # Until an in-sync set is agreed, all data that this node had when it became primary counts as
+        # answered.
         answered = self._written if agreed is None else self.confirmed
         ready = {each for each in self._online() if self._acked.get(each, -1) >= answered}
         members = ({*(agreed or ())} | ready) - {core.me.node_id} - self._laggards(agreed, now_ms)
@@ -284,8 +289,8 @@ class WriteAcks:
         return {replica.node_id for replica in self._replication.replicas if replica.node_id}
 
     def _should_stop_waiting(self, now_ms: int) -> bool:
-        """Returns whether to stop waiting for replicas before the term's first proposal: the node timeout has
-        passed, or all replicas have failed.
+        """Returns whether a new primary should propose its first in-sync set although too few replicas are
+        ready. It does so once the node timeout has passed or all its replicas have failed.
         """
         core = self._core
         assert core is not None

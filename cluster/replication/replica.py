@@ -36,7 +36,9 @@ STALL_MS = 1000
 stalled.
 """
 DRAIN_MS = 1000
-"""For this long after a stall, the bytes that we read may have waited in a socket buffer."""
+"""After this process has stalled, input that is read within this time may have waited in a socket buffer, so
+it does not prove that the data is fresh.
+"""
 
 
 @value
@@ -187,9 +189,11 @@ class PrimaryLink:
         self._update_data_age(now_ms)
 
     def _update_data_age(self, now_ms: int) -> None:
-        """Updates the time from which the data's age is measured: that of the last stream byte received.
+        """Records when this replica's data was last known to be current, which is when the last stream byte
+        arrived.
 
-        Bytes read right after a stall may be as old as the stall, so they are dated to its start.
+        Bytes read right after this process has stalled may be as old as the stall, so they are dated to its
+        start.
         """
         self._detect_stall(now_ms)
         if self._phase == _STREAM:
@@ -384,7 +388,7 @@ class PrimaryLink:
             return
         self._log("notice", f"Full resync from master: {answer.id}:{answer.offset}")
         if 0 <= answer.diverged_at < self._replication.offset:
-            tail = self._replication.discarded(answer.diverged_at)
+            tail = self._replication.describe_discarded_writes(answer.diverged_at)
             self._log("warning", f"Discarding what I wrote and my new master never had: {tail}.")
         self._full_resync = answer
         self._phase = _HEADER

@@ -157,7 +157,9 @@ class Replication:
         return self.link.state == SYNC
 
     def position(self) -> Position:
-        """Returns the position in the write history that our data corresponds to."""
+        """Returns the replication ID, offset and earlier IDs that describe this node's data, so that it can
+        be compared with another node's.
+        """
         if self.pinned is not None:
             return self.pinned
         if self.divergence.error:
@@ -165,7 +167,9 @@ class Replication:
         return Position(self.id, self.offset if self.primary is None else self.written_offset, self.ancestors)
 
     def _record_ancestor(self) -> None:
-        """Records the current ID as an ancestor. Call this before changing the ID while keeping the data."""
+        """Adds the current replication ID and offset to `ancestors`. Call this before changing the ID while
+        keeping the data.
+        """
         position = self.position()
         if self.backlog is None and self.pinned is None:
             position = Position(self.id, UNCOUNTED, self.ancestors)
@@ -284,7 +288,7 @@ class Replication:
         has_tail = requested_id.lower() == self.id2 and requested_offset > self.offset2
         return self.offset2 - 1 if has_tail and replica.node_id else -1
 
-    def discarded(self, diverged_at: int) -> str:
+    def describe_discarded_writes(self, diverged_at: int) -> str:
         """Describes, for the log, our writes after `diverged_at`, which the coming full sync will discard."""
         size, count = self.offset - diverged_at, 0
         if self.backlog is None or not self.backlog.covers(diverged_at + 1):
@@ -387,11 +391,11 @@ class Replication:
         self._database = NO_DATABASE
         self._no_replicas_since_ms = now_ms
 
-    def adopt(self, history_id: str, offset: int) -> None:
+    def adopt(self, replication_id: str, offset: int) -> None:
         """Adopts the primary's ID and offset after a full sync. The caller must disconnect our own
         replicas.
         """
-        self.id, self.id2 = history_id, NO_ID
+        self.id, self.id2 = replication_id, NO_ID
         self.offset, self.offset2 = offset, -1
         self._data_replaced()
         self.data_discarded = False
@@ -411,7 +415,9 @@ class Replication:
         )
 
     def inherit(self, position: Position, now_ms: int) -> None:
-        """Restores the position recorded in the RDB file or AOF that was just loaded."""
+        """Restores the replication offset and earlier replication IDs recorded in the RDB file or AOF that
+        was just loaded.
+        """
         if not position.id:
             return
         self.written_offset = position.offset
@@ -422,32 +428,33 @@ class Replication:
             self.offset, self._no_replicas_since_ms = position.offset, now_ms
             self.backlog = Backlog(self._options.repl_backlog_size, self.offset + 1)
 
-    def resume_as_replica(self, history_id: str, offset: int) -> None:
+    def resume_as_replica(self, replication_id: str, offset: int) -> None:
         """Restores the replication ID and offset on a replica that has loaded its data from a file.
 
         The replica counts as behind until it reaches the offset that its primary has when the link is
         re-established.
         """
-        self.id, self.offset = history_id, offset
+        self.id, self.offset = replication_id, offset
         self._catches_up_at = UNKNOWN_OFFSET
         self.backlog = Backlog(self._options.repl_backlog_size, offset + 1)
 
-    def partial_sync_accepted(self, reaches: int) -> None:
-        """Records that the primary accepted a partial resync. `reaches` is the primary's current offset, or
-        -1 if it did not report one.
+    def partial_sync_accepted(self, primary_offset: int) -> None:
+        """Records that the primary accepted a partial resync.
+
+        `primary_offset` is the primary's current offset, or -1 if it did not report one.
         """
         self.pinned = None
-        if self.is_behind and reaches >= 0:
-            self._catches_up_at = reaches
+        if self.is_behind and primary_offset >= 0:
+            self._catches_up_at = primary_offset
         if self.backlog is None:
             self.backlog = Backlog(self._options.repl_backlog_size, self.offset + 1)
 
-    def resume_as_primary(self, history_id: str, offset: int, now_ms: int) -> None:
+    def resume_as_primary(self, replication_id: str, offset: int, now_ms: int) -> None:
         """Restores the replication state on a primary that has loaded its data from a file.
 
         The file's ID becomes `id2`, so that replicas at the same offset can continue without a full sync.
         """
-        self.id2, self.offset, self.offset2 = history_id, offset, offset + 1
+        self.id2, self.offset, self.offset2 = replication_id, offset, offset + 1
         self.backlog = Backlog(self._options.repl_backlog_size, offset + 1)
         self._no_replicas_since_ms = now_ms
 
@@ -468,8 +475,8 @@ class Replication:
         self.id, self.id2, self.offset2 = new_id(self._rng), NO_ID, -1
 
     def forget_history(self) -> None:
-        """Starts a new history without ancestors, because the data was discarded outside the replication
-        stream.
+        """Takes a new replication ID and forgets all earlier ones, because the data was discarded outside the
+        replication stream.
 
         Our position must not look like a later point in the old history, or a restarted primary would hand
         over to an empty replica.
@@ -477,17 +484,17 @@ class Replication:
         self.change_replication_id()
         self.ancestors = ()
 
-    def switch_id(self, history_id: str) -> bool:
+    def switch_id(self, replication_id: str) -> bool:
         """Switches to the replication ID that our primary sent with +CONTINUE.
 
         Returns whether the ID changed. If so, the caller must disconnect our own replicas so that they learn
         it.
         """
-        if history_id in ("", self.id):
+        if replication_id in ("", self.id):
             return False
         self._record_ancestor()
         self.id2, self.offset2 = self.id, self.offset + 1
-        self.id = history_id
+        self.id = replication_id
         return True
 
     # Periodic work

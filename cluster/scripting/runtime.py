@@ -69,7 +69,7 @@ class Calls(Protocol):
         """
 
     def begin_load(self) -> None:
-        """Signals that a library's top-level code is about to run, instead of a script."""
+        """Signals that FUNCTION LOAD is about to run a library's top-level code, which starts its timeout."""
 
 
 class Runtime:
@@ -108,7 +108,7 @@ class Runtime:
         """Whether the last script's error came from a command that it called, and so is already in
         errorstats.
         """
-        self.leaves_garbage = False
+        self.has_garbage = False
         """Whether any code has run or been deleted since the last call of collect()."""
         self._cycles_due = 0
 
@@ -198,7 +198,7 @@ class Runtime:
         # Remove the shebang but keep its newline, so that line numbers stay correct.
         if code.startswith(b"#!"):
             code = code[code.find(b"\n") :] if b"\n" in code else b""
-        self.leaves_garbage = True
+        self.has_garbage = True
         compiled = self._compiled(code, b"@user_function" if is_library else b"@user_script")
         return self._adopt(compiled, is_library)
 
@@ -236,15 +236,15 @@ class Runtime:
         Lua collects garbage by itself only while code is running, so this starts once no script has run since
         the previous call.
         """
-        if self.leaves_garbage:
-            self.leaves_garbage, self._cycles_due = False, _CYCLES
+        if self.has_garbage:
+            self.has_garbage, self._cycles_due = False, _CYCLES
             return False
         if self._cycles_due and self._collect(b"step", 0):
             self._cycles_due -= 1
         return self._cycles_due > 0
 
     def _to_reply(self, result: Any, name: bytes) -> Reply:
-        self.leaves_garbage, self.last_was_counted = True, False
+        self.has_garbage, self.last_was_counted = True, False
         if type(result) is not tuple:
             return self._results.reply(result, self._calls.protocol)
         if result[0] == b"error":

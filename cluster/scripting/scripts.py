@@ -49,7 +49,7 @@ class Scripts:
             found = self._by_text[text] = self._by_name[name] = CachedScript(name, len(text), script, flags)
         return found
 
-    def known(self, text: bytes) -> CachedScript | None:
+    def find_by_source(self, text: bytes) -> CachedScript | None:
         """Returns the cached script for this source, or None."""
         return self._by_text.get(text)
 

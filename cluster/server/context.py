@@ -90,20 +90,22 @@ class Context:
     # Older names, kept for `load-library` files. They call the new methods so that overrides apply.
 
     def expect(self, requests: list[list[bytes]]) -> None:
-        """Alias of prefetch_keys()."""
+        """Calls prefetch_keys(). This older name is kept for existing `load-library` files."""
         self.prefetch_keys(requests)
 
     def noted(self, key: bytes, event: bytes, count: int = 1) -> None:
-        """Alias of metadata_changed()."""
+        """Calls metadata_changed(). This older name is kept for existing `load-library` files."""
         self.metadata_changed(key, event, count)
 
     def exchanged(self, database: Keyspace) -> None:
-        """Alias of database_replaced()."""
+        """Calls database_replaced(). This older name is kept for existing `load-library` files."""
         self.database_replaced(database)
 
     @property
     def instead(self) -> list[list[bytes]] | None:
-        """Alias of `rewritten`."""
+        """The commands to propagate instead of the request. This older name for `rewritten` is kept for
+        existing `load-library` files.
+        """
         return self.rewritten
 
     @instead.setter

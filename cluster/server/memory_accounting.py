@@ -58,20 +58,21 @@ case after SAMPLE_AFTER_COUNTS measurements: eviction can replace all keys witho
 
 ESTIMATED_BYTES_MIN = 64 << 10
 ESTIMATED_SHARE = 16
-"""A measurement is forced once the estimate exceeds ESTIMATED_BYTES_MIN plus used memory / ESTIMATED_SHARE.
+"""A new memory measurement is forced once the estimated growth exceeds ESTIMATED_BYTES_MIN plus used memory /
+ESTIMATED_SHARE.
 
 The estimate assumes that every write adds all its bytes, although many overwrite data. Without this bound,
 keys would be evicted needlessly.
 """
 
 UNCOUNTED_TABLES_BYTES_MAX = 5 << 20
-"""The exclusion of per-slot tables covers the default 16 databases. With thousands, the tables must count, or
-`maxmemory` would not hold.
+"""The databases' per-slot tables are excluded from `used_memory` up to this size, which covers the default 16
+databases. With thousands of databases the tables must count, or `maxmemory` would not hold.
 """
 
 RECOUNTS_AHEAD_NS = 1_000_000_000
-"""Forced measurements get the same share of CPU time as regular ones, but may borrow this far ahead in a
-burst.
+"""Forced memory measurements are limited to the same share of CPU time as regular ones. A burst may borrow
+that budget from this far in the future.
 """
 
 WRITE_BYTES = 160
@@ -178,8 +179,8 @@ class MemoryAccounting:
 
     @property
     def cached_until_ns(self) -> int:
-        """The Clock.stopwatch_ns() time until which used_bytes() changes only by estimates, as long as those
-        stay small.
+        """The Clock.stopwatch_ns() time at which the cached measurement expires. Until then, used_bytes()
+        changes only by the estimates for writes and evictions, unless those grow large.
         """
         return self._counted.cached_until_ns
 
@@ -196,8 +197,8 @@ class MemoryAccounting:
         if not self._sampled_keys:
             return blocks * SMALL_OBJECT_BYTES
         keys = sum([len(database) for database in self._databases])
-        of_keys = min(blocks, keys * self._sampled_blocks / self._sampled_keys)
-        return int(of_keys * self.small_object_bytes + (blocks - of_keys) * SMALL_OBJECT_BYTES)
+        key_blocks = min(blocks, keys * self._sampled_blocks / self._sampled_keys)
+        return int(key_blocks * self.small_object_bytes + (blocks - key_blocks) * SMALL_OBJECT_BYTES)
 
     @property
     def small_object_bytes(self) -> float:

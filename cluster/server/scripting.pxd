@@ -5,7 +5,7 @@ cdef class RunningScript:
     cdef public bytes name
     cdef public list argv
     cdef public long long began_ns
-    cdef public bint is_function, may_not_write, is_oom, may_cross_slots, has_written, is_busy
+    cdef public bint is_function, is_read_only, is_oom, may_cross_slots, has_written, is_busy
     cdef public int slot
     cdef public object killed
 

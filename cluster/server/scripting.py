@@ -12,7 +12,7 @@ class RunningScript:
     """The state of the script or function that is currently running.
 
     - `name` identifies it in error messages, and `argv` is the client's request.
-    - `may_not_write` rejects all writes. `is_oom` rejects commands that need memory, but only until the first
+    - `is_read_only` rejects all writes. `is_oom` rejects commands that need memory, but only until the first
       write, because a script is never stopped halfway.
     - `is_busy` is set after `busy-reply-threshold`, when other clients start to get BUSY errors.
     - `killed` is the error message with which the script must stop, if any.
@@ -26,7 +26,7 @@ class RunningScript:
         began_ns: int,
         *,
         is_function: bool,
-        may_not_write: bool,
+        is_read_only: bool,
         is_oom: bool,
         may_cross_slots: bool,
         slot: int,
@@ -35,7 +35,7 @@ class RunningScript:
         self.argv = argv
         self.began_ns = began_ns
         self.is_function = is_function
-        self.may_not_write = may_not_write
+        self.is_read_only = is_read_only
         self.is_oom = is_oom
         self.may_cross_slots = may_cross_slots
         self.has_written = False
@@ -64,20 +64,24 @@ class Scripting:
         """Whether other clients get a BUSY error instead of waiting for the running script."""
         return self.running is not None and self.running.is_busy
 
-    def declared_flags(self, command: str, which: bytes) -> frozenset[str] | None:
+    def declared_flags(self, command: str, script_ref: bytes) -> frozenset[str] | None:
         """Returns the flags declared by the script or function that a request will run, or None if there are
         none.
 
-        `which` is the request's first argument: a script's text, its SHA-1 or a function name.
+        `script_ref` is the request's first argument: a script's text, its SHA-1 or a function name.
         """
         if command.startswith("fcall"):
-            function = self.libraries.function(which.decode("latin-1"))
+            function = self.libraries.function(script_ref.decode("latin-1"))
             return None if function is None else function.flags
-        script = self.scripts.find(which) if command.startswith("evalsha") else self.scripts.known(which)
+        script = (
+            self.scripts.find(script_ref)
+            if command.startswith("evalsha")
+            else self.scripts.find_by_source(script_ref)
+        )
         if script is not None:
             return script.flags
         try:
-            return None if command.startswith("evalsha") else script_flags(which)
+            return None if command.startswith("evalsha") else script_flags(script_ref)
         except ShebangError:
             return None
 
@@ -91,7 +95,7 @@ class Scripting:
     def schedule_gc(self) -> None:
         """Schedules Lua garbage collection after scripts or functions have been deleted."""
         if self._runtime is not None:
-            self._runtime.leaves_garbage = True
+            self._runtime.has_garbage = True
 
     def collect(self) -> bool:
         """Runs one step of Lua garbage collection. Returns whether more steps are needed."""

@@ -37,7 +37,8 @@ _KINDS = {kind.value: kind for kind in MarkKind}
 
 
 class SlotState:
-    """Holds, replicates and persists a node's slot marks, keys in doubt and fencing tokens.
+    """Holds, replicates and persists a node's slot migration state: the migrating and importing slots
+    (`marks`), the keys of which a target may have a stale copy (`in_doubt`), and the fencing tokens.
 
     `write_offset` is the replication offset of the last change that a reply may depend on.
     """
@@ -49,25 +50,30 @@ class SlotState:
         self.marks: dict[int, SlotMark] = core.replicated_marks if core is not None else {}
         self.in_doubt: dict[int, dict[bytes, None]] = {}
         self.failed_here: set[bytes] = set()
-        """The keys that are in doubt only because of a MIGRATE that this node ran in its current term."""
+        """The keys in `in_doubt` that are there only because of a MIGRATE that this node itself ran since it
+        became primary.
+        """
         self._fences: dict[int, str] = {}
         self.write_offset = 0
 
     # On a primary
 
     def publish_marks(self, marks: dict[int, SlotMark]) -> bool:
-        """Replicates any difference between the stored marks and `marks`. Returns whether there was one."""
+        """Replicates any change in the migrating and importing slots, given their current `marks`. Returns
+        whether there was one.
+        """
         if marks == self.marks:
             return False
         assert self._core is not None
         changed: dict[int, tuple[str, str] | None] = dict.fromkeys(self.marks.keys() - marks.keys())
-        # A replica must not drop a mark before it knows the slot's new owner.
+        # A replica must learn a slot's new owner no later than it learns that the migration has ended.
         claim = self._core.me.claim_fact() if changed else None
         changed |= {slot: mark for slot, mark in marks.items() if self.marks.get(slot) != mark}
         self._write(SlotRecord(marks=changed, claim=claim))
         return True
 
     def doubt(self, slot: int, keys: Iterable[bytes]) -> None:
+        """Records that the migration target may have a stale copy of these keys."""
         known = self.in_doubt.get(slot, {})
         new = [key for key in keys if key not in known]
         for start in range(0, len(new), KEYS_PER_RECORD):
@@ -81,7 +87,8 @@ class SlotState:
             self._write(SlotRecord(resolved={slot: old[start : start + KEYS_PER_RECORD]}))
 
     def may_replace(self, key: bytes) -> bool:
-        """Returns whether our value of a key in doubt is certainly newer than the target's copy.
+        """Returns whether our value of a key is certainly newer than the copy that an interrupted MIGRATE may
+        have left at the target.
 
         Without `cluster-write-acks`, a promoted replica may have missed that the key moved, and clients may
         have changed it at the target since.
@@ -89,7 +96,9 @@ class SlotState:
         return key in self.failed_here or (self._core is not None and self._core.settings.write_acks > 0)
 
     def keys_in_doubt(self, slot: int) -> Collection[bytes]:
-        """Returns the keys in doubt for a slot that this primary is migrating or importing."""
+        """Returns the keys that an interrupted MIGRATE may have copied to another node. Returns none unless
+        this primary is migrating or importing the slot.
+        """
         core = self._core
         is_open = core is not None and (slot in core.migrating or slot in core.importing)
         return self.in_doubt.get(slot, ()) if is_open else ()
@@ -127,7 +136,9 @@ class SlotState:
     # On a replica, and while loading
 
     def apply(self, data: bytes, *, is_loading: bool) -> None:
-        """Applies a slot record from the primary or from the AOF. Raises ValueError if it is malformed."""
+        """Applies a change of slot migration state from the primary or from the AOF. Raises ValueError if it
+        is malformed.
+        """
         core = self._core
         if core is None:
             return

@@ -40,8 +40,8 @@ class Watches:
             session.watch_broken = True
 
     def expired(self, db_key: DbKey) -> None:
-        """Handles the deletion of an expired key. It is no change for a client that already saw the key as
-        missing at WATCH.
+        """Fails the transactions that watch a key that has expired, except for clients that already saw the
+        key as missing at WATCH.
         """
         for session in self.sessions.get(db_key, ()):
             if session.watched[db_key]:

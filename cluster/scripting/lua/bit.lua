@@ -14,9 +14,9 @@ local SHIFTER = 2 ^ 52 + 2 ^ 51
 local function int32_argument(number, ...)
   local value = select(number, ...)
   if type(value) ~= 'number' then
-    local given = select('#', ...) < number and 'no value' or type(value)
+    local actual_type = select('#', ...) < number and 'no value' or type(value)
     value = type(value) == 'string' and tonumber(value)
-      or fail('number expected, got ' .. given, number)
+      or fail('number expected, got ' .. actual_type, number)
   end
   local sum = value + SHIFTER
   local whole = sum - SHIFTER

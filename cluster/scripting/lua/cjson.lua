@@ -402,10 +402,10 @@ end
 
 -- The library's functions
 
-local function integer_option(own, name, number_given, value, least, most)
+local function integer_option(own, name, arg_number, value, least, most)
   if value ~= nil then
     local read_value = (type(value) == 'number' or type(value) == 'string') and tonumber(value)
-    if not read_value then fail('number expected, got ' .. type(value), number_given) end
+    if not read_value then fail('number expected, got ' .. type(value), arg_number) end
     local whole = read_value < 0 and -floor(-read_value) or floor(read_value)
     if whole ~= whole or whole < -2 ^ 63 or whole >= 2 ^ 63 then whole = 0 end
     whole = whole % 2 ^ 32
@@ -430,8 +430,8 @@ local function switch_option(own, name, value, other)
   return own[name]
 end
 
-local function check_count(given, most)
-  if given > most then fail('found too many arguments', most + 1) end
+local function check_count(argc, most)
+  if argc > most then fail('found too many arguments', most + 1) end
 end
 
 -- The output buffer of the last encode(). Reusing it saves growing a new table.

@@ -248,19 +248,19 @@ function unpack_value(data, pos, slots)
   return reader(data, pos, slots)
 end
 
-local function text_argument(given, value)
+local function text_argument(argc, value)
   if type(value) == 'number' then value = tostring(value) end
   if type(value) ~= 'string' then
-    fail('string expected, got ' .. (given == 0 and 'no value' or type(value)), 1)
+    fail('string expected, got ' .. (argc == 0 and 'no value' or type(value)), 1)
   end
   return value
 end
 
 -- Converts an argument as a C cast to int64 does.
-local function integer_argument(number, given, value)
+local function integer_argument(number, argc, value)
   local read = (type(value) == 'number' or type(value) == 'string') and tonumber(value)
   if not read then
-    fail('number expected, got ' .. (given < number and 'no value' or type(value)), number)
+    fail('number expected, got ' .. (argc < number and 'no value' or type(value)), number)
   end
   if read ~= read or read < -2 ^ 63 or read >= 2 ^ 63 then return -2 ^ 63 end
   return read < 0 and -floor(-read) or floor(read)
@@ -290,10 +290,10 @@ local function unpack_some(data, limit, offset)
 end
 
 -- Decodes and returns all values in the data.
-local function unpack_all(data, given)
+local function unpack_all(data, argc)
   local results, count, pos = {}, 0, 1
   while pos <= #data do
-    results[count + 1], pos = unpack_value(data, pos, given + count)
+    results[count + 1], pos = unpack_value(data, pos, argc + count)
     count = count + 1
   end
   return unpack(results, 1, count)
@@ -302,39 +302,39 @@ end
 local cmsgpack = {} -- filled in the same order as in Redis, for scripts that iterate over it
 
 function cmsgpack.pack(...)
-  local given = select('#', ...)
-  if given == 0 then fail('MessagePack pack needs input.', 0) end
-  if given > SLOTS_MAX / 2 then fail('Too many arguments for MessagePack pack.', 0) end
+  local argc = select('#', ...)
+  if argc == 0 then fail('MessagePack pack needs input.', 0) end
+  if argc > SLOTS_MAX / 2 then fail('Too many arguments for MessagePack pack.', 0) end
   local out, n = {}, 0
-  if given == 1 then
+  if argc == 1 then
     n = pack_value(out, n, (...), 0)
   else
     local values = {...}
-    for number = 1, given do n = pack_value(out, n, values[number], 0) end
+    for number = 1, argc do n = pack_value(out, n, values[number], 0) end
   end
   return concat(out, '', 1, n)
 end
 
 function cmsgpack.unpack(...)
-  local given = select('#', ...)
-  local data = text_argument(given, (...))
-  return unpack_all(data, given)
+  local argc = select('#', ...)
+  local data = text_argument(argc, (...))
+  return unpack_all(data, argc)
 end
 
 function cmsgpack.unpack_one(...)
-  local given = select('#', ...)
+  local argc = select('#', ...)
   local data, offset = ...
-  data = text_argument(given, data)
-  offset = offset == nil and 0 or integer_argument(2, given, offset)
+  data = text_argument(argc, data)
+  offset = offset == nil and 0 or integer_argument(2, argc, offset)
   return unpack_some(data, 1, offset)
 end
 
 function cmsgpack.unpack_limit(...)
-  local given = select('#', ...)
+  local argc = select('#', ...)
   local data, limit, offset = ...
-  data = text_argument(given, data)
-  limit = integer_argument(2, given, limit)
-  offset = offset == nil and 0 or integer_argument(3, given, offset)
+  data = text_argument(argc, data)
+  limit = integer_argument(2, argc, limit)
+  offset = offset == nil and 0 or integer_argument(3, argc, offset)
   if limit == 0 and offset == 0 then return unpack_all(data, 1) end
   return unpack_some(data, limit, offset)
 end

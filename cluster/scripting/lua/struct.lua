@@ -17,10 +17,10 @@ local SLOTS_MAX = 8000
 -- The size in bytes of each fixed-size format option. The lowercase integer options are signed.
 local SIZES = {b = 1, B = 1, h = 2, H = 2, l = 8, L = 8, T = 8, f = 4, d = 8, x = 1}
 
-local function text_argument(number, given, value)
+local function text_argument(number, argc, value)
   if type(value) == 'number' then value = tostring(value) end
   if type(value) ~= 'string' then
-    fail('string expected, got ' .. (given < number and 'no value' or type(value)), number)
+    fail('string expected, got ' .. (argc < number and 'no value' or type(value)), number)
   end
   return value
 end
@@ -202,8 +202,8 @@ end
 local struct = {}
 
 function struct.pack(...)
-  local given = select('#', ...)
-  local layout = match(text_argument(1, given, (...)), '^%Z*')
+  local argc = select('#', ...)
+  local layout = match(text_argument(1, argc, (...)), '^%Z*')
   local values = {...}
   local out, count, total, pos, number = {}, 0, 0, 1, 1
   local big, alignment = false, 1
@@ -243,10 +243,10 @@ function struct.pack(...)
 end
 
 function struct.unpack(...)
-  local given = select('#', ...)
+  local argc = select('#', ...)
   local layout, data, first = ...
-  layout = match(text_argument(1, given, layout), '^%Z*')
-  data = text_argument(2, given, data)
+  layout = match(text_argument(1, argc, layout), '^%Z*')
+  data = text_argument(2, argc, data)
   first = first == nil and 1 or number_argument(3, first)
   if first ~= first or first < -2 ^ 63 or first >= 2 ^ 63 then first = -2 ^ 63 end
   first = first < 0 and -floor(-first) or floor(first)
@@ -258,7 +258,7 @@ function struct.unpack(...)
     size, pos = option_size(layout, letter, pos + 1)
     if alignment > 1 then position = position + padding(position, letter, size, alignment) end
     if position < 0 or position + size > #data then fail('data string too short', 2) end
-    if given + count + 2 > SLOTS_MAX then fail('stack overflow (too many results)') end
+    if argc + count + 2 > SLOTS_MAX then fail('stack overflow (too many results)') end
     local value
     if letter == 's' then
       local ending = find(data, '\0', position + 1, true)

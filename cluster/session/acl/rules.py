@@ -28,7 +28,7 @@ _AFTER_WILDCARD: Final = (
     "Adding a pattern after the * pattern (or the 'all{0}' flag) is not valid and does not have any effect. "
     "Try 'reset{0}' to start with an empty list of {1}"
 )
-_OF_SUBCOMMAND: Final = "Allowing first-arg of a subcommand is not supported"
+_FIRST_ARG_OF_SUBCOMMAND: Final = "Allowing first-arg of a subcommand is not supported"
 SPACES: Final = frozenset(b" \t\n\v\f\r\0")
 
 
@@ -124,7 +124,7 @@ def _set_command(selector: Selector, name: bytes, allowed: bool) -> None:
         raise RuleError(UNKNOWN)
     if bar and allowed:
         if "|" in spec.name:
-            raise RuleError(_OF_SUBCOMMAND)
+            raise RuleError(_FIRST_ARG_OF_SUBCOMMAND)
         if not argument:
             raise RuleError(SYNTAX)
         if not spec.subcommands:
@@ -178,8 +178,9 @@ def commands_text(selector: Selector) -> bytes:
 
 
 def _best_category(exceptions: set[str], untried: dict[str, frozenset[str]]) -> str | None:
-    """Returns the category with the fewest commands outside `exceptions`. Ties go to the one with the most
-    inside.
+    """Returns the ACL category that best covers the commands in `exceptions`, or None if no category helps.
+
+    The best category has the fewest commands outside `exceptions`. Ties go to the one with the most inside.
     """
     best, rank = None, (0, 0)
     for name, members in untried.items():

@@ -90,7 +90,7 @@ class Users:
                 raise UserError("Spaces not allowed in ACL usernames")
             draft = self._draft(name.encode(errors="surrogateescape"))
             if draft.name == DEFAULT:
-                # the directive replaces the default permissions instead of adding to them
+                # The directive replaces the default permissions instead of adding to them.
                 draft.change(b"reset")
             for rule in join_selectors([arg.encode(errors="surrogateescape") for arg in args]):
                 try:

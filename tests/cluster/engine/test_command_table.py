@@ -1,4 +1,4 @@
-"""Command lookup, `rename-command`, and the computation of a request's hash slot."""
+"""Tests command lookup, `rename-command`, and the computation of a request's hash slot."""
 
 from __future__ import annotations
 
@@ -33,7 +33,11 @@ def test_commands_and_subcommands_are_found_in_any_case(
 
 
 def test_handler_arguments_start_after_the_command_name(table: CommandTable) -> None:
-    firsts = {argv: found.first for argv in ((b"GET",), (b"CONFIG", b"GET")) if (found := table.find(argv))}
+    firsts = {
+        argv: found.first_arg_index
+        for argv in ((b"GET",), (b"CONFIG", b"GET"))
+        if (found := table.find(argv))
+    }
     assert firsts == {(b"GET",): 1, (b"CONFIG", b"GET"): 2}
 
 

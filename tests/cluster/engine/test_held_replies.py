@@ -1,6 +1,11 @@
 from __future__ import annotations
 
-from starling.cluster.engine.held_replies import READ_REFUSAL, WRITE_REFUSAL, AckRequirement, HeldReplies
+from starling.cluster.engine.held_replies import (
+    READ_TIMEOUT_ERROR,
+    WRITE_TIMEOUT_ERROR,
+    AckRequirement,
+    HeldReplies,
+)
 
 
 def write(offset: int, deadline_ms: int = 100) -> AckRequirement:
@@ -20,7 +25,6 @@ def test_replies_are_released_in_order() -> None:
     assert held.size_bytes == 3
     assert held.take(10, 10, 0, 0) == b"12"
     assert held.take(20, 20, 0, 0) == b"3"
-    assert not held.size_bytes
     assert held.size_bytes == 0
 
 
@@ -44,5 +48,5 @@ def test_a_reply_past_its_deadline_becomes_an_error() -> None:
     held.add(b"write", write(10))
     held.add(b"read", read(10))
     held.add(b"more", write(10, deadline_ms=200))
-    assert held.take(-1, -1, 0, 100) == WRITE_REFUSAL + READ_REFUSAL
+    assert held.take(-1, -1, 0, 100) == WRITE_TIMEOUT_ERROR + READ_TIMEOUT_ERROR
     assert held.take(10, 10, 0, 100) == b"more"

@@ -1,4 +1,4 @@
-"""Replication IDs, offsets, and the choice between a partial and a full resync."""
+"""Tests replication IDs, offsets, and the choice between a partial and a full resync."""
 
 from __future__ import annotations
 
@@ -150,11 +150,11 @@ def test_a_replica_forwards_the_stream_with_the_same_offsets() -> None:
     replication = primary()
     replication.replicate_from("10.0.0.9", 6379, 1000)
     replication.adopt("a" * 40, 500)
-    below = attached(replication)
+    sub_replica = attached(replication)
     replication.feed_verbatim(SET)
     assert replication.take_outgoing() == SET
     assert replication.offset == 500 + len(SET)
-    assert replication.answer_psync(below, "a" * 40, 501)[0] == Continue("a" * 40)
+    assert replication.answer_psync(sub_replica, "a" * 40, 501)[0] == Continue("a" * 40)
 
 
 def test_a_changed_replication_id_keeps_the_old_one_as_id2() -> None:
@@ -242,16 +242,16 @@ def test_a_former_primary_learns_where_it_diverged_and_what_it_discards() -> Non
         answer, _ = new.answer_psync(Replica(2, "h", node_id=node_id), old.id, old.offset + 1)
         assert isinstance(answer, FullResync)
         assert answer.diverged_at == expected
-    assert old.discarded(diverged_at) == f"{old.offset - diverged_at} bytes, 1 commands"
-    assert "not in the backlog" in old.discarded(-1)
+    assert old.describe_discarded_writes(diverged_at) == f"{old.offset - diverged_at} bytes, 1 commands"
+    assert "not in the backlog" in old.describe_discarded_writes(-1)
 
 
 def test_a_replica_loaded_from_a_file_is_behind_until_it_catches_up() -> None:
     replication, found = primary(), []
     replication.resume_as_replica("a" * 40, 500)
     replication.replicate_from("10.0.0.1", 7000, 0)
-    for reaches, data in ((-1, b""), (503, b"ab"), (503, b"c"), (600, b"")):
-        replication.partial_sync_accepted(reaches)
+    for primary_offset, data in ((-1, b""), (503, b"ab"), (503, b"c"), (600, b"")):
+        replication.partial_sync_accepted(primary_offset)
         replication.feed_verbatim(data)
         found.append(replication.is_behind)
     # Once it has caught up, a later reconnect does not make it count as behind again.

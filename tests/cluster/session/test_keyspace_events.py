@@ -1,5 +1,5 @@
-"""Which classes of keyspace notifications are published, and on which channels. tests/parity covers each
-command's events.
+"""Tests which classes of keyspace notifications are published, and on which channels. tests/parity covers
+each command's events.
 """
 
 from __future__ import annotations
@@ -76,7 +76,14 @@ def test_every_event_that_a_command_names_has_a_class() -> None:
         for node in ast.walk(ast.parse(path.read_text())):
             if isinstance(node, ast.Call) and isinstance(node.func, ast.Attribute | ast.Name):
                 name = node.func.attr if isinstance(node.func, ast.Attribute) else node.func.id
-                if name in ("changed", "metadata_changed", "removed", "store_result", "_store", "_remove"):
+                if name in (
+                    "changed",
+                    "metadata_changed",
+                    "report_removed",
+                    "store_result",
+                    "_store",
+                    "_remove",
+                ):
                     named |= {leaf.value for leaf in _leaves(node) if isinstance(leaf.value, bytes)}
     assert {b"set", b"lpop", b"zadd", b"sinterstore"} <= named
     assert named <= CLASSES.keys()
