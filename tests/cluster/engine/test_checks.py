@@ -28,8 +28,8 @@ class FakeCore:
     def accepts_asking(self, slot: int) -> bool:
         return slot in self.importing
 
-    def route(self, slot: int, **facts: object) -> str | None:
-        self.routed.append({"slot": slot, **facts})
+    def route(self, slot: int, **route_args: object) -> str | None:
+        self.routed.append({"slot": slot, **route_args})
         return None if self.serving[slot] and slot not in self.migrating else self.answer
 
 
@@ -82,7 +82,7 @@ def test_asking_applies_to_one_request() -> None:
     harness.client.session.refresh()
     harness.call("GET", FOREIGN)
     harness.call("GET", FOREIGN)
-    assert [facts["asking"] for facts in core.routed] == [True, False]
+    assert [route_args["asking"] for route_args in core.routed] == [True, False]
 
 
 def test_asking_applies_to_one_transaction() -> None:
@@ -90,7 +90,7 @@ def test_asking_applies_to_one_transaction() -> None:
     core.answer = None
     for request in (("ASKING",), ("MULTI",), ("GET", FOREIGN), ("EXEC",), ("GET", FOREIGN)):
         harness.call(*request)
-    assert [facts["asking"] for facts in core.routed] == [True, True, False]
+    assert [route_args["asking"] for route_args in core.routed] == [True, True, False]
 
 
 def test_restore_asking_into_an_importing_slot_skips_routing() -> None:
@@ -115,7 +115,7 @@ def test_routing_knows_when_the_command_is_migrate() -> None:
     core.answer = None
     harness.call("MIGRATE", "127.0.0.1", "1", FOREIGN, "0", "1")
     harness.call("DUMP", FOREIGN)
-    assert [facts["migrate"] for facts in core.routed] == [True, False]
+    assert [route_args["migrate"] for route_args in core.routed] == [True, False]
 
 
 def test_a_redirected_exec_ends_the_transaction() -> None:
@@ -146,16 +146,16 @@ def test_a_transactions_keys_must_share_one_slot() -> None:
 def test_an_exec_that_will_fail_anyway_is_not_routed() -> None:
     """Clients that use WATCH retry on a null reply, so they must get that instead of CROSSSLOT."""
     harness, _ = clustered()
-    for spoiler, reply in (
+    for cause, reply in (
         ("SET", NULL_ARRAY),
         ("NOSUCH", b"EXECABORT Transaction discarded because of previous errors."),
     ):
         harness.call("WATCH", "foo")
-        if spoiler == "SET":
+        if cause == "SET":
             harness.call("SET", "foo", "v")
         harness.call("MULTI")
         harness.call("GET", "foo")
-        harness.call("NOSUCH" if spoiler == "NOSUCH" else "PING")
+        harness.call("NOSUCH" if cause == "NOSUCH" else "PING")
         harness.call("GET", "here")
         assert harness.call("EXEC") == reply
 

@@ -194,4 +194,4 @@ def test_every_command_has_a_handler_or_subcommands() -> None:
     for spec in table.specs.values():
         found = table.get(spec.name.encode())
         assert isinstance(found, CommandEntry)
-        assert found.is_container or callable(found.handler)
+        assert found.subcommands if found.is_container else callable(found.handler)

@@ -1,4 +1,4 @@
-"""Eviction under `maxmemory`, as seen by clients and replicas."""
+"""Tests eviction under `maxmemory`, as seen by clients and replicas."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from starling.cluster.engine.eviction import AHEAD_BYTES, KEYS_MIN, evictions_ma
 from starling.cluster.server.memory_accounting import Allocated
 from starling.cluster.store.footprint import estimated_bytes
 from starling.cluster.store.table import Slot
-from starling.protocol.resp.types import OK
+from starling.protocol.resp.types import NULL_ARRAY, OK
 from tests.support.local import Local
 
 OOM = b"OOM command not allowed when used memory > 'maxmemory'."
@@ -49,7 +49,7 @@ def test_noeviction_rejects_writes_but_not_reads() -> None:
     assert local.call("SET", "k0", VALUE) == OK
 
 
-def test_a_write_evicts() -> None:
+def test_writes_over_the_limit_evict_the_least_recently_used_keys() -> None:
     local = limited("allkeys-lru", 10)
     for number in range(50):
         local.now_ms += 1000
@@ -101,7 +101,7 @@ def test_an_eviction_breaks_a_watch() -> None:
     local.call("CONFIG", "SET", "maxmemory", "0")
     local.call("MULTI")
     local.call("PING")
-    assert local.call("EXEC") is not OK
+    assert local.call("EXEC") is NULL_ARRAY
     assert local.call("EXISTS", "watched") == 0
 
 
@@ -196,7 +196,7 @@ def test_a_large_cache_evicts_for_several_writes_at_once() -> None:
     assert 2 <= 5001 - min(sizes[5000:]) <= AHEAD_BYTES // KEY_BYTES + 1
 
 
-@pytest.mark.parametrize("change", ["writes", "limit", "count"])
+@pytest.mark.parametrize("change", ["writes", "limit", "measurement"])
 def test_cached_headroom_is_invalidated(change: str) -> None:
     local = limited("noeviction", 10)
     now_ns = cache_measurements(local)

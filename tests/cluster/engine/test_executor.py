@@ -1,4 +1,4 @@
-"""How command durations are recorded in SLOWLOG, the latency monitor and the latency histograms."""
+"""Tests how command durations are recorded in SLOWLOG, the latency monitor and the latency histograms."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def test_slowlog_and_the_latency_monitor_have_separate_thresholds(harness: Engin
         _call_taking(harness, usec, "GET", "k")
     statistics = harness.server.statistics
     assert [entry.usec for entry in statistics.slow] == [3000]
-    assert [ms for _, ms in statistics.latency["fast-command"]] == [3], "the worst of a second"
+    assert [ms for _, ms in statistics.latency["fast-command"]] == [3], "one sample per second"
     assert sum(statistics.of("get").durations.values()) == 3
 
 

@@ -1,4 +1,4 @@
-"""Commands from library files that write through ctx.db, on a primary whose replica has no library."""
+"""Tests `load-library` commands that write through ctx.db, on a primary whose replica has no library."""
 
 from __future__ import annotations
 
@@ -48,7 +48,9 @@ class Pair:
         self.replicate()
 
     def replicate(self):
-        """Applies the stream to the replica, compares the two and returns the stream."""
+        """Applies the primary's replication stream to the replica, asserts that both hold the same data, and
+        returns the stream's commands.
+        """
         reader = RequestReader(Limits())
         reader.authenticated = True
         reader.feed(self.primary.feeds())
@@ -231,7 +233,7 @@ def test_an_expired_key_is_deleted_once():
     assert pair.replicate() == [[b"DEL", b"l"]]
 
 
-def test_a_change_to_a_large_collection_is_propagated_alone():
+def test_a_change_to_a_large_collection_propagates_only_that_change():
     pair = Pair(WRITES["hash set"], size=140)
     pair.call("CUSTOM", "k")
     assert pair.replicate() == [[b"HSET", b"h", b"1", b"v"]]
@@ -248,7 +250,7 @@ def test_built_in_handlers_can_be_reused():
     assert pair.replica.call("EXISTS", "n", "moved") == 2
 
 
-@pytest.mark.skipif(IS_COMPILED, reason="compiled functions refuse the proxy of an entry")
+@pytest.mark.skipif(IS_COMPILED, reason="compiled functions do not accept a key entry's recording proxy")
 def test_writes_to_a_large_value_taken_from_its_entry_are_recorded():
     pair = Pair(lambda ctx: value_in(ctx.db.lookup_for_write(b"h")).set(b"f", b"v"), size=140)
     assert pair.call("CUSTOM", "k") == OK
@@ -332,7 +334,7 @@ def test_whole_databases_that_are_changed_through_the_server_are_replicated(body
     assert not pair.replica.server.databases[0]
 
 
-def test_the_older_context_names_still_replicate_and_notify():
+def test_the_context_aliases_replicate_and_notify():
     def body(ctx):
         ctx.expect([[b"GET", b"s"]])
         ctx.instead = []

@@ -1,4 +1,4 @@
-"""CLIENT NO-TOUCH leaves the LRU and LFU data of keys unchanged."""
+"""Tests that CLIENT NO-TOUCH leaves the LRU and LFU data of keys unchanged."""
 
 from __future__ import annotations
 

@@ -41,7 +41,7 @@ def test_several_writes_in_a_transaction_are_wrapped_in_multi_exec() -> None:
     assert harness.feeds() == stream("SET a 1")
 
 
-def test_a_failed_commands_rewrite_does_not_leak_into_the_next_request() -> None:
+def test_a_failed_command_is_not_propagated() -> None:
     harness = EngineHarness()
     harness.feeds()
     harness.call("LPUSH", "l", "x")
@@ -50,7 +50,7 @@ def test_a_failed_commands_rewrite_does_not_leak_into_the_next_request() -> None
     assert harness.feeds() == stream("SELECT 0", "LPUSH l x", "SET k v")
 
 
-def test_an_expired_key_is_deleted_for_the_replicas() -> None:
+def test_an_expired_key_is_propagated_as_del_or_unlink() -> None:
     harness = EngineHarness()
     harness.feeds()
     harness.call("SET", "k", "v", "PX", 5)

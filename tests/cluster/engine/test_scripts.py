@@ -1,11 +1,18 @@
-"""The effects of scripts on replicas and other clients. tests/parity compares their replies with Redis's."""
+"""Tests the effects of scripts on replicas and other clients. tests/parity compares their replies with
+Redis's.
+"""
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
+import pytest
+
+from starling.cluster.scripting.time_slices import SLICE_NS
 from starling.cluster.spec.options import Options
 from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.primitives import encode_command
-from starling.protocol.resp.types import ErrorReply, Push
+from starling.protocol.resp.types import LATER, ErrorReply, Push
 from tests.support.engine_harness import Client, EngineHarness
 from tests.support.local import Local
 
@@ -73,11 +80,19 @@ def test_an_error_is_counted_once() -> None:
     assert statistics.of("eval").failed_calls == 3
 
 
-def test_time_is_frozen_during_a_script() -> None:
-    local = Local()
-    local.call("SET", "k", "v", "PX", 10)
+def test_time_is_frozen_during_a_script(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The clock advances while the script has yielded to the event loop, but the script must not see that."""
+    scheduled: list[Callable[[], None]] = []
+    monkeypatch.setattr(type(EngineHarness().host), "soon", lambda _host, call: scheduled.append(call))
+    harness = EngineHarness()
+    harness.call("SET", "k", "v", "PX", 10)
+    harness.stopwatch.step_usec = SLICE_NS // 1000
     script = "local a = redis.call('pttl', 'k') for i = 1, 1e5 do end return a - redis.call('pttl', 'k')"
-    assert local.call("EVAL", script, 0) == 0
+    assert harness.call("EVAL", script, 0) is LATER
+    while scheduled:
+        harness.clock.now_ms += 100
+        scheduled.pop()()
+    assert harness.client.got == [0]
 
 
 def test_slot_rules_for_scripts_in_cluster_mode() -> None:

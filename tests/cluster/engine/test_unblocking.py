@@ -1,4 +1,4 @@
-"""How blocked clients are woken, timed out and redirected."""
+"""Tests how blocked clients are woken, timed out and redirected."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.types import LATER, NO_REPLY, NULL_ARRAY
 from tests.support.engine_harness import NOW_MS, Client, EngineHarness
 
-MISSING = b"CLUSTERDOWN Hash slot not served"
+NOT_SERVED = b"CLUSTERDOWN Hash slot not served"
 
 
 def test_blocked_clients_are_served_in_arrival_order() -> None:
@@ -135,7 +135,7 @@ class FakeCore:
         self.routed: list[int] = []
         self.serving = bytearray(b"\1" * 16384)
 
-    def route(self, slot: int, **_facts: object) -> str | None:
+    def route(self, slot: int, **_route_args: object) -> str | None:
         self.routed.append(slot)
         return self.refusal
 
@@ -160,4 +160,4 @@ def test_blocked_clients_are_redirected_when_their_slot_is_no_longer_served() ->
 
 def test_blocking_on_an_unserved_slot_fails_immediately() -> None:
     core = Core(Settings(), random.Random(1), NOW_MS, host="127.0.0.1", port=7000, bus_port=17000)
-    assert EngineHarness(core=core).call("BLPOP", "k", 0) == MISSING
+    assert EngineHarness(core=core).call("BLPOP", "k", 0) == NOT_SERVED

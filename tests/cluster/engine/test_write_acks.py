@@ -1,4 +1,4 @@
-"""`cluster-write-acks` on simulated nodes: which replies clients get, and when."""
+"""Tests `cluster-write-acks` on simulated nodes: which replies clients get, and when."""
 
 from __future__ import annotations
 
@@ -303,7 +303,9 @@ def test_keys_migrated_to_a_new_shard_survive_its_failover() -> None:
 
 
 def test_a_new_node_without_slots_or_replicas_serves_commands_without_keys():
-    """redis-cli --cluster add-node loads the cluster's functions into it."""
+    """A new node must accept FUNCTION RESTORE, because `redis-cli --cluster add-node` loads the cluster's
+    functions into it.
+    """
     cluster = SimCluster(5, 1, cluster_write_acks="1")
     cluster.simulation.run_for(2000)
     (host,) = cluster.hosts

@@ -1,4 +1,4 @@
-"""The backlog stores the tail of the replication stream, addressed by offset."""
+"""Tests the replication backlog, which stores the tail of the stream and is addressed by offset."""
 
 from __future__ import annotations
 

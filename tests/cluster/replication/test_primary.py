@@ -1,4 +1,4 @@
-"""A primary's tracking of replica acknowledgements, and of the clients that wait for them."""
+"""Tests how a primary tracks replica acknowledgements and the clients that wait for them."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ def test_good_replicas_have_acknowledged_recently() -> None:
     assert group.good(12_000, 11) == 2
 
 
-def test_a_wait_ends_when_enough_have_acknowledged() -> None:
+def test_a_wait_ends_when_enough_replicas_have_acknowledged() -> None:
     group = replicas(2)
     replies = waiting(group, 50, 2)
     group.acknowledge(group.attached[0], 50, 1)

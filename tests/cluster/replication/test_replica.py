@@ -1,4 +1,4 @@
-"""The replica's link state machine, fed with the bytes that a primary would send."""
+"""Tests the replica's link state machine by feeding it the bytes that a primary would send."""
 
 from __future__ import annotations
 

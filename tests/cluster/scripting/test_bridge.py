@@ -1,4 +1,4 @@
-"""How the arguments and replies of redis.call() are converted between Lua and Python.
+"""Tests how the arguments and replies of redis.call() are converted between Lua and Python.
 
 tests/parity/test_scripting.py compares the results of scripts with Redis.
 """

@@ -1,4 +1,6 @@
-"""Loading function libraries. tests/parity/test_scripting.py compares function registration with Redis."""
+"""Tests the loading of function libraries. tests/parity/test_scripting.py compares function registration with
+Redis.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The Lua sandbox, tested with the known escape techniques and with randomly generated programs."""
+"""Tests the Lua sandbox with the known escape techniques and with randomly generated programs."""
 
 from __future__ import annotations
 
@@ -185,7 +185,9 @@ def program(seed: int) -> str:
 
 
 def test_random_programs_terminate_and_reach_no_python_object() -> None:
-    """A crash would abort the test run. Set STARLING_LUA_PROGRAMS to try more programs."""
+    """A crash in Lua would abort the test run, so it needs no assertion. Set STARLING_LUA_PROGRAMS to try
+    more programs.
+    """
     local = Local()
     for seed in PROGRAMS:
         reply = local.call("EVAL", program(seed), 0)

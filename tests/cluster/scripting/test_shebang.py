@@ -1,4 +1,4 @@
-"""Shebang parsing. tests/parity/test_scripting.py compares the error messages with Redis."""
+"""Tests shebang parsing. tests/parity/test_scripting.py compares the error messages with Redis."""
 
 from __future__ import annotations
 

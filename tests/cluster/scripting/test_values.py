@@ -1,5 +1,5 @@
-"""Edge cases of the conversion between Lua values and replies. tests/parity/test_scripting.py covers the
-rest.
+"""Tests edge cases of the conversion between Lua values and replies. tests/parity/test_scripting.py covers
+the rest.
 """
 
 from __future__ import annotations

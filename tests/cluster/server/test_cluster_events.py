@@ -51,7 +51,7 @@ def test_a_reshard_is_one_event() -> None:
     assert one.event == moved(2000, "c")
 
 
-def test_an_event_is_not_merged_into_once_it_has_been_read() -> None:
+def test_an_event_that_has_been_read_is_not_extended() -> None:
     ring = filled(moved(1), moved(2))
     (before,) = ring.read()
     ring.add(START_MS + 2, 1, moved(3))

@@ -1,4 +1,4 @@
-"""How handlers report changes through Context, and how pauses and loading affect the server."""
+"""Tests how handlers report changes through Context, and how pauses and loading affect the server."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Latency histograms, and their percentiles and buckets as Redis reports them."""
+"""Tests that latency histograms report percentiles and buckets as Redis does."""
 
 from __future__ import annotations
 

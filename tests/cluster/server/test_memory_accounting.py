@@ -1,4 +1,4 @@
-"""The computation of `used_memory` from allocator measurements, key samples and estimates."""
+"""Tests how `used_memory` is computed from allocator measurements, key samples and estimates."""
 
 from __future__ import annotations
 
@@ -100,7 +100,7 @@ def test_the_average_small_object_comes_from_the_keys() -> None:
 
 
 def test_objects_that_belong_to_no_key_count_as_average_sized() -> None:
-    """Otherwise code imported after startup would be sized like the values, and would cause evictions."""
+    """Code imported after startup must not be sized like the large values, or it would cause evictions."""
     database = Keyspace(Clock(1))
     for number in range(1000):
         database.put(b"key%d" % number, b"v" * 400)

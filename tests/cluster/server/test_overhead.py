@@ -1,4 +1,4 @@
-"""The breakdown of memory overhead for INFO memory and MEMORY STATS."""
+"""Tests the breakdown of memory overhead for INFO memory and MEMORY STATS."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Error counts, operations per second, the slow log and latency samples."""
+"""Tests error counts, operations per second, the slow log and latency samples."""
 
 from __future__ import annotations
 

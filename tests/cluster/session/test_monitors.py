@@ -1,4 +1,4 @@
-"""The format of MONITOR output. tests/parity compares the rest of MONITOR with Redis."""
+"""Tests the format of MONITOR output. tests/parity compares the rest of MONITOR with Redis."""
 
 from __future__ import annotations
 

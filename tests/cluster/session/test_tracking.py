@@ -1,4 +1,4 @@
-"""Which clients get tracking invalidations, and when. tests/parity compares the commands with Redis."""
+"""Tests which clients get tracking invalidations, and when. tests/parity compares the commands with Redis."""
 
 from __future__ import annotations
 

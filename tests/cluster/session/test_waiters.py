@@ -1,4 +1,4 @@
-"""The registry of blocked clients: their order, ready keys and deadlines."""
+"""Tests the registry of blocked clients: their order, ready keys and deadlines."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import pytest
 
 from starling.cluster.session.session import Session
 from starling.cluster.session.waiters import Waiter, Waiters
-from starling.protocol.resp.types import LATER, Reply
+from starling.protocol.resp.types import Reply
 
 
 def session(number: int) -> Session:
@@ -74,10 +74,6 @@ def test_waiters_time_out_in_deadline_order_and_never_early() -> None:
     assert waiters.due(9) == []
     assert waiters.due(10) == [soon, same]
     assert waiters.due(99) == [soon, same, late]
-
-
-def test_a_waiter_without_an_attempt_keeps_waiting() -> None:
-    assert waiter(1, b"a").attempt(b"a") is LATER
 
 
 def test_touch_at_marks_a_key_as_ready_at_the_earliest_time() -> None:

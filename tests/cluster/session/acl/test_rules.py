@@ -45,7 +45,7 @@ def test_formatted_rules_recreate_the_same_permissions() -> None:
 
 
 @pytest.mark.parametrize(
-    ("rule", "wrong"),
+    ("rule", "error"),
     [
         (b"get", SYNTAX),
         (b"", SYNTAX),
@@ -60,12 +60,12 @@ def test_formatted_rules_recreate_the_same_permissions() -> None:
         (b"+config|get|x", "Allowing first-arg of a subcommand is not supported"),
     ],
 )
-def test_an_invalid_rule_changes_nothing(rule: bytes, wrong: str) -> None:
+def test_an_invalid_rule_changes_nothing(rule: bytes, error: str) -> None:
     selector = empty_selector()
     before = selector_text(selector)
     with pytest.raises(RuleError) as caught:
         apply(selector, rule)
-    assert str(caught.value) == wrong
+    assert str(caught.value) == error
     assert selector_text(selector) == before
 
 
