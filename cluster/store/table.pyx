@@ -190,7 +190,7 @@ cdef KeyEntry copy_of(KeyEntry entry):
     """Copies an entry without its key and without writing to it. A large value is shared, not copied."""
     cdef KeyEntry created = new_entry(b"", b"", entry.expire_ms, entry.access_ms)
     cdef void* held = held_in(entry)
-    cdef void* packed_elements = NULL
+    cdef void* data = NULL
     created.frequency = entry.frequency
     if entry._text_bytes >= 0:
         keep(created, value_in(entry))

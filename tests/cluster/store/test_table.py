@@ -149,6 +149,13 @@ def test_a_view_reads_as_empty_after_its_entry_is_overwritten() -> None:
         assert type(slot.pop(b"k").value) is type(other)
 
 
+def test_read_items_yields_empty_and_non_empty_packed_collections() -> None:
+    slot, contents = Slot(), [[b"a", b"b"], [], [b"c"], []]
+    for number, elements in enumerate(contents):
+        slot.add(b"%d" % number, List.from_items(elements), 0, 0)
+    assert [list(entry.value) for _, entry in slot.read_items()] == contents
+
+
 def test_shrink_releases_the_memory_of_deleted_keys() -> None:
     slot = filled(10_000)
     before = getsizeof(slot)
