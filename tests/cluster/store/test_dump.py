@@ -6,7 +6,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from starling.cluster.store.clock import Clock
-from starling.cluster.store.dump import Loader, dump, load, restore, snapshot, uses_under
+from starling.cluster.store.dump import Loader, dump, restore, snapshot, uses_under
 from starling.cluster.store.keyspace import Keyspace, Value
 from starling.cluster.store.values.expiring_hash import ExpiringHash
 from starling.cluster.store.values.hash import Hash
@@ -20,6 +20,7 @@ from starling.protocol.rdb.errors import CorruptFile
 from starling.protocol.rdb.file_reader import decode_file
 from starling.protocol.rdb.file_records import DatabaseRecord, KeyRecord
 from starling.protocol.rdb.records import HashRecord
+from tests.cluster.store.loading import load
 from tests.protocol.rdb.values import commands, packed
 from tests.support.oracle import Oracle
 
