@@ -33,7 +33,7 @@ from starling.cluster.spec.command import CommandSpec
 from starling.cluster.spec.errors import QUOTED_BYTES_MAX
 from starling.cluster.spec.options import Options
 from starling.cluster.store.clock import Clock
-from starling.cluster.store.frequency import count_uses
+from starling.cluster.store.frequency import configure_lfu_counting
 from starling.cluster.store.keyspace import Keyspace
 from starling.cluster.store.lazy_free import LazyFreeQueue
 from starling.protocol.rdb.records import PLAIN_BYTES
@@ -416,7 +416,7 @@ class Server:
         for database in self.databases:
             database.deletes_expired = deletes
             database.owns_expiry = is_replica and not options.replica_read_only
-            count_uses(database, options, self.random)
+            configure_lfu_counting(database, options, self.random)
 
 
 def _may_keep_subscriptions(user: User, session: Session) -> bool:

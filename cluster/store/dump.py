@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
-from starling.cluster.store.frequency import counts_uses, frequency
+from starling.cluster.store.frequency import frequency, is_lfu_policy
 from starling.cluster.store.keyspace import Keyspace, Value
 from starling.cluster.store.table import KeyEntry
 from starling.cluster.store.values.expiring_hash import ExpiringHash
@@ -74,11 +74,11 @@ def snapshot(
     return encode_file(records, aux, libraries, compress=compress, checksum=checksum)
 
 
-def uses_under(policy: str, now_ms: int, lfu_decay_minutes: int) -> Uses | None:
+def eviction_metadata_getter(policy: str, now_ms: int, lfu_decay_minutes: int) -> Uses | None:
     """Returns the function that gives each key's saved LRU or LFU data, or None if the policy uses
     neither.
     """
-    if counts_uses(policy):
+    if is_lfu_policy(policy):
         return lambda entry: (None, frequency(entry, now_ms, lfu_decay_minutes))
     if policy.endswith("-lru"):
         return lambda entry: (max(0, now_ms - entry.access_ms) // 1000, None)

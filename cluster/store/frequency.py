@@ -41,14 +41,14 @@ def incremented(counter: int, log_factor: int, random: Random) -> int:
     return counter + 1 if odds == 1 or random.random() * odds < 1 else counter
 
 
-def counts_uses(policy: str) -> bool:
+def is_lfu_policy(policy: str) -> bool:
     """Returns whether a maxmemory-policy is an LFU policy."""
     return policy.endswith("-lfu")
 
 
-def count_uses(database: Keyspace, options: Options, random: Random) -> None:
+def configure_lfu_counting(database: Keyspace, options: Options, random: Random) -> None:
     """Turns a database's LFU counting on or off to match maxmemory-policy."""
-    if not counts_uses(options.maxmemory_policy):
+    if not is_lfu_policy(options.maxmemory_policy):
         database.on_use = None
     elif database.on_use is None:
         database.on_use = partial(_count, database, options, random)

@@ -13,12 +13,13 @@ from pathlib import Path
 import pytest
 
 from starling.cluster.store.clock import Clock
-from starling.cluster.store.dump import load, snapshot
+from starling.cluster.store.dump import snapshot
 from starling.cluster.store.keyspace import Keyspace
 from starling.protocol.rdb.errors import CorruptFile
 from starling.protocol.resp.primitives import encode_command
 from starling.tools.check_aof import Checker, CheckFailed
 from starling.tools.check_rdb import check_rdb
+from tests.cluster.store.loading import load
 from tests.conftest import NO_SERVER, REQUIRED
 from tests.support.data_sets import FAR_MS, Command
 from tests.support.local import NOW_MS, Local

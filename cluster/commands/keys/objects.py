@@ -7,7 +7,7 @@ from starling.cluster.commands.keys.generic import lookup_no_touch
 from starling.cluster.server.context import Context
 from starling.cluster.spec.command import command, container
 from starling.cluster.spec.errors import CommandError
-from starling.cluster.store.frequency import counts_uses, frequency
+from starling.cluster.store.frequency import frequency, is_lfu_policy
 from starling.cluster.store.keyspace import Value
 from starling.cluster.store.values.string import is_integer, string_encoding
 from starling.protocol.resp.types import Reply
@@ -59,7 +59,7 @@ def object_freq(ctx: Context, key: bytes) -> Reply:
     if entry is None:
         return None
     options = ctx.server.options
-    if not counts_uses(options.maxmemory_policy):
+    if not is_lfu_policy(options.maxmemory_policy):
         raise CommandError(_FREQUENCY_UNKNOWN)
     return frequency(entry, ctx.now_ms, options.lfu_decay_time)
 
@@ -78,7 +78,7 @@ def object_idletime(ctx: Context, key: bytes) -> Reply:
     entry = lookup_no_touch(ctx, key, notifies=False)
     if entry is None:
         return None
-    if counts_uses(ctx.server.options.maxmemory_policy):
+    if is_lfu_policy(ctx.server.options.maxmemory_policy):
         raise CommandError(_IDLE_TIME_UNKNOWN)
     return max(0, ctx.now_ms - entry.access_ms) // 1000
 

@@ -11,7 +11,7 @@ from starling.cluster.server.slot_state import FENCE, RETURNING
 from starling.cluster.spec.command import command
 from starling.cluster.spec.errors import SYNTAX, CommandError
 from starling.cluster.store.dump import dump, restore
-from starling.cluster.store.frequency import counts_uses
+from starling.cluster.store.frequency import is_lfu_policy
 from starling.cluster.store.keyspace import Value
 from starling.protocol.keyslot import key_slot
 from starling.protocol.rdb.errors import BadFooter, CorruptPayload
@@ -125,7 +125,7 @@ def _check_fence(ctx: Context, key: bytes, token: bytes) -> None:
 
 def _set_lru_or_lfu(ctx: Context, key: bytes, options: _Options) -> None:
     """Applies RESTORE's FREQ option under an LFU eviction policy, and its IDLETIME option otherwise."""
-    if counts_uses(ctx.server.options.maxmemory_policy):
+    if is_lfu_policy(ctx.server.options.maxmemory_policy):
         if options.frequency is not None:
             ctx.db.set_frequency(key, options.frequency)
     elif options.idle_s is not None:

@@ -45,7 +45,7 @@ def _get_or_create(ctx: Context, key: bytes) -> tuple[EditableSketch, bool]:
     if entry is not None:
         return _writable(entry), False
     sketch = hyperloglog.new_sketch()
-    hyperloglog.forget_estimate(sketch)
+    hyperloglog.invalidate_estimate(sketch)
     ctx.db.put(key, sketch)
     return sketch, True
 
@@ -82,13 +82,13 @@ def pfcount(ctx: Context, *keys: bytes) -> Reply:
     if entry is None:
         return 0
     sketch = _writable(entry)
-    known = hyperloglog.known_estimate(sketch)
+    known = hyperloglog.cached_estimate(sketch)
     if known is None:
         try:
             known = hyperloglog.estimate(sketch)
         except CorruptSketch:
             raise CommandError(CORRUPT) from None
-        hyperloglog.note_estimate(sketch, known)
+        hyperloglog.cache_estimate(sketch, known)
         ctx.server.watches.touch((ctx.db.index, keys[0]))
         ctx.server.tracking.changed(keys[0], ctx.session)  # caching the estimate changed the value's bytes
         _mark_dirty(ctx)

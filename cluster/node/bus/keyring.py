@@ -18,7 +18,7 @@ from starling.cluster.node.bus.crypto import (
     make_hello,
     verify_hello,
 )
-from starling.protocol.gossip.envelope import ANSWER_BYTES, ENCRYPTED_DATAGRAM, KEY_ID_END, NONCE_BYTES
+from starling.protocol.gossip.envelope import ENCRYPTED_DATAGRAM, KEY_ID_END, NONCE_BYTES, RESPONSE_BYTES
 
 PEERS_MAX: Final = 1 << 15
 
@@ -130,7 +130,7 @@ class OutgoingHandshake:
         """Verifies the peer's response and returns the record encryptor and the datagram keys. Returns None
         if the response does not prove knowledge of the secret.
         """
-        if len(answer) != ANSWER_BYTES:
+        if len(answer) != RESPONSE_BYTES:
             return None
         agreed = derive_keys(self.secret, self.hello, answer[:NONCE_BYTES])
         if not compare_digest(agreed.proof, answer[NONCE_BYTES:]):

@@ -15,13 +15,13 @@ from starling.cluster.core.effects import Address
 from starling.cluster.node.world import TLS_FAILED, Link
 from starling.protocol.gossip.codec import MalformedFrame, StreamDecoder, decode
 from starling.protocol.gossip.envelope import (
-    ANSWER_BYTES,
     DATAGRAM_FALLBACK,
     ENCRYPTED_LINK,
     HELLO_BYTES,
     PLAIN_LINK,
     PREFACE_BYTES,
     REFUSAL,
+    RESPONSE_BYTES,
 )
 from starling.protocol.gossip.messages import Message
 
@@ -161,7 +161,7 @@ class OutgoingLink:
         if self._response[: len(REFUSAL)] == REFUSAL:
             self._host.secret_mismatch(self.to)
         elif self._handshake is not None and not self.is_ready:
-            if len(self._response) < ANSWER_BYTES:
+            if len(self._response) < RESPONSE_BYTES:
                 return
             agreed = self._handshake.finish(self._response)
             if agreed is not None and self._host.keyring is not None:

@@ -184,7 +184,7 @@ class RdbPersistence:
             self._server.databases if DATA in parts else (),
             aux,
             self._server.scripting.libraries.codes() if FUNCTIONS in parts else (),
-            uses=dump.uses_under(options.maxmemory_policy, now_ms, options.lfu_decay_time),
+            uses=dump.eviction_metadata_getter(options.maxmemory_policy, now_ms, options.lfu_decay_time),
             compress=options.rdbcompression,
             checksum=options.rdbchecksum,
             count=count,

@@ -112,13 +112,13 @@ def add(sketch: EditableSketch, element: bytes, sparse_bytes_max: int) -> bool:
     else:
         changed = _raise_dense(sketch, index, rank)
     if changed:
-        forget_estimate(sketch)
+        invalidate_estimate(sketch)
     return changed
 
 
 def raise_all(sketch: EditableSketch, registers: bytes, sparse_bytes_max: int) -> None:
     """Sets all registers, as PFMERGE does. No new value may be below the old one. Raises CorruptSketch."""
-    forget_estimate(sketch)
+    invalidate_estimate(sketch)
     if is_sparse(sketch):
         try:
             for found in _RAISED.finditer(registers):
@@ -188,19 +188,19 @@ def highest(left: bytes, right: bytes) -> bytes:
     return (theirs ^ ((ours ^ theirs) & chosen)).to_bytes(REGISTERS, "little")
 
 
-def known_estimate(sketch: Sketch) -> int | None:
+def cached_estimate(sketch: Sketch) -> int | None:
     """Returns the estimate cached in the header, or None if it is stale."""
     if sketch[_STALE_AT] & _STALE_BIT:
         return None
     return int.from_bytes(sketch[_ESTIMATE_AT:HEADER], "little")
 
 
-def note_estimate(sketch: bytearray, value: int) -> None:
+def cache_estimate(sketch: bytearray, value: int) -> None:
     """Caches an estimate in the sketch's header."""
     sketch[_ESTIMATE_AT:HEADER] = value.to_bytes(8, "little")
 
 
-def forget_estimate(sketch: bytearray) -> None:
+def invalidate_estimate(sketch: bytearray) -> None:
     """Marks the cached estimate as stale."""
     sketch[_STALE_AT] |= _STALE_BIT
 

@@ -6,7 +6,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from starling.cluster.store.clock import Clock
-from starling.cluster.store.dump import Loader, dump, restore, snapshot, uses_under
+from starling.cluster.store.dump import Loader, dump, eviction_metadata_getter, restore, snapshot
 from starling.cluster.store.keyspace import Keyspace, Value
 from starling.cluster.store.values.expiring_hash import ExpiringHash
 from starling.cluster.store.values.hash import Hash
@@ -133,7 +133,7 @@ def test_saved_lru_and_lfu_data_depend_on_the_policy() -> None:
     created[0].set_frequency(b"k", 100)
     found = {}
     for policy in ("noeviction", "allkeys-lru", "volatile-lfu"):
-        data = b"".join(snapshot(created, {}, uses=uses_under(policy, NOW_MS, 30)))
+        data = b"".join(snapshot(created, {}, uses=eviction_metadata_getter(policy, NOW_MS, 30)))
         found[policy] = [
             (part.idle_s, part.frequency) for part in decode_file(data) if isinstance(part, KeyRecord)
         ]

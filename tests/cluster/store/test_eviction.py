@@ -9,7 +9,7 @@ import pytest
 from starling.cluster.spec.options import Options
 from starling.cluster.store.clock import Clock
 from starling.cluster.store.eviction import Evictor
-from starling.cluster.store.frequency import count_uses
+from starling.cluster.store.frequency import configure_lfu_counting
 from starling.cluster.store.keyspace import Keyspace
 
 NOW_MS = 1_700_000_000_000
@@ -25,7 +25,7 @@ class Store:
         self.clock = Clock(NOW_MS)
         self.databases = [Keyspace(self.clock, index) for index in range(2)]
         for database in self.databases:
-            count_uses(database, self.options, Random(1))
+            configure_lfu_counting(database, self.options, Random(1))
         self.evictor = Evictor(self.databases, self.options, Random(1))
 
     def evict(self, count: int) -> list[tuple[int, bytes]]:

@@ -9,10 +9,10 @@ from starling.cluster.store.clock import Clock
 from starling.cluster.store.frequency import (
     FREQUENCY_MAX,
     MINUTE_MS,
-    count_uses,
-    counts_uses,
+    configure_lfu_counting,
     frequency,
     incremented,
+    is_lfu_policy,
 )
 from starling.cluster.store.keyspace import Keyspace
 from starling.cluster.store.table import INITIAL_FREQUENCY, Slot
@@ -25,10 +25,10 @@ def counting(database: Keyspace) -> bool:
 
 
 def test_only_lfu_policies_count_accesses() -> None:
-    assert counts_uses("allkeys-lfu")
-    assert counts_uses("volatile-lfu")
-    assert not counts_uses("allkeys-lru")
-    assert not counts_uses("noeviction")
+    assert is_lfu_policy("allkeys-lfu")
+    assert is_lfu_policy("volatile-lfu")
+    assert not is_lfu_policy("allkeys-lru")
+    assert not is_lfu_policy("noeviction")
 
 
 def test_the_first_use_always_counts() -> None:
@@ -70,7 +70,7 @@ def test_a_database_counts_accesses_only_under_an_lfu_policy() -> None:
     database = Keyspace(clock)
     database.put(b"k", b"v")
     options.change({"maxmemory-policy": "allkeys-lfu", "lfu-log-factor": "0"})
-    count_uses(database, options, Random(1))
+    configure_lfu_counting(database, options, Random(1))
     assert counting(database)
     database.get(b"k")
     database.entry(b"k")
@@ -80,7 +80,7 @@ def test_a_database_counts_accesses_only_under_an_lfu_policy() -> None:
     assert entry is not None
     assert frequency(entry, NOW_MS, 1) == INITIAL_FREQUENCY + 3
     options.change({"maxmemory-policy": "allkeys-lru"})
-    count_uses(database, options, Random(1))
+    configure_lfu_counting(database, options, Random(1))
     assert not counting(database)
     database.get(b"k")
     assert frequency(entry, NOW_MS, 1) == INITIAL_FREQUENCY + 3

@@ -11,7 +11,7 @@ from starling.cluster.node.bus.crypto import (
     make_hello,
     verify_hello,
 )
-from starling.protocol.gossip.envelope import ANSWER_BYTES, HELLO_BYTES, NONCE_BYTES, AuthenticationFailed
+from starling.protocol.gossip.envelope import HELLO_BYTES, NONCE_BYTES, RESPONSE_BYTES, AuthenticationFailed
 
 SECRET = b"nobody else's"
 KEY, OTHER_KEY = b"k" * 32, b"o" * 32
@@ -31,7 +31,7 @@ def test_each_link_has_its_own_keys() -> None:
     hello = make_hello(SECRET, 17000, bytes(NONCE_BYTES))
     agreed = derive_keys(SECRET, hello, bytes(NONCE_BYTES))
     assert derive_keys(SECRET, hello, bytes(NONCE_BYTES)) == agreed
-    assert NONCE_BYTES + len(agreed.proof) == ANSWER_BYTES
+    assert NONCE_BYTES + len(agreed.proof) == RESPONSE_BYTES
     others = [
         derive_keys(SECRET, hello, b"x" * NONCE_BYTES),
         derive_keys(SECRET, make_hello(SECRET, 17000, b"x" * NONCE_BYTES), bytes(NONCE_BYTES)),

@@ -52,11 +52,11 @@ def test_an_element_seen_before_changes_nothing() -> None:
 
 def test_the_estimate_is_cached_until_a_register_changes() -> None:
     sketch = sketch_of(10)
-    assert hyperloglog.known_estimate(sketch) is None
-    hyperloglog.note_estimate(sketch, 10)
-    assert hyperloglog.known_estimate(sketch) == 10
+    assert hyperloglog.cached_estimate(sketch) is None
+    hyperloglog.cache_estimate(sketch, 10)
+    assert hyperloglog.cached_estimate(sketch) == 10
     add(sketch, b"another", SPARSE_BYTES_MAX)
-    assert hyperloglog.known_estimate(sketch) is None
+    assert hyperloglog.cached_estimate(sketch) is None
 
 
 def test_raising_all_registers_is_a_union() -> None:
