@@ -172,9 +172,6 @@ class Files(Protocol):
     def sync_soon(self, name: str) -> None:
         """Fsyncs a file in the background. A failure is passed to World.report_error()."""
 
-    def append(self, name: str, data: bytes) -> None:
-        """Appends and fsyncs. Raises OSError."""
-
     def read_parts(self, name: str, part_bytes: int) -> Iterator[bytes]:
         """Reads a file in chunks of `part_bytes`. Raises OSError, including FileNotFoundError."""
 
@@ -234,8 +231,9 @@ class World(Protocol):
     """
 
     def report_error(self, where: str, error: Exception) -> None:
-        """Passes a caught exception to `on_error`. The simulator re-raises any that it did not inject, so
-        that surviving errors hides no bugs."""
+        """Passes a caught exception to `on_error`. The simulator re-raises any exception that it did not
+        inject itself, so that error recovery cannot hide a bug from the tests.
+        """
 
     @property
     def files(self) -> Files: ...
@@ -359,9 +357,8 @@ class World(Protocol):
         """Resets the fork counters that usage() reports."""
 
     def allocated(self, *, force: bool = False) -> Allocated:
-        """Returns the allocator's statistics, for used_memory.
-
-        The result may be cached unless a fresh count is requested.
+        """Returns the allocator's statistics, for used_memory. The result may be cached unless `force` is
+        set.
         """
 
     def release_memory(self) -> None:

@@ -1,4 +1,4 @@
-"""The cluster bus transport, which carries the core's messages between nodes.
+"""The cluster bus transport, which carries gossip and other cluster messages between nodes.
 
 A frame of up to 1400 bytes is sent as one UDP datagram. A larger frame, or one marked reliable, goes over a
 TCP link. Links are opened on demand and closed when idle. Each link carries frames in one direction, so a
@@ -60,7 +60,9 @@ a real member completes the handshake quickly.
 """
 
 NOTICES_MAX = 10
-"""The limit on "unknown key" notices sent per second. A sender that gets no notice falls back to a link."""
+"""The limit on "unknown key" notices sent per second. A notice asks a peer to renegotiate its datagram
+encryption key. A peer that gets no notice falls back to a TCP link.
+"""
 
 MISMATCHES_MAX = 64
 MISMATCH_LOG_PERIOD_MS = 300_000
@@ -78,7 +80,7 @@ class Bus:
         self.sendbuf_limit = 0
         """The value of cluster-link-sendbuf-limit; 0 means no limit."""
         self.keyring: KeyRing | None = None
-        """None if the bus is not encrypted."""
+        """The cluster secrets and datagram keys, or None if the bus is not encrypted."""
         self.now_ms = world.now_ms
         self._world = world
         self._receive = receive
@@ -94,11 +96,6 @@ class Bus:
         self._mismatched: set[tuple[str, int]] = set()
         self._mismatched_since_ms = world.now_ms()
         self._notices = 0
-
-    @property
-    def links(self) -> int:
-        """The number of open TCP links in both directions."""
-        return len(self._links())
 
     def describe(self) -> list[BusLink]:
         """Lists the open TCP links whose peer is known, for CLUSTER LINKS."""

@@ -100,16 +100,6 @@ class OsFiles:
 
         run_in_thread(work)
 
-    def append(self, name: str, data: bytes) -> None:
-        path = Path(name)
-        is_new = not path.exists()
-        with open(path, "ab", opener=open_file) as file:
-            file.write(data)
-            file.flush()
-            os.fsync(file.fileno())
-        if is_new:
-            sync_folder(path.parent)
-
     def read_parts(self, name: str, part_bytes: int) -> Iterator[bytes]:
         with open(_file(name), "rb", opener=open_file) as file:
             while part := file.read(part_bytes):

@@ -102,6 +102,11 @@ class BusPair:
         return [line.split(" # ")[-1] for line in self.worlds[index].lines]
 
 
+def count_links(bus: Bus) -> int:
+    """Returns the number of open TCP links in both directions, including those still in their handshake."""
+    return len(bus._links())
+
+
 def large_view() -> View:
     """Returns a message that is too large for a datagram."""
     facts = tuple(MemberFact(f"{number:040x}", 1, "10.0.0.9", 7000, 17000) for number in range(100))

@@ -15,7 +15,7 @@ from starling.cluster.node.os.world import OsWorld
 from starling.protocol.gossip.codec import encode
 from starling.protocol.gossip.messages import Message, PauseRequest, Probe
 from starling.tools.sim.nodes.world import SimDisk, SimWorld
-from tests.cluster.node.bus.bus_pair import BUS_PORT, IDS, BusPair, large_view, probe
+from tests.cluster.node.bus.bus_pair import BUS_PORT, IDS, BusPair, count_links, large_view, probe
 from tests.cluster.node.loops import run_until
 from tests.cluster.node.os.test_tls import options
 from tests.cluster.node.single import HOST, SingleNode
@@ -30,23 +30,23 @@ def test_close_links_closes_only_the_given_direction() -> None:
     one.close_links(*second, to=False, from_=True)
     other.close_links(*first, to=True, from_=False)
     pair.simulation.run_for(50)
-    assert (one.links, other.links) == (1, 1)
+    assert (count_links(one), count_links(other)) == (1, 1)
     other.close_links(*first, to=False, from_=True)
     pair.simulation.run_for(50)
-    assert (one.links, other.links) == (0, 0)
+    assert (count_links(one), count_links(other)) == (0, 0)
     pair.send(large_view())
     one.close_links(*second, to=True, from_=False)
     pair.simulation.run_for(50)
-    assert (one.links, other.links) == (0, 0)
+    assert (count_links(one), count_links(other)) == (0, 0)
 
 
 def test_small_messages_use_udp_and_large_or_reliable_ones_use_tcp() -> None:
     pair = BusPair()
     probe = Probe(IDS[0], 1, 7, 0, 0, 0)
     assert pair.send(probe) == [(Address("10.0.0.1", BUS_PORT), probe)]
-    assert pair.buses[0].links == 0
+    assert count_links(pair.buses[0]) == 0
     assert pair.send(large_view())[-1] == (Address("10.0.0.1", BUS_PORT, by_link=True), large_view())
-    assert pair.buses[0].links == 1
+    assert count_links(pair.buses[0]) == 1
     pause = PauseRequest(IDS[0], 1)
     assert pair.send(pause, reliable=True)[-1] == (Address("10.0.0.1", BUS_PORT, by_link=True), pause)
     assert pair.buses[0].stats.link_frames_sent == 2
@@ -105,7 +105,7 @@ def test_an_idle_link_is_closed_and_opened_again_when_needed() -> None:
     for bus in pair.buses:
         bus.tick()
     pair.simulation.run_for(50)
-    assert [bus.links for bus in pair.buses] == [0, 0]
+    assert [count_links(bus) for bus in pair.buses] == [0, 0]
     assert len(pair.send(large_view())) == 2
 
 
@@ -113,7 +113,7 @@ def test_a_link_to_an_unreachable_address_is_closed() -> None:
     pair = BusPair()
     pair.buses[0].send(Address("10.0.0.3", BUS_PORT), large_view())
     pair.simulation.run_for(100)
-    assert pair.buses[0].links == 0
+    assert count_links(pair.buses[0]) == 0
 
 
 def test_frames_sent_during_a_partition_arrive_in_order_after_it_heals() -> None:

@@ -8,7 +8,7 @@ from starling.cluster.node.bus.bus import HANDSHAKE_TIMEOUT_MS, HANDSHAKING_LINK
 from starling.protocol.gossip.codec import encode
 from starling.protocol.gossip.envelope import ENCRYPTED_DATAGRAM, KEY_ID_END, REFUSAL, UNKNOWN_KEY
 from starling.tools.sim.nodes.cluster import SimCluster
-from tests.cluster.node.bus.bus_pair import FIRST, SECOND, BusPair, large_view, probe
+from tests.cluster.node.bus.bus_pair import FIRST, SECOND, BusPair, count_links, large_view, probe
 
 ONE, OTHER = "one" * 6, "other" * 4
 
@@ -18,12 +18,12 @@ def test_messages_arrive_as_they_do_without_a_secret(secret: str) -> None:
     """The empty secret is the one used on links that TLS already encrypts."""
     pair = BusPair((secret,), (secret,))
     assert pair.send(probe(1)) == [(FIRST, probe(1))]
-    assert pair.buses[0].links == 1
+    assert count_links(pair.buses[0]) == 1
     assert pair.send(probe(2))[1:] == [(FIRST, probe(2))]
     assert pair.buses[0].stats.datagrams_sent == 1
     assert pair.send(large_view())[2:] == [(FIRST._replace(by_link=True), large_view())]
     assert pair.send(probe(3), reliable=True)[3:] == [(FIRST._replace(by_link=True), probe(3))]
-    assert pair.buses[0].links == 1
+    assert count_links(pair.buses[0]) == 1
     assert pair.buses[0].stats.bytes_sent == pair.buses[1].stats.bytes_received
     assert encode(probe(2)) not in pair.datagrams[0]
 
@@ -34,7 +34,7 @@ def test_one_link_negotiates_keys_for_both_directions() -> None:
     pair.buses[1].send(FIRST, probe(8))
     pair.simulation.run_for(50)
     assert pair.got[0] == [(SECOND, probe(8))]
-    assert [bus.links for bus in pair.buses] == [1, 1]
+    assert [count_links(bus) for bus in pair.buses] == [1, 1]
     assert pair.buses[1].stats.datagrams_sent == 1
 
 
@@ -103,11 +103,11 @@ def test_an_unknown_key_notice_must_name_the_current_key() -> None:
     pair.send(probe(1))
     pair.buses[1].send(FIRST, probe(2))
     pair.inject(UNKNOWN_KEY + bytes(8))
-    assert pair.buses[1].links == 1
+    assert count_links(pair.buses[1]) == 1
     pair.send(probe(3))
     pair.inject(UNKNOWN_KEY + pair.datagrams[-1][len(ENCRYPTED_DATAGRAM) : KEY_ID_END])
     pair.simulation.run_for(50)
-    assert pair.buses[1].links == 2
+    assert count_links(pair.buses[1]) == 2
     assert pair.got[0] == [(SECOND, probe(2))] * 2
 
 
@@ -188,13 +188,13 @@ def test_a_replayed_link_is_rejected() -> None:
 def test_unauthenticated_links_are_limited_and_time_out() -> None:
     pair = BusPair((ONE,), (ONE,))
     peers = [pair.connect_outsider(b"STARLNG2", wait_ms=1) for _ in range(HANDSHAKING_LINKS_MAX + 50)]
-    assert pair.buses[1].links <= HANDSHAKING_LINKS_MAX
+    assert count_links(pair.buses[1]) <= HANDSHAKING_LINKS_MAX
     assert [one.is_open for one in peers[::100]] == [False, True, True, True]
     assert pair.send(probe()) == [(FIRST, probe())]
     pair.simulation.run_for(HANDSHAKE_TIMEOUT_MS + 100)
     pair.buses[1].tick()
     pair.simulation.run_for(50)
-    assert pair.buses[1].links == 1
+    assert count_links(pair.buses[1]) == 1
     assert not any(one.is_open for one in peers)
 
 

@@ -10,14 +10,12 @@ import pytest
 from starling.cluster.node.os.files import OsFiles
 
 
-def test_write_append_read_and_remove(tmp_path: Path) -> None:
+def test_a_file_is_written_read_and_removed(tmp_path: Path) -> None:
     files = OsFiles()
     name = str(tmp_path / "file")
     assert files.read(name) is None
     files.write_atomically(name, b"one")
-    files.append(name, b"two")
-    assert files.read(name) == b"onetwo"
-    files.append(str(tmp_path / "new"), b"x")
+    assert files.read(name) == b"one"
     files.remove(name)
     files.remove(name)
     assert files.read(name) is None
@@ -90,18 +88,18 @@ def test_a_lock_is_exclusive(tmp_path: Path) -> None:
     assert not OsFiles().lock(name)
 
 
-def test_file_operations_in_a_subdirectory(tmp_path: Path) -> None:
+def test_files_in_a_subdirectory_can_be_read_in_parts_truncated_and_renamed(tmp_path: Path) -> None:
     files = OsFiles()
     folder = str(tmp_path / "folder")
     files.make_folder(folder)
     files.make_folder(folder)
     one, other = f"{folder}/one", f"{folder}/other"
     assert files.size_bytes(one) is None
-    files.append(one, b"12345")
+    files.write_atomically(one, b"12345")
     assert list(files.read_parts(one, 2)) == [b"12", b"34", b"5"]
     files.truncate(one, 3)
     assert files.size_bytes(one) == 3
-    files.append(other, b"gone")
+    files.write_atomically(other, b"gone")
     files.rename(one, other)
     assert files.read(one) is None
     assert files.read(other) == b"123"
