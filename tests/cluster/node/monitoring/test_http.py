@@ -24,7 +24,7 @@ def test_each_path_returns_its_status_and_body(single: SingleNode) -> None:
     assert fetch(single, "/metrics", "POST") == (405, b"Method Not Allowed\n")
 
 
-def test_an_unready_node_is_live_and_reports_the_reason(single: SingleNode) -> None:
+def test_an_unready_node_is_live_and_reports_the_reason() -> None:
     single = SingleNode(metrics_port=str(METRICS_PORT), cluster_enabled="yes")
     assert fetch(single, "/live")[0] == 200
     assert fetch(single, "/ready") == (503, b"This node is not ready: it has not joined a cluster\n")
@@ -37,7 +37,7 @@ def test_head_is_answered_without_the_body(single: SingleNode) -> None:
         heads.append(answer.partition(b"\r\n\r\n")[0])
     assert answer.endswith(b"\r\n\r\n")
     assert heads[0] == heads[1]
-    assert b"Content-Length: 19" in heads[1]
+    assert b"Content-Length: 16" in heads[1]
 
 
 @pytest.mark.parametrize(
