@@ -19,8 +19,8 @@ It limits all jobs together to 25% of the time, like active expiry in Redis.
 
 
 class Background:
-    """Runs jobs round-robin. A job is an iterator whose steps are short. `after_slice` is called after each
-    time slice to flush the jobs' writes.
+    """Runs background jobs round-robin. A job is an iterator whose steps are short. `after_slice` is called
+    after each time slice to flush the jobs' writes.
     """
 
     def __init__(self, world: World, clock: Clock, after_slice: Callable[[], None]) -> None:

@@ -1,4 +1,6 @@
-"""Connects the cluster core to the rest of the node: bus input, replication status and effects."""
+"""Connects the cluster core (the I/O-free gossip and failover state machine) to the rest of the node: it
+passes in bus messages and the replication status, and applies the core's decisions.
+"""
 
 from __future__ import annotations
 
@@ -15,14 +17,16 @@ if TYPE_CHECKING:
 
 
 class NodeCoreHost:
-    """Implements driver.CoreHost, which applies the core's decisions to the engine and to replication."""
+    """Implements driver.CoreHost: applies the cluster core's decisions, such as role changes and lost slots,
+    to the command engine and to replication.
+    """
 
     def __init__(self, node: Node) -> None:
         self._node = node
         self._stray_keys = StrayKeys(node.world, node.log, node.server, node.engine)
 
     def receive(self, source: Address, message: Message) -> None:
-        """Passes a bus message to the driver, unless DEBUG DROP-CLUSTER-PACKET-FILTER drops it."""
+        """Passes a bus message on to the cluster core, unless DEBUG DROP-CLUSTER-PACKET-FILTER drops it."""
         node = self._node
         dropped = node.server.faults.dropped_packets
         if dropped >= 0 and is_dropped(message, dropped):
@@ -33,7 +37,9 @@ class NodeCoreHost:
             node.driver.receive(source, message)
 
     def replication_status(self) -> ReplicationStatus:
-        """Returns the replication state that the core uses to rank and qualify election candidates."""
+        """Returns the replication state that the cluster core uses to rank and qualify election
+        candidates.
+        """
         node = self._node
         replication = node.replication
         divergence = replication.divergence
@@ -61,7 +67,9 @@ class NodeCoreHost:
         self._node.engine.when_idle(lambda: self._stray_keys.drop(slots))
 
     def data_discarded(self) -> None:
-        """Empties the files after CLUSTER RESET, so that a restart does not load the former shard's keys."""
+        """Empties the AOF and the RDB file after CLUSTER RESET, so that a restart does not load the former
+        shard's keys.
+        """
         node = self._node
         node.engine.when_idle(node.replication.forget_history)
         node.engine.when_idle(node.data_set.discard_files)
@@ -81,7 +89,9 @@ class NodeCoreHost:
         node.engine.serving_changed()
 
     def in_sync_changed(self) -> None:
-        """Re-checks held replies, SETSLOT and postponed writes after the in-sync replica set has changed."""
+        """Re-checks the replies and requests that wait for replicas (cluster-write-acks, CLUSTER SETSLOT),
+        after the set of in-sync replicas has changed.
+        """
         node = self._node
         node.write_acks.tick(node.world.now_ms())
         node.replication_advanced()

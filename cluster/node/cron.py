@@ -11,7 +11,7 @@ if TYPE_CHECKING:
     from starling.cluster.node.server import Node
 
 _TICK_MS = 100
-_TICKS_A_SECOND = 10
+_TICKS_PER_SECOND = 10
 
 
 class Cron:
@@ -55,7 +55,7 @@ class Cron:
         if node.options.watchdog_period:
             yield "watchdog", lambda: node.world.arm_watchdog(node.options.watchdog_period)
         self._ticks += 1
-        if self._ticks % _TICKS_A_SECOND == 0:
+        if self._ticks % _TICKS_PER_SECOND == 0:
             yield "clients", node.clients.tick
             if node.bus is not None:
                 yield "cluster bus", node.bus.tick
@@ -75,6 +75,7 @@ class Cron:
             yield "RDB save", node.rdb.tick
         yield "AOF fsync", node.aof.tick
         if node.errors.count != self._errors_seen:
-            # A flush is scheduled only when the buffer was empty, so one that raised has to be repeated here.
+            # A flush of the replication stream is scheduled only when its buffer was empty. If that flush
+            # raised an exception, no other would follow, so flush here after any error.
             self._errors_seen = node.errors.count
             yield "replication stream", node.replicas.flush

@@ -1,4 +1,6 @@
-"""Drives the I/O-free cluster core: feeds it messages and timer ticks, and executes its effects in order."""
+"""Drives the cluster core, the I/O-free gossip and failover state machine. The driver feeds it messages and
+timer ticks, and executes its effects (requests to send, save or change role) in order.
+"""
 
 from __future__ import annotations
 
@@ -56,11 +58,13 @@ _MESSAGES_WHILE_BUSY = (Probe, Ack, ProbeRequest, IndirectAck)
 pause request of a manual failover are deferred.
 """
 _EFFECTS_WHILE_BUSY = (Send, Persist, Trace, ClusterEvent)
-"""The effects that may run during a slow command, because they touch neither the data nor the clients."""
+"""The cluster core's effects that may run in the middle of a slow command, because they touch neither the
+data nor the clients.
+"""
 
 
 class CoreHost(Protocol):
-    """The callbacks through which the driver applies the core's effects to the node."""
+    """The callbacks through which the driver applies the cluster core's decisions to the node."""
 
     def replication_status(self) -> ReplicationStatus: ...
 
@@ -87,9 +91,8 @@ class CoreHost(Protocol):
 
 
 class CoreDriver:
-    """Connects the core to the bus, nodes.conf and the node.
-
-    After each input it sets a single timer to the core's next deadline.
+    """Connects the cluster core to the bus, nodes.conf and the node. After each input, the driver sets a
+    single timer to the core's next deadline.
     """
 
     def __init__(self, world: World, core: Core, bus: Bus, host: CoreHost, config_file: str) -> None:
@@ -133,7 +136,7 @@ class CoreDriver:
         return self._unsaved is None
 
     def receive(self, source: Address, message: Message) -> None:
-        """Passes a bus message to the core, or defers it during a slow command."""
+        """Passes a bus message to the cluster core, or defers it during a slow command."""
         if not self._is_busy:
             self.catch_up()
         elif not isinstance(message, _MESSAGES_WHILE_BUSY):
@@ -185,23 +188,23 @@ class CoreDriver:
             self._execute(effect)
 
     def tick(self) -> None:
-        """Runs the core's timers and executes the resulting effects."""
+        """Runs the cluster core's timers and executes the resulting effects."""
         now_ms = self._world.now_ms()
         try:
             # The core ranks election candidates by replication status, so refresh it first.
             self._core.execute(now_ms, self._host.replication_status())
             self._core.tick(now_ms)
         except Exception as error:
-            # The work that failed is still due, so following the core's deadline would spin.
+            # The work that failed is still due, so retrying at the core's next deadline would be a busy loop.
             self._resumes_ms = now_ms + RETRY_MS
             self._input_failed("the cluster timer", error)
         self.settle()
 
     def _input_failed(self, where: str, error: Exception) -> None:
-        """Reports an exception from the core and forces a save of nodes.conf.
+        """Reports an exception from the cluster core and forces a save of nodes.conf.
 
-        The core normally requests the save at the end of an input. An interrupted input may have queued a
-        vote without that request, and the vote must not be sent before it is saved.
+        The core normally requests the save when it has finished handling a message or tick. An exception may
+        leave a queued vote without that request, and the vote must not be sent before it is saved.
         """
         self._world.report_error(where, error)
         if not run_guarded(
@@ -210,7 +213,8 @@ class CoreDriver:
             self._host.fatal("Fatal: can't update cluster config file.")
 
     def settle(self) -> None:
-        """Executes all pending effects of the core and resets the timer.
+        """Executes all pending effects of the cluster core, such as sending messages and writing nodes.conf,
+        and resets the timer.
 
         Call this after anything that may have given the core a command. An effect can call the engine, which
         can call the core again, so this loops until no effects are left.
@@ -327,9 +331,8 @@ class CoreDriver:
         self._apply_role(effect)
 
     def _apply_role(self, effect: RoleChanged) -> None:
-        """Applies a role change, retrying until it succeeds or is superseded.
-
-        The core announces it only once.
+        """Promotes or demotes this node, and retries until that succeeds or a newer role change replaces it.
+        The cluster core announces each role change only once.
         """
         if effect is not self._role or self._stopped:
             return
@@ -357,9 +360,9 @@ class CoreDriver:
         self._host.published(effect.channel, effect.message, sharded=effect.sharded)
 
     def _resolve(self, effect: Resolve) -> None:
-        self._world.resolve(effect.name, partial(self._located, effect.node_id))
+        self._world.resolve(effect.name, partial(self._resolved, effect.node_id))
 
-    def _located(self, node_id: str, hosts: tuple[str, ...]) -> None:
+    def _resolved(self, node_id: str, hosts: tuple[str, ...]) -> None:
         if not self._stopped:
             self._core.execute(self._world.now_ms(), HostnameResolved(node_id, hosts))
             self.settle()
@@ -373,9 +376,8 @@ class CoreDriver:
 
 
 def update_settings(settings: Settings, options: Options, bus_port: int) -> None:
-    """Copies the cluster directives into the core's settings.
-
-    `bus_port` is the port that the bus listens on.
+    """Copies the cluster directives into the cluster core's settings. `bus_port` is the port that the bus
+    listens on.
     """
     settings.node_timeout_ms = options.cluster_node_timeout
     settings.gossip_fanout = options.cluster_gossip_fanout

@@ -56,10 +56,12 @@ class ErrorLog:
         self._now_ms = now_ms
         self.count = 0
         self._logged: dict[tuple[str, type[Exception]], tuple[int, int]] = {}
-        """When each kind was last logged, and how often it has occurred since."""
+        """For each source and exception type, the time of its last log entry and its number of occurrences
+        since.
+        """
 
     def report(self, where: str, error: Exception) -> None:
-        """The handler for World.on_error."""
+        """Counts an error and logs it, subject to the rate limit. This is the handler for World.on_error."""
         self.count += 1
         kind, now_ms = (where, type(error)), self._now_ms()
         logged_ms, skipped = self._logged.get(kind, (now_ms - LOG_INTERVAL_MS, 0))

@@ -18,14 +18,18 @@ from starling.cluster.node.os.world import OsWorld
 from starling.cluster.node.server import Node
 
 BUSY_MIN_MS = 30
-"""A shorter delay cannot matter to the failure detector."""
+"""A command is interrupted only after it has run this long. A shorter delay cannot matter to the failure
+detector.
+"""
 
 LIMIT_NODE_TIMEOUTS = 20
 LIMIT_MIN_MS = 60_000
-"""A node that is busy for longer than both limits is probably in an endless loop, and should be replaced."""
+"""A node stops answering probes once it has been busy for longer than both this time and LIMIT_NODE_TIMEOUTS
+node timeouts. It is probably in an endless loop, and should be failed over.
+"""
 
 _NOT_INTERRUPTIBLE = (
-    # These use the core or the bus, which are not reentrant.
+    # These modules use the cluster core or the bus, which are not reentrant.
     "starling.cluster.core.",
     "starling.cluster.node.bus.",
     "starling.cluster.node.driver",
@@ -45,9 +49,9 @@ _INTERRUPTIBLE_IN_NODE_LAYER = (
     "starling.cluster.node.os.files",
     "starling.cluster.node.replication.primary_connection",
 )
-"""The node layer shares sockets, timers and the log with the bus, so its own code is not interrupted. These
-modules are exempt: compiled code has no frames, so a slow save, load or replicated command appears to run in
-them.
+"""Code in starling.cluster.node is normally not interrupted, because it shares sockets, timers and the log
+with the bus. These modules are exceptions: compiled code has no stack frames, so a slow save, load or
+replicated command appears to run in them.
 """
 
 
@@ -91,7 +95,9 @@ class KeepAlive:
 
 
 def is_interruptible(frame: FrameType) -> bool:
-    """Whether it is safe to run the core and the bus on top of this call stack."""
+    """Whether it is safe to run the cluster core and the bus from a signal handler that interrupted this call
+    stack.
+    """
     innermost = frame.f_globals.get("__name__", "")
     if innermost.startswith(_NODE_LAYER) and not innermost.startswith(_INTERRUPTIBLE_IN_NODE_LAYER):
         return False

@@ -19,11 +19,12 @@ REPLICA_WAIT_MS = 1000
 """How long SETSLOT waits for replicas before it replies OK anyway, if cluster-write-acks is off."""
 SILENT_REPLICA_MS = 2000
 """Replicas send an ack every second. SETSLOT does not wait for one that has been silent longer than this."""
-CONSENT_WAIT_MS = 2000
+CONFIRMATION_WAIT_MS = 2000
 """The minimum SETSLOT timeout with cluster-write-acks. The command may need several fsyncs on other nodes."""
 LOST_SLOT_GRACE_MS = 2000
-"""How long keys stay in doubt after their slot is lost. `redis-cli --cluster fix` first assigns an open slot
-to the target and only then migrates the remaining keys.
+"""How long keys stay in doubt (possibly copied to the target by a failed MIGRATE) after this node has lost
+their slot. `redis-cli --cluster fix` first assigns an open slot to the target and only then migrates the
+remaining keys.
 """
 
 UNCONFIRMED = ErrorReply(
@@ -42,7 +43,7 @@ class OpenSlots:
         self._batches: list[SetslotBatch] = []
         self._is_new_term = True
         self._offset = 0
-        """The replication offset after the last change of marks."""
+        """The replication offset after the last change of a MIGRATING or IMPORTING state."""
         self._reported = 0
         self._lost_ms: dict[int, int] = {}
         core.waits_for_replicas = True
@@ -54,12 +55,15 @@ class OpenSlots:
         self.update()
 
     def update(self) -> None:
-        """Replicates changed marks. Called before the next request whenever slot state may have changed."""
+        """Replicates any changed MIGRATING and IMPORTING states. Called before the next request whenever they
+        may have changed.
+        """
         core = self._core
         if core.me.is_replica:
             primary = core.primary()
             if primary is not None and primary.lacks(Capability.SLOT_FAILOVER):
-                # A primary on an older release never reports that its predecessor's open slots were closed.
+                # A primary on an older release does not replicate open slots, so it would never close those
+                # that this replica learned from an earlier primary.
                 self._state.load({})
         elif self._may_write():
             self._publish()
@@ -86,8 +90,8 @@ class OpenSlots:
                 state.doubt(slot, database.slot_keys(slot, database.slot_count(slot)))
 
     def _expire_doubts(self) -> None:
-        """Clears the in-doubt keys of slots that another shard now serves, because its copies may be
-        newer.
+        """Stops treating keys as in doubt (possibly copied by a failed MIGRATE) once another shard serves
+        their slot, because that shard's copies may be newer.
         """
         core, state, now_ms = self._core, self._state, self._world.now_ms()
         lost = [slot for slot in state.in_doubt if core.owners[slot] not in (core.me, None)]
@@ -97,20 +101,24 @@ class OpenSlots:
                 state.resolve(slot, list(state.in_doubt[slot]))
 
     def setslot_done(self, session: Session, slot: int, *, may_wait: bool) -> Reply:
-        """Returns OK for a SETSLOT that the core has executed, or LATER if it has to wait for replicas."""
+        """Returns OK for a CLUSTER SETSLOT that the cluster core has executed, or LATER if the reply has to
+        wait for replicas.
+        """
         core, before = self._core, self._offset
         if self._may_write():
             self._publish()
-        # No mark changed and the slot is not open here, so there is nothing to wait for. This covers third
-        # nodes, and the source of a finished migration, which keeps its mark.
+        # No slot state changed and the slot is not open here, so there is nothing to wait for. This covers
+        # nodes that take no part in the migration, and the source of a finished migration, which keeps its
+        # MIGRATING state.
         if self._offset == before and not (slot in core.migrating or slot in core.importing):
             return OK
         if self._write_acks.is_on and (self._offset != before or not self._is_replicated(self._offset)):
-            # Treat it as a write: a replica that does not acknowledge it leaves the in-sync set.
+            # Treat the state change as a write: a replica that does not acknowledge it leaves the in-sync
+            # set.
             self._state.written()
             self._write_acks.update(self._world.now_ms())
-        consent_ms = max(CONSENT_WAIT_MS, self._server.options.cluster_write_acks_timeout_ms)
-        until_ms = self._world.now_ms() + (consent_ms if self._write_acks.is_on else REPLICA_WAIT_MS)
+        confirm_ms = max(CONFIRMATION_WAIT_MS, self._server.options.cluster_write_acks_timeout_ms)
+        until_ms = self._world.now_ms() + (confirm_ms if self._write_acks.is_on else REPLICA_WAIT_MS)
         request = Setslot(slot, self._offset, slotset.contains(core.accepted, slot), until_ms)
         if not may_wait or self._is_done(request):
             return OK

@@ -220,7 +220,7 @@ class Node:
     # Hooks for client and replication connections
 
     def before_requests(self) -> None:
-        """Runs the core's timers if this node's lease has expired.
+        """Runs the cluster core's timers if they are overdue by more than the node timeout.
 
         A process that was suspended (SIGSTOP) may have lost its slots, and may read client requests before
         its timers fire. It must not serve them based on its old view of the cluster.
@@ -232,8 +232,8 @@ class Node:
                 driver.tick()
 
     def after_requests(self) -> None:
-        """Writes the AOF and executes the core's effects, before the replies to a batch of requests are
-        sent.
+        """Writes the AOF, and has the cluster core save nodes.conf and send its messages, before the replies
+        to a batch of requests are sent.
         """
         if self.transfers.begun:
             self.transfers.await_begun()
@@ -249,8 +249,8 @@ class Node:
             self.aof.flush()
 
     def primary_link_changed(self) -> None:
-        """Updates the core immediately. A primary may die right after the first full sync, and only a replica
-        that has been in sync may replace it.
+        """Reports a change of the replication link to the cluster core at once. A primary may die right after
+        the first full sync, and only a replica that has been in sync may replace it.
         """
         if self.driver is not None:
             self.driver.tick()
@@ -260,7 +260,9 @@ class Node:
         self.aof_rewriter.restart_after_sync()
 
     def is_unchanged_since_start(self) -> bool:
-        """Whether the data is still what was loaded from disk. A save resets `dirty`, so it counts too."""
+        """Whether the data is still what was loaded from disk. A save resets the `dirty` counter, so the time
+        of the last save is compared too.
+        """
         return self._loaded_changes == (self.server.dirty, self.rdb.last_save_ms)
 
     def is_protected(self) -> bool:

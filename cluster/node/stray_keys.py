@@ -21,7 +21,9 @@ _DROP_BATCH = 128
 
 
 class StrayKeys:
-    """Deletes stray keys, or reports them to the core, which opens their slot so that tools can find them."""
+    """Deletes keys in slots that this node does not own, or reports them to the cluster core, which marks
+    their slot as IMPORTING so that cluster tools can find them.
+    """
 
     def __init__(self, world: World, log: Log, server: Server, engine: Engine) -> None:
         self._world = world
@@ -30,9 +32,9 @@ class StrayKeys:
         self._engine = engine
 
     def promoted(self) -> None:
-        """Reports this node's non-empty slots to the core after a promotion. A former primary on an older
-        release did not replicate its open slots, so no tool would otherwise find the keys that it was
-        importing.
+        """Reports this node's non-empty slots to the cluster core after a promotion. A former primary on an
+        older release did not replicate its IMPORTING slots, so no tool would otherwise find the keys that it
+        was importing.
         """
         core = self._server.core
         if core is not None:
@@ -43,7 +45,7 @@ class StrayKeys:
         """Deletes the keys of slots that this node has lost, and propagates the deletion.
 
         If another node now owns a slot, deletion waits for GRACE_MS. Keys that may be the only copy are kept,
-        and their slot is opened.
+        and their slot is marked as IMPORTING.
         """
         core = self._server.core
         filled = list(filter(self._server.databases[0].slot_count, slots))

@@ -45,13 +45,15 @@ _RECORD_BYTES_MAX: Final = 1 + FRAME_BYTES_MAX + TAG_BYTES
 
 
 def make_hello(secret: bytes, bus_port: int, nonce: bytes) -> bytes:
-    """Builds the hello that starts an encrypted link. `nonce` must be fresh random bytes."""
+    """Builds the hello, the first handshake message of an encrypted bus link. `nonce` must be fresh random
+    bytes.
+    """
     body = ENCRYPTED_LINK + bus_port.to_bytes(2, "big") + nonce
     return body + _proof(secret, body)
 
 
 def verify_hello(secret: bytes, hello: bytes) -> bool:
-    """Whether a hello was created with this secret. It may still be a replay."""
+    """Whether a link's handshake hello was created with this secret. A valid hello may still be a replay."""
     return hmac.compare_digest(_proof(secret, hello[:-TAG_BYTES]), hello[-TAG_BYTES:])
 
 
@@ -111,8 +113,8 @@ class RecordDecryptor:
         self._buffer = bytearray()
 
     def feed(self, data: bytes) -> list[tuple[int, bytes]]:
-        """Returns the kind and frame of each record that `data` completes. Raises Forged if a record was
-        altered, omitted or repeated, after which the link is unusable.
+        """Returns the kind and frame of each record that `data` completes. Raises AuthenticationFailed if a
+        record was altered, omitted or repeated, after which the link is unusable.
         """
         self._buffer += data
         found: list[tuple[int, bytes]] = []

@@ -74,7 +74,7 @@ class BusStats:
 
 
 class LinkHost(Protocol):
-    """The part of the bus that links use."""
+    """The callbacks and settings that a TCP link needs from the cluster bus."""
 
     stats: BusStats
     port: int

@@ -12,14 +12,14 @@ from starling.cluster.store.clock cimport Clock
 from starling.protocol.resp.reader cimport RequestReader
 from starling.protocol.resp.writer cimport encode
 
-cdef long long PREPARED_NS, SLICE_NS
+cdef long long RECHECK_NS, SLICE_NS
 
 
 @cython.final
 cdef class ClientConnection:
     cdef public Session session
     cdef public long long last_read_ms
-    cdef public object on_closed, owed_bytes
+    cdef public object on_closed, pending_stream_bytes
     cdef Clock _clock
     cdef Engine _engine
     cdef RequestReader _reader

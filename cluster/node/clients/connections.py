@@ -31,8 +31,10 @@ SLICE_NS = 2_000_000
 
 When it is over, the client finishes its current request and yields to the others.
 """
-PREPARED_NS = 1_000_000
-"""The minimum interval between two calls of before_requests()."""
+RECHECK_NS = 1_000_000
+"""The minimum interval between two calls of Node.before_requests(), which checks that this node may still
+serve its slots.
+"""
 _REPLICA = Kind.REPLICA
 """Cached because looking up an enum member costs as much as looking up a key."""
 
@@ -62,7 +64,7 @@ class ClientConnection:
         "_was_connected",
         "last_read_ms",
         "on_closed",
-        "owed_bytes",
+        "pending_stream_bytes",
         "session",
     )
 
@@ -90,7 +92,7 @@ class ClientConnection:
         self.last_read_ms = 0
         """The Unix time at which requests were last processed."""
         self.on_closed: Callable[[], None] | None = None
-        self.owed_bytes: Callable[[], int] | None = None
+        self.pending_stream_bytes: Callable[[], int] | None = None
         """For a replica's connection, returns how many bytes of the replication stream are still unsent."""
 
     # Endpoint callbacks
@@ -105,7 +107,6 @@ class ClientConnection:
             link.close()
             return
         self._link = link
-        self._clients.accepted += 1
         self._clock.refresh()
         self.session = host.engine.open(
             format_address(link.peer_address), format_address(link.local_address), self.deliver, self._kill
@@ -117,7 +118,7 @@ class ClientConnection:
         self._reader.on_pipeline = self.session.context.prefetch_keys
         self._clients.connections[self.session.id] = self
         if self._clients.memory.limit_bytes:
-            self._clients.memory.join(self)
+            self._clients.memory.track(self)
 
     def _refusal(self, link: Link) -> bytes:
         host = self._clients.host
@@ -144,10 +145,10 @@ class ClientConnection:
             self._bytes_unread += len(data)
             if self._bytes_unread > UNSERVED_BYTES_PAUSE:
                 self._link.pause_reading()
-        elif not self._clients.memory.limit_bytes or self._clients.memory.note(self):
+        elif not self._clients.memory.limit_bytes or self._clients.memory.update_usage(self):
             self._process()
         if self._clients.memory.limit_bytes and self._link is not None:
-            self._clients.memory.note(self)
+            self._clients.memory.update_usage(self)
 
     def peer_closed(self) -> None:
         """Handles a half-close by the client. Replies that wait for replica acks are still sent, unless a
@@ -173,7 +174,7 @@ class ClientConnection:
         self._clients.host.after_requests()
         # Break reference cycles, which would keep the client's last input alive until the next garbage
         # collection.
-        self.on_closed = self.owed_bytes = self._reader.on_pipeline = None
+        self.on_closed = self.pending_stream_bytes = self._reader.on_pipeline = None
         self._clients.host.engine.when_idle(self.session.detach)
 
     # Called by the engine
@@ -212,7 +213,7 @@ class ClientConnection:
         if self._link is not None:
             self._link.abort()
 
-    # Raw output, also used by replication
+    # Raw output, also used for the replication stream
 
     def write(self, data: bytes | bytearray) -> None:
         """Writes bytes that are already encoded."""
@@ -255,7 +256,7 @@ class ClientConnection:
 
     def output_bytes(self) -> int:
         """Returns the size of the output buffer, as client-output-buffer-limit counts it."""
-        return self.unsent_bytes() if self.owed_bytes is None else self.owed_bytes()
+        return self.unsent_bytes() if self.pending_stream_bytes is None else self.pending_stream_bytes()
 
     def buffers(self) -> tuple[int, int]:
         """Returns the sizes of the unprocessed input and the unsent output."""
@@ -268,7 +269,7 @@ class ClientConnection:
         if self._link is None:
             return False
         unsent = self.output_bytes()
-        if self.owed_bytes is None:
+        if self.pending_stream_bytes is None:
             unsent = counted_reply_bytes(unsent + unwritten_bytes)
         if self._output_limit.is_exceeded(
             self._clients.host.options, self.session, unsent, self._clock.now_ms
@@ -282,7 +283,7 @@ class ClientConnection:
             self._link.abort()
             return False
         if self._clients.memory.limit_bytes:
-            return self._clients.memory.note(self)
+            return self._clients.memory.update_usage(self)
         return True
 
     # Request processing
@@ -294,8 +295,8 @@ class ClientConnection:
         self.last_read_ms = self._clock.refresh()
         began_ns = self._clock.stopwatch_ns()
         self._slice_ends_ns = began_ns + SLICE_NS
-        if not 0 < began_ns - self._clients.prepared_ns < PREPARED_NS:
-            self._clients.prepared_ns = began_ns
+        if not 0 < began_ns - self._clients.checked_ns < RECHECK_NS:
+            self._clients.checked_ns = began_ns
             self._clients.host.before_requests()
         self._out = out = bytearray()
         while True:
@@ -306,7 +307,7 @@ class ClientConnection:
                     self._serve_all(out)
             except ProtocolError as error:
                 self._refuse_protocol(error, out)
-            if not self._clients.is_reading_several:
+            if not self._clients.is_in_batch:
                 self._clients.host.after_requests()
             if not self._resumed:
                 break

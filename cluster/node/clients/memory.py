@@ -58,14 +58,14 @@ class ClientMemory:
         self._total_bytes = 0
         if self.limit_bytes:
             for connection in connections:
-                self.join(connection)
+                self.track(connection)
 
-    def join(self, connection: Connection) -> None:
+    def track(self, connection: Connection) -> None:
         """Starts tracking a new client."""
         self._counted[connection] = 0
-        self.note(connection)
+        self.update_usage(connection)
 
-    def note(self, connection: Connection) -> bool:
+    def update_usage(self, connection: Connection) -> bool:
         """Updates a client's usage, evicts clients if the total exceeds the limit, and returns whether this
         client is still connected. An evicted client is not counted again, even if more of its input arrives.
         """

@@ -7,9 +7,13 @@ from starling.cluster.spec.options import Options
 
 NO_LIMIT = 1 << 62
 UNCOUNTED_BYTES = 16 << 10
-"""This much pending output counts toward no limit, because Redis keeps it in a fixed-size buffer."""
+"""This much of a client's pending output counts toward no output buffer limit, because Redis keeps it in a
+fixed-size buffer.
+"""
 COUNTED_BYTES_MIN = 20504
-"""The size of the first reply block beyond that buffer, which Redis counts in full."""
+"""The size of the first reply block that Redis allocates when its fixed-size reply buffer is full. Redis
+counts the whole block toward the output buffer limit.
+"""
 
 
 class OutputLimit:

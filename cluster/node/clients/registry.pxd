@@ -6,7 +6,7 @@ cdef class Clients:
     cdef public object host
     cdef public ClientMemory memory
     cdef public Traffic traffic
-    cdef public bint is_stream_due, is_reading_several
-    cdef public long long reply_bytes_max, prepared_ns
+    cdef public bint is_stream_due, is_in_batch
+    cdef public long long reply_bytes_max, checked_ns
     cdef dict __dict__
     cdef object __weakref__

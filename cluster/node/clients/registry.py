@@ -34,13 +34,14 @@ class ClientHost(Protocol):
     server: Server
 
     def before_requests(self) -> None:
-        """Checks that the node may still serve.
-
-        Called before executing the requests of a read, at most once per millisecond.
+        """Checks that this node has not lost its slots while it was suspended or busy. Called before
+        executing the requests of a read, at most once per millisecond.
         """
 
     def after_requests(self) -> None:
-        """Flushes the effects of the executed requests. Called before their replies are written."""
+        """Writes the AOF and nodes.conf changes of the executed requests. Called before their replies are
+        sent.
+        """
 
     def before_reply(self) -> None:
         """Flushes the AOF buffer. Called before a delayed reply is sent."""
@@ -64,16 +65,15 @@ class Clients:
         the write.
         """
         self._stream_waiters: list[ClientConnection] = []
-        self.prepared_ns = 0
-        """The stopwatch time of the last before_requests() call."""
-        self.is_reading_several = False
+        self.checked_ns = 0
+        """The World.stopwatch_ns() reading at the last before_requests() call."""
+        self.is_in_batch = False
         """True while the poller reads a batch of connections.
 
         after_requests() then runs once for the whole batch.
         """
         host.world.around_reads(self._begin_reads, self._end_reads)
         host.world.on_rejected = self._rejected
-        self.accepted = 0
         self.traffic = Traffic()
         self.reset_statistics()
 
@@ -96,10 +96,10 @@ class Clients:
         return self.too_many_error() if kind == "clients" else b""
 
     def _begin_reads(self) -> None:
-        self.is_reading_several = True
+        self.is_in_batch = True
 
     def _end_reads(self) -> None:
-        self.is_reading_several = False
+        self.is_in_batch = False
         self.host.after_requests()
 
     def update_limits(self) -> None:

@@ -31,8 +31,8 @@ class SetslotBatch:
         self._first: list[bytes] = session.context.argv
 
     def accepts(self, argv: list[bytes] | None) -> bool:
-        """Whether the next request is the same command for another slot. Any other request must wait, because
-        it may depend on the outcome of the batch.
+        """Whether the next request is the same CLUSTER SETSLOT command for another slot. Any other request
+        must wait, because it may depend on the outcome of the batch.
         """
         if argv is None or self.session.skips_late or len(argv) != len(self._first):
             return False

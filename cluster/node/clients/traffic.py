@@ -63,8 +63,8 @@ class Traffic:
         if len(self._samples) < 2:
             return ["0.00"] * 4
         (start_ms, before), (end_ms, after) = self._samples[0], self._samples[-1]
-        passed_s = max(1, end_ms - start_ms) / 1000
-        return [f"{(new - old) / 1024 / passed_s:.2f}" for old, new in zip(before, after, strict=True)]
+        elapsed_s = max(1, end_ms - start_ms) / 1000
+        return [f"{(new - old) / 1024 / elapsed_s:.2f}" for old, new in zip(before, after, strict=True)]
 
     def info_fields(self) -> dict[str, str | int]:
         """Returns the traffic fields of INFO stats."""

@@ -175,7 +175,7 @@ _FIELDS: Final = {
 }
 """Maps an INFO section and field to the metric's name and help text."""
 
-_OF_PRIMARY: Final = re.compile("master_(link|last|sync)|slave_repl")
+_PRIMARY_FIELDS: Final = re.compile("master_(link|last|sync)|slave_repl")
 """Matches the fields whose metrics are labelled with the primary's address."""
 
 _BY_KIND: Final = re.compile("cluster_stats_(messages|bytes)_(.+)_(sent|received)")
@@ -199,7 +199,7 @@ class MetricFamily(NamedTuple):
     kind: str = ""
 
 
-class _Only(Collector):
+class _SingleMetricCollector(Collector):
     def __init__(self, metric: Metric) -> None:
         self._metric = metric
 
@@ -216,7 +216,7 @@ def exposition(server: Server) -> Iterator[bytes]:
         while batch := list(islice(samples, SAMPLES_PER_CHUNK)):
             metric = Metric(family.name.removesuffix("_total"), family.text, kind)
             metric.samples = batch
-            yield generate_latest(_Only(metric)).split(b"\n", skipped_lines)[-1]
+            yield generate_latest(_SingleMetricCollector(metric)).split(b"\n", skipped_lines)[-1]
             skipped_lines = 2  # Later chunks omit the HELP and TYPE lines.
 
 
@@ -232,7 +232,7 @@ def _families(server: Server) -> Iterator[MetricFamily]:
         primary = {name: fields[name] for name in fields if name in ("master_host", "master_port")}
         for field, (name, text) in rows.items():
             if field in fields:
-                labels: Labels = primary if _OF_PRIMARY.match(field) else {}
+                labels: Labels = primary if _PRIMARY_FIELDS.match(field) else {}
                 yield _family(name, text, [(labels, _number(field, fields[field]))])
     yield from _databases(server)
     yield from _replicas(server)
@@ -301,7 +301,7 @@ def _databases(server: Server) -> Iterator[MetricFamily]:
     ]
     yield _family("redis_db_keys", "Keys", [(labels, keys) for labels, keys, _ in counts])
     yield _family(
-        "redis_db_keys_expiring", "Keys with an expiry", [(labels, some) for labels, _, some in counts]
+        "redis_db_keys_expiring", "Keys with an expiry", [(labels, count) for labels, _, count in counts]
     )
 
 

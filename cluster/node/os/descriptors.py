@@ -21,12 +21,16 @@ _T = TypeVar("_T")
 SPARES: Final = 12
 BUS_SPARES_MAX: Final = 64
 _UNUSED = 2
-"""Descriptors left free for code that opens files by itself: imports, the resolver, OpenSSL, tracebacks."""
+"""The number of descriptors left free for code that opens files by itself: imports, the resolver, OpenSSL and
+tracebacks.
+"""
 _FLOOR = 4
-"""The number of spares that only files may use: enough to replace nodes.conf while the AOF switches files."""
-_LEFT_BY: Final = {"bus": SPARES, "outgoing": 8, "metrics": 6}
-"""How many spares must remain after each kind of connection is opened. A client connection must leave all of
-them. A fork needs 6 for its pipes.
+"""The number of spare descriptors that only files may use: enough to replace nodes.conf while the AOF
+switches files.
+"""
+_SPARES_REQUIRED: Final = {"bus": SPARES, "outgoing": 8, "metrics": 6}
+"""How many spare descriptors must remain after each kind of connection is opened. A client connection must
+leave all of them. A fork needs 6 for its pipes.
 """
 
 
@@ -64,12 +68,12 @@ class DescriptorReserve:
                     raise
 
     def admits(self, kind: PortKind | Literal["outgoing"]) -> bool:
-        """Whether enough spares are left to keep a newly opened socket of this kind."""
+        """Whether enough spare descriptors are left to keep a newly opened socket of this kind."""
         self.refill()
-        return len(self._spares) >= min(self._size, _LEFT_BY.get(kind, self._size))
+        return len(self._spares) >= min(self._size, _SPARES_REQUIRED.get(kind, self._size))
 
     def refill(self) -> None:
-        """Reopens as many spares as possible, while leaving _UNUSED descriptors free."""
+        """Reopens as many spare descriptors as possible, while leaving _UNUSED descriptors free."""
         if not self._size:
             return
         with contextlib.suppress(OSError):
@@ -93,9 +97,8 @@ RESERVE: Final = DescriptorReserve()
 
 
 def open_file(path: str | os.PathLike[str], flags: int, mode: int = 0o666) -> int:
-    """Like os.open(), but falls back on the reserve.
-
-    Also usable as the `opener` of open(). Raises OSError.
+    """Like os.open(), but uses a spare descriptor if the process has run out. Also usable as the `opener` of
+    open(). Raises OSError.
     """
     return RESERVE.open(lambda: os.open(path, flags | os.O_CLOEXEC, mode))
 

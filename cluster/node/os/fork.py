@@ -67,7 +67,7 @@ class ForkedChild:
         self._progress = progress
         self._clean = clean
         self._status: int | None = None
-        self._lost_chunk = ""
+        self._chunk_error = ""
         """The error that prevented a chunk from being delivered. All later chunks are discarded."""
         parent = os.getpid()
         pipes: list[int] = []
@@ -130,11 +130,11 @@ class ForkedChild:
             return
         if not data:
             self._ended()
-        elif not self._lost_chunk:
+        elif not self._chunk_error:
             try:
                 self._chunk(data)
             except Exception as error:
-                self._lost_chunk = error_text(error)
+                self._chunk_error = error_text(error)
                 self.kill()
                 raise
 
@@ -168,7 +168,7 @@ class ForkedChild:
             reason = f"{BY_SIGNAL}{-code}"
         elif code and not reason:
             reason = f"exited with code {code}"
-        self._done(self._lost_chunk or reason)
+        self._done(self._chunk_error or reason)
 
 
 def _run_child(
@@ -270,6 +270,6 @@ def into_file(files: OsFiles, name: str) -> Write:
     return lambda chunks, _descriptor: files.write_atomically(name, chunks)
 
 
-def without_file(name: str) -> Callable[[int], None]:
+def partial_file_remover(name: str) -> Callable[[int], None]:
     """Returns a cleanup function that removes a killed child's temporary file."""
     return lambda pid: temporary_path(Path(name), pid).unlink(missing_ok=True) if name else None

@@ -60,8 +60,8 @@ class OsMemory:
         self._cached: Allocated | None = None
 
     def allocated(self, *, force: bool = False) -> Allocated:
-        """Returns the cached measurement, or a new one if the cache has expired or a fresh one is
-        requested.
+        """Returns the cached memory measurement, or takes a new one if the cache has expired or `force` is
+        set.
         """
         start_ns = time.perf_counter_ns()
         if force or self._cached is None or start_ns >= self._cached.cached_until_ns:

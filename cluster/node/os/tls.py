@@ -24,7 +24,7 @@ _VERSIONS = {
     "tlsv1.2": ssl.TLSVersion.TLSv1_2,
     "tlsv1.3": ssl.TLSVersion.TLSv1_3,
 }
-_VERIFIED_WHEN = {"no": ssl.CERT_NONE, "optional": ssl.CERT_OPTIONAL, "yes": ssl.CERT_REQUIRED}
+_VERIFY_MODES = {"no": ssl.CERT_NONE, "optional": ssl.CERT_OPTIONAL, "yes": ssl.CERT_REQUIRED}
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,18 +62,18 @@ def load_contexts(options: Options) -> TlsContexts:
             options.tls_client_key_file_pass,
         )
     return TlsContexts(
-        _context(ssl.PROTOCOL_TLS_SERVER, options, own, _VERIFIED_WHEN[options.tls_auth_clients]),
+        _context(ssl.PROTOCOL_TLS_SERVER, options, own, _VERIFY_MODES[options.tls_auth_clients]),
         _context(ssl.PROTOCOL_TLS_SERVER, options, own, ssl.CERT_REQUIRED),
         _context(ssl.PROTOCOL_TLS_CLIENT, options, outgoing, ssl.CERT_REQUIRED),
     )
 
 
 def _context(
-    side: int, options: Options, identity: tuple[str, str, str], verified_when: ssl.VerifyMode
+    side: int, options: Options, identity: tuple[str, str, str], verify_mode: ssl.VerifyMode
 ) -> ssl.SSLContext:
     context = ssl.SSLContext(side)
     context.check_hostname = False
-    context.verify_mode = verified_when
+    context.verify_mode = verify_mode
     _choose_versions(context, options.tls_protocols)
     if not options.tls_prefer_server_ciphers:
         context.options &= ~ssl.OP_CIPHER_SERVER_PREFERENCE

@@ -27,7 +27,7 @@ from starling.cluster.node.os.acceptor import Acceptor
 from starling.cluster.node.os.append import OsAppendFile
 from starling.cluster.node.os.descriptors import RESERVE
 from starling.cluster.node.os.files import OsFiles
-from starling.cluster.node.os.fork import ForkedChild, into_file, into_pipe, without_file
+from starling.cluster.node.os.fork import ForkedChild, into_file, into_pipe, partial_file_remover
 from starling.cluster.node.os.memory import OsMemory, resident_bytes
 from starling.cluster.node.os.oom_score import OomScore
 from starling.cluster.node.os.poller import Poller, SocketLink
@@ -219,7 +219,7 @@ class OsWorld:
 
     def _contexts(self) -> TlsContexts:
         if self._tls is None:
-            raise RuntimeError("a connection by TLS before use_tls()")
+            raise RuntimeError("use_tls() must be called before a TLS connection is opened")
         return self._tls
 
     def listen(
@@ -318,7 +318,7 @@ class OsWorld:
         except (OSError, OverflowError, UnicodeError) as error:
             endpoint.closed("Connection timed out" if isinstance(error, TimeoutError) else reason_of(error))
         except Exception as error:
-            # The endpoint waits for exactly one outcome, and retries only after it.
+            # The endpoint must get either connected() or closed(), or it would never retry.
             self.report_error("an outgoing connection", error)
             endpoint.closed(error_text(error))
         else:
@@ -335,9 +335,9 @@ class OsWorld:
         done(tuple(str(address[0]) for *_, address in found))
 
     def datagram(self, host: str, port: int, received: Callable[[bytes, str, int], None]) -> OsDatagramPort:
-        made = OsDatagramPort(self.loop, datagram_socket(host, port), received)
-        self._datagram_ports.add(made)
-        return made
+        datagram_port = OsDatagramPort(self.loop, datagram_socket(host, port), received)
+        self._datagram_ports.add(datagram_port)
+        return datagram_port
 
     def poll_datagrams(self) -> None:
         """Delivers waiting datagrams without the event loop."""
@@ -367,7 +367,7 @@ class OsWorld:
     ) -> ForkedChild:
         produce, write = self._as_child(produce), into_file(self.files, name)
         return self._counted(
-            ForkedChild(self.loop, produce, write, _ignore, done, progress, without_file(name))
+            ForkedChild(self.loop, produce, write, _ignore, done, progress, partial_file_remover(name))
         )
 
     def _as_child(self, produce: Callable[[], Iterable[bytes]]) -> Callable[[], Iterable[bytes]]:

@@ -78,7 +78,7 @@ class AofWriter:
             self.folder.persist(manifest)
             self._log("notice", f"Creating AOF incr file {name} on server start")
         self.state = ON
-        self.count()
+        self.recompute_size()
 
     def begin_increment(self) -> None:
         """Switches to a new incremental file at the start of a rewrite. On OSError the old file stays in use.
@@ -194,7 +194,9 @@ class AofWriter:
         self._file = None
 
     def wait_for_base(self) -> None:
-        """Enters the WAITING state after CONFIG SET appendonly yes."""
+        """Enters the WAITING state after CONFIG SET appendonly yes. It lasts until the first base file is
+        written.
+        """
         self.state = WAITING
 
     def flush_and_sync(self) -> None:
@@ -329,7 +331,7 @@ class AofWriter:
         """Retries failed or postponed writes, and starts the `everysec` fsync. Called ten times a second."""
         now_ms = self._world.now_ms()
         if self._file is not None:
-            self._positions.append_if_renamed()
+            self._positions.append_if_id_changed()
         if self._aof_buffer.pending and (not self._write_error or now_ms >= self._retry_ms):
             self.flush()
         if (
@@ -369,7 +371,7 @@ class AofWriter:
         if self._postponed_since_ms is not None:
             self.flush()
 
-    def count(self) -> None:
+    def recompute_size(self) -> None:
         """Recomputes the total size of the AOF files. Raises OSError."""
         self.size_bytes = sum(self.folder.size_bytes(each) for each in self.folder.manifest.files)
 

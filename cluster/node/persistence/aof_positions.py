@@ -34,7 +34,7 @@ class PositionAnnotations:
         self._last = Position()
 
     def append(self) -> None:
-        """Records the current position, unless it is the last one recorded."""
+        """Appends an annotation with the current replication id and offset, unless they are unchanged."""
         replication = self._replication
         # During and after a full sync, the position describes different data than the old files hold.
         is_ours = self._data_generation == replication.data_generation
@@ -47,7 +47,9 @@ class PositionAnnotations:
             self._aof_buffer.pending += position_line(b"%d" % position.offset)
         self._last = position
 
-    def append_if_renamed(self) -> None:
-        """Records a new replication id even if nothing is written. PINGs alone do not touch the disk."""
+    def append_if_id_changed(self) -> None:
+        """Records a changed replication id in the AOF even if no command is written. An offset that only
+        PINGs have advanced is not recorded, so an idle node does not touch the disk.
+        """
         if self._replication.position().id != self._last.id:
             self.append()

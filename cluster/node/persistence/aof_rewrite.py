@@ -220,15 +220,15 @@ class AofRewriter:
         if aof.state == WAITING:
             aof.state = ON
         self.base_bytes = self._folder.size_bytes(base)
-        aof.count()
+        aof.recompute_size()
         self.last_ok = True
         self.failures = self._failed_attempts = 0
         self._limited_until_ms = 0
         self._folder.delete_history()
 
     def _failed(self) -> None:
-        """Records a failure. From the third on, each failure doubles the retry delay, because every attempt
-        leaves another incremental file, even if the fork fails.
+        """Records a failed rewrite. From the third failure on, retries are delayed, twice as long each time,
+        because every attempt leaves another incremental file, even if the fork fails.
         """
         self.last_ok = False
         self._failed_attempts += 1

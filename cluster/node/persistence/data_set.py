@@ -49,10 +49,10 @@ class DataSet:
         """
         host = self._host
         if host.server.options.appendonly:
-            host.loading.begin(self._append_only_work(), self._aof_loader, done)
+            host.loading.begin(self._load_aof(), self._aof_loader, done)
         else:
             alive_at_ms = 0 if self._starts_as_replica() else host.world.unix_ms()
-            host.loading.begin(self._without_append_only_work(alive_at_ms), host.rdb, done)
+            host.loading.begin(self._load_rdb(alive_at_ms), host.rdb, done)
 
     def _starts_as_replica(self) -> bool:
         server = self._host.server
@@ -60,7 +60,7 @@ class DataSet:
             return server.core.me.is_replica
         return server.options.replicaof is not None
 
-    def _without_append_only_work(self, alive_at_ms: int) -> Work:
+    def _load_rdb(self, alive_at_ms: int) -> Work:
         """Loads the RDB file. The manifest of any existing AOF is read too, so that enabling the AOF later
         continues its sequence numbers and never reuses a file name.
         """
@@ -76,7 +76,7 @@ class DataSet:
             raise LoadError(f"Fatal error loading the DB: {error}. Exiting.") from error
         self._folder.delete_history()
 
-    def _append_only_work(self) -> Work:
+    def _load_aof(self) -> Work:
         host = self._host
         try:
             yield from self._aof_loader.load()
@@ -90,7 +90,7 @@ class DataSet:
             ) from error
 
     def resume_history(self) -> None:
-        """Continues the replication history that the loaded files belong to."""
+        """Restores the replication id and offset that the loaded RDB file or AOF recorded."""
         host = self._host
         position = self._aof_loader.position if self._aof_loader.has_loaded else self._rdb_position()
         self._allow_partial_resync()

@@ -140,12 +140,12 @@ class Loading:
         """Returns the loading fields of INFO persistence."""
         if self._work is None:
             return {}
-        progress, aside = self._progress, self._server.async_loading
+        progress, is_async = self._progress, self._server.async_loading
         left = max(1, progress.total_bytes - progress.loaded_bytes)
         elapsed_s = self._world.unix_ms() // 1000 - self._since_ms // 1000
         return {
-            "loading": int(not aside),
-            "async_loading": int(aside),
+            "loading": int(not is_async),
+            "async_loading": int(is_async),
             "loading_start_time": self._since_ms // 1000,
             "loading_total_bytes": progress.total_bytes,
             "loading_rdb_used_mem": 0,

@@ -74,6 +74,6 @@ def describe_data(server: Server) -> DataReport:
     replication = server.replication
     position, is_diverged = replication.position(), bool(replication.divergence.error)
     if is_diverged:
-        # It has kept applying the stream, so it may well have more than a restarted primary.
+        # A diverged replica keeps applying the stream, so it may have more data than a restarted primary.
         position = Position(position.id, replication.written_offset, position.ancestors)
     return DataReport(position, Content.KEYS if slots else content, is_live, is_diverged)

@@ -215,7 +215,7 @@ class PrimaryConnection:
             case SnapshotBegins(length):
                 self._begin_full_sync(length, is_our_history=effect.is_our_history)
             case SnapshotChunk(data):
-                self._take_part(data)
+                self._take_chunk(data)
             case SnapshotEnds():
                 if self._receiver is not None:
                     if self._link is not None:
@@ -236,7 +236,7 @@ class PrimaryConnection:
             for argv in commands:
                 apply(argv)
         except Exception as error:
-            # The offset already counts the whole batch.
+            # The replication offset already counts the whole batch, so the data no longer matches it.
             replication.apply_failed(repr(error), host.clock.now_ms)
             raise
         finally:
@@ -276,7 +276,7 @@ class PrimaryConnection:
         form = "streamed RDB from master with EOF" if length is None else f"{length} bytes from master"
         host.log("notice", f"MASTER <-> REPLICA sync: receiving {form} to {where}")
 
-    def _take_part(self, data: bytes) -> None:
+    def _take_chunk(self, data: bytes) -> None:
         if self._receiver is None:
             return
         try:

@@ -128,8 +128,8 @@ class ReplicaLinks:
         elif replica.state == SEND_BULK:
             unsent = channel.connection.unsent_bytes()
             if not unsent or unsent != channel.unsent_bytes:
-                channel.unsent_bytes, channel.moved_ms = unsent, now_ms
-            elif now_ms - channel.moved_ms > timeout_ms:
+                channel.unsent_bytes, channel.progress_ms = unsent, now_ms
+            elif now_ms - channel.progress_ms > timeout_ms:
                 self._drop(channel, f"Disconnecting timedout replica (full sync): {replica.address}")
 
     def _synced(self) -> None:
@@ -187,7 +187,7 @@ class ReplicaLinks:
         connection.check_output()
         return replica.state == ONLINE
 
-    def _owed_bytes(self, replica: Replica) -> int:
+    def _pending_stream_bytes(self, replica: Replica) -> int:
         """Returns how much of the stream a replica has not been sent, which Redis counts as its output
         buffer. The snapshot of a full sync is not included.
         """
@@ -237,7 +237,7 @@ class ReplicaLinks:
             self._flush_soon()
         else:
             channel.replica.diverged_at = answer.diverged_at
-            channel.moved_ms = self._host.world.unix_ms()
+            channel.progress_ms = self._host.world.unix_ms()
             if self._host.options.repl_diskless_sync and self._host.options.repl_diskless_sync_delay:
                 self._host.log("notice", "Delay next BGSAVE for diskless SYNC")
             self._sync_sender.begin_soon()
@@ -279,7 +279,7 @@ class ReplicaLinks:
             replica = Replica(session.id, host, unsent_bytes=connection.unsent_bytes)
             channel = self._channels[session.id] = ReplicaChannel(replica, connection)
             connection.on_closed = lambda: self._detach(session.id)
-            connection.owed_bytes = lambda: self._owed_bytes(replica)
+            connection.pending_stream_bytes = lambda: self._pending_stream_bytes(replica)
         return channel
 
     def _detach(self, session_id: int) -> None:
@@ -353,7 +353,7 @@ class ReplicaLinks:
         offset = _integer(value)
         if offset is None or channel.connection.session.kind is not Kind.REPLICA:
             return NO_REPLY
-        if channel.replica.state == SEND_BULK and self._sync_sender.is_over(channel):
+        if channel.replica.state == SEND_BULK and self._sync_sender.has_finished_sending(channel):
             self._go_online(channel)
         self._replication.attachments.acknowledge(
             channel.replica, offset, self._host.world.unix_ms(), synced_offset=synced_offset

@@ -48,17 +48,17 @@ class SenderHost(Protocol):
 
 class ReplicaChannel:
     """A replica and its client connection. `is_being_sent` is True while the RDB file is being sent to it
-    from disk. `moved_ms` is the Unix time at which its full sync last made progress.
+    from disk. `progress_ms` is the Unix time at which its full sync last made progress.
     """
 
-    __slots__ = ("connection", "is_being_sent", "moved_ms", "replica", "unsent_bytes")
+    __slots__ = ("connection", "is_being_sent", "progress_ms", "replica", "unsent_bytes")
 
     def __init__(self, replica: Replica, connection: ClientConnection) -> None:
         self.replica = replica
         self.connection = connection
         self.is_being_sent = False
         self.unsent_bytes = 0
-        self.moved_ms = 0
+        self.progress_ms = 0
 
 
 class SyncJob:
@@ -113,10 +113,10 @@ class SyncSender:
     def _should_wait(self, waiting: list[ReplicaChannel]) -> bool:
         """Whether to wait for more replicas to share the fork (repl-diskless-sync-delay)."""
         options = self._host.options
-        most = options.repl_diskless_sync_max_replicas
-        if not options.repl_diskless_sync or 0 < most <= len(waiting):
+        max_replicas = options.repl_diskless_sync_max_replicas
+        if not options.repl_diskless_sync or 0 < max_replicas <= len(waiting):
             return False
-        waited_ms = self._host.world.unix_ms() - min(each.moved_ms for each in waiting)
+        waited_ms = self._host.world.unix_ms() - min(each.progress_ms for each in waiting)
         return waited_ms < options.repl_diskless_sync_delay * 1000
 
     def stop(self) -> None:
@@ -124,7 +124,7 @@ class SyncSender:
         if self._job is not None and self._job.child is not None:
             self._job.child.kill()
 
-    def is_over(self, channel: ReplicaChannel) -> bool:
+    def has_finished_sending(self, channel: ReplicaChannel) -> bool:
         """Whether no snapshot is being sent to this replica."""
         return not channel.is_being_sent and (self._job is None or channel not in self._job.channels)
 
@@ -199,7 +199,7 @@ class SyncSender:
         for channel in job.channels:
             channel.replica.state = SEND_BULK
             channel.replica.next_offset = replication.offset + 1
-            channel.moved_ms = self._host.world.unix_ms()
+            channel.progress_ms = self._host.world.unix_ms()
             if not channel.replica.old_protocol:
                 answer = FullResync(replication.id, replication.offset, channel.replica.diverged_at)
                 channel.connection.write(answer.line())

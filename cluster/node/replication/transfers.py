@@ -46,7 +46,9 @@ IDLE_LINKS_MAX = 64
 SYNC_WAIT_MS = 1
 PAUSED_RETRY_MS = 10
 UNCONFIRMED = ("NOREPLICAS Not enough replicas have", "NOREPLICAS What")
-"""The errors of a target that executed the command but could not replicate it."""
+"""The error prefixes with which a MIGRATE target reports that it executed RESTORE, but that its replicas did
+not confirm it in time.
+"""
 REFUSED = "Connection refused"
 _NOTHING: Final = object()
 
@@ -205,12 +207,14 @@ class Transfer:
             self._host.world.call_at(self._host.world.now_ms(), partial(self._end, keeps_link=True))
 
     def _restore(self, key: bytes, is_in_doubt: bool) -> bytes:
-        """Encodes the RESTORE command for a key. Returns b"" if the key has just expired and is not in
-        doubt.
+        """Encodes the RESTORE command for a key, or returns b"" if the key has just expired. If an earlier
+        MIGRATE may have left a copy on the target (`is_in_doubt`), the command for a missing key deletes that
+        copy.
         """
         entry = self._database.peek(key)
         if entry is None and is_in_doubt:
-            # Restoring a key that has already expired deletes it, and needs no further ACL permission.
+            # RESTORE with a TTL in the past deletes the target's copy, and unlike DEL needs no further ACL
+            # permission.
             args = [key, b"1", dump.dump(b""), b"REPLACE", b"ABSTTL", *self._fence]
             return encode_command([b"RESTORE-ASKING", *args])
         if entry is None:
@@ -345,8 +349,8 @@ class Transfer:
         if replication.primary is not None or self._was_demoted:
             return ErrorReply(b"READONLY You can't write against a read only replica.")
         server = self._host.server
-        # Resolve before the DEL: a replica that received only the DEL would treat the moved key as a stale
-        # copy.
+        # Clear the in-doubt state before the DEL: a replica that received only the DEL would treat the
+        # target's key as a stale copy.
         server.slot_state.resolve(self._slot, self._moved)
         deleted = [key for key in self._moved if database.delete(key)]
         if deleted:
@@ -391,8 +395,9 @@ class Transfers:
         self.begun.append(transfer)
 
     def fence(self, slot: int, request: Migration) -> list[bytes]:
-        """Returns the FENCE option for RESTORE-ASKING, if the request goes to the other side of an open slot
-        and that node supports the option.
+        """Returns the FENCE option for RESTORE-ASKING, which lets the target reject a delayed RESTORE from an
+        abandoned MIGRATE. It is used only towards the other node of a slot migration, and only if that node
+        supports it.
         """
         core = self.host.server.core
         if core is None:

@@ -27,7 +27,7 @@ def load(text: str, files: dict[str, str] | None = None) -> Options:
     return options
 
 
-def test_comments_quotes_and_case() -> None:
+def test_comments_quotes_and_upper_case_directives_are_parsed() -> None:
     options = load('# a comment\n\nPORT 7000\nrequirepass "a \\"b\\x41"\n  loglevel   verbose  \n')
     assert (options.port, options.requirepass, options.loglevel) == (7000, 'a "bA', "verbose")
 
@@ -135,7 +135,7 @@ def test_a_file_that_redis_has_rewritten_is_read(tmp_path: Path, password: str) 
     assert load(config_file.rewritten(text, options)).requirepass == "another"
 
 
-WRONG = [
+INVALID_ARGUMENTS = [
     ["--foo", "bar"],
     ["--port"],
     ["--port", "abc"],
@@ -165,7 +165,7 @@ WRONG = [
 
 
 @pytest.mark.parity
-@pytest.mark.parametrize("arguments", WRONG, ids=" ".join)
+@pytest.mark.parametrize("arguments", INVALID_ARGUMENTS, ids=" ".join)
 def test_invalid_configurations_give_the_same_errors_as_redis(
     arguments: list[str],
     tmp_path: Path,

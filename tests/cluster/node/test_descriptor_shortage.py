@@ -194,7 +194,7 @@ def test_maxclients_can_be_reached_and_the_next_client_gets_an_error(stack, tmp_
         assert late.recv(100) == b"-ERR max number of clients reached\r\n"
 
 
-def test_a_node_full_of_clients_joins_replicates_and_takes_over(stack, tmp_path):
+def test_a_node_flooded_with_clients_can_join_replicate_and_be_promoted(stack, tmp_path):
     primary, replica = (Starved(stack, tmp_path / name, "--cluster-enabled", "yes") for name in "ab")
     primary.call("CLUSTER ADDSLOTSRANGE 0 16383")
     until(lambda: primary.info("CLUSTER INFO")["cluster_state"] == "ok")

@@ -166,7 +166,7 @@ def test_a_vote_that_cannot_be_saved_is_not_sent() -> None:
     assert script.events[-1] == ("fatal", "Fatal: can't update cluster config file.")
 
 
-def test_one_timer_follows_the_deadline() -> None:
+def test_a_single_timer_tracks_the_cores_next_deadline() -> None:
     script = Script()
     start_ms = script.simulation.now_ms
     script.due_ms = start_ms + 500

@@ -33,7 +33,7 @@ def count(single, text):
 
 
 @pytest.mark.parametrize("part", ["replicas", "write_acks", "failover", "aof_rewriter", "rdb", "clients"])
-def test_a_failing_cron_step_skips_no_other(part):
+def test_a_failing_cron_step_does_not_skip_the_other_steps(part):
     single = SingleNode(appendonly="yes")
     raw = single.connect()
     setattr(single.node, part, Broken(getattr(single.node, part), "tick"))
@@ -101,7 +101,7 @@ def test_a_shutdown_that_raises_is_aborted():
     assert raw.send(b"SHUTDOWN\r\nSET key value\r\n").endswith(b"Check logs.\r\n+OK\r\n")
 
 
-def test_replies_do_not_wait_for_ever_after_a_failed_flush_of_the_replication_stream():
+def test_replies_are_sent_after_a_failed_flush_of_the_replication_stream():
     cluster = SimCluster(1, 2)
     cluster.form(1)
     primary, replica = cluster.hosts
@@ -117,7 +117,7 @@ def test_replies_do_not_wait_for_ever_after_a_failed_flush_of_the_replication_st
     cluster.until(lambda: replica.call("DBSIZE") == 1, 1000)
 
 
-def test_the_cluster_timer_survives_and_does_not_spin():
+def test_the_cluster_timer_keeps_running_after_errors_without_a_busy_loop():
     cluster = SimCluster(1, 3, cluster_node_timeout="2000")
     cluster.form(3)
     node = cluster.hosts[0].node
@@ -209,7 +209,7 @@ def test_with_appendfsync_always_a_write_that_is_not_on_disk_is_never_acknowledg
     assert single.world.exit_code == 1
 
 
-def test_a_shutdown_ends_even_if_its_handover_fails():
+def test_a_shutdown_completes_even_if_its_handover_fails():
     cluster = SimCluster(1, 2)
     cluster.form(1)
     primary, replica = cluster.hosts
@@ -219,7 +219,7 @@ def test_a_shutdown_ends_even_if_its_handover_fails():
     cluster.until(lambda: primary.world.exit_code == 0, 20_000)
 
 
-def test_a_replica_reconnects_even_if_the_end_of_its_link_raises():
+def test_a_replica_reconnects_even_if_handling_the_disconnect_raises():
     cluster = SimCluster(1, 2)
     cluster.form(1)
     primary, replica = cluster.hosts

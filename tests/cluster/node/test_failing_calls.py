@@ -1,5 +1,5 @@
-"""Injects a failure into each World call of a workload, one at a time. Afterwards the node must work and must
-have lost no acknowledged write.
+"""Injects a failure into each I/O call (World method) of a workload, one at a time. Afterwards the node must
+work and must have lost no acknowledged write.
 """
 
 from __future__ import annotations
@@ -186,7 +186,7 @@ def survive(workload, victim, error, calls=None, **when):
 
 @pytest.mark.parametrize("victim", [0, 1], ids=["primary", "replica"])
 @pytest.mark.parametrize("make", [Standalone, Clustered])
-def test_one_call_fails(make, victim):
+def test_a_node_recovers_from_the_failure_of_any_single_call(make, victim):
     for number, (call, skip) in enumerate(injection_points(make, victim)):
         # One errno per call is enough: callers distinguish OSError from MemoryError, but rarely errnos.
         errnos = [error for error in ERRORS[:-1] if call in CALLS_BY_ERROR[error]]
@@ -200,7 +200,7 @@ def test_one_call_fails(make, victim):
 @pytest.mark.parametrize("error", ERRORS)
 @pytest.mark.parametrize("victim", [0, 1], ids=["primary", "replica"])
 @pytest.mark.parametrize("make", [Standalone, Clustered])
-def test_calls_keep_failing(make, victim, error, probability):
+def test_a_node_recovers_from_persistently_failing_calls(make, victim, error, probability):
     # Accepts and reads must succeed, or no command would reach the node.
     survive(make(), victim, error, ALL_CALLS - {"accept", "link.read"}, probability=probability)
 

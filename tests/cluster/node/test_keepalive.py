@@ -32,12 +32,12 @@ def test_a_save_in_compiled_code_is_interrupted_but_not_a_config_rewrite():
     assert not is_interruptible(stack("starling.cluster.node.config_file", files))
 
 
-def test_the_modules_that_are_named_exist():
+def test_the_listed_module_names_exist():
     for name in (*keepalive._NOT_INTERRUPTIBLE, *keepalive._INTERRUPTIBLE_IN_NODE_LAYER):
         assert find_spec(name.rstrip(".")) is not None, name
 
 
-def test_an_endless_loop_is_not_kept_alive():
+def test_a_node_in_an_endless_loop_stops_answering_probes():
     node = Mock()
     node.options.cluster_node_timeout = 1000
     keep_alive = KeepAlive(Mock(), node)

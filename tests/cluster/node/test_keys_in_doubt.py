@@ -82,7 +82,7 @@ def test_a_key_that_was_copied_to_the_target_is_in_doubt():
 
 
 @pytest.mark.parametrize("acks", [0, 1])
-def test_doubt_survives_a_failover(acks):
+def test_a_key_stays_in_doubt_after_a_failover(acks):
     run = timed_out(acks)
     assert run.call("DEL", KEY) == 1
     run.fail_over(run.source, run.source_replica)
@@ -90,7 +90,7 @@ def test_doubt_survives_a_failover(acks):
 
 
 @pytest.mark.parametrize("base", ["", "yes", "no"])
-def test_doubt_survives_a_restart(base):
+def test_a_key_stays_in_doubt_after_a_restart(base):
     run = timed_out(0, appendonly="yes", appendfsync="always", aof_use_rdb_preamble=base or "yes")
     assert run.call("DEL", KEY) == 1
     if base:
@@ -184,7 +184,7 @@ def test_keys_are_not_blocked_by_a_migrate_to_a_target_that_has_failed(acks):
     assert run.call("GET", KEY) == b"old"
 
 
-def test_doubt_ends_when_another_shard_has_served_the_slot():
+def test_a_key_is_no_longer_in_doubt_once_another_shard_serves_its_slot():
     run = timed_out(1)
     assert run.target.call("CLUSTER", "SETSLOT", "0", "NODE", node_id(run.target)) == b"OK"
     run.until(lambda: run.owners() == {node_id(run.target)})

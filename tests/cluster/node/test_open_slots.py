@@ -101,7 +101,7 @@ def test_a_primary_that_imports_its_first_slot_is_failed_over(acks, how):
 
 
 @with_and_without_acks
-def test_other_replicas_follow_the_successor_of_a_primary_without_slots(acks):
+def test_other_replicas_replicate_the_successor_of_a_primary_without_slots(acks):
     run = half_moved(acks, new_shard=True, replicas=2)
     replicas = run.cluster.hosts[-2:]
     run.target.crash()
@@ -148,7 +148,7 @@ def test_a_target_that_missed_the_importing_state_learns_it_from_the_source():
 
 
 @with_and_without_acks
-def test_setslot_is_answered_when_the_replica_has_it(acks):
+def test_setslot_replies_once_the_replica_has_the_new_slot_state(acks):
     run = Migrating(acks)
     run.cluster.network.conditions.latency_us = 20_000
     before = run.target.node.replication.offset
@@ -160,7 +160,7 @@ def test_setslot_is_answered_when_the_replica_has_it(acks):
 
 
 @pytest.mark.parametrize(("acks", "reply"), [(0, b"OK"), (1, b"NOREPLICAS")])
-def test_setslot_does_not_wait_for_ever(acks, reply):
+def test_setslot_times_out_if_the_replica_is_unreachable(acks, reply):
     run = Migrating(acks)
     run.isolate(run.target)
     assert run.target.call("CLUSTER", "SETSLOT", "0", "IMPORTING", node_id(run.source)).startswith(reply)
@@ -222,7 +222,7 @@ def test_a_replaced_target_does_not_win_its_old_slots_back():
 @pytest.mark.parametrize("new_shard", [False, True])
 @pytest.mark.parametrize("side", ["source", "target"])
 @pytest.mark.parametrize("delay_ms", [0, 1, 2, 4])
-def test_a_crash_while_the_slot_changes_hands_loses_nothing(acks, new_shard, side, delay_ms):
+def test_a_crash_during_setslot_node_loses_nothing(acks, new_shard, side, delay_ms):
     run = half_moved(acks, new_shard=new_shard)
     assert run.migrate(OTHER) == b"OK"
     run.cluster.send(run.target.host, "CLUSTER", "SETSLOT", "0", "NODE", node_id(run.target))
@@ -288,7 +288,7 @@ def test_pipelined_setslots_share_one_wait_and_keep_their_order(acks):
     assert took_ms < 200
 
 
-def test_a_dead_replica_does_not_block_setslot_for_ever():
+def test_a_dead_replica_does_not_block_setslot_forever():
     run = half_moved(1, replicas=2)
     run.source_replica.crash()
     run.fail_over(run.target, run.target_replica, "manual")
@@ -308,10 +308,10 @@ def test_shutdown_failover_hands_over_a_first_slot_that_is_being_imported(acks):
 @pytest.mark.parametrize(("side", "other"), [("source", "target"), ("target", "source")])
 def test_a_slot_stays_open_when_the_other_sides_new_primary_is_forgotten_and_met_again(acks, side, other):
     run = half_moved(acks)
-    promoted, forgetful = getattr(run, f"{side}_replica"), getattr(run, other)
+    promoted, peer = getattr(run, f"{side}_replica"), getattr(run, other)
     run.fail_over(getattr(run, side), promoted, "manual")
-    assert forgetful.call("CLUSTER", "FORGET", node_id(promoted)) == b"OK"
-    assert forgetful.call("CLUSTER", "MEET", promoted.host, str(PORT)) == b"OK"
+    assert peer.call("CLUSTER", "FORGET", node_id(promoted)) == b"OK"
+    assert peer.call("CLUSTER", "MEET", promoted.host, str(PORT)) == b"OK"
     run.settle()
     assert_no_data_lost(run)
 
@@ -328,7 +328,7 @@ def test_votes_about_slots_that_have_left_a_shard_do_not_block_their_new_owner()
     assert run.target.call("CLUSTER", "SETSLOT", "1", "NODE", node_id(run.target)) == b"OK"
 
 
-def test_a_target_that_is_refused_an_epoch_has_itself_elected():
+def test_a_target_that_is_refused_a_new_epoch_gets_the_slot_through_an_election():
     run = half_moved(1)
     for voter in (run.source, run.third):
         core = voter.node.core

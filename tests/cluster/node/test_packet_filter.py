@@ -24,9 +24,9 @@ def test_only_messages_of_the_filtered_type_are_dropped(monkeypatch: pytest.Monk
 
 
 def test_the_fail_type_matches_only_rumors_that_report_a_failure() -> None:
-    failed, doubted = (
+    failed, suspected = (
         Rumors(ID, 1, 1, (Rumor(fact),)) for fact in (FailFact(ID, 1, 1, 1, 1), SuspectFact(ID, 1))
     )
     assert is_dropped(failed, FAIL)
-    assert not is_dropped(doubted, FAIL)
+    assert not is_dropped(suspected, FAIL)
     assert not is_dropped(failed, 99)

@@ -23,7 +23,7 @@ from starling.tools.up.ports import free_port
 from tests.support.process import PROGRAM, ROOT, Start, client_of, ready
 
 
-def test_log_lines_banner_and_sigterm(start: Start, tmp_path: Path) -> None:
+def test_startup_and_sigterm_produce_the_redis_log_lines_and_files(start: Start, tmp_path: Path) -> None:
     more = ("--pidfile", "node.pid", "--unixsocket", "node.sock", "--always-show-logo", "yes")
     process, client = ready(start, "--save", "900 1", *more)
     assert client.ping()
@@ -185,7 +185,9 @@ def test_the_node_keeps_its_id_across_a_restart(start: Start) -> None:
     client.close()
 
 
-def test_config_from_a_file_and_stdin_and_rewrite(start: Start, tmp_path: Path) -> None:
+def test_directives_from_a_file_stdin_and_arguments_are_saved_by_config_rewrite(
+    start: Start, tmp_path: Path
+) -> None:
     port = free_port()
     config = tmp_path / "redis.conf"
     config.write_text(f"# mine\nport {port}\nbind 127.0.0.1\nsave 900 1\n")
@@ -218,7 +220,7 @@ def test_a_port_can_be_moved(start: Start) -> None:
     client.close()
 
 
-def test_bgsave_and_save_points(start: Start, tmp_path: Path) -> None:
+def test_bgsave_and_save_points_write_the_rdb_file(start: Start, tmp_path: Path) -> None:
     process, client = ready(start, "--save", "1 1")
     client.set("key", "value")
     process.wait_for("1 changes in 1 seconds. Saving...")
@@ -256,7 +258,7 @@ def is_another_run(client: redis.Redis, ended: str) -> bool:
     return answers(client) and client.info("server")["run_id"] != ended
 
 
-def test_debug_ends_the_process_and_starts_it_again(start: Start) -> None:
+def test_debug_subcommands_restart_or_crash_the_process(start: Start) -> None:
     process, client = ready(start, "--enable-debug-command", "yes", "--save", "900 1")
 
     def debug(subcommand: str) -> str:
@@ -288,7 +290,7 @@ def test_garbage_collections_scan_few_objects() -> None:
     assert oldest >= 1 << 30
 
 
-def test_version_and_help() -> None:
+def test_version_and_help_flags_print_and_exit() -> None:
     def run(argument: str) -> subprocess.CompletedProcess[str]:
         return subprocess.run(
             [sys.executable, "-c", PROGRAM, argument], cwd=ROOT, capture_output=True, text=True, timeout=20

@@ -24,7 +24,7 @@ def test_a_replica_that_was_reset_does_not_load_its_old_keys(settings):
 
 @pytest.mark.parametrize("acks", ["0", "1"])
 @pytest.mark.parametrize("restarts", ["before the reset", "after the reset"])
-def test_a_replica_that_was_reset_is_not_taken_for_newer_than_a_restarted_primary(acks, restarts):
+def test_a_reset_replica_does_not_count_as_newer_than_a_restarted_primary(acks, restarts):
     shard = Shard(replicas=2, cluster_write_acks=acks, **AOF)
     shard.write()
     primary, host = shard.primary, shard.replica
@@ -44,7 +44,7 @@ def test_a_replica_that_was_reset_is_not_taken_for_newer_than_a_restarted_primar
     shard.assert_nothing_lost()
 
 
-def test_a_restarted_primary_does_not_wait_for_ever_for_an_in_sync_replica_that_was_reset():
+def test_a_restarted_primary_does_not_wait_forever_for_an_in_sync_replica_that_was_reset():
     shard = Shard(cluster_write_acks="1", **AOF)
     shard.write()
     assert shard.replica.call("CLUSTER", "RESET") == b"OK"

@@ -46,7 +46,7 @@ def test_the_node_exits_as_soon_as_replicas_have_caught_up() -> None:
     assert single.world.exit_code == 0
 
 
-def test_now_does_not_wait() -> None:
+def test_shutdown_now_does_not_wait_for_replicas() -> None:
     single, _replica = with_silent_replica()
     single.node.shutdown(save=None, now=True, force=False)
     single.simulation.run_for(20)

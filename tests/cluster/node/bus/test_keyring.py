@@ -14,17 +14,17 @@ OLD, NEW = b"old", b"new"
 
 
 def ring(seed: int, *secrets: bytes) -> KeyRing:
-    made = KeyRing(random.Random(seed).randbytes)
-    made.set_secrets(secrets)
-    return made
+    new_ring = KeyRing(random.Random(seed).randbytes)
+    new_ring.set_secrets(secrets)
+    return new_ring
 
 
 def handshake(one: KeyRing, other: KeyRing) -> DatagramKeys:
     """Performs a link handshake from A to B, including the first record, and returns B's datagram keys."""
-    call = one.start_handshake(A[1])
-    accepted = other.accept(call.hello)
+    outgoing = one.start_handshake(A[1])
+    accepted = other.accept(outgoing.hello)
     assert accepted is not None
-    agreed = call.finish(accepted.answer)
+    agreed = outgoing.finish(accepted.answer)
     assert agreed is not None
     one.install(B, agreed[1])
     assert accepted.records.feed(agreed[0].encrypt(0, b"frame")) == [(0, b"frame")]
@@ -32,9 +32,9 @@ def handshake(one: KeyRing, other: KeyRing) -> DatagramKeys:
     return accepted.keys
 
 
-def decrypted(by: KeyRing, datagram: bytes | None) -> bytes | None:
+def decrypted(receiver: KeyRing, datagram: bytes | None) -> bytes | None:
     assert datagram is not None
-    keys = by.find(datagram)
+    keys = receiver.find(datagram)
     return keys.decrypt(datagram) if keys is not None else None
 
 
@@ -53,13 +53,13 @@ def test_the_first_secret_is_used_for_sending_and_all_are_accepted() -> None:
 
 @pytest.mark.parametrize("index", [0, 31, 32, 47])
 def test_the_handshake_response_must_prove_the_secret(index: int) -> None:
-    call = ring(1, OLD).start_handshake(1)
-    accepted = ring(2, OLD).accept(call.hello)
+    outgoing = ring(1, OLD).start_handshake(1)
+    accepted = ring(2, OLD).accept(outgoing.hello)
     assert accepted is not None
     answer = accepted.answer
-    assert call.finish(answer) is not None
-    assert call.finish(answer[:index] + bytes([answer[index] ^ 1]) + answer[index + 1 :]) is None
-    assert call.finish(answer + b"x") is None
+    assert outgoing.finish(answer) is not None
+    assert outgoing.finish(answer[:index] + bytes([answer[index] ^ 1]) + answer[index + 1 :]) is None
+    assert outgoing.finish(answer + b"x") is None
 
 
 def test_the_last_two_keys_of_a_peer_are_kept() -> None:

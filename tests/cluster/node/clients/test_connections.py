@@ -79,7 +79,7 @@ def test_protected_mode_refuses_remote_clients() -> None:
     assert not single.node.server.sessions
 
 
-def test_a_password_ends_protected_mode() -> None:
+def test_protected_mode_admits_remote_clients_once_a_password_is_set() -> None:
     assert SingleNode(protected_mode="yes", requirepass="x").connect().take() == b""
 
 
@@ -173,7 +173,7 @@ def test_quit_closes_after_its_reply() -> None:
     assert raw.is_closed
 
 
-def test_a_closed_client_leaves_nothing_behind() -> None:
+def test_a_disconnected_client_leaves_no_session_or_connection() -> None:
     single = SingleNode()
     for _ in range(20):
         raw = single.connect()

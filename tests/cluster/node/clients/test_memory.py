@@ -87,7 +87,7 @@ def test_blocked_requests_count_and_completed_ones_do_not() -> None:
     assert not served.is_closed
 
 
-def test_prefixes_that_a_client_tracks_count() -> None:
+def test_tracking_prefixes_count_as_client_memory() -> None:
     single = SingleNode(maxmemory_clients="250000")
     raw = single.connect()
     for number in range(5):

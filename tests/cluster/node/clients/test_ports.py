@@ -6,7 +6,7 @@ from starling.cluster.node.clients.ports import StartError
 from tests.cluster.node.single import HOST, SingleNode
 
 
-def test_an_optional_address_may_be_missing() -> None:
+def test_an_optional_bind_address_may_be_missing() -> None:
     assert SingleNode(bind=f"{HOST} -::1").connect().send(b"PING\r\n") == b"+PONG\r\n"
     with pytest.raises(StartError, match=r"Failed listening on port 7000 \(TCP\), aborting\."):
         SingleNode(bind=f"{HOST} 10.7.7.7")
@@ -14,7 +14,7 @@ def test_an_optional_address_may_be_missing() -> None:
         SingleNode(bind="-10.7.7.7")
 
 
-def test_moving_a_port_keeps_connections_and_the_old_port_when_it_fails() -> None:
+def test_config_set_port_keeps_connections_and_restores_the_old_port_on_failure() -> None:
     single = SingleNode()
     raw = single.connect()
     assert raw.send(b"CONFIG SET port 7100\r\n") == b"+OK\r\n"

@@ -69,7 +69,7 @@ def unknown(found: list[str]) -> set[str]:
     return {name for query in found for name in NAME.findall(query)} - samples
 
 
-def test_the_table_has_all_metrics_and_no_others() -> None:
+def test_the_documented_table_lists_exactly_the_exported_metrics() -> None:
     assert set(re.findall(r"^\| `(?:redis|starling)_.*$", GUIDE, re.MULTILINE)) == rows()
 
 

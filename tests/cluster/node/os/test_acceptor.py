@@ -11,7 +11,7 @@ from starling.cluster.node.os.world import OsWorld
 from tests.cluster.node.loops import run_until
 
 
-class Full(socket.socket):
+class ExhaustedSocket(socket.socket):
     """A listening socket whose first accept() fails with EMFILE."""
 
     refusals = 1
@@ -25,10 +25,10 @@ class Full(socket.socket):
 
 def test_connections_are_accepted_after_a_descriptor_shortage(world: OsWorld) -> None:
     listening = stream_socket("127.0.0.1", 0, 10)
-    full = Full(listening.family, listening.type, 0, listening.detach())
-    full.setblocking(False)
+    exhausted = ExhaustedSocket(listening.family, listening.type, 0, listening.detach())
+    exhausted.setblocking(False)
     connections: list[tuple[socket.socket, object]] = []
-    acceptor = Acceptor(world.loop, full, lambda *connection: connections.append(connection), at_once=10)
+    acceptor = Acceptor(world.loop, exhausted, lambda *connection: connections.append(connection), at_once=10)
     clients = [socket.create_connection(("127.0.0.1", acceptor.port)) for _ in range(3)]
     run_until(world, lambda: len(connections) == 3)
     assert [address for _, address in connections] == [client.getsockname() for client in clients]

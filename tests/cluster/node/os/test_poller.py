@@ -19,12 +19,12 @@ def connected(world: OsWorld, stack: ExitStack, ends: list[Recorder]) -> list[so
 
 
 def test_no_output_is_sent_before_the_batch_ends(world: OsWorld) -> None:
-    class Talkative(Recorder):
+    class LargeEcho(Recorder):
         def received(self, data: bytes) -> None:
             super().received(data * 100_000)
 
     with ExitStack() as stack:
-        (client,) = connected(world, stack, [Talkative(echo=True)])
+        (client,) = connected(world, stack, [LargeEcho(echo=True)])
         answered: list[list[socket.socket]] = []
         world.around_reads(lambda: None, lambda: answered.append(select.select([client], [], [], 0.05)[0]))
         client.sendall(b"x")
@@ -50,7 +50,7 @@ def test_a_failing_endpoint_closes_only_its_own_connection(world: OsWorld) -> No
     assert reported == [("a connection", RuntimeError)]
 
 
-def test_a_paused_link_with_unsent_bytes_ends_with_its_peer(world: OsWorld) -> None:
+def test_a_paused_link_with_unsent_bytes_closes_when_its_peer_disconnects(world: OsWorld) -> None:
     end = Recorder()
     with ExitStack() as stack:
         connected(world, stack, [end])

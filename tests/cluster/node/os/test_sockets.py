@@ -12,7 +12,7 @@ from starling.cluster.node.os.world import OsWorld
 from tests.cluster.node.loops import Recorder, run_until
 
 
-def test_a_stream_carries_bytes_both_ways_and_ends_once(world: OsWorld) -> None:
+def test_a_connection_carries_data_both_ways_and_reports_its_close_once(world: OsWorld) -> None:
     server, client = Recorder(echo=True), Recorder()
     listener = world.listen("127.0.0.1", 0, lambda: server)
     world.connect("127.0.0.1", listener.port, client)
@@ -59,7 +59,7 @@ def test_close_sends_the_queued_data_first(world: OsWorld) -> None:
     listener.close()
 
 
-def test_paused_reading_holds_bytes_back(world: OsWorld) -> None:
+def test_no_data_is_delivered_while_reading_is_paused(world: OsWorld) -> None:
     server, client = Recorder(), Recorder()
     listener = world.listen("127.0.0.1", 0, lambda: server)
     world.connect("127.0.0.1", listener.port, client)

@@ -28,21 +28,21 @@ class Accepted:
 
 
 @pytest.fixture
-def secured(world: OsWorld, certificates: Certificates) -> OsWorld:
+def tls_world(world: OsWorld, certificates: Certificates) -> OsWorld:
     world.use_tls(options(certificates))
     return world
 
 
-def test_data_flows_both_ways_and_close_is_reported_once(secured: OsWorld) -> None:
+def test_data_flows_both_ways_and_close_is_reported_once(tls_world: OsWorld) -> None:
     accepted, client = Accepted(), Recorder()
-    listener = secured.listen("127.0.0.1", 0, accepted.accept, tls="members")
-    secured.connect("127.0.0.1", listener.port, client, by_tls=True)
-    run_until(secured, lambda: client.link is not None)
+    listener = tls_world.listen("127.0.0.1", 0, accepted.accept, tls="members")
+    tls_world.connect("127.0.0.1", listener.port, client, by_tls=True)
+    run_until(tls_world, lambda: client.link is not None)
     assert client.link is not None
     client.link.write(b"x" * 300_000)
-    run_until(secured, lambda: len(client.data) == 300_000)
+    run_until(tls_world, lambda: len(client.data) == 300_000)
     client.link.close()
-    run_until(secured, lambda: bool(client.ends) and accepted.have_closed(1))
+    run_until(tls_world, lambda: bool(client.ends) and accepted.have_closed(1))
     assert (client.ends, accepted.all[0].ends) == ([""], [""])
 
 
@@ -54,42 +54,44 @@ def test_data_flows_both_ways_and_close_is_reported_once(secured: OsWorld) -> No
     ],
 )
 def test_a_peer_with_a_bad_certificate_is_rejected(
-    secured: OsWorld, certificates: Certificates, name: str, reason: str
+    tls_world: OsWorld, certificates: Certificates, name: str, reason: str
 ) -> None:
     accepted, client = Accepted(), Recorder()
-    listener = secured.listen("127.0.0.1", 0, accepted.accept, tls="members")
+    listener = tls_world.listen("127.0.0.1", 0, accepted.accept, tls="members")
     identity: Identity = getattr(certificates, name)
     presented = {"tls_client_cert_file": str(identity.certificate), "tls_client_key_file": str(identity.key)}
-    secured.use_tls(options(certificates, **presented))
-    secured.connect("127.0.0.1", listener.port, client, by_tls=True)
-    run_until(secured, lambda: accepted.have_closed(1) and bool(client.ends))
+    tls_world.use_tls(options(certificates, **presented))
+    tls_world.connect("127.0.0.1", listener.port, client, by_tls=True)
+    run_until(tls_world, lambda: accepted.have_closed(1) and bool(client.ends))
     assert accepted.all[0].link is None
     assert accepted.all[0].ends[0].startswith(reason)
 
 
 def test_a_server_with_an_untrusted_certificate_is_rejected(
-    secured: OsWorld, certificates: Certificates
+    tls_world: OsWorld, certificates: Certificates
 ) -> None:
     accepted, client = Accepted(), Recorder()
     untrusted = certificates.untrusted
-    secured.use_tls(
+    tls_world.use_tls(
         options(certificates, tls_cert_file=str(untrusted.certificate), tls_key_file=str(untrusted.key))
     )
-    listener = secured.listen("127.0.0.1", 0, accepted.accept, tls="clients")
-    secured.connect("127.0.0.1", listener.port, client, by_tls=True)
-    run_until(secured, lambda: bool(client.ends))
+    listener = tls_world.listen("127.0.0.1", 0, accepted.accept, tls="clients")
+    tls_world.connect("127.0.0.1", listener.port, client, by_tls=True)
+    run_until(tls_world, lambda: bool(client.ends))
     assert client.link is None
     assert client.ends[0].startswith("SSL: certificate verify failed: ")
 
 
-def test_new_certificates_apply_only_to_new_connections(secured: OsWorld, certificates: Certificates) -> None:
+def test_new_certificates_apply_only_to_new_connections(
+    tls_world: OsWorld, certificates: Certificates
+) -> None:
     accepted = Accepted()
-    listener = secured.listen("127.0.0.1", 0, accepted.accept, tls="clients")
+    listener = tls_world.listen("127.0.0.1", 0, accepted.accept, tls="clients")
     first, second = Recorder(), Recorder()
-    secured.connect("127.0.0.1", listener.port, first, by_tls=True)
-    run_until(secured, lambda: first.link is not None)
+    tls_world.connect("127.0.0.1", listener.port, first, by_tls=True)
+    run_until(tls_world, lambda: first.link is not None)
     untrusted = certificates.untrusted
-    secured.use_tls(
+    tls_world.use_tls(
         options(
             certificates,
             tls_cert_file=str(untrusted.certificate),
@@ -97,60 +99,60 @@ def test_new_certificates_apply_only_to_new_connections(secured: OsWorld, certif
             tls_ca_cert_file=str(certificates.untrusted_ca_file),
         )
     )
-    secured.connect("127.0.0.1", listener.port, second, by_tls=True)
-    run_until(secured, lambda: second.link is not None)
+    tls_world.connect("127.0.0.1", listener.port, second, by_tls=True)
+    run_until(tls_world, lambda: second.link is not None)
     assert first.link is not None
     first.link.write(b"still here")
-    run_until(secured, lambda: first.data == b"still here")
+    run_until(tls_world, lambda: first.data == b"still here")
 
 
-def test_a_plaintext_client_is_reported_with_its_address(secured: OsWorld) -> None:
+def test_a_plaintext_client_is_reported_with_its_address(tls_world: OsWorld) -> None:
     accepted, client = Accepted(), Recorder()
-    listener = secured.listen("127.0.0.1", 0, accepted.accept, tls="clients")
-    secured.connect("127.0.0.1", listener.port, client)
-    run_until(secured, lambda: client.link is not None)
+    listener = tls_world.listen("127.0.0.1", 0, accepted.accept, tls="clients")
+    tls_world.connect("127.0.0.1", listener.port, client)
+    run_until(tls_world, lambda: client.link is not None)
     assert client.link is not None
     client.link.write(b"PING\r\n")
-    run_until(secured, lambda: accepted.have_closed(1))
+    run_until(tls_world, lambda: accepted.have_closed(1))
     host, port = client.link.local_address
     assert accepted.all[0].ends == [f"SSL: wrong version number (addr={host}:{port})"]
 
 
 def test_the_oldest_stalled_handshakes_are_aborted_at_the_limit(
-    secured: OsWorld, monkeypatch: pytest.MonkeyPatch
+    tls_world: OsWorld, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(tls_listener, "HANDSHAKES_MAX", 20)
     accepted, client = Accepted(), Recorder()
-    listener = secured.listen("127.0.0.1", 0, accepted.accept, tls="clients")
+    listener = tls_world.listen("127.0.0.1", 0, accepted.accept, tls="clients")
     silent = [socket.create_connection(("127.0.0.1", listener.port)) for _ in range(100)]
-    run_until(secured, lambda: accepted.have_closed(80))
-    secured.connect("127.0.0.1", listener.port, client, by_tls=True)
-    run_until(secured, lambda: client.link is not None)
+    run_until(tls_world, lambda: accepted.have_closed(80))
+    tls_world.connect("127.0.0.1", listener.port, client, by_tls=True)
+    run_until(tls_world, lambda: client.link is not None)
     assert accepted.have_closed(81)
     for each in silent:
         each.close()
 
 
-def test_a_stalled_handshake_times_out(secured: OsWorld, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_stalled_handshake_times_out(tls_world: OsWorld, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(tls_listener, "HANDSHAKE_S", 0.05)
     accepted = Accepted()
-    listener = secured.listen("127.0.0.1", 0, accepted.accept, tls="clients")
+    listener = tls_world.listen("127.0.0.1", 0, accepted.accept, tls="clients")
     with socket.create_connection(("127.0.0.1", listener.port)):
-        run_until(secured, lambda: accepted.have_closed(1))
+        run_until(tls_world, lambda: accepted.have_closed(1))
     assert "taking longer" in accepted.all[0].ends[0]
 
 
-def test_memory_of_pending_handshakes_is_reported_separately(secured: OsWorld) -> None:
-    listener = secured.listen("127.0.0.1", 0, Recorder, tls="clients")
-    before, client = secured.allocated(force=True), Recorder()
+def test_memory_of_pending_handshakes_is_reported_separately(tls_world: OsWorld) -> None:
+    listener = tls_world.listen("127.0.0.1", 0, Recorder, tls="clients")
+    before, client = tls_world.allocated(force=True), Recorder()
     silent = [socket.create_connection(("127.0.0.1", listener.port)) for _ in range(40)]
-    secured.connect("127.0.0.1", listener.port, client, by_tls=True)
-    run_until(secured, lambda: client.link is not None)
+    tls_world.connect("127.0.0.1", listener.port, client, by_tls=True)
+    run_until(tls_world, lambda: client.link is not None)
     held_bytes = len(silent) * (
         HANDSHAKE_BYTES_MAX if before.includes_native_libraries else HANDSHAKE_OWN_BYTES_MAX
     )
-    run_until(secured, lambda: secured.allocated(force=True).handshake_bytes_max == held_bytes)
-    assert secured.allocated().large_bytes - before.large_bytes < len(silent) * (100 << 10)
+    run_until(tls_world, lambda: tls_world.allocated(force=True).handshake_bytes_max == held_bytes)
+    assert tls_world.allocated().large_bytes - before.large_bytes < len(silent) * (100 << 10)
     for each in silent:
         each.close()
-    run_until(secured, lambda: not secured.allocated(force=True).handshake_bytes_max)
+    run_until(tls_world, lambda: not tls_world.allocated(force=True).handshake_bytes_max)

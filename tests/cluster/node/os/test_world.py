@@ -30,13 +30,13 @@ def test_the_monotonic_clock_starts_at_unix_time(world: OsWorld) -> None:
     assert abs(world.unix_us() // 1000 - world.unix_ms()) < 1000
 
 
-def test_stop_ends_run_with_its_exit_code() -> None:
+def test_run_returns_the_exit_code_passed_to_stop() -> None:
     world = OsWorld()
     world.loop.call_soon(world.stop, 3)
     assert world.run() == 3
 
 
-def test_usage_is_plausible(world: OsWorld) -> None:
+def test_usage_reports_plausible_memory_and_cpu_figures(world: OsWorld) -> None:
     usage = world.usage()
     assert 1 << 20 < usage.rss_bytes <= usage.rss_peak_bytes * 1.2
     assert usage.system_memory_bytes > usage.rss_bytes

@@ -10,7 +10,7 @@ INCREMENT = "appendonlydir/appendonly.aof.1.incr.aof"
 SET = encode_command([b"SET", b"a", b"1"])
 
 
-def appending(**settings: str) -> SingleNode:
+def aof_node(**settings: str) -> SingleNode:
     return SingleNode(appendonly="yes", **settings)
 
 
@@ -19,7 +19,7 @@ def fields(single: SingleNode) -> dict[str, str | int]:
 
 
 def test_a_write_is_in_the_file_before_its_reply_is_sent() -> None:
-    single = appending()
+    single = aof_node()
     raw = single.connect()
     single.disk.contents[INCREMENT] = b""
     assert raw.send(SET, wait_ms=5) == b"+OK\r\n"
@@ -30,7 +30,7 @@ def test_a_write_is_in_the_file_before_its_reply_is_sent() -> None:
 
 
 def test_always_fsyncs_once_per_batch_before_replying(monkeypatch: pytest.MonkeyPatch) -> None:
-    single = appending(appendfsync="always")
+    single = aof_node(appendfsync="always")
     raw = single.connect()
     syncs: list[bytes] = []
     sync = SimAppendFile.sync
@@ -45,9 +45,9 @@ def test_always_fsyncs_once_per_batch_before_replying(monkeypatch: pytest.Monkey
     assert INCREMENT not in single.disk.unsynced
 
 
-def test_everysec_syncs_within_a_second_and_no_never() -> None:
+def test_appendfsync_everysec_fsyncs_within_a_second_and_appendfsync_no_does_not() -> None:
     for policy, synced in (("everysec", True), ("no", False)):
-        single = appending(appendfsync=policy)
+        single = aof_node(appendfsync=policy)
         single.connect().send(SET)
         assert INCREMENT in single.disk.unsynced
         single.simulation.run_for(1300)
@@ -62,7 +62,7 @@ def broken(monkeypatch: pytest.MonkeyPatch, name: str) -> None:
 
 
 def test_writes_are_refused_until_the_file_can_be_written_again(monkeypatch: pytest.MonkeyPatch) -> None:
-    single = appending()
+    single = aof_node()
     raw = single.connect()
     with monkeypatch.context() as patch:
         broken(patch, "write")
@@ -81,7 +81,7 @@ def test_writes_are_refused_until_the_file_can_be_written_again(monkeypatch: pyt
 def test_always_exits_instead_of_acknowledging_on_a_disk_error(
     operation: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    single = appending(appendfsync="always")
+    single = aof_node(appendfsync="always")
     raw = single.connect()
     broken(monkeypatch, operation)
     assert raw.send(SET) == b""
@@ -90,7 +90,7 @@ def test_always_exits_instead_of_acknowledging_on_a_disk_error(
 
 
 def test_a_failed_background_fsync_rejects_writes(monkeypatch: pytest.MonkeyPatch) -> None:
-    single = appending()
+    single = aof_node()
     raw = single.connect()
     with monkeypatch.context() as patch:
         patch.setattr(SimAppendFile, "sync_soon", lambda _, done: done("Input/output error"))
@@ -102,7 +102,7 @@ def test_a_failed_background_fsync_rejects_writes(monkeypatch: pytest.MonkeyPatc
 
 
 def test_a_slow_fsync_postpones_writing_for_at_most_two_seconds(monkeypatch: pytest.MonkeyPatch) -> None:
-    single = appending()
+    single = aof_node()
     raw = single.connect()
     monkeypatch.setattr(SimAppendFile, "sync_soon", lambda *_: None)
     raw.send(SET)
@@ -135,7 +135,7 @@ def test_the_aof_can_be_enabled_and_disabled_at_runtime() -> None:
 
 
 def test_waitaof_waits_for_the_disk() -> None:
-    single = appending()
+    single = aof_node()
     raw = single.connect()
     single.simulation.run_for(3000)
     raw.send(b"SET a 1\r\n")
@@ -145,7 +145,7 @@ def test_waitaof_waits_for_the_disk() -> None:
 
 
 def test_waitaof_returns_at_once_with_always_and_times_out_with_no() -> None:
-    always, no = appending(appendfsync="always"), appending(appendfsync="no")
+    always, no = aof_node(appendfsync="always"), aof_node(appendfsync="no")
     assert always.connect().send(b"SET a 1\r\nWAITAOF 1 0 0\r\n").endswith(b"*2\r\n:1\r\n:0\r\n")
     assert no.connect().send(b"SET a 1\r\nWAITAOF 1 0 3000\r\n", 4000).endswith(b"*2\r\n:0\r\n:0\r\n")
 
@@ -162,7 +162,7 @@ def test_waitaof_waits_for_the_first_base_file() -> None:
 
 
 def test_enabling_an_enabled_aof_changes_nothing() -> None:
-    single = appending()
+    single = aof_node()
     name = single.node.aof.folder.manifest.increments[-1].name
     assert single.connect().send(b"CONFIG SET appendonly yes\r\n", wait_ms=500) == b"+OK\r\n"
     assert single.node.aof.folder.manifest.increments[-1].name == name

@@ -46,13 +46,13 @@ def test_a_rewrite_leaves_one_base_and_one_increment(preamble: str) -> None:
     assert single.node.engine_host.info_fields("persistence")["aof_base_size"]
 
 
-def test_a_crash_in_the_middle_loses_nothing() -> None:
+def test_a_crash_during_a_rewrite_loses_nothing() -> None:
     single = filled()
     single.connect().send(b"BGREWRITEAOF\r\nSET b 2\r\n", wait_ms=1)
     assert restarted(single) == b"*2\r\n$1\r\n1\r\n$1\r\n2\r\n:3\r\n"
 
 
-def test_one_child_at_a_time() -> None:
+def test_a_rewrite_and_a_bgsave_never_run_at_the_same_time() -> None:
     raw = filled().connect()
     assert raw.send(b"BGREWRITEAOF\r\nBGREWRITEAOF\r\nBGSAVE\r\n").split(b"\r\n")[1:3] == [
         b"-ERR Background append only file rewriting already in progress",
@@ -65,7 +65,7 @@ def test_one_child_at_a_time() -> None:
     assert raw.send(b"INFO persistence\r\n").count(b"aof_rewrites:2\r\n") == 1
 
 
-def test_growth_starts_a_rewrite() -> None:
+def test_aof_growth_triggers_an_automatic_rewrite() -> None:
     single = filled(auto_aof_rewrite_min_size="2kb", auto_aof_rewrite_percentage="100")
     raw = single.connect()
     for _ in range(200):
@@ -164,9 +164,6 @@ class Child:
 
     def kill(self) -> None:
         """Does nothing, because the rewriter does not wait for a killed child."""
-
-
-Produce = Callable[[], Iterable[bytes]]
 
 
 def fake_children(monkeypatch: pytest.MonkeyPatch) -> list[Child]:

@@ -36,7 +36,7 @@ def test_bgsave_saves_the_data_as_of_the_fork() -> None:
     assert single.connect().send(b"GET a\r\n") == b"$1\r\n1\r\n"
 
 
-def test_one_save_at_a_time() -> None:
+def test_save_and_bgsave_are_refused_during_a_bgsave() -> None:
     raw = filled().connect()
     reply = raw.send(b"BGSAVE\r\nBGSAVE\r\nSAVE\r\n")
     assert reply == b"+Background saving started\r\n" + b"-ERR Background save already in progress\r\n" * 2

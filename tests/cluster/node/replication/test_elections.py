@@ -17,7 +17,7 @@ def fail_over(shard, host, *mode):
 
 
 @pytest.mark.parametrize("acks", ["0", "1"])
-def test_manual_failovers_in_quick_succession(acks):
+def test_manual_failovers_in_quick_succession_lose_nothing(acks):
     shard = Shard(replicas=2, cluster_write_acks=acks, cluster_node_timeout="15000")
     a, (b, c) = shard.primary, shard.replicas
     for host in (b, a, c, a, b):
@@ -26,7 +26,7 @@ def test_manual_failovers_in_quick_succession(acks):
     shard.assert_nothing_lost()
 
 
-def test_simultaneous_manual_failovers_of_all_shards():
+def test_all_shards_can_fail_over_manually_at_the_same_time():
     shard = Shard(cluster_write_acks="1")
     shard.run(1000)
     replicas = shard.hosts[3:]
@@ -53,7 +53,7 @@ def test_an_unfinished_election_does_not_block_the_failover_of_another_shard(mon
 
 
 @pytest.mark.parametrize("seed", range(4))
-def test_all_primaries_restart_on_a_lossy_network(seed):
+def test_replicas_are_elected_when_all_primaries_restart_on_a_lossy_network(seed):
     shard = Shard(seed=seed, cluster_write_acks="1", cluster_node_timeout="15000")
     for key in "abc":
         shard.set(key, key)
@@ -116,7 +116,7 @@ def test_data_age_counts_from_the_last_byte_before_a_stall(is_written_to, stall_
     assert bool(shard.replica.node.core.me.owned) is is_elected
 
 
-def test_a_promoted_replica_reports_a_failure_that_it_noticed_before():
+def test_a_promoted_replica_reports_a_failure_that_it_detected_as_a_replica():
     shard = Shard(cluster_node_timeout="1000")
     dead, other, its_replica = shard.hosts[1], shard.hosts[2], shard.hosts[5]
     other.crash()
@@ -127,7 +127,7 @@ def test_a_promoted_replica_reports_a_failure_that_it_noticed_before():
 
 
 @pytest.mark.parametrize("shards", [1, 2])
-def test_a_primary_that_voted_for_its_successor_serves_again_if_that_one_is_emptied(monkeypatch, shards):
+def test_a_primary_that_voted_for_its_replica_serves_again_if_the_replica_loses_its_data(monkeypatch, shards):
     shard = Shard(shards, cluster_write_acks="1")
     shard.write()
     core = shard.replica.node.core

@@ -6,7 +6,7 @@ from starling.tools.sim.nodes.world import SimDisk, SimWorld
 from tests.cluster.node.single import SingleNode
 
 
-class Impostor:
+class ScriptedPrimary:
     """A fake primary that answers each request with the next scripted reply."""
 
     def __init__(self, single: SingleNode, host: str, port: int, answers: list[bytes]) -> None:
@@ -15,7 +15,7 @@ class Impostor:
         world = SimWorld(single.simulation, single.network, host, SimDisk(), 0)
         world.listen("*", port, self._accept)
 
-    def _accept(self) -> Impostor:
+    def _accept(self) -> ScriptedPrimary:
         self.connections += 1
         return self
 
@@ -34,7 +34,7 @@ def test_garbage_from_a_primary_keeps_the_data_and_causes_a_reconnect() -> None:
     single = SingleNode()
     single.connect().send(b"SET k v\r\n")
     history = b"a" * 40
-    impostor = Impostor(
+    primary = ScriptedPrimary(
         single,
         "10.0.0.66",
         6379,
@@ -43,7 +43,7 @@ def test_garbage_from_a_primary_keeps_the_data_and_causes_a_reconnect() -> None:
     single.connect().send(b"REPLICAOF 10.0.0.66 6379\r\n", 100)
     assert single.logged("Error reply to PING from master: 'nonsense'")
     single.simulation.run_for(1500)
-    assert impostor.connections == 2
+    assert primary.connections == 2
     assert single.logged("Failed trying to load the MASTER synchronization DB")
     assert set(single.node.server.databases[0].keys()) == {b"k"}
     assert single.node.replication.id != history.decode()

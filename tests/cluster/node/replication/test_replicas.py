@@ -13,7 +13,7 @@ from starling.tools.sim.nodes.network import SimLink
 from tests.cluster.engine.test_write_acks import Raw
 from tests.cluster.node.single import SingleNode
 
-MARK = b"$EOF:"
+EOF_PREFIX = b"$EOF:"
 
 
 def standalone(count: int, **settings: str) -> tuple[SimCluster, list[SimHost]]:
@@ -85,7 +85,7 @@ def test_replies_are_sent_before_quit_closes_the_connection() -> None:
     assert Raw(cluster, one).send("SET key 1", "QUIT") == b"+OK\r\n+OK\r\n"
 
 
-def test_databases_stay_apart() -> None:
+def test_writes_are_replicated_into_the_selected_database() -> None:
     cluster, (one, two) = standalone(2)
     start_replica(cluster, two, one)
     client = cluster.client(one.host)
@@ -109,7 +109,7 @@ def test_a_sub_replica_continues_in_the_database_selected_by_the_stream() -> Non
     assert set(three.node.server.databases[3].keys()) == {b"before", b"after"}
 
 
-def test_a_transaction_arrives_whole() -> None:
+def test_a_transaction_is_replicated() -> None:
     cluster, (one, two) = standalone(2)
     start_replica(cluster, two, one)
     client = cluster.client(one.host)
@@ -132,13 +132,13 @@ def test_a_short_disconnect_leads_to_a_partial_resync() -> None:
 
 
 def test_waiting_replicas_share_a_fork() -> None:
-    cluster, (one, two, three) = standalone(3)
+    cluster, (one, two, three) = standalone(3, repl_diskless_sync_delay="2")
     one.call("SET", "k", "v")
     for host in (two, three):
         host.call("REPLICAOF", one.host, str(PORT))
     cluster.until(lambda: all(host.node.replication.link_up for host in (two, three)), 20_000)
     assert keys(two.node) == keys(three.node) == {b"k"}
-    assert lines(one, "Background RDB transfer started") <= 2
+    assert lines(one, "Background RDB transfer started") == 1
 
 
 def test_writes_during_a_full_sync_are_sent_after_the_snapshot() -> None:
@@ -169,7 +169,7 @@ def test_a_sibling_and_the_old_primary_resync_partially_after_a_promotion() -> N
     assert two.node.replication.partial_syncs == 2
 
 
-def test_writes_that_the_new_primary_never_saw_are_thrown_away() -> None:
+def test_a_demoted_primary_discards_writes_that_the_new_primary_lacks() -> None:
     cluster, (one, two) = standalone(2)
     start_replica(cluster, two, one)
     cluster.until(lambda: caught_up(one, two), 20_000)
@@ -182,7 +182,7 @@ def test_writes_that_the_new_primary_never_saw_are_thrown_away() -> None:
     assert two.node.replication.full_syncs == 1
 
 
-def test_a_chain_of_replicas_has_one_history() -> None:
+def test_a_sub_replica_has_the_replication_id_and_data_of_the_primary() -> None:
     cluster, (one, two, three) = standalone(3)
     start_replica(cluster, two, one)
     start_replica(cluster, three, two)
@@ -191,7 +191,7 @@ def test_a_chain_of_replicas_has_one_history() -> None:
     assert three.call("GET", "k") == b"v"
 
 
-def test_a_replica_without_a_link_serves_no_replicas() -> None:
+def test_a_replica_refuses_psync_while_its_primary_link_is_down() -> None:
     single = SingleNode(replicaof="10.0.0.77 1")
     raw = single.connect()
     assert raw.send(b"PSYNC ? -1\r\n").startswith(b"-NOMASTERLINK Can't SYNC while not connected")
@@ -226,8 +226,8 @@ def test_the_stream_waits_for_an_ack_after_a_diskless_sync() -> None:
     raw = single.connect()
     assert raw.send(b"REPLCONF capa eof capa psync2\r\n") == b"+OK\r\n"
     data = raw.send(b"PSYNC ? -1\r\n", 500)
-    assert MARK in data
-    marker = data.partition(MARK)[2][:40]
+    assert EOF_PREFIX in data
+    marker = data.partition(EOF_PREFIX)[2][:40]
     assert data.endswith(marker)
     single.connect().send(b"SET k v\r\n")
     assert raw.take().replace(b"\n", b"") == b""

@@ -41,7 +41,7 @@ def truncated(_old, new):
 
 @with_and_without_acks
 @pytest.mark.parametrize("damage", [missing, old_folder, truncated])
-def test_appendfsync_always_is_not_trusted(acks, damage):
+def test_the_replica_takes_over_if_the_aof_lost_data_despite_appendfsync_always(acks, damage):
     shard = Shard(cluster_write_acks=acks, **AOF)
     shard.write()
     old = data_files(shard.primary)
@@ -60,7 +60,7 @@ def test_appendfsync_always_is_not_trusted(acks, damage):
         (AOF, {"appendonly": "no"}),
     ],
 )
-def test_settings_changed_at_the_restart(before, after):
+def test_no_data_is_lost_if_settings_change_across_a_restart(before, after):
     shard = Shard(**before)
     shard.write()
     shard.changed = after
@@ -121,7 +121,7 @@ def test_the_replica_with_the_most_data_takes_over(lagging):
 
 
 @with_and_without_acks
-def test_an_emptied_replica_does_not_speak_for_the_others(acks):
+def test_a_replica_restarted_without_data_does_not_hide_one_that_has_the_data(acks):
     shard = Shard(replicas=2, cluster_write_acks=acks)
     shard.write()
     shard.restart(shard.primary, shard.replicas[0])
@@ -131,7 +131,7 @@ def test_an_emptied_replica_does_not_speak_for_the_others(acks):
 
 @with_and_without_acks
 @pytest.mark.parametrize("shards", [1, 2, 3])
-def test_all_primaries_restart_at_once(acks, shards):
+def test_no_data_is_lost_if_all_primaries_restart_at_once(acks, shards):
     shard = Shard(shards, cluster_write_acks=acks)
     keys = ["a", "b", "c"]  # These keys are in different thirds of the slot range.
     for key in keys:
@@ -144,7 +144,7 @@ def test_all_primaries_restart_at_once(acks, shards):
 
 @with_and_without_acks
 @pytest.mark.parametrize("loser", ["nobody", "primary", "replica"])
-def test_all_nodes_restart_at_once(acks, loser):
+def test_no_data_is_lost_if_all_nodes_restart_at_once(acks, loser):
     shard = Shard(cluster_write_acks=acks, **AOF)
     shard.write()
     if loser != "nobody":
@@ -156,7 +156,7 @@ def test_all_nodes_restart_at_once(acks, loser):
     assert shard.owner() is (shard.replica if loser == "primary" else shard.primary)
 
 
-def test_a_snapshot_taken_while_waiting_does_not_look_newer():
+def test_an_rdb_file_saved_while_waiting_for_replicas_does_not_count_as_newer():
     shard = Shard(cluster_write_acks="1")
     shard.write()
     shard.primary.call("SET", "{06S}short", "x", "PX", "500")
@@ -196,7 +196,7 @@ def test_a_late_replica_takes_over_if_nothing_was_written_meanwhile():
     shard.assert_nothing_lost()
 
 
-def test_with_acks_the_primary_waits_for_its_replica_until_the_operator_gives_it_up():
+def test_with_acks_a_restarted_primary_waits_for_its_replica_until_a_takeover():
     shard = Shard(cluster_write_acks="1", **AOF)
     shard.write()
     shard.replica.crash()

@@ -174,9 +174,9 @@ def test_a_snapshot_that_fails_to_load_forces_another_full_sync() -> None:
     assert replication.data_discarded
     assert replication.offset == 0
     assert single.node.core_host.replication_status().void
-    voided = replication.id.encode()
+    fresh_id = replication.id.encode()
     single.simulation.run_for(1100)
-    assert primary.psync_ids[-1] == voided != HISTORY
+    assert primary.psync_ids[-1] == fresh_id != HISTORY
     primary.send(b"+FULLRESYNC %b 100\r\n$%d\r\n" % (HISTORY, len(NEW)) + NEW)
     assert keys(single) == {b"new"}
     assert not replication.data_discarded

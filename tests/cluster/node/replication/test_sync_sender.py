@@ -30,7 +30,7 @@ def test_a_replica_receives_all_data_with_or_without_diskless_sync(diskless: str
     assert one.node.replication.full_syncs == 1
 
 
-def test_a_disk_based_sync_waits_for_a_running_bgsave() -> None:
+def test_a_disk_based_sync_completes_if_bgsave_is_requested_meanwhile() -> None:
     cluster, (one, two) = standalone(2, repl_diskless_sync="no")
     one.call("SET", "k", "v")
     two.call("REPLICAOF", one.host, "7000")

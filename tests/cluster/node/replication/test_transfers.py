@@ -9,7 +9,6 @@ from starling.protocol.resp.types import ErrorReply, Reply
 from starling.tools.sim.clock import ScheduledEvent
 from starling.tools.sim.nodes.cluster import PORT, SimCluster, SimHost
 from starling.tools.sim.nodes.world import SimDisk, SimWorld
-from tests.cluster.node.single import PORT as SINGLE_PORT
 from tests.cluster.node.single import SingleNode
 
 
@@ -37,7 +36,7 @@ def test_migrate_moves_a_key_with_its_ttl() -> None:
     assert one.node.server.in_transfer == set()
 
 
-def test_many_keys_at_once_into_another_database() -> None:
+def test_the_keys_option_moves_several_keys_into_the_given_database() -> None:
     _, one, other = two_nodes()
     one.call("MSET", "a", "1", "b", "2", "c", "3")
     assert migrate(one, other, "", "KEYS", "a", "b", "nothing", database=4) == b"OK"
@@ -107,9 +106,9 @@ def test_the_connection_is_cached_reopened_and_closed_when_idle() -> None:
     for number in range(3):
         one.call("SET", f"k{number}", "v")
     assert migrate(one, other, "k0") == b"OK"
-    accepted = other.node.clients.accepted
+    (session_id,) = other.node.clients.connections
     assert migrate(one, other, "k1") == b"OK"
-    assert other.node.clients.accepted == accepted
+    assert list(other.node.clients.connections) == [session_id]
     for connection in other.node.clients:
         connection.abort()
     cluster.simulation.run_for(100)
@@ -138,7 +137,7 @@ def test_all_transfers_share_a_timer() -> None:
     assert len(set_timers) < 5
 
 
-class Sink:
+class FakeTarget:
     """A fake MIGRATE target that answers every read with fixed bytes, or not at all."""
 
     def __init__(self, single: SingleNode, host: str, answer: bytes) -> None:
@@ -161,13 +160,13 @@ class Sink:
 
 def test_requests_for_a_migrating_key_wait_until_the_transfer_ends() -> None:
     single = SingleNode()
-    sink = Sink(single, "10.0.0.66", b"")
+    target = FakeTarget(single, "10.0.0.66", b"")
     mover, reader, other = single.connect(), single.connect(), single.connect()
     other.send(b"MSET k 1 l 2\r\n")
     assert mover.send(b"MIGRATE 10.0.0.66 6379 k 0 5000\r\n", 500) == b""
     assert reader.send(b"INCR k\r\n") == b""
     assert other.send(b"GET l\r\n") == b"$1\r\n2\r\n"
-    sink.link.write(b"+OK\r\n")  # type: ignore[attr-defined]
+    target.link.write(b"+OK\r\n")  # type: ignore[attr-defined]
     assert mover.take() == b"+OK\r\n"
     # The INCR ran after the transfer, on a key that no longer existed here, so it was not silently lost.
     assert reader.take() == b":1\r\n"
@@ -175,8 +174,8 @@ def test_requests_for_a_migrating_key_wait_until_the_transfer_ends() -> None:
 
 def test_a_silent_or_garbled_target_gives_an_ioerr_and_keeps_the_key() -> None:
     single = SingleNode()
-    Sink(single, "10.0.0.66", b"")
-    Sink(single, "10.0.0.67", b"?what\r\n")
+    FakeTarget(single, "10.0.0.66", b"")
+    FakeTarget(single, "10.0.0.67", b"?what\r\n")
     raw = single.connect()
     raw.send(b"SET k v\r\n")
     silent = b"-IOERR error or timeout reading to target instance\r\n"
@@ -187,15 +186,14 @@ def test_a_silent_or_garbled_target_gives_an_ioerr_and_keeps_the_key() -> None:
 
 def test_a_node_that_is_demoted_meanwhile_deletes_nothing() -> None:
     single = SingleNode()
-    sink = Sink(single, "10.0.0.66", b"")
+    target = FakeTarget(single, "10.0.0.66", b"")
     mover, admin = single.connect(), single.connect()
     admin.send(b"SET k v\r\n")
     mover.send(b"MIGRATE 10.0.0.66 6379 k 0 5000\r\n", 100)
     admin.send(b"REPLICAOF 10.0.0.77 6379\r\n")
-    sink.link.write(b"+OK\r\n")  # type: ignore[attr-defined]
+    target.link.write(b"+OK\r\n")  # type: ignore[attr-defined]
     assert mover.take().startswith(b"-READONLY")
     assert single.node.server.databases[0].peek(b"k") is not None
-    assert single.node.options.port == SINGLE_PORT
 
 
 def test_the_deletion_reaches_the_replica() -> None:
