@@ -16,7 +16,7 @@ ERRORS: Final = ("EMFILE", "ENOSPC", "EIO", "ENOMEM", "MemoryError")
 _OPENS = frozenset(("files.read", "files.read_parts", "set_oom_score"))
 _CREATES = frozenset(
     (
-        *("files.write_atomically", "files.replace", "files.append", "files.truncate", "files.rename"),
+        *("files.write_atomically", "files.replace", "files.truncate", "files.rename"),
         *("files.make_folder", "files.lock", "files.sync_soon", "open_append"),
     )
 )

@@ -66,11 +66,11 @@ def test_files_outlive_the_process() -> None:
     pair, disk = Pair(), SimDisk()
     first = SimWorld(pair.simulation, pair.network, "10.0.0.3", disk, 1)
     first.files.write_atomically("a", [b"one", b"two"])
-    first.files.append("a", b"three")
+    first.files.write_atomically("b", b"three")
     assert first.files.lock("lock")
     first.kill()
     second = SimWorld(pair.simulation, pair.network, "10.0.0.3", disk, 2)
-    assert second.files.read("a") == b"onetwothree"
+    assert (second.files.read("a"), second.files.read("b")) == (b"onetwo", b"three")
     assert second.files.lock("lock")
     second.files.remove("a")
     assert second.files.read("a") is None
