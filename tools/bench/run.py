@@ -13,7 +13,7 @@ from pathlib import Path
 from types import FrameType
 from typing import NoReturn
 
-from starling.hot_path import IS_COMPILED
+from starling.hot_path import FORM, IS_COMPILED
 from starling.tools.bench.results import Plan, Row
 from starling.tools.bench.sections import Section
 from starling.tools.bench.servers import REFERENCE, redis_server
@@ -62,14 +62,18 @@ def single_interrupt() -> Iterator[None]:
             signal.signal(each, handler)
 
 
-def machine() -> str:
-    """Describes the hardware and the software versions that the results depend on, in one line."""
+def machine(*, for_json: bool = False) -> str:
+    """Describes the hardware and the software versions that the results depend on, in one line.
+
+    With `for_json`, the build is worded as programs that read the JSON output expect it.
+    """
     text = subprocess.run([*redis_server().command, "--version"], capture_output=True, text=True).stdout
     version = re.search(r"v=(\S+)", text)
     build = "compiled" if IS_COMPILED else "pure-Python"
+    starling = f"Starling with its hot path {FORM}" if for_json else f"Starling's {build} build"
     return (
         f"{os.cpu_count()} cores ({_processor()}), {platform.system()}, Python {platform.python_version()}, "
-        f"Starling's {build} build, {REFERENCE} {version[1] if version else 'of unknown version'}"
+        f"{starling}, {REFERENCE} {version[1] if version else 'of unknown version'}"
     )
 
 

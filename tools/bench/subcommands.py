@@ -6,7 +6,7 @@ import json
 import sys
 import time
 from collections.abc import Callable
-from dataclasses import asdict, replace
+from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Annotated
@@ -15,6 +15,7 @@ import typer
 
 from starling.hot_path import IS_COMPILED
 from starling.tools.bench import plot, table
+from starling.tools.bench.json_output import row_json
 from starling.tools.bench.results import Plan, Row
 from starling.tools.bench.run import machine, run, single_interrupt
 from starling.tools.bench.sections import SECTIONS, Section
@@ -85,7 +86,7 @@ def bench(
             if write is not None:
                 _write(write, SECTIONS[name].title, lines)
     if as_json:
-        sys.stdout.write(json.dumps({"machine": machine(), "sections": readings}) + "\n")
+        sys.stdout.write(json.dumps({"machine": machine(for_json=True), "sections": readings}) + "\n")
 
 
 def _ignore(line: str) -> None:
@@ -109,7 +110,7 @@ def _measure(
     if reason:
         lines.append(table.remark(reason))
         report(reason)
-    return {"rows": [asdict(row) for row in rows], "failure": reason}, lines
+    return {"rows": [row_json(row) for row in rows], "failure": reason}, lines
 
 
 def _write(page: Path, title: str, lines: list[table.Cells]) -> None:

@@ -5,6 +5,7 @@ import os
 import pytest
 
 from starling.tools.bench import snapshots
+from starling.tools.bench.json_output import json_title
 from starling.tools.bench.results import Plan
 from starling.tools.bench.servers import REFERENCE
 from starling.tools.bench.snapshots import run_snapshots, watch
@@ -20,6 +21,15 @@ def test_a_save_a_load_and_a_full_sync(plan: Plan) -> None:
         "full sync",
         "full sync: longest pause of the primary",
         "full sync: peak memory of both nodes",
+    ]
+    assert [json_title(row.title) for row in rows] == [
+        "BGSAVE",
+        "BGSAVE: longest pause",
+        "BGSAVE: most memory",
+        "load",
+        "full sync",
+        "full sync: longest pause of the primary",
+        "full sync: most memory of both",
     ]
     assert all((row.value(REFERENCE) or 0) > 0 for row in rows)
 

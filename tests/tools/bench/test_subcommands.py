@@ -95,9 +95,10 @@ def test_a_page_gets_the_table_and_a_plot(tmp_path: Path, capsys: pytest.Capture
 
 
 @pytest.mark.usefixtures("sections")
-def test_json(capsys: pytest.CaptureFixture[str]) -> None:
+def test_json_has_each_sections_rows_and_failure(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["bench", "--json"]) == 0
     found = json.loads(capsys.readouterr().out)
+    assert ", Starling with its hot path " in found["machine"]
     assert [each["failure"] for each in found["sections"].values()] == ["", "no luck today", ""]
     assert found["sections"]["lucky"]["rows"][0]["rounds"][0]["Starling"]["value"] == 50.0
 
