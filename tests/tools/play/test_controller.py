@@ -23,6 +23,16 @@ def play(starling_cluster: Cluster) -> Iterator[ClusterPlay]:
         yield playing
 
 
+def test_scene_names_in_the_http_api_are_stable() -> None:
+    assert [page.name for page in PAGES] == [
+        "1-a-primary-dies",
+        "2-a-network-parts",
+        "3-a-node-sleeps",
+        "4-slots-move",
+        "5-two-die-at-once",
+    ]
+
+
 @pytest.mark.parametrize("name", [page.name for page in PAGES])
 def test_each_scene_of_the_course_plays_without_losing_writes(play: ClusterPlay, name: str) -> None:
     """A step fails if the outcome that it waits for does not happen, so this checks the captions' claims."""
