@@ -72,7 +72,7 @@ def test_counters_survive_a_fix_of_a_slot_that_only_the_source_has_open(cluster)
     set_slot(source, slot, "MIGRATING", target)
     source.call("MIGRATE", *target.address, "", 0, 5000, "KEYS", *list(counts)[::2])
     target.call("CLUSTER", "SETSLOT", slot, "STABLE")
-    done, clients = threading.ClusterEvent(), {}
+    done, clients = threading.Event(), {}
 
     def write():
         while not done.is_set():
