@@ -77,7 +77,7 @@ def test_trace_does_not_depend_on_pythonhashseed() -> None:
     hashes = {
         subprocess.run(
             [sys.executable, "-c", program],
-            cwd=Path(__file__).parents[3],
+            cwd=Path(__file__).parents[4],
             env=os.environ | {"PYTHONHASHSEED": seed},
             capture_output=True,
             text=True,
