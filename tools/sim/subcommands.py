@@ -393,7 +393,7 @@ def figures(
 
 def _result_json(result: GoalResult) -> dict[str, object]:
     return {
-        "title": result.goal.title, "nodes": result.nodes, "seeds": len(result.outcomes),
+        "title": result.goal.json_title, "nodes": result.nodes, "seeds": len(result.outcomes),
         "p50": result.median, "p99": result.worst, "goal": result.goal.limits.get(result.nodes),
         "reached": result.is_reached,
     }  # fmt: skip

@@ -98,6 +98,7 @@ def test_figures_prints_goals_and_writes_a_plot_per_measurement(tmp_path: Path) 
     args = ("figures", "--nodes", "8", "--measure", "rumor", "--seeds", "1", "--workers", "1")
     found = json.loads(run(*args, "--nodes", "100", "--plots", str(tmp_path), "--json"))
     assert [(one["nodes"], one["goal"]) for one in found] == [(8, None), (8, None), (100, 30), (100, 1.3)]
+    assert found[0]["title"] == "a rumor at 1% loss, ms to the last node"
     assert (tmp_path / "gossip-rumor-100.png").read_bytes().startswith(b"\x89PNG")
     assert "rumor at 1% loss" in run(*args)
 

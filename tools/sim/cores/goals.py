@@ -17,6 +17,8 @@ class Goal:
     """One goal: a figure of a measurement, the conditions to run it under, and its limit per cluster size."""
 
     title: str
+    json_title: str
+    """The `title` in JSON output. Programs identify the goal by it, so it never changes."""
     measure: str
     figure: str
     limits: Mapping[int, float]
@@ -30,38 +32,31 @@ class Goal:
 
 
 GOALS = (
-    Goal("idle traffic, bytes per second per node", "idle", "bytes_per_node_s",
-        {100: 1000, 1000: 1000, 10_000: 1000}, node_timeout_ms=15_000),
-    Goal("rumor at 1% loss, ms to reach all nodes", "rumor", "last_ms",
-        {100: 30, 1000: 40, 10_000: 60}, 0.01),
-    Goal("rumor at 1% loss, messages per node", "rumor", "messages_per_node",
-        {100: 1.3, 1000: 1.2, 10_000: 1.2}, 0.01),
-    Goal("rumor at 5% loss with 10% dead, ms to reach all live nodes", "rumor-with-dead", "last_ms",
-        {100: 300, 1000: 400, 10_000: 600}, 0.05),
-    Goal("crash at 5% loss, ms until all live nodes see FAIL", "crash", "last_ms",
-        {100: 2500, 1000: 2500, 10_000: 3000}, 0.05),
-    Goal("healed 50/50 partition, ms to converge", "heal", "last_ms", {100: 3000, 1000: 3000, 10_000: 4000}),
+    Goal("idle traffic, bytes per second per node", "idle, bytes a second a node",
+        "idle", "bytes_per_node_s", {100: 1000, 1000: 1000, 10_000: 1000}, node_timeout_ms=15_000),
+    Goal("rumor at 1% loss, ms to reach all nodes", "a rumor at 1% loss, ms to the last node",
+        "rumor", "last_ms", {100: 30, 1000: 40, 10_000: 60}, 0.01),
+    Goal("rumor at 1% loss, messages per node", "a rumor at 1% loss, messages a node",
+        "rumor", "messages_per_node", {100: 1.3, 1000: 1.2, 10_000: 1.2}, 0.01),
+    Goal("rumor at 5% loss with 10% dead, ms to reach all live nodes",
+        "a rumor at 5% loss, a tenth dead, ms to the last live node",
+        "rumor-with-dead", "last_ms", {100: 300, 1000: 400, 10_000: 600}, 0.05),
+    Goal("crash at 5% loss, ms until all live nodes see FAIL",
+        "crash to FAIL at 5% loss, ms to the last live node",
+        "crash", "last_ms", {100: 2500, 1000: 2500, 10_000: 3000}, 0.05),
+    Goal("healed 50/50 partition, ms to converge", "heal of halves, ms to equal views",
+        "heal", "last_ms", {100: 3000, 1000: 3000, 10_000: 4000}),
 )  # fmt: skip
 LARGE_CLUSTER_GOALS = (
-    Goal(
-        "499 of 1000 primaries die, ms to all FAIL", "shards", "fail_last_ms", {2000: 6000}, seeds={2000: 20}
-    ),
-    Goal(
-        "499 of 1000 primaries die, ms until all slots are served",
-        "shards",
-        "served_last_ms",
-        {2000: 10_000},
-        seeds={2000: 20},
-    ),
-    Goal(
-        "ten minutes of short pauses at 5% loss, false FAILs",
-        "pauses",
-        "false_fails",
-        {1000: 0},
-        0.05,
-        seeds={1000: 1},
-    ),
-)
+    Goal("499 of 1000 primaries die, ms to all FAIL", "499 of 1000 primaries, ms to all FAIL",
+        "shards", "fail_last_ms", {2000: 6000}, seeds={2000: 20}),
+    Goal("499 of 1000 primaries die, ms until all slots are served",
+        "499 of 1000 primaries, ms to all served",
+        "shards", "served_last_ms", {2000: 10_000}, seeds={2000: 20}),
+    Goal("ten minutes of short pauses at 5% loss, false FAILs",
+        "pauses for ten minutes at 5% loss, false FAILs",
+        "pauses", "false_fails", {1000: 0}, 0.05, seeds={1000: 1}),
+)  # fmt: skip
 
 
 @dataclass(frozen=True, slots=True)
