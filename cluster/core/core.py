@@ -551,7 +551,7 @@ class Core(Queries):
 
     def _receive_probe(self, peer: Peer, message: bus.Probe) -> None:
         successor = self._records.slotless_successor(peer)
-        stale = peer.stale() or successor is not None or self._election.doubts(peer)
+        stale = peer.stale() or successor is not None or self._election.voted_to_replace(peer)
         if peer.stale():
             self._send_current_owners(peer)
         if successor is not None:

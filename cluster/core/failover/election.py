@@ -544,6 +544,6 @@ class Election:
         is_current = newer is None and message.config_epoch == primary.config_epoch
         return "" if is_current else "its view of its master differs from ours"
 
-    def doubts(self, peer: Peer) -> bool:
+    def voted_to_replace(self, peer: Peer) -> bool:
         """Returns whether this node recently voted for a replica to replace this primary."""
         return not peer.is_replica and self._records.has_rival(peer)

@@ -305,7 +305,10 @@ class InSyncSets:
         return {record.primary_id, *record.members} - {me} or {*self._state.last_in_sync} - {me}
 
     def allow_election_of(self, successor_id: str) -> None:
-        """Sends the voters a record that names the successor. Our last one may not have reached them."""
+        """Proposes an in-sync record that names the successor, so that the voters may elect it.
+
+        Our last record may not have reached them before the restart.
+        """
         record = self._records.about(self._state.me)
         if record is not None and record.members and successor_id not in (self.proposed or ()):
             self._propose(tuple(sorted({successor_id, *self.holders()})))

@@ -29,7 +29,7 @@ from starling.protocol.position import Content, DataReport, Position, Relation, 
 RECONNECT_MS = 2000
 """A running replica reconnects within this time: it tries once a second."""
 STUCK_CONNECT_MS = 7000
-"""A replica may need this much longer if its last connection attempt has to time out first."""
+"""The extra time that a replica needs to reconnect if its last connection attempt must time out first."""
 CHECK_MS = 100
 REPEAT_MS = 500
 
@@ -182,7 +182,9 @@ class Restart:
         return bool(self._state.settings.write_acks and self._in_sync_ids())
 
     def _witnesses(self) -> set[str]:
-        """The reporting replicas that are certain to have every acknowledged write."""
+        """Returns the replicas that have reported their data and are certain to have every acknowledged
+        write.
+        """
         return {
             each
             for each in self._in_sync_ids() & self._reports.keys()

@@ -136,7 +136,9 @@ class SyncRecords:
         return tuple(peer.node_id for peer in suspects if peer is not None and self._is_doubted(peer))
 
     def doubts_primary_of(self, replica: Peer) -> tuple[str, ...]:
-        """Returns the replica's primary if it is doubted, so that the replica can release our vote."""
+        """Returns the replica's primary if we have voted to replace it, so that the replica can release our
+        vote.
+        """
         state = self._state
         primary = state.peers.get(replica.primary_id or "")
         if primary is None or not state.sync_records or not self._is_doubted(primary):
@@ -281,7 +283,10 @@ class SyncRecords:
 
 
 def count_undoubted(doubts: Mapping[str, Iterable[str]]) -> int:
-    """Counts the voters that none of these voters doubts. `doubts` maps each voter to the ids it doubts."""
+    """Counts the voters in `doubts` that none of the others has voted to replace.
+
+    `doubts` maps each voter to the primaries that it has voted to replace.
+    """
     doubted = {node_id for ids in doubts.values() for node_id in ids}
     return sum(voter not in doubted for voter in doubts)
 
@@ -289,7 +294,8 @@ def count_undoubted(doubts: Mapping[str, Iterable[str]]) -> int:
 def settled(votes: Mapping[str, Iterable[str]]) -> frozenset[str]:
     """Returns the voters that need not be asked again.
 
-    While any vote is discounted by a doubt, all voters are asked again, because the doubt may have ended.
+    A vote does not count while another voter has voted to replace its sender. In that case all voters are
+    asked again, because that other vote may have been withdrawn or superseded.
     """
     return frozenset(votes if count_undoubted(votes) == len(votes) else ())
 

@@ -92,7 +92,7 @@ class Spreading:
     is_unsent: bool = False
 
     def accept_duty(self, duty: Duty) -> Duty | None:
-        """Accepts a duty and returns what remains to be sent, or None if earlier duties already cover it."""
+        """Takes responsibility for the recipients in `duty`. Returns those not yet covered, or None."""
         if isinstance(duty, Names):
             new = tuple(
                 node_id for node_id in duty.ids if node_id not in self.has and node_id not in self.names
@@ -108,13 +108,13 @@ class Spreading:
         return duty
 
     def open_names(self, duty: Names) -> Names:
-        """Returns the members of a duty that are not yet known to have the fact."""
+        """Returns the recipients in `duty` that are not yet known to have the fact."""
         return Names(tuple(node_id for node_id in duty.ids if node_id not in self.has))
 
 
 @dataclass(slots=True)
 class _Batch:
-    """The rumors sent to one relay in one datagram, each with the duty that is delegated to the relay."""
+    """The rumors sent to one relay in one datagram, each with the members it must be forwarded to."""
 
     relay: str
     items: list[tuple[Spreading, Names | Arc]]
@@ -218,7 +218,10 @@ class Gossip:
         return self._current(fact_key(spreading.fact)) is spreading
 
     def _accept_duty(self, spreading: Spreading, duty: Duty) -> bool:
-        """Queues the part of a duty that is new to this node, and returns whether there was any."""
+        """Queues a rumor for the recipients in `duty` that this node has not covered yet.
+
+        Returns whether there were any.
+        """
         new = spreading.accept_duty(duty)
         if new is not None:
             self._open.append((spreading, new))
@@ -416,9 +419,7 @@ class Gossip:
         return node_id != state.me.node_id and node_id in state.peers and not self._is_doubtful(node_id)
 
     def _is_leaf(self, node_id: str) -> bool:
-        """Returns whether a member is doubted or PFAIL, but not FAIL. It receives rumors but does not
-        relay.
-        """
+        """Returns whether a member is suspected but not FAIL. It receives rumors but relays none."""
         peer = self._state.failing.get(node_id)
         return self._is_doubtful(node_id) and (peer is None or not peer.fail_holds())
 
@@ -515,7 +516,7 @@ class Gossip:
 
 
 def _empty_duty(part: Names | Arc, relay: str) -> Names | Arc:
-    """Returns an empty duty of the same kind as `part`."""
+    """Returns an empty set of recipients of the same kind as `part`, so the relay forwards nothing."""
     return Names(()) if isinstance(part, Names) else Arc(relay, relay)
 
 

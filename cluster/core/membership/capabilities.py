@@ -1,7 +1,7 @@
 """Finds out which optional bus features each member supports (`Peer.capabilities`).
 
 Release 41037ec rejects any frame that it cannot parse in full, so the query is a message that it accepts but
-never sends: Rumors without a rumor. Every release answers that with an empty Receipts. Later releases append
+never sends: Rumors without a rumor. Every release answers that with an empty RumorAcks. Later releases append
 their capabilities to the answer, which is safe because only they send the query. So an answer without
 capabilities identifies 41037ec, and no answer leaves them unknown.
 

@@ -90,9 +90,9 @@ class ProbeListener:
     The other arguments are the probe's send time and the primaries that the member has voted to replace.
     """
     doubted: Callable[[Peer], None]
-    """Called once when a member has missed enough probes to be doubted."""
+    """Called once when a member has missed enough probes for this node to gossip a doubt about it."""
     still_silent: Callable[[Peer], None]
-    """Called after each unanswered probe of a doubted member."""
+    """Called for each further unanswered probe after the doubt was gossiped."""
     probed_suspect: Callable[[Peer], None]
     """Called when a periodic probe goes to a member that is PFAIL or FAIL."""
 
@@ -186,7 +186,7 @@ class Prober:
         return min(slow_ms, max(RETRY_MIN_MS, RETRY_TRIPS * trip_ms))
 
     def _tries_max(self) -> int:
-        """Returns the number of unanswered attempts after which a member is doubted."""
+        """Returns the number of unanswered probes after which this node gossips a doubt about the member."""
         return 2 + round(math.log10(len(self._state.member_ids)) / 2)
 
     def _next_members(self) -> list[Peer]:

@@ -129,7 +129,10 @@ class Suspicion:
             self._gossip.spread(SuspectFact(peer.node_id, peer.incarnation))
 
     def merge_suspicion(self, fact: SuspectFact) -> bool:
-        """Probes a doubted member if this node is a voter. Returns whether the doubt should be relayed."""
+        """Handles a rumor that a member has missed probes, and returns whether to relay it.
+
+        A voter probes the member itself.
+        """
         peer = self._state.member(fact.node_id)
         if peer is None or fact.incarnation < peer.incarnation or peer.fail_holds():
             return False

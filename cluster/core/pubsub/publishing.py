@@ -5,8 +5,8 @@ use (delegation.py): the ring of ids after the publisher is split among cluster-
 which splits its range again. All trees have the same shape, so a node keeps links to the same few others.
 Either way a message costs one frame per node, and a frame holds all that was published in one loop iteration.
 
-Every hop keeps a frame until it is acknowledged (publish_outbox.py), and the receiver restores the
-publisher's order (publish_inbox.py). After two timeouts the range of a silent relay goes to the next ones,
+Every hop keeps a frame until it is acknowledged (outbox.py), and the receiver restores the
+publisher's order (inbox.py). After two timeouts the range of a silent relay goes to the next ones,
 so that a paused or dead node delays only its own subscribers.
 
 Messages for a member are dropped, and counted, when:
@@ -37,7 +37,7 @@ DIRECT_NODES_MAX = 10
 """Clusters up to this size use no relays."""
 
 ACK_DELAY_MS = 20
-"""How long an acknowledgement waits for more frames to cover."""
+"""How long an ack is delayed, so that one ack can cover several frames."""
 
 WAIT_MIN_MS = 300
 """The shortest retransmission timeout. TCP has resent a lost segment by then."""
@@ -132,7 +132,7 @@ class Publishing:
     # Sending
 
     def _relay(self, message: bus.Published, duty: Arc) -> None:
-        """Splits a range of members among relays."""
+        """Forwards a message to a ring range of members, by splitting the range among relays."""
         state = self._state
         leaves: list[Peer] = []
 
@@ -252,7 +252,7 @@ class Publishing:
         self._transmit(peer, frames)
 
     def _bypass(self, node_id: str, frames: list[Frame]) -> None:
-        """Hands the ring ranges that a member was to serve with these frames to other relays."""
+        """Sends these frames through other relays to the members that a silent relay was to cover."""
         for frame in frames:
             message = frame.message
             if message.until != node_id:

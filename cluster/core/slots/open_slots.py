@@ -41,7 +41,7 @@ class SlotFailover:
         return marks
 
     def update(self) -> None:
-        """Called after each input, to notice a promotion before its effects are carried out."""
+        """Inherits the open slots if this node has just been promoted. Called after each input."""
         me = self._state.me
         if me.is_replica:
             self._predecessor_id = me.primary_id
@@ -95,8 +95,11 @@ class SlotFailover:
         self._redirect_marks()
 
     def _adopt(self, predecessor: Peer) -> None:
-        """Claims slots that the previous primary got too late for this node to hear of before the failover.
-        An older release does not step down when it has no slots, so it may be a working primary again."""
+        """Claims the slots that our predecessor gained just before the failover, without our knowing of them.
+
+        A predecessor that runs an older release is skipped. It does not step down when it has no slots, so it
+        may be a working primary again.
+        """
         state = self._state
         if predecessor.is_replica or predecessor.lacks(Capability.SLOT_FAILOVER):
             self._predecessor_id = None

@@ -202,10 +202,10 @@ class Slots:
                 contenders.append((-peer.config_epoch, peer.node_id, claims))
         # A handed-over slot counts for its new owner at the epoch that our own claim had. An expected slot
         # ranks below every claim.
-        weighted = ((HANDED_OVER, -self._states.hand_over_epoch), (EXPECTED, 1))
+        ranked = ((HANDED_OVER, -self._states.hand_over_epoch), (EXPECTED, 1))
         contenders += [
-            (weight, node_id, slots & changed)
-            for slot_state, weight in weighted
+            (rank, node_id, slots & changed)
+            for slot_state, rank in ranked
             for node_id, slots in self._states.by_holder(slot_state).items()
             if slots & changed
         ]
@@ -219,7 +219,7 @@ class Slots:
         for source_id, slots in sorted(before.items()):
             for node_id, gained in gains:
                 if (moved := slots & gained) and node_id != source_id:
-                    old_owner, new_owner = source_id or "nobody", node_id or "nobody"
+                    old_owner, new_owner = source_id or "no node", node_id or "no node"
                     text = f"{moved.bit_count()} slots moved from {old_owner} to {new_owner}"
                     state.emit(ClusterEvent("debug", text, "slots", node_id, source_id, slots=moved))
 

@@ -313,14 +313,14 @@ def test_a_node_that_restarts_right_after_its_answer_is_met_again():
     assert sizes(cluster) == [2, 2]
 
 
-@pytest.mark.parametrize("order", ["reset", "forget"])
-def test_a_completed_handshake_is_not_repeated(order):
+@pytest.mark.parametrize("command", ["reset", "forget"])
+def test_a_completed_handshake_is_not_repeated(command):
     cluster = Cluster()
     for name in ("n1", "n2"):
         cluster.add(name)
     cluster.meet("n2", "n1")
     cluster.run(20)
-    cluster.execute("n1", Reset(hard=False, keys=0) if order == "reset" else Forget(cluster.id("n2")))
+    cluster.execute("n1", Reset(hard=False, keys=0) if command == "reset" else Forget(cluster.id("n2")))
     cluster.run(120_000)
     assert len(cluster.core("n1").peers) == 1
 
