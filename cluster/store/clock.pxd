@@ -5,7 +5,7 @@ cimport cython
 cdef class Clock:
     cdef public long long now_ms
     cdef object _stopwatch_ns, _unix_ms
-    cdef bint _is_usual
+    cdef bint _is_system_clock
 
     cpdef long long stopwatch_ns(self) except? -1
     cpdef long long refresh(self) except? -1

@@ -16,11 +16,11 @@ cdef class Clock:
         self.now_ms = now_ms
         self._stopwatch_ns = stopwatch_ns
         self._unix_ms = unix_ms
-        self._is_usual = stopwatch_ns is perf_counter_ns
+        self._is_system_clock = stopwatch_ns is perf_counter_ns
 
     cpdef long long stopwatch_ns(self) except? -1:
-        return read_ns(CLOCK_MONOTONIC) if self._is_usual else self._stopwatch_ns()
+        return read_ns(CLOCK_MONOTONIC) if self._is_system_clock else self._stopwatch_ns()
 
     cpdef long long refresh(self) except? -1:
-        self.now_ms = read_ns(CLOCK_REALTIME) // 1_000_000 if self._is_usual else self._unix_ms()
+        self.now_ms = read_ns(CLOCK_REALTIME) // 1_000_000 if self._is_system_clock else self._unix_ms()
         return self.now_ms

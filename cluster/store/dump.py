@@ -75,34 +75,12 @@ def snapshot(
 
 
 def eviction_metadata_getter(policy: str, now_ms: int, lfu_decay_minutes: int) -> Uses | None:
-    """Returns the function that gives each key's saved LRU or LFU data, or None if the policy uses
-    neither.
-    """
+    """Returns a function that gives a key's LRU or LFU data for saving, or None if the policy has none."""
     if is_lfu_policy(policy):
         return lambda entry: (None, frequency(entry, now_ms, lfu_decay_minutes))
     if policy.endswith("-lru"):
         return lambda entry: (max(0, now_ms - entry.access_ms) // 1000, None)
     return None
-
-
-def load(
-    data: bytes,
-    databases: Sequence[Keyspace],
-    *,
-    limits: Limits = DEFAULT_LIMITS,
-    alive_at_ms: int = 0,
-) -> dict[bytes, bytes]:
-    """Loads a complete RDB file into the databases and returns its auxiliary fields.
-
-    Raises CorruptFile. The databases then hold part of the file, and the caller must clear them.
-    """
-    loader = Loader(databases, [], limits=limits, alive_at_ms=alive_at_ms)
-    loader.feed(data)
-    loader.end()
-    for _ in loader.steps():
-        pass
-    loader.check_end()
-    return loader.aux
 
 
 class Loader:

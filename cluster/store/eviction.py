@@ -48,9 +48,7 @@ class Evictor:
         self._now_ms = self._choices_left = 0
 
     def begin(self, now_ms: int) -> None:
-        """Sets the time for the following choose() calls, and drops the candidates if the policy has
-        changed.
-        """
+        """Sets the time for the next choose() calls. A changed maxmemory-policy also clears the pool."""
         if self._policy != self._options.maxmemory_policy:
             self._policy = self._options.maxmemory_policy
             scope, _, order = self._policy.partition("-")

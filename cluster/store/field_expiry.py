@@ -36,10 +36,9 @@ class FieldExpiry:
         return len(self._heap)
 
     def add(self, find: Find, key: bytes, value: object, *, is_new: bool = False) -> None:
-        """Records that a hash's field TTLs changed or, with `is_new`, that the value was just stored at
-        `key`.
+        """Indexes a hash after its field TTLs changed. Values other than an ExpiringHash are ignored.
 
-        Values other than an ExpiringHash are ignored.
+        Pass `is_new` if the value has just been stored at `key`.
         """
         if type(value) is not ExpiringHash:
             return
@@ -61,8 +60,9 @@ class FieldExpiry:
         return bool(self._heap) and self._heap[0][0] <= now_ms
 
     def due(self, find: Find, now_ms: int, budget: int) -> list[tuple[bytes, ExpiringHash]]:
-        """Returns up to `budget` hashes with expired fields. The caller must purge each and add() it
-        again.
+        """Returns up to `budget` hashes with expired fields.
+
+        The caller must delete those fields and then call add() for each hash.
         """
         found = []
         while self._heap and self._heap[0][0] <= now_ms and budget > 0:

@@ -41,7 +41,7 @@ _LEAVES = (bytes, bytearray, int, float, str, bool, type(None), type)
 _SEQUENCES = (list, tuple, set, frozenset, deque)
 _SHARED_INTEGERS = range(-5, 257)
 _OWN_REFERENCES: Final = (lambda obj: getrefcount(obj))(object())
-"""The reference count that a function argument has by itself. It is lower in newer Python versions."""
+"""The references that getrefcount() reports for an argument held by nothing else. It varies by version."""
 
 _EMPTY_SIZES: Final = {kind: getsizeof(kind()) for kind in (dict, list, set, bytearray, EditableSketch, Slot)}
 """The size of an empty container of each type. Its contents are a separate allocation."""
@@ -115,9 +115,7 @@ class Footprint:
             self.count(size - head, weight)
 
     def _sorted_list(self, obj: SortedList, weight: float) -> None:
-        """Adds a SortedList's internal lists and tuples. Its elements are counted with the accompanying
-        dict.
-        """
+        """Adds a SortedList's internal lists and tuples, but not its elements, which a dict also holds."""
         self.count(_SORTED_LIST_BYTES, weight)
         for container in (obj._lists, obj._maxes, obj._index, *obj._lists):
             self.add_shallow(container, weight)

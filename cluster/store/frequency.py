@@ -24,9 +24,7 @@ MINUTE_MS = 60_000
 
 
 def frequency(entry: KeyEntry, now_ms: int, decay_minutes: int) -> int:
-    """Returns the key's LFU counter after the decay since its last access. A decay time of 0 disables
-    decay.
-    """
+    """Returns the key's LFU counter, decayed since its last access. `decay_minutes` 0 disables decay."""
     if not decay_minutes:
         return entry.frequency
     idle_minutes = max(0, now_ms // MINUTE_MS - entry.access_ms // MINUTE_MS)

@@ -1,9 +1,9 @@
-"""Works out what a library command did to one key, as ordinary commands that a replica can apply.
+"""Turns a custom Python command's changes to one key into ordinary commands for replicas and the AOF.
 
 Values are changed in place, so there is no single call to intercept. A small value is compared with a
 snapshot taken at its lookup and, if it differs, propagated whole. That would make every lookup of a large
-collection O(N), so the handler gets a proxy for it, which logs each change as a command. The proxy falls back
-to the snapshot when the handler uses an attribute that it does not know.
+collection O(N), so the command's handler gets a proxy for it, which logs each change as a command. The proxy
+falls back to the snapshot when the handler uses an attribute that the proxy does not know.
 """
 
 # ruff: noqa: ARG005 - the lambdas in _WRITES must take the same keywords as the methods
@@ -48,7 +48,7 @@ _WRITES: Final[dict[tuple[bytes, str], Callable[..., list[bytes]]]] = {
 
 
 class KeyEffects:
-    """Tracks the changes to one key that a library command has looked up or written.
+    """Tracks the changes to one key that a custom Python command has looked up or written.
 
     `refusal()` returns the error to raise if this node must not accept a write to the key now, and otherwise
     None.
@@ -163,10 +163,9 @@ class KeyEffects:
             self.database.set_expire(self.key, self._expire_ms)
 
     def finish(self, seen: dict[int, Value]) -> None:
-        """Restores two invariants after the command: no collection is empty, and no keys share a mutable
-        value.
+        """Deletes the key if its collection is empty, or copies its value if another key shares the object.
 
-        `seen` holds the values of the command's other keys, by id().
+        It runs after the command. `seen` holds the values of the command's other keys, by id().
         """
         entry = self.database.stored(self.key)
         if entry is None or isinstance(value := entry.value, bytes):

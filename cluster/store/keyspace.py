@@ -58,13 +58,13 @@ SCAN_WHOLE_SLOT_MAX = 16
 SLOT_BIG = 4096
 """SCAN does not sort a slot with more keys than this. It lists them once and keeps the list up to date."""
 LISTED = 1 << CURSOR_BITS
-"""A cursor flag: the position within the slot is an index into a big slot's key list, not a hash value."""
+"""A SCAN cursor flag: the position within the slot is an index into a big slot's key list, not a CRC-32."""
 END_OF_TIME_MS = (1 << 63) - 1
 
 
 def type_name(value: Value) -> bytes:
     """Returns the value's type name as the TYPE command reports it."""
-    return _TYPE_NAMES[value.__class__]  # not type(): a library command may have a proxy
+    return _TYPE_NAMES[value.__class__]  # not type(): a custom command may pass a proxy
 
 
 _EMPTY_SLOT = Slot()
@@ -231,8 +231,8 @@ class Keyspace:
         return self._narrowed(key, value, kind, writes=True)
 
     def _narrowed(self, key: bytes, value: Value, kind: type[_V], *, writes: bool) -> _V | None:
-        """Handles a value whose type is not exactly `kind`: it is either an ExpiringHash or a WRONGTYPE
-        error.
+        """Returns a hash with field TTLs as a Hash without its expired fields. Other values raise
+        WRONGTYPE.
         """
         if isinstance(value, ExpiringHash) and isinstance(value, kind):
             return self._without_expired_fields(key, value, writes=writes)
@@ -312,8 +312,8 @@ class Keyspace:
         return True
 
     def replace_value(self, key: bytes, value: Value) -> None:
-        """Sets the value but keeps the TTL. It does not count an access, since the caller has looked it
-        up.
+        """Sets the value and keeps the TTL. It counts no access, because the caller has already done a
+        lookup.
         """
         entry = self.peek(key)
         if entry is None:
@@ -331,9 +331,7 @@ class Keyspace:
         return True
 
     def discard(self, key: bytes) -> bool:
-        """Deletes a key even if it has expired, without reporting an expiry. Returns whether it was
-        stored.
-        """
+        """Deletes a key, even an expired one, without calling `on_expired`. Returns whether it was stored."""
         if self.stored(key) is None:
             return False
         self.delete_stored(key)
@@ -461,7 +459,7 @@ class Keyspace:
     def scan(self, cursor: int, count: int, end: int = SLOTS) -> tuple[int, list[bytes]]:
         """Performs one SCAN step over the slots below `end`. Returns the next cursor and about `count` keys.
 
-        The cursor is 0 after the last of all slots. It encodes a slot and a position within it, so filling or
+        The cursor is 0 once slot 16383 is done. It encodes a slot and a position within it, so filling or
         emptying other slots does not disturb the scan.
         """
         position, slot = cursor >> SLOT_BITS, cursor & (SLOTS - 1)
@@ -481,8 +479,8 @@ class Keyspace:
     def _scan_slot(self, slot: int, position: int, count: int) -> tuple[int, list[bytes]]:
         """Performs one SCAN step within a non-empty slot.
 
-        `position` is a hash value or, with the LISTED flag, an index into a big slot's key list. A scan
-        finishes a slot in the mode in which it started it.
+        `position` is the CRC-32 of the next key (see scan.py) or, with the LISTED flag, an index into a big
+        slot's key list. A scan keeps the same kind of position until it has finished the slot.
         """
         keys, listed = self.slots[slot], self._lists.get(slot)
         if position & LISTED == 0 and (position or (listed is None and len(keys) <= SLOT_BIG)):
@@ -604,7 +602,7 @@ class Keyspace:
         self.expired += 1
         self.on_expired(key)
 
-    # Older names, kept because library commands may use them through `ctx.db`
+    # Deprecated aliases, kept because custom Python commands may use them through `ctx.db`
 
     def target(self, key: bytes) -> KeyEntry | None:
         return self.lookup_for_write(key)

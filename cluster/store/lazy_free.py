@@ -114,9 +114,7 @@ _UNSHARED_REFERENCES: Final = next(_references(object()))
 
 
 def _free_if_unshared(value: Freeable) -> Iterator[bool]:
-    """Frees a collection in steps unless it is still referenced, as after RENAME stores it under a new
-    key.
-    """
+    """Frees a collection in steps, unless it is still in use (for example under a new key after RENAME)."""
     if getrefcount(value) == _UNSHARED_REFERENCES:
         yield from _free_elements(value)
 

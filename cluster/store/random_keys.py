@@ -15,9 +15,9 @@ from starling.protocol.keyslot import key_slot
 RANDOM_POOL = 256
 """How many random keys are drawn at once to refill the pool."""
 SIZES_KEYS = 64 * RANDOM_POOL
-"""The cached slot sizes are reused for this many draws, because reading them all takes milliseconds."""
+"""The cached key counts of the slots serve this many random draws, because recounting takes milliseconds."""
 NEIGHBOURS = 4
-"""This many keys sampled from adjacent slots count as one draw, since the sizes only pick the start slot."""
+"""sample() counts this many keys as one draw, because it uses the cached counts only to pick a start slot."""
 CROWDED_KEYS, CROWDED_TIMES = 64, 8
 """A slot is crowded if it has more than CROWDED_KEYS + CROWDED_TIMES * the average number of keys.
 
@@ -97,9 +97,7 @@ class RandomKeys:
         return bool(self._pool)
 
     def _draw(self, slots: list[Slot], random: Random) -> bool:
-        """Fills the pool with random keys, possibly repeated. Returns False if all chosen slots are now
-        empty.
-        """
+        """Fills the pool with random keys, possibly repeated. Returns False if all chosen slots are empty."""
         cumulative = self._cumulative_sizes(slots, RANDOM_POOL)
         drawn: dict[int, int] = {}
         for _ in range(RANDOM_POOL):
@@ -112,7 +110,10 @@ class RandomKeys:
         return bool(self._pool)
 
     def _cumulative_sizes(self, slots: list[Slot], count: int) -> Sequence[int]:
-        """Returns the cached cumulative key counts by slot, and charges `count` draws against the cache."""
+        """Returns the running total of keys by slot. It is cached, and recomputed every SIZES_KEYS draws.
+
+        `count` is the number of draws that the caller will make.
+        """
         self._keys_left -= count
         if self._keys_left < 0:
             self._cumulative = cumulative = array("q", bytes(8 * len(slots)))

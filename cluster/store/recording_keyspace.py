@@ -1,6 +1,7 @@
-"""The `ctx.db` of a library command, which forwards to the real database and records the keys used.
+"""The `ctx.db` of a custom Python command. It forwards to the real database and records the keys used.
 
-Built-in commands get the real database, so they pay nothing for this.
+The changes to those keys are then propagated to replicas and the AOF (see key_effects.py). Built-in commands
+get the real database, so they pay nothing for this.
 """
 
 from __future__ import annotations
@@ -30,8 +31,8 @@ class RecordingKeyspace(Keyspace):
         found = getattr(recorder.database, name)
         if name in _INTERCEPTED:
             return partial(_INTERCEPTED[name], recorder, found)
-        # Given a bare method, compiled callers would assume it is not overridden and run it on the empty
-        # tables.
+        # Wrap methods in partial(). A compiled caller that got the bare method would assume that it is not
+        # overridden, and run it on this proxy's empty tables.
         return partial(found) if callable(found) else found
 
     def __len__(self) -> int:
@@ -145,7 +146,7 @@ _INTERCEPTED: Final[dict[str, Callable[..., Any]]] = {
     "track_field_expiry": Recorder._track_field_expiry,
     "clear_slot": Recorder._clear_slot,
     "swap": Recorder._swap,
-    # The older names of the methods above. They call the real database directly, so they need entries too.
+    # Deprecated aliases. They call the real database directly, so they must be intercepted too.
     **dict.fromkeys(("target", "typed_target"), Recorder._look_up),
     "evict": Recorder._delete,
     "take_out": Recorder._clear,

@@ -13,7 +13,9 @@ from typing import Any, Final, TypeAlias
 from starling.cluster.store.values.large import Freeable, LargeCollection, shrink_dict
 
 _Value: TypeAlias = Any
-"""Stands for keyspace.Value, which cannot be imported here: the collection types import this module."""
+"""The type of a value read from an entry. It is always a keyspace.Value, but naming that union here would be
+an import cycle, because the collection types subclass CollectionView.
+"""
 
 INITIAL_FREQUENCY = 5
 """The LFU counter of a new key. It is above 0 so that the key is not evicted before it can be accessed."""
@@ -44,13 +46,13 @@ def register_packed_type(kind: type[CollectionView]) -> None:
 
 
 class PackedData(bytes):
-    """The serialized elements of a small collection. The first byte has its type number and a flag bit."""
+    """The serialized elements of a small collection. The first byte has its type and `is_converted` flag."""
 
     __slots__ = ()
 
 
 class CollectionView:
-    """A handle to a collection that is stored in a KeyEntry. Its only state is a reference to that entry.
+    """A handle to a collection that is stored in a KeyEntry. Its only state is `_home`, that entry.
 
     A small collection is stored as packed bytes, which saves one object per key. Several views may therefore
     refer to one collection, and storing a view in another entry moves the collection there. A view reads as
@@ -79,6 +81,10 @@ class CollectionView:
             self._home = home
 
 
+Storable: TypeAlias = bytes | bytearray | CollectionView | Freeable
+"""The type of a value written to an entry: a string, a view of a collection, or a stream."""
+
+
 class KeyEntry:
     """A key's value, expiry (0 for none) and last access time, both in unix milliseconds.
 
@@ -87,7 +93,7 @@ class KeyEntry:
 
     __slots__ = ("access_ms", "expire_ms", "frequency", "held")
 
-    def __init__(self, value: _Value, expire_ms: int, access_ms: int) -> None:
+    def __init__(self, value: Storable | None, expire_ms: int, access_ms: int) -> None:
         self.held: Any = b""
         put_in(self, value)
         self.expire_ms = expire_ms
@@ -99,7 +105,7 @@ class KeyEntry:
         return value_in(self)
 
     @value.setter
-    def value(self, value: Any) -> None:
+    def value(self, value: Storable) -> None:
         put_in(self, value)
 
 
@@ -117,7 +123,7 @@ def value_in(entry: KeyEntry) -> _Value:
     return view
 
 
-def put_in(entry: KeyEntry, value: _Value) -> Freeable | None:
+def put_in(entry: KeyEntry, value: Storable | None) -> Freeable | None:
     """Sets `entry.value`. Returns the replaced value if it is a large collection, for lazy freeing."""
     old = None if type(entry.held) is bytes else collection_in(entry)
     if type(value) is bytes:
@@ -146,7 +152,7 @@ class Slot(dict[bytes, KeyEntry]):
 
     __slots__ = ()
 
-    def add(self, key: bytes, value: _Value, expire_ms: int, access_ms: int) -> KeyEntry:
+    def add(self, key: bytes, value: Storable, expire_ms: int, access_ms: int) -> KeyEntry:
         """Adds a key that must not exist yet, and returns its entry."""
         entry = self[key] = KeyEntry(value, expire_ms, access_ms)
         return entry

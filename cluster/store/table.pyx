@@ -507,7 +507,7 @@ cdef class Slot:
 
 
 cpdef list gather(list slots, random, Py_ssize_t count, long long before_ms):
-    """Works in passes that prefetch all cell arrays and then all entries, so the cache misses overlap."""
+    """Samples keys for eviction. It prefetches all cell arrays, then all entries, to overlap cache misses."""
     cdef list whole = [], drawn = [], found = []
     cdef Slot slot
     cdef KeyEntry entry

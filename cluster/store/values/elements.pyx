@@ -272,9 +272,7 @@ cdef class Elements:
         PyMem_Free(block)
 
     cdef Block* _find(self, Py_ssize_t* index) except NULL:
-        """Returns the block that holds an element, and converts `index` from list-relative to
-        block-relative.
-        """
+        """Returns the block that holds an element, and makes `index` relative to that block."""
         cdef Block* block
         if index[0] < 0:
             index[0] += self._count

@@ -107,7 +107,7 @@ class ExpiringHash(Hash):
         self._heap = [(at_ms, field) for field, at_ms in self.expiries.items()]
         heapify(self._heap)
 
-    # Older names, kept because library commands may use them
+    # Deprecated aliases, kept because custom Python commands may use them
 
     @property
     def ends(self) -> dict[bytes, int]:

@@ -71,8 +71,9 @@ class Cell(NamedTuple):
 
 
 def _stepped(part: int, gaps: int, direction: int) -> int:
-    """Adds `direction` (1 or -1) to a number stored in every second bit. Filling the gaps passes the
-    carry.
+    """Adds `direction` (1 or -1) to a coordinate stored in every second bit.
+
+    The bits in between (`gaps`) are set to 1 so that a carry propagates across them.
     """
     return part + gaps + 1 if direction > 0 else (part | gaps) - (gaps + 1)
 
@@ -120,7 +121,7 @@ def coordinates_of(score: float) -> tuple[float, float]:
 
 
 def _unsigned(score: float) -> int:
-    """Converts a double to uint64 as the CPU does for Redis. A sorted set can hold any score."""
+    """Converts a score to uint64 as Redis's C cast does, even out of range, since ZADD can set any score."""
     if score >= 1 << 64:
         return 0
     return int(score) & ((1 << 64) - 1) if score >= -(1 << 63) else 1 << 63

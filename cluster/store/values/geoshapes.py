@@ -86,24 +86,22 @@ def cells_of(shape: Shape) -> Iterator[Cell]:
 
 
 def _around(shape: Shape) -> list[Cell | None]:
-    """Returns the centre cell and its eight neighbours, with None for neighbours that the shape cannot
-    reach.
-    """
+    """Returns the centre cell and its eight neighbours, with None for those that the shape cannot reach."""
     bounds = _bounds(shape)
     steps = _steps(shape.reach()[2], shape.latitude)
     centre = cell_at(shape.longitude, shape.latitude, steps)
     if steps > 1 and not _is_covered(bounds, centre):
         steps -= 1
         centre = cell_at(shape.longitude, shape.latitude, steps)
-    useless = _useless(bounds, centre.area()) if steps >= 2 else ()
+    unreached = _unreached_directions(bounds, centre.area()) if steps >= 2 else ()
     directions = ((0, 0), (0, 1), (0, -1), (1, 0), (-1, 0), (1, 1), (-1, 1), (1, -1), (-1, -1))
     return [
-        None if ("east", east) in useless or ("north", north) in useless else centre.moved(east, north)
+        None if ("east", east) in unreached or ("north", north) in unreached else centre.moved(east, north)
         for east, north in directions
     ]
 
 
-def _useless(bounds: Area, centre: Area) -> set[tuple[str, int]]:
+def _unreached_directions(bounds: Area, centre: Area) -> set[tuple[str, int]]:
     """Returns the directions in which the shape does not extend beyond its centre cell."""
     found = set()
     if centre.south < bounds.south:

@@ -120,9 +120,7 @@ class Hash(Packed):
         return (Sampler([*self]) if len(self) <= SMALL_MAX else self._unpack()).draw(random, count)
 
     def scan(self, cursor: int, count: int) -> tuple[int, list[bytes]]:
-        """Performs one HSCAN step. Returns the next cursor and fields. A small hash is returned in one
-        step.
-        """
+        """Performs one HSCAN step. Returns the next cursor and fields. A small hash takes a single step."""
         if not self.is_converted() or len(self) <= SMALL_MAX:
             return 0, [*self]
         return self._unpack().scan(cursor, count)
@@ -135,7 +133,7 @@ class Hash(Packed):
         return "hashtable" if self.is_converted() else "listpack"
 
     def alter(self, field: bytes, value: bytes, limits: Limits = DEFAULT_LIMITS) -> None:
-        """An older name of set_keep_ttl(), kept for library commands."""
+        """A deprecated alias of set_keep_ttl(), kept for custom Python commands."""
         self.set_keep_ttl(field, value, limits)
 
 

@@ -89,9 +89,7 @@ def murmur64a(data: bytes | bytearray, seed: int) -> int:
 
 
 def hash_element(element: bytes) -> tuple[int, int]:
-    """Returns an element's register index and its rank, which is 1 + the trailing zeros of the remaining
-    hash.
-    """
+    """Returns an element's register index and rank (1 + the trailing zeros in the rest of its hash)."""
     hashed = murmur64a(element, _SEED)
     rest = hashed >> _INDEX_BITS | 1 << _RANK_BITS
     return hashed & (REGISTERS - 1), (rest & -rest).bit_length()

@@ -12,7 +12,7 @@ from typing import Final, Protocol
 
 
 class Limits(Protocol):
-    """The directives of the same names. `*_entries` limit the element count, and `*_value` an element's
+    """The encoding limits, as in redis.conf. `*_entries` is an element count and `*_value` a size in
     bytes.
     """
 

@@ -73,7 +73,7 @@ class List(Packed):
         return popped
 
     def replace(self, place: int, element: bytes) -> None:
-        """Overwrites the element at index `position_of`. A negative index counts from the end."""
+        """Overwrites the element at the index `place`. A negative index counts from the end."""
         elements = self._editable()
         elements[place] = element
         self._store(elements)
@@ -105,9 +105,7 @@ class List(Packed):
                 large.elements.popleft()
 
     def remove(self, element: bytes, count: int) -> int:
-        """Removes the first `count` matches (the last if negative, all if 0). Returns how many were
-        removed.
-        """
+        """Removes the first `count` matches (the last if negative, all if 0). Returns the number removed."""
         elements = self._editable()
         size = len(elements)
         candidates = enumerate(reversed(elements) if count < 0 else elements)

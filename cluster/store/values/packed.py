@@ -27,7 +27,9 @@ BYTES_MAX: Final = 8192
 _CONVERTED = 0x80
 _SIZES_MAX = 255
 _MARSHALLED = 255
-"""A marker in the count byte: the elements are too many or too long for it, and marshal encoded them."""
+"""This value in the count byte means that the elements are too many or too long for one-byte sizes, and are
+encoded with marshal instead.
+"""
 
 
 class Packed(CollectionView):
@@ -133,8 +135,9 @@ class Packed(CollectionView):
         return True
 
     def remove_group(self, text: bytes, size: int) -> bool:
-        """Removes the first group of `size` elements that starts with `text`. Returns whether one was
-        found.
+        """Removes `text` and the `size` - 1 elements after it, such as a field and its value.
+
+        Returns whether `text` was found.
         """
         position = self.find(text, size)
         if position >= 0:
@@ -142,16 +145,16 @@ class Packed(CollectionView):
         return position >= 0
 
     def packed_rank(self, score: float, member: bytes, inclusive: bool) -> int:
-        """Implements Ranking.rank() for a packed sorted set."""
+        """Counts the packed pairs that sort before (score, member), plus an equal pair if `inclusive`."""
         find = bisect_right if inclusive else bisect_left
         return find(self.scored(0, self.count()), (score, member), key=lambda pair: (pair[1], pair[0]))
 
     def scored(self, start: int, stop: int) -> list[tuple[bytes, float]]:
-        """Implements Ranking.slice() for a packed sorted set."""
+        """Returns the (member, score) pairs of a packed sorted set with ranks in [start, stop)."""
         elements = self.packed_elements()[2 * start : 2 * max(start, stop)]
         return list(zip(elements[::2], map(float, elements[1::2]), strict=True))
 
-    # Older names, kept because library commands may use them
+    # Deprecated aliases, kept because custom Python commands may use them
 
     def words(self) -> list[Any]:
         return self.packed_elements()
@@ -185,7 +188,7 @@ class Packed(CollectionView):
 
 
 _latest: list[Any] = [None, []]
-"""The last packed value read or written and its decoded elements, which are usually needed again at once."""
+"""A one-item cache of the last PackedData used and its decoded elements, which are usually needed again."""
 
 
 def _encode(head: int, elements: list[bytes]) -> PackedData:

@@ -63,14 +63,14 @@ cdef inline void pack_integer(Element* element, long long value) noexcept:
     memcpy(element.head + 1, &value, width)
 
 
-cdef int pack(Element* element, object value_or_score) except -1:
+cdef int pack(Element* element, object item) except -1:
     """Encodes a string or a score into `element`."""
     cdef long long value
     cdef double score
     cdef unsigned int size
     element.text = NULL
-    if type(value_or_score) is float:
-        score = value_or_score
+    if type(item) is float:
+        score = item
         # -0 must stay a double
         if -1e15 < score < 1e15 and score == <long long>score and (score or 1 / score > 0):
             pack_integer(element, <long long>score)
@@ -78,12 +78,12 @@ cdef int pack(Element* element, object value_or_score) except -1:
             element.head[0], element.head_bytes, element.text_bytes = DOUBLE, 9, 0
             memcpy(element.head + 1, &score, 8)
         return 0
-    element.text = PyBytes_AS_STRING(<bytes?>value_or_score)
-    size = <unsigned int>PyBytes_GET_SIZE(value_or_score)
+    element.text = PyBytes_AS_STRING(<bytes?>item)
+    size = <unsigned int>PyBytes_GET_SIZE(item)
     if read_integer(element.text, size, &value):
         pack_integer(element, value)
         return 0
-    element.text_bytes = PyBytes_GET_SIZE(value_or_score)
+    element.text_bytes = PyBytes_GET_SIZE(item)
     if size < LONG:
         element.head[0], element.head_bytes = size, 1
     else:
@@ -320,7 +320,7 @@ cdef class Packed(CollectionView):
             left -= 1
         return found
 
-    # Older names, kept because library commands may use them
+    # Deprecated aliases, kept because custom Python commands may use them
 
     def words(self):
         return self.packed_elements()

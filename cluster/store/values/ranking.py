@@ -1,4 +1,4 @@
-"""The order of a large sorted set: by score, and then by member bytes.
+"""Keeps the members of a large sorted set ordered by score, and then by member bytes.
 
 Members are stored in blocks with their scores in contiguous arrays, because a search through tuples would
 cost two cache misses per step. Insertion and rank lookup are O(log N).

@@ -122,7 +122,7 @@ class Set(Packed):
         return "hashtable" if self.is_converted() else "intset"
 
     def take_one(self, random: Random) -> bytes:
-        """An older name of pop_random(), kept for library commands."""
+        """A deprecated alias of pop_random(), kept for custom Python commands."""
         return self.pop_random(random)
 
 

@@ -220,9 +220,7 @@ class SortedSet(Packed):
         return removed
 
     def scan(self, cursor: int, count: int) -> tuple[int, list[bytes]]:
-        """Performs one ZSCAN step. Returns the next cursor and members. A small set is returned in one
-        step.
-        """
+        """Performs one ZSCAN step. Returns the next cursor and members. A small set takes a single step."""
         if not self.is_converted() or len(self) <= SMALL_MAX:
             return 0, [member for member, _ in self]
         return self._unpack().scan(cursor, count)

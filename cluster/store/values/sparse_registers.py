@@ -116,7 +116,7 @@ def expand(sketch: bytes | bytearray) -> bytes:
 
 
 class EditableSketch(bytearray):
-    """A mutable sketch. While sparse, it keeps marks (a skip index) into its runs.
+    """A mutable HyperLogLog string. While it is sparse, it keeps a skip index ("marks") into its runs.
 
     Without the marks, walking all runs would take 0.1 ms or more per added element. Only raise_register() may
     move the runs, so commands that edit the string in place must first convert it to a plain bytearray.
@@ -134,7 +134,7 @@ class EditableSketch(bytearray):
         self.forget_marks()
 
     def forget_marks(self) -> None:
-        """Drops the marks. Call it after replacing the runs."""
+        """Drops the skip index into the runs. Call it after replacing the runs."""
         self._steps = self._next_registers = _NO_MARKS
 
     def raise_register(self, index: int, value: int, bytes_max: int) -> bool:
@@ -228,8 +228,9 @@ class EditableSketch(bytearray):
         return at
 
     def _move_marks(self, mark: int, first: int, last: int, grown: int) -> None:
-        """Drops the marks between byte offsets `first` and `last`, and shifts later marks by `grown`
-        bytes.
+        """Updates the skip index after the runs between byte offsets `first` and `last` were rewritten.
+
+        It drops the marks in that range and shifts the later ones by `grown` bytes.
         """
         steps = self._steps
         offset = HEADER + sum(steps[:mark])

@@ -32,7 +32,7 @@ Items = tuple[bytes, ...]
 
 
 class NodeLimits(Protocol):
-    """The directives of the same names. 0 means no limit."""
+    """The stream-node-max-entries and stream-node-max-bytes directives. 0 means no limit."""
 
     @property
     def stream_node_max_entries(self) -> int: ...
@@ -249,8 +249,9 @@ class Stream:
         return node.last_id < trim.id_min
 
     def trimmable_ids(self, trim: Trim, *, acknowledged: bool) -> list[int]:
-        """Returns the ids that trim() would remove. With `acknowledged`, it skips entries a group still
-        needs.
+        """Returns the ids that trim() would remove.
+
+        With `acknowledged`, it skips the entries that some group has yet to read or acknowledge.
         """
         read_by_all = min((group.last_id for group in self.groups.values()), default=ID_MAX)
         found: list[int] = []
@@ -261,15 +262,15 @@ class Stream:
                 acknowledged and node.first_id > read_by_all
             ):
                 break
-            whole_nodes = self._can_remove_node(node, trim, len(found))
-            if not whole_nodes and not trim.exact:
+            is_whole_node = self._can_remove_node(node, trim, len(found))
+            if not is_whole_node and not trim.exact:
                 break
             for id_, _ in node.entries():
                 if self.length - len(found) <= trim.length_max if trim.by_length else id_ >= trim.id_min:
                     break
                 if not (acknowledged and self.is_needed(id_)):
                     found.append(id_)
-            if not whole_nodes and not trim.by_length:
+            if not is_whole_node and not trim.by_length:
                 break
         return found
 

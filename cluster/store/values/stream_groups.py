@@ -161,8 +161,9 @@ class Group:
         return count
 
     def deliver(self, id_: int, consumer: Consumer, now_ms: int) -> PendingEntry:
-        """Makes an entry pending for a consumer. An entry already pending (after XGROUP SETID) starts
-        over.
+        """Makes an entry pending for a consumer, with a delivery count of 1.
+
+        The entry may already be pending if XGROUP SETID has moved the group back.
         """
         pending = self.pending.get(id_)
         if pending is not None:

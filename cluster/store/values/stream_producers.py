@@ -59,9 +59,7 @@ class Producers:
             del self._entries[first]
 
     def configure(self, duration_s: int, size_max: int) -> bool:
-        """Applies new settings and returns whether they differ. As in Redis, a change forgets all
-        messages.
-        """
+        """Applies new settings and returns whether they differ. As in Redis, a change drops all messages."""
         if (duration_s, size_max) == (self.duration_s, self.size_max):
             return False
         self.duration_s, self.size_max = duration_s, size_max

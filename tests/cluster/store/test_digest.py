@@ -1,3 +1,5 @@
+"""Tests for DEBUG DIGEST checksums."""
+
 from __future__ import annotations
 
 import pytest
@@ -12,7 +14,7 @@ LINES = [
     "SADD set b a c",
     "ZADD z 1.5 a 2 b -inf c",
     "HSET h f 1 g 2",
-    "SET mortal x PXAT 4000000000000",
+    "SET volatile x PXAT 4000000000000",
 ]
 
 
@@ -37,7 +39,7 @@ def test_insertion_order_does_not_affect_the_digest() -> None:
         "SET s Text",
         "RENAME s t",
         "PEXPIREAT s 4000000000000",
-        "PERSIST mortal",
+        "PERSIST volatile",
         "LSET l 0 b",
         "RPUSH l c",
         "SREM set a",

@@ -1,3 +1,5 @@
+"""Tests for converting values and databases to and from DUMP payloads and RDB files."""
+
 import subprocess
 from pathlib import Path
 
@@ -69,8 +71,8 @@ def filled() -> list[Keyspace]:
     created = databases()
     for key, value in values().items():
         created[0].put(key, value)
-    created[1].put(b"brief", b"1", NOW_MS + 1000)
-    created[1].put(b"over", b"2", NOW_MS - 1000)
+    created[1].put(b"volatile", b"1", NOW_MS + 1000)
+    created[1].put(b"expired", b"2", NOW_MS - 1000)
     return created
 
 
@@ -104,9 +106,9 @@ def test_databases_round_trip(records: dict[bytes, bytes]) -> None:
     assert load(b"".join(snapshot(before, {b"a": b"b"})), after) == {b"a": b"b"}
     assert len(after[0]) == len(records)
     for key in records:
-        there, here = before[0].peek(key), after[0].peek(key)
-        assert there is not None and here is not None
-        assert (content(here.value), here.expire_ms) == (content(there.value), there.expire_ms)
+        saved, loaded = before[0].peek(key), after[0].peek(key)
+        assert saved is not None and loaded is not None
+        assert (content(loaded.value), loaded.expire_ms) == (content(saved.value), saved.expire_ms)
 
 
 def test_expired_keys_are_saved_and_can_be_skipped_on_loading() -> None:
@@ -115,10 +117,10 @@ def test_expired_keys_are_saved_and_can_be_skipped_on_loading() -> None:
     load(data, everything)
     load(data, unexpired, alive_at_ms=NOW_MS)
     assert (len(everything[1]), len(unexpired[1])) == (2, 1)
-    assert unexpired[1].get(b"brief") == b"1"
+    assert unexpired[1].get(b"volatile") == b"1"
 
 
-def test_idle_time_is_kept() -> None:
+def test_a_saved_idle_time_sets_the_access_time() -> None:
     created = databases()
     key = KeyRecord(0, b"k", b"v", idle_s=100)
     load(b"".join(encode_file([DatabaseRecord(0, 1, 0, [key])], {})), created)
@@ -190,8 +192,8 @@ def test_a_file_saved_by_redis_is_loaded(oracle: Oracle) -> None:
     aux = load((folder / "dump.rdb").read_bytes(), loaded)
     assert aux[b"redis-ver"].startswith(b"7.0")
     assert contents(loaded[0]) == contents(ours[0])
-    brief = loaded[1].peek(b"brief")
-    assert brief is not None and brief.expire_ms == NOW_MS + 1000
+    volatile = loaded[1].peek(b"volatile")
+    assert volatile is not None and volatile.expire_ms == NOW_MS + 1000
     oracle.call("FLUSHALL")
 
 
@@ -207,7 +209,7 @@ def test_redis_loads_a_file_saved_by_starling(oracle: Oracle, tmp_path: Path) ->
         for key, value in values().items():
             assert content(restore(theirs.call("DUMP", key).text)) == content(value), key
         theirs.call("SELECT", 1)
-        assert theirs.call("PEXPIRETIME", "brief").text == b"%d" % (NOW_MS + 1000)
+        assert theirs.call("PEXPIRETIME", "volatile").text == b"%d" % (NOW_MS + 1000)
     finally:
         theirs.stop()
 

@@ -45,7 +45,7 @@ def numbers(evicted: list[tuple[int, bytes]]) -> list[int]:
     return [int(key) for _, key in evicted]
 
 
-def test_noeviction_chooses_none() -> None:
+def test_noeviction_chooses_no_victim() -> None:
     store = Store("noeviction")
     store.databases[0].put(b"1", b"v")
     assert store.evict(1) == []
@@ -146,7 +146,7 @@ def test_a_candidate_accessed_after_sampling_is_not_evicted() -> None:
     assert numbers(store.evict(1)) == left[-1:]
 
 
-def test_all_keys_in_one_slot() -> None:
+def test_all_keys_can_be_evicted_from_a_single_slot() -> None:
     store = Store("allkeys-lru")
     for number in range(KEYS):
         store.databases[0].put(b"{tag}%d" % number, b"v")

@@ -71,7 +71,7 @@ def test_a_small_collection_has_little_overhead() -> None:
         assert total(value) - total(b"") < 250
 
 
-def test_a_longer_string_takes_more() -> None:
+def test_a_longer_string_uses_more_memory() -> None:
     sizes = [total(b"x" * length) for length in (1, 100, 1000, 100_000)]
     assert sizes == sorted(set(sizes))
     assert total(bytearray(100_000)) > 100_000

@@ -31,7 +31,7 @@ def test_only_lfu_policies_count_accesses() -> None:
     assert not is_lfu_policy("noeviction")
 
 
-def test_the_first_use_always_counts() -> None:
+def test_the_first_access_always_increments_the_counter() -> None:
     assert incremented(INITIAL_FREQUENCY, 10, Random(1)) == INITIAL_FREQUENCY + 1
     assert incremented(0, 10, Random(1)) == 1
 

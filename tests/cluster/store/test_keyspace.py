@@ -143,7 +143,7 @@ def test_a_replica_hides_expired_keys_but_does_not_delete_them(db: Keyspace, clo
     assert db.delete(b"key")
 
 
-def test_the_active_cycle_removes_within_its_budget(db: Keyspace, clock: Clock) -> None:
+def test_active_expiry_stays_within_its_budget(db: Keyspace, clock: Clock) -> None:
     for number in range(10):
         db.put(b"%d" % number, b"", NOW_MS + number)
     clock.now_ms += 8
@@ -153,7 +153,7 @@ def test_the_active_cycle_removes_within_its_budget(db: Keyspace, clock: Clock) 
     assert db.expired == 8
 
 
-def test_set_expire(db: Keyspace, clock: Clock) -> None:
+def test_set_expire_sets_and_removes_a_ttl(db: Keyspace, clock: Clock) -> None:
     db.put(b"key", b"value")
     db.set_expire(b"key", NOW_MS + 10)
     db.set_expire(b"key", 0)

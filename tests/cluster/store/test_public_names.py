@@ -1,4 +1,4 @@
-"""Library commands can use the names that `ctx.db` and the collection types had in earlier releases."""
+"""Custom Python commands can use the names that `ctx.db` and the collection types had in earlier releases."""
 
 from __future__ import annotations
 

@@ -1,3 +1,5 @@
+"""Tests for picking random keys from a database."""
+
 from __future__ import annotations
 
 from collections import Counter

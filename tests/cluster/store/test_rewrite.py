@@ -1,3 +1,5 @@
+"""Tests for serializing databases as AOF commands."""
+
 from __future__ import annotations
 
 from starling.cluster.store.dump import dump

@@ -1,3 +1,5 @@
+"""Tests for releasing the unused memory of dicts after removals."""
+
 from __future__ import annotations
 
 from collections.abc import Callable

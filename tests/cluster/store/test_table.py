@@ -70,7 +70,7 @@ def test_entry_metadata_can_be_read_and_set() -> None:
     assert (entry.value, entry.expire_ms, entry.access_ms, entry.frequency) == (b"v", 0, 1, 255)
 
 
-def test_missing_keys() -> None:
+def test_a_missing_key_gives_none_or_raises_key_error() -> None:
     slot = filled(3)
     assert slot.get(b"absent") is None
     for lookup in (slot.__getitem__, slot.pop):
@@ -80,7 +80,7 @@ def test_missing_keys() -> None:
     assert list(Slot()) == []
 
 
-def test_a_large_key_and_a_large_value() -> None:
+def test_very_large_keys_and_values_are_stored() -> None:
     slot = Slot()
     slot.add(b"k" * (20 << 20), b"v" * (20 << 20), 0, 0)
     slot.add(b"k" * (20 << 20) + b"2", b"2", 0, 0)

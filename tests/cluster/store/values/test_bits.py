@@ -1,3 +1,5 @@
+"""Tests for bit operations on strings."""
+
 from __future__ import annotations
 
 import pytest
@@ -46,7 +48,9 @@ def test_shorter_sources_are_padded_with_zeros() -> None:
 
 
 @given(st.binary(max_size=12), st.integers(0, 40), st.integers(1, 64), st.data())
-def test_fields(data: bytes, offset: int, bits: int, draw: st.DataObject) -> None:
+def test_bit_fields_are_read_and_written_at_any_offset(
+    data: bytes, offset: int, bits: int, draw: st.DataObject
+) -> None:
     text = as_text(data.ljust(16, b"\0"))
     assert read_field(data, offset, bits) == int(text[offset : offset + bits], 2)
     value = draw.draw(st.integers(0, (1 << bits) - 1))

@@ -1,3 +1,5 @@
+"""Tests for parsing floating-point numbers."""
+
 from __future__ import annotations
 
 import math

@@ -1,3 +1,5 @@
+"""Tests for geohash encoding and distances."""
+
 from __future__ import annotations
 
 import math
@@ -50,7 +52,7 @@ def test_neighbours_touch(longitude: float, latitude: float, steps: int) -> None
     assert cell.moved(1, -1).moved(-1, 1) == cell.moved(0, 0) == cell
 
 
-def test_east_of_the_last_cell_is_the_first() -> None:
+def test_cells_wrap_around_at_the_antimeridian() -> None:
     last = cell_at(179.99, 0, 4)
     assert last.moved(1, 0).area().west == -180
 

@@ -1,3 +1,5 @@
+"""Tests for the search areas of GEOSEARCH."""
+
 from __future__ import annotations
 
 import pytest
@@ -33,12 +35,12 @@ def test_there_are_at_most_nine_cells(longitude: float, latitude: float, size: f
 
 
 def test_cells_are_about_as_large_as_the_shape() -> None:
-    """This keeps the cost of a search proportional to the number of nearby members."""
+    """Small cells keep the cost of a search proportional to the number of nearby members."""
     area = [cell.area() for cell in cells_of(Circle(13, 38, 1, KM))]
     assert max(each.east for each in area) - min(each.west for each in area) < 0.1
 
 
-def test_the_whole_globe_is_read_once() -> None:
+def test_a_circle_around_the_whole_globe_has_no_duplicate_cells() -> None:
     cells = list(cells_of(Circle(13, 38, 25_000, KM)))
     assert len(cells) == len(set(cells)) == 4
     assert sum(high - low for low, high in (cell.scores() for cell in cells)) == 1 << 52
@@ -49,7 +51,7 @@ def test_an_infinite_shape_covers_the_four_top_level_cells() -> None:
         assert len(list(cells_of(shape))) == 4
 
 
-def test_a_box_has_a_width_and_a_height() -> None:
+def test_points_outside_a_box_or_circle_have_no_distance() -> None:
     box = Box(0, 0, 400, 200, KM)
     assert box.distance_m(1.7, 0) == pytest.approx(189_000, rel=0.01)
     assert box.distance_m(1.9, 0) is None

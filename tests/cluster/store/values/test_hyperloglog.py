@@ -1,3 +1,5 @@
+"""Tests for HyperLogLog encodings and estimates."""
+
 from __future__ import annotations
 
 import random
@@ -75,18 +77,18 @@ def test_is_sketch_rejects_invalid_headers() -> None:
     dense, sparse = sketch_of(3, dense=True), sketch_of(3)
     for value in (dense, sparse, bytes(sparse)):
         assert hyperloglog.is_sketch(value)
-    other_form = bytearray(sparse)
-    other_form[4] = 2
-    for wrong in (dense[:-1], dense + b"\0", sparse[: HEADER - 1], b"hyll" + sparse[4:], other_form, 5):
+    unknown_encoding = bytearray(sparse)
+    unknown_encoding[4] = 2
+    for wrong in (dense[:-1], dense + b"\0", sparse[: HEADER - 1], b"hyll" + sparse[4:], unknown_encoding, 5):
         assert not hyperloglog.is_sketch(wrong)
     assert len(dense) == DENSE_BYTES
 
 
 def test_a_corrupt_sketch_is_rejected() -> None:
-    cut = EditableSketch(sketch_of(3)[:-1])
+    truncated = EditableSketch(sketch_of(3)[:-1])
     for work in (hyperloglog.to_dense, hyperloglog.estimate, hyperloglog.read_registers):
         with pytest.raises(CorruptSketch):
-            work(cut)
+            work(truncated)
 
 
 def test_estimates_for_impossible_and_zero_registers() -> None:

@@ -1,3 +1,5 @@
+"""Tests for the default listpack and intset limits."""
+
 from __future__ import annotations
 
 from dataclasses import fields

@@ -1,3 +1,5 @@
+"""Tests for the list type."""
+
 from __future__ import annotations
 
 import pytest
@@ -10,13 +12,13 @@ elements = st.lists(st.sampled_from([b"a", b"b", b"c"]), max_size=12)
 
 
 @given(elements, st.integers(0, 12), st.integers(0, 12))
-def test_slices(items: list[bytes], start: int, stop: int) -> None:
+def test_slice_matches_a_python_list(items: list[bytes], start: int, stop: int) -> None:
     stop = min(stop, len(items))
     assert List.from_items(items).slice(start, stop) == items[start:stop]
 
 
 @given(elements, st.integers(0, 12), st.integers(0, 12))
-def test_keep_drops_the_rest(items: list[bytes], start: int, stop: int) -> None:
+def test_keep_trims_to_the_given_range(items: list[bytes], start: int, stop: int) -> None:
     value = List.from_items(items)
     value.keep(start, min(stop, len(items)))
     assert list(value) == items[start:stop]
@@ -42,6 +44,6 @@ def test_insert_uses_the_first_matching_pivot(before: bool, expected: bytes) -> 
 
 def test_a_copy_is_independent() -> None:
     value = List.from_items([b"a"])
-    value.copy().elements.append(b"b")
+    value.copy().push([b"b"], left=False)
     assert list(value) == [b"a"]
     assert value.encoding() == "quicklist"

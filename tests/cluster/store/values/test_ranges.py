@@ -1,3 +1,5 @@
+"""Tests for score ranges and lexicographic ranges of sorted sets."""
+
 from __future__ import annotations
 
 import math

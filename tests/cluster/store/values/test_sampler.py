@@ -1,3 +1,5 @@
+"""Tests for random picks and scans of large collections."""
+
 from __future__ import annotations
 
 from collections import Counter

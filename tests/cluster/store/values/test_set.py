@@ -1,3 +1,5 @@
+"""Tests for the set type."""
+
 from __future__ import annotations
 
 from random import Random

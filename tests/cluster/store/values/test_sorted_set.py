@@ -1,3 +1,5 @@
+"""Tests for the sorted set type."""
+
 from __future__ import annotations
 
 import math
@@ -27,7 +29,7 @@ def test_it_behaves_like_a_dict_sorted_by_score(steps: list[tuple[str, bytes, fl
         elif action == "r":
             assert value.remove(name) == (expected.pop(name, None) is not None)
         else:
-            names = [content for content, _ in ordered(expected)]
+            names = [each for each, _ in ordered(expected)]
             assert value.rank(name) == (names.index(name) if name in expected else None)
         assert list(value) == ordered(expected)
         assert (value.score(name), name in value) == (expected.get(name), name in expected)
@@ -39,7 +41,9 @@ scores = st.dictionaries(member, score)
 
 
 @given(scores, st.integers(0, 5) | st.just(2**63 - 1), st.integers(0, 5))
-def test_removing_ranks(content: dict[bytes, float], start: int, stop: int) -> None:
+def test_remove_ranks_removes_and_returns_the_range(
+    content: dict[bytes, float], start: int, stop: int
+) -> None:
     value = SortedSet.from_items(content.items())
     all_of_them = ordered(content)
     assert value.remove_ranks(start, stop) == all_of_them[start:stop]

@@ -1,3 +1,5 @@
+"""Tests for the sparse HyperLogLog encoding."""
+
 from __future__ import annotations
 
 import random
@@ -68,7 +70,7 @@ def test_too_high_a_value_or_too_many_bytes_need_the_dense_encoding() -> None:
 
 
 @pytest.mark.parametrize("count", [0, 1, 64, 65, 256, 257, REGISTERS])
-def test_runs_of_zeros(count: int) -> None:
+def test_zero_runs_of_any_length_expand_to_zero_registers(count: int) -> None:
     rest = zeros(REGISTERS - count)
     sketch = bytes(HEADER) + zeros(count) + rest
     assert expand(sketch) == bytes(REGISTERS)

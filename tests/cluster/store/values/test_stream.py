@@ -1,3 +1,5 @@
+"""Tests for the stream type."""
+
 from __future__ import annotations
 
 import pytest
@@ -28,7 +30,7 @@ def ids(stream: Stream, low: int = 0, high: int = ID_MAX) -> list[int]:
     return found
 
 
-def test_ranges() -> None:
+def test_ranges_are_read_in_both_directions() -> None:
     stream = filled(1000)
     assert ids(stream) == list(range(1, 1001))
     assert ids(stream, 100, 102) == [100, 101, 102]
@@ -96,7 +98,7 @@ def test_approximate_trimming_removes_whole_nodes_only() -> None:
     assert ids(stream) == [10, 11, 12]
 
 
-def test_a_limit_is_not_exceeded() -> None:
+def test_approximate_trimming_respects_limit() -> None:
     stream = filled(12, SMALL)
     assert stream.trim(Trim(0, exact=False, limit=7)) == 6
     assert stream.trim(Trim(0, exact=False, limit=2)) == 0
@@ -110,7 +112,7 @@ def test_trimming_keeps_a_node_that_has_only_deleted_entries() -> None:
     assert Stream().lowest_id() == ID_MAX
 
 
-def test_ids_may_go_back_below_deleted_ones() -> None:
+def test_xsetid_allows_reusing_the_id_of_a_deleted_entry() -> None:
     stream = filled(5, SMALL)
     stream.delete([5])
     stream.last_id = 4
@@ -119,7 +121,7 @@ def test_ids_may_go_back_below_deleted_ones() -> None:
     assert Stream.from_record(stream.record()).delete([5]) == 1
 
 
-def test_ids_may_go_back_below_a_node_that_has_only_deleted_entries() -> None:
+def test_xsetid_allows_ids_below_a_node_of_only_deleted_entries() -> None:
     stream = Stream()
     for id_ in (10, 11):
         stream.append(id_, (b"f", b"v"), SMALL)
@@ -175,7 +177,7 @@ def test_a_copy_is_independent() -> None:
     assert not stream.groups[b"g"].consumers
 
 
-def test_finding_among_many_nodes() -> None:
+def test_entries_are_found_among_many_nodes() -> None:
     stream = filled(30_000, SMALL)
     assert len(stream.node_ids()) == 10_000
     assert ids(stream, 14_999, 15_002) == [14_999, 15_000, 15_001, 15_002]

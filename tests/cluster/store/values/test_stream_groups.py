@@ -1,3 +1,5 @@
+"""Tests for stream consumer groups and their pending entries."""
+
 from __future__ import annotations
 
 from starling.cluster.store.values.stream_groups import Group
@@ -39,7 +41,7 @@ def test_redelivery_changes_the_owner_and_resets_the_count() -> None:
     assert pending(group)[1] == (b"bob", 5000, 1)
 
 
-def test_assigning_keeps_the_counts() -> None:
+def test_assign_keeps_the_delivery_count() -> None:
     group = filled()
     each = group.pending.get(2)
     assert each is not None
@@ -48,7 +50,7 @@ def test_assigning_keeps_the_counts() -> None:
         assert pending(group)[2] == (b"ann", 1007, 1)
 
 
-def test_acknowledging() -> None:
+def test_acknowledge_removes_a_pending_entry_once() -> None:
     group = filled()
     assert group.acknowledge(1)
     assert not group.acknowledge(1)

@@ -1,3 +1,5 @@
+"""Tests for the deduplication state of idempotent XADD."""
+
 from __future__ import annotations
 
 import pytest
@@ -59,16 +61,16 @@ def test_the_state_round_trips_through_a_stream_node() -> None:
     assert producers.find(b"p", b"1", NOW_MS) is not None
 
 
-@pytest.mark.parametrize("spoiled", ["id", "names", "live", "odd", "empty"])
-def test_other_nodes_are_not_taken_for_producer_state(spoiled: str) -> None:
+@pytest.mark.parametrize("difference", ["id", "names", "live", "odd", "empty"])
+def test_other_nodes_are_not_taken_for_producer_state(difference: str) -> None:
     node = filled().node()
-    if spoiled == "id":
+    if difference == "id":
         node = unpack_node(1, node.pack())
-    elif spoiled == "names":
+    elif difference == "names":
         node = StreamNode(0, (b"f",))
-    elif spoiled == "live":
+    elif difference == "live":
         node.append(1, (b"p", b"4"))
-    elif spoiled == "odd":
+    elif difference == "odd":
         node.append(1, (b"a", b"b", b"c", b"d"), deleted=True)
     else:
         node = StreamNode(0, node.names)

@@ -1,3 +1,5 @@
+"""Tests for the encodings of string values."""
+
 from __future__ import annotations
 
 import pytest
@@ -21,5 +23,5 @@ def test_only_canonical_integers_are_recognized() -> None:
         (FloatResult(b"12"), "embstr"),
     ],
 )
-def test_encodings(value: bytes | bytearray, encoding: str) -> None:
+def test_string_encodings_match_object_encoding(value: bytes | bytearray, encoding: str) -> None:
     assert string_encoding(value) == encoding
