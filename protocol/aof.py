@@ -72,14 +72,7 @@ class AofReader:
         self._parsed: list[list[bytes]] = []
         self._args: list[bytes] = []
         self._args_bytes = 0
-        """The byte length of the arguments already parsed from an incomplete command, so they are parsed
-        once.
-        """
-
-    @property
-    def rest_bytes(self) -> int:
-        """The number of unparsed bytes. After next() returns None, they are an incomplete record."""
-        return len(self._buffer) - self._at
+        """The bytes of an incomplete command that are already parsed, so that they are not parsed again."""
 
     def feed(self, data: bytes) -> None:
         """Appends the next bytes of the file."""

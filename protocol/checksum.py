@@ -1,6 +1,4 @@
-"""The checksum of RDB files and DUMP payloads: CRC-64 with the Jones polynomial, reflected, initial
-value 0.
-"""
+"""The checksum of RDB files and DUMP payloads: CRC-64/Jones, reflected, with an initial value of 0."""
 
 from __future__ import annotations
 

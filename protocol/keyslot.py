@@ -16,9 +16,7 @@ _BRACE = ord("{")
 
 
 def hash_tag(key: bytes) -> bytes:
-    """Returns the text between the first `{` and the next `}`, or the whole key if that is empty or
-    absent.
-    """
+    """Returns the text between the first `{` and the next `}`, or the whole key if there is no such text."""
     start = key.find(b"{")
     if start < 0:
         return key
@@ -27,7 +25,7 @@ def hash_tag(key: bytes) -> bytes:
 
 
 def key_slot(key: bytes) -> int:
-    """The hash slot of a key, 0 to 16383."""
+    """Returns the hash slot of a key, from 0 to 16383."""
     if _BRACE in key:
         key = hash_tag(key)
     return crc_hqx(key, 0) & 0x3FFF

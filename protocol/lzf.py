@@ -93,9 +93,7 @@ class _Compressor:
         return self._finish(position)
 
     def _size(self, literals: int) -> int:
-        """Returns the output size after `literals` more literals, including one control byte per run of
-        32.
-        """
+        """Returns the output size after `literals` more literal bytes, with one control byte per 32."""
         return len(self.out) + literals + literals // _LITERALS_MAX + 1
 
     def _add_match(self, position: int, distance: int, length: int) -> bool:
@@ -156,7 +154,7 @@ def _match_length(data: bytes, earlier: int, position: int) -> int:
 def decompress(data: bytes, size: int) -> bytes:
     """Decompresses `data` to exactly `size` bytes, or raises CorruptLzf as soon as it would exceed that."""
     if size > len(data) * _EXPANSION_MAX:
-        raise CorruptLzf("LZF: promises more than it can hold")
+        raise CorruptLzf("LZF: declared size is impossibly large")
     out: bytes | bytearray = b"" if size < _FEW_BYTES else bytearray()
     position, end = 0, len(data)
     try:
@@ -181,11 +179,11 @@ def decompress(data: bytes, size: int) -> bytes:
             else:  # the source overlaps the output, so the pattern repeats
                 out += (out[start:] * (length // distance + 1))[:length]
             if len(out) > size:
-                raise CorruptLzf("LZF: longer than promised")
+                raise CorruptLzf("LZF: longer than declared")
     except IndexError:
         raise CorruptLzf("LZF: reference cut short") from None
     if position > end:
         raise CorruptLzf("LZF: literal cut short")
     if len(out) != size:
-        raise CorruptLzf(f"LZF: {'longer' if len(out) > size else 'shorter'} than promised")
+        raise CorruptLzf(f"LZF: {'longer' if len(out) > size else 'shorter'} than declared")
     return bytes(out)

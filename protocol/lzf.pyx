@@ -122,19 +122,19 @@ def decompress(data, size):
     cdef bytes source = bytes(data), out
     cdef const byte* packed = <const byte*>PyBytes_AS_STRING(source)
     cdef Py_ssize_t position = 0, end = PyBytes_GET_SIZE(source)
-    cdef Py_ssize_t written = 0, length, distance, promised, step
+    cdef Py_ssize_t written = 0, length, distance, declared, step
     cdef byte* text
     if size > end * MATCH_MAX:
-        raise CorruptLzf("LZF: promises more than it can hold")
-    promised = size
-    out = PyBytes_FromStringAndSize(NULL, promised)
+        raise CorruptLzf("LZF: declared size is impossibly large")
+    declared = size
+    out = PyBytes_FromStringAndSize(NULL, declared)
     text = <byte*>PyBytes_AS_STRING(out)
     while position < end:
         length = packed[position]
         position += 1
         if length < LITERALS_MAX:
             length += 1
-            if position + length <= end and written + length <= promised:
+            if position + length <= end and written + length <= declared:
                 memcpy(text + written, packed + position, length)
             written += min(length, end - position)
             position += length
@@ -152,14 +152,14 @@ def decompress(data, size):
         position += 1
         if distance > written:
             raise CorruptLzf("LZF: reference before the start")
-        if written + length > promised:
-            raise CorruptLzf("LZF: longer than promised")
+        if written + length > declared:
+            raise CorruptLzf("LZF: longer than declared")
         while length:  # an overlapping match repeats its source, so each copy can be twice as long
             step = min(length, distance)
             memcpy(text + written, text + written - distance, step)
             written, length, distance = written + step, length - step, distance + step
     if position > end:
         raise CorruptLzf("LZF: literal cut short")
-    if written != promised:
-        raise CorruptLzf(f"LZF: {'longer' if written > promised else 'shorter'} than promised")
+    if written != declared:
+        raise CorruptLzf(f"LZF: {'longer' if written > declared else 'shorter'} than declared")
     return out

@@ -14,19 +14,24 @@ from starling.protocol.values import value
 
 ANCESTORS_MAX = 8
 UNCOUNTED = -1
-"""The offset recorded for an ancestor that had no backlog, and whose offset therefore ignored its writes."""
+"""The offset recorded for an earlier replication id under which the node had no backlog. Without a backlog,
+writes do not advance the offset, so the real one would be misleading.
+"""
 AUX_FIELD = b"repl-position"
 """The RDB auxiliary field that holds a position. Redis ignores fields that it does not know."""
 
 Ancestors: TypeAlias = tuple[tuple[str, int], ...]
-"""Earlier replication ids, newest first, each with the offset at which the history left it."""
+"""Earlier replication ids, newest first, each with the offset at which the next id replaced it."""
 
 _PART = re.compile(rb"([0-9a-f]{40}):(-1|[0-9]{1,18})")
 
 
 @value
 class Position:
-    """The data includes every write up to `offset` of history `id`. An empty `id` means unknown."""
+    """A replication position: the data has every write up to `offset` under replication id `id`.
+
+    An empty `id` means that the position is unknown.
+    """
 
     id: str = ""
     offset: int = 0
@@ -34,7 +39,7 @@ class Position:
 
     @property
     def lineage(self) -> Ancestors:
-        """The ancestors of a history that continues from here."""
+        """The (id, offset) pair of this position, followed by its ancestors."""
         return ((self.id, self.offset), *self.ancestors) if self.id else ()
 
     def encode(self) -> bytes:
@@ -80,9 +85,7 @@ class DataReport:
 
 
 def parse_report(text: bytes) -> DataReport | None:
-    """Parses the output of DataReport.encode(). Extra fields are ignored so that later releases can add
-    some.
-    """
+    """Parses the output of DataReport.encode(). Extra fields are ignored, for forward compatibility."""
     fields = text.split(b" ")
     if len(fields) < 4 or fields[1] not in (b"0", b"1", b"2"):
         return None
@@ -92,7 +95,7 @@ def parse_report(text: bytes) -> DataReport | None:
 
 
 class Relation(Enum):
-    """How one position relates to another."""
+    """The result of comparing two replication positions."""
 
     INCLUDES = "has every write that the other has"
     SUPERSEDES = "is on a later branch, which dropped the other's last writes"
@@ -101,7 +104,7 @@ class Relation(Enum):
 
 
 def relation(one: Position, other: Position) -> Relation:
-    """How `one` relates to `other`. Equal positions include each other."""
+    """Compares `one` with `other`. Equal positions give INCLUDES in both directions."""
     if any(reached >= other_reached for reached, other_reached in _shared(one.lineage, _aliases(other))):
         return Relation.INCLUDES
     if any(_shared(_aliases(one), other.lineage)):
@@ -110,7 +113,10 @@ def relation(one: Position, other: Position) -> Relation:
 
 
 def _aliases(position: Position) -> Ancestors:
-    """The position itself, and the ancestors that hold the same data because nothing was written since."""
+    """Returns the (id, offset) pairs that identify the same data as this position.
+
+    They are the position itself and the ancestors since which nothing has been written.
+    """
     lineage, count = position.lineage, 0
     while count < len(lineage) and lineage[count][1] == position.offset:
         count += 1

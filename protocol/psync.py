@@ -20,7 +20,7 @@ BULK_BYTES_MAX = 4 * 1024**3
 FIELD_EXPIRY_CAPABILITY = b"field-ends"
 """A Starling-only REPLCONF capability: the replica can load hashes with field TTLs. Redis ignores it."""
 COMPARING_DATA = b"NOMASTERLINK Can't SYNC: I have restarted, and a replica may have newer data"
-"""The error reply to PSYNC from a restarted cluster primary that has not yet decided whose data to keep."""
+"""The error reply to PSYNC from a restarted primary that is still checking if a replica has newer data."""
 
 
 class PsyncError(Exception):
@@ -56,8 +56,8 @@ class Continue:
     primary_offset: int = -1
 
     def line(self) -> bytes:
-        reaches = b" %d" % self.primary_offset if self.primary_offset >= 0 else b""
-        return b"+CONTINUE %s%s\r\n" % (self.id.encode(), reaches) if self.id else b"+CONTINUE\r\n"
+        offset = b" %d" % self.primary_offset if self.primary_offset >= 0 else b""
+        return b"+CONTINUE %s%s\r\n" % (self.id.encode(), offset) if self.id else b"+CONTINUE\r\n"
 
 
 @value
@@ -116,10 +116,10 @@ class Payload:
         return self._take_marked(data) if self._marker else self._take_counted(data)
 
     def _take_counted(self, data: bytes) -> tuple[bytes, bytes]:
-        mine = data[: self._left]
-        self._left -= len(mine)
+        snapshot = data[: self._left]
+        self._left -= len(snapshot)
         self.done = not self._left
-        return mine, data[len(mine) :]
+        return snapshot, data[len(snapshot) :]
 
     def _take_marked(self, data: bytes) -> tuple[bytes, bytes]:
         data = self._held + data
@@ -142,9 +142,7 @@ class CommandStream:
         self._parsed: list[list[bytes]] = []
         self._args: list[bytes] = []
         self._args_bytes = 0
-        """The byte length of the arguments already parsed from an incomplete command, so they are parsed
-        once.
-        """
+        """The bytes of an incomplete command that are already parsed, so that they are not parsed again."""
 
     def feed(self, data: bytes) -> None:
         """Appends received bytes."""

@@ -28,9 +28,7 @@ RDB_FIELD: Final = b"slot-state"
 
 @dataclass(slots=True)
 class SlotRecord:
-    """A change to the slot migration state. Applied to an empty state, one record can give the whole
-    state.
-    """
+    """A change to the slot migration state. A full state is sent as a change to an empty one."""
 
     marks: dict[int, tuple[str, str] | None] = field(default_factory=dict)
     doubt: dict[int, list[bytes]] = field(default_factory=dict)

@@ -41,9 +41,7 @@ cpdef bytes format_id(Id id_):
 
 
 cdef bint reads_as_unsigned(const char* text, Py_ssize_t size, unsigned long long* value) noexcept:
-    """Parses like C's strtoull, which allows spaces, signs and leading zeros, but rejects a plain
-    negative.
-    """
+    """Parses like C's strtoull (spaces, signs and leading zeros are allowed), but rejects "-5"."""
     cdef Py_ssize_t at = 0
     cdef unsigned long long found = 0
     cdef int digit

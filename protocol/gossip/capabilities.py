@@ -19,7 +19,7 @@ class Capability(IntFlag):
     """Slots that are being migrated stay open across a failover of the source or the target."""
 
     RELIABLE_PUBLISH = 1 << 2
-    """The node understands fragments and ShardBatch, and retransmits publications until they are acked."""
+    """The node acks and retransmits Pub/Sub messages, and understands fragmented ones and ShardBatch."""
 
 
 NO_CAPABILITIES: Final = Capability(0)

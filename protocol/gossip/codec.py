@@ -293,10 +293,10 @@ def decode(data: bytes) -> Message:
     if len(data) < _HEADER.size:
         raise MalformedFrame("shorter than a header")
     if len(data) > FRAME_BYTES_MAX:
-        raise MalformedFrame("longer than a frame may be")
+        raise MalformedFrame("frame too large")
     magic, version, number, flags, tag, length, sender, epoch = _HEADER.unpack_from(data)
     if magic != MAGIC:
-        raise MalformedFrame("not a frame")
+        raise MalformedFrame("wrong magic")
     if version < _FIRST_COMPATIBLE_VERSION:
         raise MalformedFrame(f"bus version {version} is too old for a mixed cluster (see docs/upgrading.md)")
     if length != len(data) - _HEADER.size or epoch >= VERSION_MAX:
@@ -337,7 +337,7 @@ class StreamDecoder:
         while len(self._buffer) >= _HEADER.size:
             length = _HEADER.size + int.from_bytes(self._buffer[22:26], "big")
             if self._buffer[:2] != MAGIC or length > FRAME_BYTES_MAX:
-                raise MalformedFrame("not a stream of frames")
+                raise MalformedFrame("wrong magic or frame too large")
             if len(self._buffer) < length:
                 break
             messages.append(decode(bytes(self._buffer[:length])))

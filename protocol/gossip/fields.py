@@ -99,7 +99,7 @@ def _write_flag(out: bytearray, value: bool) -> None:
 def _read_flag(reader: Reader) -> bool:
     value = reader.take(1)[0]
     if value > 1:
-        raise MalformedFrame("neither true nor false")
+        raise MalformedFrame("invalid boolean")
     return value == 1
 
 
@@ -153,7 +153,7 @@ def _read_host(reader: Reader) -> str:
     data = reader.take(reader.take(1)[0])
     # Hosts are written to nodes.conf, replies and redirects, so reject anything that could break a line.
     if not _HOST_CHARACTERS.issuperset(data):
-        raise MalformedFrame("no host name")
+        raise MalformedFrame("invalid host name")
     return data.decode("ascii")
 
 
@@ -207,7 +207,7 @@ def _write_bitmap(out: bytearray, value: int) -> None:
 def _read_bitmap(reader: Reader) -> int:
     size = U16.read(reader)
     if size > _MEMBER_BITMAP_BYTES_MAX:
-        raise MalformedFrame("a list of too many members")
+        raise MalformedFrame("bitmap has too many members")
     return int.from_bytes(reader.take(size), "little")
 
 

@@ -278,10 +278,10 @@ class AddressHint(Message):
 
 @value
 class Probe(Message):
-    """A liveness probe (SWIM's ping). `view` is the hash of the sender's view of the cluster.
+    """A liveness probe (SWIM's ping).
 
-    `accused` is the incarnation at which the sender has marked the receiver PFAIL or FAIL, or 0 if it has
-    not.
+    `view` is a hash of the facts that the sender knows, and `offset` is its replication offset. `accused` is
+    the incarnation at which the sender has marked the receiver PFAIL or FAIL, or 0 if it has not.
     """
 
     kind: ClassVar[str] = "ping"
@@ -318,7 +318,7 @@ class ProbeRequest(Message):
 
 @value
 class IndirectAck(Message):
-    """The reply to a ProbeRequest: the member has answered the sender's probe."""
+    """The reply to a ProbeRequest: the sender has probed member `target_id` and received an answer."""
 
     kind: ClassVar[str] = "vouch"
     target_id: str
@@ -326,7 +326,10 @@ class IndirectAck(Message):
 
 @value
 class Rumors(Message):
-    """A batch of rumors. The RumorAcks reply echoes `number`. An empty batch is a capability query."""
+    """A batch of rumors to gossip. The RumorAcks reply echoes `number`.
+
+    An empty batch asks for the receiver's capabilities.
+    """
 
     kind: ClassVar[str] = "rumor"
     number: int
@@ -405,18 +408,14 @@ class InSyncAck(Message):
 
 @value
 class RestartedWithoutData(Message):
-    """A restarted primary may have lost acknowledged writes, and asks a replica that has them to take
-    over.
-    """
+    """A restarted primary that may have lost acknowledged writes asks a replica to take over."""
 
     kind: ClassVar[str] = "hollow"
 
 
 @value
 class RestartedWithoutDataAck(Message):
-    """The reply to RestartedWithoutData. With `has_data`, the replica has the data and will try to take
-    over.
-    """
+    """The reply to RestartedWithoutData. If `has_data` is set, the replica will try to take over."""
 
     kind: ClassVar[str] = "hollow-ack"
     has_data: bool
@@ -432,8 +431,11 @@ class VoteRefused(Message):
 
 @value
 class ElectionEnded(Message):
-    """The sender has not won, and will not win, any election to replace `primary_id` in an epoch up to
-    `election_epoch`. The receiver may take back its votes in those elections."""
+    """Reports that the sender's candidacy to replace `primary_id` is over, so that voters may release their
+    votes.
+
+    The sender has not won, and will not win, any such election in an epoch up to `election_epoch`.
+    """
 
     kind: ClassVar[str] = "auth-end"
     primary_id: str
@@ -458,7 +460,10 @@ class SlotsHandedOver(Message):
 
 @value
 class StillMigrating(Message):
-    """The sender was migrating these slots to the receiver's predecessor. Needs SLOT_FAILOVER."""
+    """Notifies a promoted replica that the sender was migrating these slots to its former primary.
+
+    It requires Capability.SLOT_FAILOVER.
+    """
 
     kind: ClassVar[str] = "migrating"
     slots: int = field(repr=False)
@@ -466,7 +471,10 @@ class StillMigrating(Message):
 
 @value
 class EpochRequest(Message):
-    """A primary asks for a greater config epoch; `claim` is its current one. Needs SLOT_FAILOVER."""
+    """A primary asks the voting primaries to approve a greater config epoch for it.
+
+    `claim` is its current slot claim. It requires Capability.SLOT_FAILOVER.
+    """
 
     kind: ClassVar[str] = "epoch-req"
     config_epoch: int
@@ -487,10 +495,10 @@ class EpochGrant(Message):
 
 @value
 class ViewRequest(Message):
-    """Starts an anti-entropy exchange by asking for the parts of the receiver's view that differ.
+    """Starts an anti-entropy exchange by asking for the facts on which the two nodes differ.
 
-    `hashes` has one hash for each part of the sender's view; their number is a power of two. `spread` asks
-    the receiver to set `spread` in its reply (see View).
+    A node's view (all facts that it knows) is divided into a power-of-two number of parts, and `hashes` has
+    the sender's hash of each. `spread` asks the receiver to set `spread` in its reply (see View).
     """
 
     kind: ClassVar[str] = "view-req"
@@ -518,9 +526,7 @@ class View(Message):
 
 @value
 class TakeOverRequest(Message):
-    """A primary that is shutting down asks its replica to take over, as CLUSTER FAILOVER on the replica
-    would.
-    """
+    """A primary that is shutting down asks its replica to start a manual failover."""
 
     kind: ClassVar[str] = "mfask"
 
@@ -560,7 +566,10 @@ class Published(Message):
 
 @value
 class ShardBatch(Published):
-    """A Published batch for SPUBLISH, with its own sequence and no relays. Needs RELIABLE_PUBLISH."""
+    """A batch of SPUBLISH messages. It is numbered separately from Published and is never relayed.
+
+    It requires Capability.RELIABLE_PUBLISH.
+    """
 
     kind: ClassVar[str] = "publishshard"
 

@@ -20,8 +20,8 @@ from starling.protocol.rdb.errors import BadFooter, CorruptPayload
 from starling.protocol.rdb.legacy import read_ziplist, read_zipmap
 from starling.protocol.rdb.packed import read_intset, read_listpack
 from starling.protocol.rdb.records import (
-    FIELD_ENDS_VERSION,
     FIELD_EXPIRY_MAX_MS,
+    FIELD_EXPIRY_VERSION,
     RDB_VERSION,
     HashRecord,
     ListRecord,
@@ -46,7 +46,7 @@ def parse_payload(payload: bytes, *, checksum: bool = True) -> Record:
 
     As in Redis, extra bytes between the value and the footer are ignored.
     """
-    newest = FIELD_ENDS_VERSION if payload[:1] == bytes((codes.HASH_METADATA,)) else RDB_VERSION
+    newest = FIELD_EXPIRY_VERSION if payload[:1] == bytes((codes.HASH_METADATA,)) else RDB_VERSION
     source = Source(payload, 0, checked_body(payload, newest, checksum=checksum))
     record = source.value(source.byte())
     if is_empty(record):
@@ -243,7 +243,7 @@ def _score(text: bytes) -> float:
     try:
         return float(text.decode("ascii"))
     except ValueError:
-        raise CorruptPayload("a score that is no number") from None
+        raise CorruptPayload("score is not a number") from None
 
 
 def _text_scores(source: Source) -> SortedSetRecord:

@@ -23,7 +23,7 @@ from starling.protocol.rdb.packed import (
     write_listpack,
 )
 from starling.protocol.rdb.records import (
-    FIELD_ENDS_VERSION,
+    FIELD_EXPIRY_VERSION,
     RDB_VERSION,
     HashRecord,
     ListRecord,
@@ -51,7 +51,7 @@ def dump_payload(record: Record, *, compress: bool = True) -> bytes:
     out = bytearray((_kind(record),))
     _Writer(out, compress).value(record)
     kind = out[0]
-    out += (FIELD_ENDS_VERSION if kind == codes.HASH_METADATA else RDB_VERSION).to_bytes(2, "little")
+    out += (FIELD_EXPIRY_VERSION if kind == codes.HASH_METADATA else RDB_VERSION).to_bytes(2, "little")
     return bytes(out) + _U64.pack(crc64(bytes(out)))
 
 
@@ -286,9 +286,7 @@ def quicklist_nodes(record: ListRecord) -> list[tuple[int, bytes]]:
 
 
 def score_text(score: float) -> bytes:
-    """Formats a score for a listpack: as an integer if that is exact, otherwise with 17 significant
-    digits.
-    """
+    """Formats a score for a listpack: as an integer if that is exact, otherwise with 17 digits."""
     if -_INTEGER_SCORES <= score <= _INTEGER_SCORES and score == int(score):
         return b"%d" % int(score)
     return b"%.17g" % score

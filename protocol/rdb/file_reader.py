@@ -164,7 +164,7 @@ class FileReader:
             case codes.SELECT:
                 database = source.length()
                 if database >= self._databases:
-                    raise CorruptPayload(f"made by a server with more than {self._databases} databases")
+                    raise CorruptPayload(f"created by a server with more than {self._databases} databases")
                 self._database = database
             case codes.AUX:
                 return AuxField(source.string(), source.string())

@@ -15,7 +15,7 @@ from typing import Final, TypeAlias
 from starling.protocol.rdb.stream_node import StreamNode
 
 RDB_VERSION: Final = 10
-FIELD_ENDS_VERSION: Final = 12
+FIELD_EXPIRY_VERSION: Final = 12
 """The RDB version of Redis 7.4, used for payloads with field TTLs so that an older server rejects them
 instead of keeping the fields forever.
 """

@@ -79,8 +79,9 @@ class StreamNode:
 
     @staticmethod
     def adopt(_first_id: int, _data: bytes) -> StreamNode | None:
-        """Returns None. The Cython version returns a node that uses the listpack as is, if it is
-        canonical.
+        """Builds a node directly on a listpack's bytes, or returns None if the caller must decode them.
+
+        Only the compiled build can do this, so this version always returns None.
         """
         return None
 

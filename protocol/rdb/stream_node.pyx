@@ -44,9 +44,7 @@ cdef inline Py_ssize_t backlen_bytes(Py_ssize_t size) noexcept:
 
 
 cdef inline unsigned char* put_size(unsigned char* at, Py_ssize_t size) noexcept:
-    """Writes a backlen: seven bits per byte, most significant first, top bit set in all but the first
-    byte.
-    """
+    """Writes a listpack backlen: seven bits per byte, with the top bit set in all but the first byte."""
     cdef Py_ssize_t width = backlen_bytes(size), index
     for index in range(width):
         at[index] = (size >> 7 * (width - 1 - index) & 127) | (128 if index else 0)
@@ -346,9 +344,7 @@ cdef class StreamNode:
         )
 
     cdef unsigned char* _reserve(self, tuple strings) except NULL:
-        """Reserves space at the end for an entry or a name list with these strings, and returns its
-        address.
-        """
+        """Grows the buffer to fit an entry or name list with these strings. Returns the write address."""
         cdef Py_ssize_t size = self._end + (HEAD_ITEMS + 2) * ITEM_BYTES_MAX
         cdef void* data
         for string in strings:
@@ -437,9 +433,7 @@ cdef class StreamNode:
         return at
 
     cdef bint _adopt(self, const unsigned char* data, Py_ssize_t size) except -1:
-        """Validates and copies a listpack. Returns False unless it is laid out exactly as append()
-        writes it.
-        """
+        """Validates and copies a listpack. Returns False unless append() would write the same layout."""
         cdef const unsigned char* end = data + size - 1
         cdef const unsigned char* at = data + HEADER_BYTES
         cdef const unsigned char* begin

@@ -65,7 +65,7 @@ def _read_node(first_id: int, data: bytes) -> StreamNode:
     live_count, deleted = reader.count(), reader.count()
     node = StreamNode(first_id, reader.take(reader.count()))
     if reader.integer() != 0:
-        raise CorruptPayload("Stream node without the end of its first entry")
+        raise CorruptPayload("Stream node lacks the terminator of its master entry")
     while not reader.at_end():
         _unpack_entry(node, reader)
     if (node.live_count, node.count) != (live_count, live_count + deleted):
@@ -111,7 +111,7 @@ class _Items:
     def integer(self) -> int:
         value = parse_integer(self.take(1)[0])
         if value is None:
-            raise CorruptPayload("Stream node with a text where a number should be")
+            raise CorruptPayload("Stream node has a string where an integer is expected")
         return value
 
     def count(self) -> int:
@@ -236,7 +236,7 @@ def _check_group(pending: list[tuple[int, int, int]], consumers: list[StreamCons
         raise CorruptPayload("Duplicated consumer PEL entry loading a stream consumer group")
     if ids != set(owned):
         raise CorruptPayload(
-            "Consumer entry not found in group global PEL, or one of that without a consumer"
+            "Consumer entry not found in group global PEL, or global PEL entry without a consumer"
         )
 
 

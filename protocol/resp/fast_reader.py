@@ -32,7 +32,10 @@ def intern_name(command_name: bytes) -> bytes:
 
 
 def read_plain(data: bytes | bytearray, start: int, found: list[list[bytes]]) -> int:
-    """Appends the plain requests in data[start:] to the empty list `found`. Returns the offset after them."""
+    """Parses the complete, canonical requests at data[start:] into the empty list `found`.
+
+    Returns the offset after them.
+    """
     if start or type(data) is not bytes:
         return start + read_plain(bytes(memoryview(data)[start:]), 0, found)
     size = len(data)

@@ -17,9 +17,9 @@ cdef list names = [b""] * NAMES
 cdef dict interned = {}
 
 
-def intern_name(bytes arg):
+def intern_name(bytes command_name):
     names[:] = [b""] * NAMES
-    return interned.setdefault(arg, arg)
+    return interned.setdefault(command_name, command_name)
 
 
 cdef inline bytes name(const char* at, Py_ssize_t size):

@@ -10,7 +10,7 @@ from __future__ import annotations
 import re
 from typing import Final
 
-_BLANKS: Final = b" \t\n\v\f\r"
+_WHITESPACE: Final = b" \t\n\v\f\r"
 _ARG_PART: Final = re.compile(
     rb'"((?:[^"\\]|\\.)*)"(?=[ \t\n\v\f\r]|\Z)'
     rb"|'((?:[^'\\]|\\.)*)'(?=[ \t\n\v\f\r]|\Z)"
@@ -26,11 +26,11 @@ def split_args(line: bytes) -> list[bytes] | None:
     args: list[bytes] = []
     position, end = 0, len(line)
     while position < end:
-        if line[position] in _BLANKS:
+        if line[position] in _WHITESPACE:
             position += 1
             continue
         arg = bytearray()
-        while position < end and line[position] not in _BLANKS:
+        while position < end and line[position] not in _WHITESPACE:
             part = _ARG_PART.match(line, position)
             if part is None:
                 return None

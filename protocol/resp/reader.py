@@ -17,9 +17,7 @@ from starling.protocol.resp.types import ErrorReply, Reply
 
 
 class ProtocolError(Exception):
-    """The peer sent invalid RESP. The message is Redis's: reply with it as an ERR, then close the
-    connection.
-    """
+    """The peer sent invalid RESP. Send the message, which is Redis's, as an ERR and close the connection."""
 
 
 class QueryBufferExceeded(ProtocolError):
@@ -78,8 +76,8 @@ class RequestReader:
         calls of next().
         """
         self.on_pipeline: Callable[[list[list[bytes]]], None] | None = None
-        """Called with the requests of a pipeline before next() returns them, so that keys can be
-        prefetched.
+        """An optional callback that sees a pipeline's requests before next() returns them, to prefetch
+        keys.
         """
         self._ready: list[list[bytes]] = []
         """Parsed requests in reverse order, so that next() can pop them."""
@@ -125,9 +123,7 @@ class RequestReader:
         return self._ready[-1] if self._ready else None
 
     def _read_plain(self, data: bytes | bytearray, start: int) -> int:
-        """Runs the fast parser from `start`. Returns the offset at which the general parser must take
-        over.
-        """
+        """Runs the fast parser from `start`. Returns the offset at which the general parser takes over."""
         if not self.authenticated or len(data) - start > self.limits.bulk_bytes:
             return start
         found: list[list[bytes]] = []

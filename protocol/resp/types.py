@@ -20,13 +20,13 @@ class Status(bytes):
 
 
 class ErrorReply(bytes):
-    """An error, code first, without the leading minus: b"ERR no such key"."""
+    """An error reply, starting with its code and without the leading minus: b"ERR no such key"."""
 
     __slots__ = ()
 
 
 class DoubleText(bytes):
-    """A double that is already formatted, with more digits than usual. It is a bulk string in RESP2."""
+    """A double already formatted as text, with more digits than usual. It is a bulk string in RESP2."""
 
     __slots__ = ()
 
@@ -122,6 +122,4 @@ QUEUED: Final = Status(b"QUEUED")
 Reply: TypeAlias = (
     "bytes | int | float | list[Reply] | dict[bytes, Reply] | Verbatim | Attributed | _Sentinel | None"
 )
-"""Any reply. It includes the subclasses of bytes (such as Status), of int (bool) and of list (such as
-Push).
-"""
+"""The type of any reply. It also covers subclasses, such as Status (bytes), bool (int) and Push (list)."""

@@ -1,3 +1,5 @@
+"""Tests for the incremental AOF parser."""
+
 from __future__ import annotations
 
 import pytest
@@ -27,7 +29,6 @@ def test_commands_round_trip_for_any_chunk_size(commands: list[list[bytes]], par
         found += read_all(reader)
     assert found == commands
     assert reader.position == len(data)
-    assert reader.rest_bytes == 0
 
 
 def test_timestamp_annotations_are_parsed() -> None:
@@ -38,13 +39,15 @@ def test_timestamp_annotations_are_parsed() -> None:
 
 
 def test_an_incomplete_record_stays_buffered() -> None:
-    reader = AofReader()
     whole = encode_command([b"SET", b"key", b"value"])
     for size in range(len(whole)):
         reader = AofReader()
         reader.feed(whole + whole[:size])
         assert len(read_all(reader)) == 1
-        assert (reader.position, reader.rest_bytes) == (len(whole), size)
+        assert reader.position == len(whole)
+        reader.feed(whole[size:])
+        assert read_all(reader) == [[b"SET", b"key", b"value"]]
+        assert reader.position == 2 * len(whole)
 
 
 @pytest.mark.parametrize(

@@ -1,3 +1,5 @@
+"""Tests for the manifest of a multi-part AOF."""
+
 from __future__ import annotations
 
 import pytest

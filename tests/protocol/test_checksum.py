@@ -1,3 +1,5 @@
+"""Tests for the CRC-64 of RDB files and DUMP payloads."""
+
 from hypothesis import given
 from hypothesis import strategies as st
 

@@ -47,7 +47,7 @@ from starling.protocol.glob import Glob, _segments
         (b"**", b"", False),
     ],
 )
-def test_matches(pattern: bytes, text: bytes, expected: bool) -> None:
+def test_patterns_match_as_in_redis(pattern: bytes, text: bytes, expected: bool) -> None:
     assert Glob(pattern).matches(text) is expected
 
 

@@ -1,3 +1,5 @@
+"""Tests for strict integer parsing."""
+
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

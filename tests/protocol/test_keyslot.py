@@ -1,3 +1,5 @@
+"""Tests for mapping keys to hash slots."""
+
 import crcmod.predefined
 import pytest
 from hypothesis import given
@@ -16,7 +18,7 @@ def test_known_slots(key: bytes, slot: int) -> None:
 
 
 @given(st.binary().filter(lambda key: b"{" not in key))
-def test_equals_the_definition(key: bytes) -> None:
+def test_the_slot_is_the_xmodem_crc_of_the_key(key: bytes) -> None:
     assert key_slot(key) == xmodem(key) % SLOTS
 
 

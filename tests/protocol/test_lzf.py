@@ -1,3 +1,5 @@
+"""Tests for LZF compression."""
+
 import random
 from contextlib import suppress
 
@@ -72,9 +74,9 @@ def test_garbage_is_rejected_or_decompresses_to_the_declared_size(data: bytes, s
         (b"\x00a\xe0", 9, "reference cut short"),
         (b"\x00a\x20\x01", 4, "reference before the start"),
         (b"\x20\x00", 3, "reference before the start"),
-        (b"\x00a", 2, "shorter than promised"),
-        (b"\x02abc", 2, "longer than promised"),
-        (b"\x00a", 1 << 60, "promises more than it can hold"),
+        (b"\x00a", 2, "shorter than declared"),
+        (b"\x02abc", 2, "longer than declared"),
+        (b"\x00a", 1 << 60, "declared size is impossibly large"),
     ],
 )
 def test_errors_give_the_reason(data: bytes, size: int, reason: str) -> None:

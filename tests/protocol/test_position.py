@@ -1,3 +1,5 @@
+"""Tests for comparing and encoding replication positions."""
+
 from __future__ import annotations
 
 import pytest
@@ -31,7 +33,7 @@ A, B, C = "a" * 40, "b" * 40, "c" * 40
         (Position(), Position(), Relation.UNRELATED, Relation.UNRELATED),
     ],
 )
-def test_relation(one, other, forward, backward):
+def test_positions_are_compared_in_both_directions(one, other, forward, backward):
     assert (relation(one, other), relation(other, one)) == (forward, backward)
 
 

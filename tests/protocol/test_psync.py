@@ -94,7 +94,7 @@ def test_commands_are_returned_with_their_raw_bytes(commands: list[list[bytes]],
     assert b"".join(raw for _, raw in found) == wire
 
 
-def test_inline_commands_and_empty_lines_count_as_well() -> None:
+def test_inline_commands_and_empty_lines_count_toward_the_offset() -> None:
     stream = CommandStream()
     stream.feed(b"PING\r\n\nSET a b\n")
     assert [stream.next() for _ in range(4)] == [

@@ -1,3 +1,5 @@
+"""Tests for the records that replicate slot migration state."""
+
 from __future__ import annotations
 
 import pytest

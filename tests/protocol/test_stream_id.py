@@ -1,3 +1,5 @@
+"""Tests for parsing and formatting stream entry ids."""
+
 from __future__ import annotations
 
 import pytest

@@ -1,3 +1,5 @@
+"""Tests for the `@value` dataclass decorator."""
+
 from __future__ import annotations
 
 from dataclasses import field, replace

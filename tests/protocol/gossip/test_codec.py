@@ -1,3 +1,5 @@
+"""Tests for encoding and decoding cluster bus frames."""
+
 from __future__ import annotations
 
 import contextlib

@@ -1,3 +1,5 @@
+"""Tests for the field types of cluster bus messages."""
+
 from __future__ import annotations
 
 import pytest
@@ -43,7 +45,7 @@ def test_a_host_may_be_any_address_or_name() -> None:
         assert read(fields.HOST, bytes(out)) == host
 
 
-def test_a_primary_has_no_primary_id() -> None:
+def test_an_absent_optional_id_takes_one_byte() -> None:
     out = bytearray()
     fields.OPTIONAL_ID.write(out, "")
     assert out == b"\x00"

@@ -1,3 +1,5 @@
+"""Tests for the names, wire numbers and field order of cluster bus messages."""
+
 from __future__ import annotations
 
 from starling.protocol.gossip import codec

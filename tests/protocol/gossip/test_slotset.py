@@ -1,3 +1,5 @@
+"""Tests for sets of hash slots stored as integer bitmaps."""
+
 from __future__ import annotations
 
 import itertools

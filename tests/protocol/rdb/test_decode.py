@@ -1,3 +1,5 @@
+"""Tests for decoding DUMP payloads and RDB files."""
+
 from contextlib import suppress
 
 import pytest
@@ -26,7 +28,7 @@ def file(body: bytes, version: int = 10) -> bytes:
 
 
 @pytest.mark.parametrize(("body", "record"), EVERY_KIND)
-def test_every_kind_of_value(body: bytes, record: Record) -> None:
+def test_every_value_type_is_decoded(body: bytes, record: Record) -> None:
     assert parse_payload(with_footer(body)) == record
     assert parse_payload(with_footer(body, version=6)) == record
 
@@ -48,7 +50,7 @@ def test_every_kind_of_value(body: bytes, record: Record) -> None:
         (b"\x04\x02\x01a\x01b\x01a\x01b", "Duplicate hash"),
         (b"\x05\x01\x01a" + bytes(6) + b"\xf8\x7f", "NAN"),
         (b"\x03\x01\x01a\xfd", "NAN"),
-        (b"\x03\x01\x01a\x01x", "no number"),
+        (b"\x03\x01\x01a\x01x", "not a number"),
         (b"\x12\x01\x03\x01a", "Quicklist"),
         (b"\x10" + string(bytes.fromhex("09000000 0100 0101 ff")), "without a value"),
         (b"\x0f", "unexpected end"),
@@ -57,12 +59,12 @@ def test_every_kind_of_value(body: bytes, record: Record) -> None:
         (b"\x08", "unknown value"),
     ],
 )
-def test_corrupt_payloads(body: bytes, reason: str) -> None:
+def test_corrupt_payloads_are_rejected_with_a_reason(body: bytes, reason: str) -> None:
     with pytest.raises(CorruptPayload, match=reason):
         parse_payload(with_footer(body))
 
 
-def test_bad_footers() -> None:
+def test_a_bad_footer_is_rejected() -> None:
     good = with_footer(b"\x00\x01a")
     for bad in (
         b"",
@@ -85,7 +87,7 @@ def test_a_corrupted_value_is_rejected_or_decoded(record: Record, offset: int, b
 
 
 @given(st.binary(max_size=300))
-def test_garbage_is_refused_or_read(body: bytes) -> None:
+def test_random_bytes_are_rejected_or_decoded(body: bytes) -> None:
     with suppress(CorruptPayload):
         assert parse_payload(with_footer(body)) is not None
     with suppress(CorruptFile):

@@ -1,3 +1,5 @@
+"""Tests for encoding DUMP payloads and RDB files."""
+
 import pytest
 from hypothesis import given, settings
 
@@ -55,7 +57,7 @@ def test_large_payloads_are_identical_to_redis(oracle: Oracle) -> None:
         (2.0**63, b"9.2233720368547758e+18"),
     ],
 )
-def test_scores_in_listpacks(score: float, text: bytes) -> None:
+def test_listpack_scores_are_formatted_as_in_redis(score: float, text: bytes) -> None:
     assert score_text(score) == text
 
 

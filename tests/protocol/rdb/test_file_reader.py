@@ -1,3 +1,5 @@
+"""Tests for the incremental RDB parser."""
+
 from __future__ import annotations
 
 import pytest
@@ -116,7 +118,7 @@ def test_a_truncated_file_is_rejected_at_the_end_of_input(size: int) -> None:
 
 
 @pytest.mark.parametrize("size", [1, 7, 1000])
-def test_every_flipped_byte_of_a_plain_file_is_found(size: int) -> None:
+def test_any_flipped_bit_is_detected(size: int) -> None:
     data = written([b"value", b"other"])
     for at in range(len(data) - 8):
         bad = bytearray(data)

@@ -1,3 +1,5 @@
+"""Tests for checking the header and checksum of a streamed RDB file."""
+
 from __future__ import annotations
 
 import pytest

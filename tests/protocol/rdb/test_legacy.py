@@ -1,3 +1,5 @@
+"""Tests for reading ziplists and zipmaps."""
+
 from contextlib import suppress
 
 import pytest
@@ -37,12 +39,12 @@ def ziplist(entries: list[str]) -> bytes:
     )
 
 
-def test_ziplists() -> None:
+def test_ziplists_are_decoded() -> None:
     assert read_ziplist(ziplist(list(ENTRIES))) == list(ENTRIES.values())
     assert read_ziplist(ziplist([])) == []
 
 
-def test_zipmaps() -> None:
+def test_zipmaps_are_decoded() -> None:
     large = b"v" * 300
     data = b"\x02\x01k\x02\x01vw\x00" + b"\x01l\xfe\x2c\x01\x00\x00\x00" + large + b"\xff"
     assert read_zipmap(data) == [b"k", b"vw", b"l", large]
@@ -57,7 +59,7 @@ def test_a_corrupted_ziplist_is_rejected_or_decoded(entries: list[str], offset: 
 
 
 @given(st.binary())
-def test_garbage_is_refused_or_read(data: bytes) -> None:
+def test_random_bytes_are_rejected_or_decoded(data: bytes) -> None:
     for read in (read_ziplist, read_zipmap):
         with suppress(CorruptPayload):
             assert isinstance(read(data), list)

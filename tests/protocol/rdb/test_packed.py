@@ -1,3 +1,5 @@
+"""Tests for listpacks and intsets."""
+
 from contextlib import suppress
 
 import pytest
@@ -26,7 +28,7 @@ def test_listpacks_round_trip(values: list[bytes]) -> None:
 
 
 @given(integers)
-def test_integers_are_packed_like_their_texts(value: int) -> None:
+def test_an_integer_is_packed_like_its_decimal_string(value: int) -> None:
     assert listpack_integer(value) == listpack_item(b"%d" % value)
     assert listpack_integer_bytes(value) == len(listpack_integer(value))
 
@@ -57,7 +59,7 @@ def test_long_items_round_trip(size: int) -> None:
         (b"9223372036854775808", "93" + b"9223372036854775808".hex() + "14"),
     ],
 )
-def test_items_as_redis_packs_them(item: bytes, packed: str) -> None:
+def test_items_are_packed_as_in_redis(item: bytes, packed: str) -> None:
     assert listpack_item(item).hex() == packed
 
 
@@ -71,7 +73,7 @@ def test_intsets_round_trip(members: set[int]) -> None:
     assert list(map(int, read_intset(write_intset(members)))) == sorted(members)
 
 
-def test_intsets_are_as_narrow_as_they_can_be() -> None:
+def test_intsets_use_the_smallest_width() -> None:
     assert write_intset([1, -32768]).hex() == "0200000002000000" + "0080" + "0100"
     assert write_intset([32768]).hex() == "0400000001000000" + "00800000"
     assert write_intset([1 << 31]).hex() == "0800000001000000" + "0000008000000000"
@@ -86,7 +88,7 @@ def test_a_corrupted_listpack_is_rejected_or_decoded(values: list[bytes], offset
 
 
 @given(st.binary())
-def test_garbage_is_refused_or_read(data: bytes) -> None:
+def test_random_bytes_are_rejected_or_decoded(data: bytes) -> None:
     for read in (read_listpack, read_intset):
         with suppress(CorruptPayload):
             assert isinstance(read(data), list)

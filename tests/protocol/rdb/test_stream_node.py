@@ -1,3 +1,5 @@
+"""Tests for stream nodes and their listpack encoding."""
+
 from __future__ import annotations
 
 import pytest
@@ -58,7 +60,7 @@ def nodes(draw: st.DrawFn) -> StreamNode:
     return node
 
 
-def knows_its_size(node: StreamNode, packed: bytes) -> bool:
+def has_exact_size(node: StreamNode, packed: bytes) -> bool:
     """Returns whether the size that the node computes for itself equals that of its listpack."""
     return node.fits(7, len(packed) + 8) and not node.fits(7, len(packed) + 7)
 
@@ -67,7 +69,7 @@ def knows_its_size(node: StreamNode, packed: bytes) -> bool:
 @given(nodes())
 def test_nodes_round_trip_through_a_listpack(node: StreamNode) -> None:
     packed = node.pack()
-    assert knows_its_size(node, packed)
+    assert has_exact_size(node, packed)
     assert packed == write_listpack(read_listpack(packed))
     copy = unpack_node(node.first_id, packed)
     assert copy == node
@@ -82,7 +84,7 @@ def test_nodes_round_trip_through_a_listpack(node: StreamNode) -> None:
                  for less in (0, 1, -1)),
      *(b"x" * size for size in (63, 64, 126, 127, 4095, 4096, 16380, 16381, 16382, 2097150))],
 )  # fmt: skip
-def test_every_kind_of_item(string: bytes) -> None:
+def test_every_listpack_item_encoding_round_trips(string: bytes) -> None:
     node = StreamNode(1, (string,))
     node.append(1, (string, string))
     node.append(2, (string, b"v"))
@@ -115,11 +117,11 @@ def test_random_operations_match_a_list(script: list[tuple[str, int]]) -> None:
         expected = [[format_id(id_), [*items]] for id_, items in reversed(model) if id_ <= 12]
         assert node.range_reply(0, 12, 2, True) == expected[:2]
         assert len(model) == node.live_count == node.count - len([*node.entries(deleted=True)])
-        assert knows_its_size(node, node.pack())
+        assert has_exact_size(node, node.pack())
         assert not node.count or node.last_id == last_id
 
 
-def test_ids_that_do_not_ascend() -> None:
+def test_a_live_id_may_be_below_a_deleted_one() -> None:
     node = StreamNode(10, (b"f",))
     node.append(10, (b"f", b"a"), deleted=True)
     node.append(5, (b"f", b"b"))

@@ -1,3 +1,5 @@
+"""Tests for the RDB encoding of streams."""
+
 from __future__ import annotations
 
 from contextlib import suppress
@@ -35,7 +37,7 @@ def test_records_round_trip(node: StreamNode) -> None:
     assert parse_payload(dump_payload(record(node))) == record(node)
 
 
-def test_an_empty_stream_is_a_value() -> None:
+def test_an_empty_stream_round_trips() -> None:
     empty = StreamRecord([], 0, 5, 0, 0, 3, [])
     assert parse_payload(dump_payload(empty)) == empty
 
@@ -52,7 +54,7 @@ HEAD = (
 )
 
 
-def test_a_stream_of_redis_5() -> None:
+def test_a_stream_in_the_format_of_redis_5_is_decoded() -> None:
     group = b"\x01\x01g\x01\x00" + b"\x00" + b"\x00"
     read = parse_payload(with_footer(codes.STREAM_LISTPACKS, HEAD + group))
     assert isinstance(read, StreamRecord)

@@ -1,3 +1,5 @@
+"""Tests for splitting inline commands into arguments."""
+
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
@@ -31,12 +33,12 @@ def test_unbalanced_quotes(line: bytes) -> None:
 
 
 @given(st.lists(st.binary()))
-def test_everything_can_be_quoted(args: list[bytes]) -> None:
+def test_any_argument_can_be_quoted(args: list[bytes]) -> None:
     quoted = [b'"%b"' % b"".join(b"\\x%02x" % byte for byte in arg) for arg in args]
     assert split_args(b" ".join(quoted)) == args
 
 
 @given(st.text(alphabet="ab\\\"' x4", max_size=60))
-def test_never_fails(line: str) -> None:
+def test_arbitrary_quoting_never_raises(line: str) -> None:
     args = split_args(line.encode())
     assert args is None or all(isinstance(arg, bytes) for arg in args)

@@ -12,7 +12,7 @@ from starling.protocol.resp.types import ErrorReply, Status
 
 
 @given(st.lists(st.binary(), min_size=1, max_size=5))
-def test_commands(argv: list[bytes]) -> None:
+def test_commands_are_encoded_as_hiredis_does(argv: list[bytes]) -> None:
     assert encode_command(argv) == hiredis.pack_command(tuple(argv))  # type: ignore[arg-type]
 
 

@@ -1,3 +1,5 @@
+"""Tests for the RESP request and reply parsers."""
+
 import socket
 from itertools import pairwise
 
@@ -103,7 +105,7 @@ def test_garbage_is_parsed_the_same_for_any_chunking(data: bytes, offsets: list[
 
 
 @pytest.mark.parametrize(("data", "text"), REDIS_ERRORS)
-def test_malformed_requests(data: bytes, text: str) -> None:
+def test_malformed_requests_give_the_errors_of_redis(data: bytes, text: str) -> None:
     good = encode_command([b"PING"])
     assert read(data) == [f"Protocol error: {text}"]
     assert read(good + data) == [[b"PING"], f"Protocol error: {text}"]
@@ -112,7 +114,9 @@ def test_malformed_requests(data: bytes, text: str) -> None:
 
 @pytest.mark.parity
 @pytest.mark.parametrize(("data", "text"), REDIS_ERRORS)
-def test_malformed_requests_at_redis(oracle: Oracle, data: bytes, text: str) -> None:
+def test_redis_gives_the_expected_errors_for_malformed_requests(
+    oracle: Oracle, data: bytes, text: str
+) -> None:
     with socket.create_connection(("127.0.0.1", oracle.port), timeout=5) as link:
         link.sendall(data)
         assert link.recv(1000) == b"-ERR Protocol error: %b\r\n" % text.encode("latin-1")
@@ -144,7 +148,7 @@ def test_a_declared_array_length_allocates_nothing() -> None:
     assert reader.pending_bytes == len(b"*1000000000\r\n$1\r\na\r\n")
 
 
-def test_bulk_limit() -> None:
+def test_proto_max_bulk_len_is_enforced() -> None:
     reader = RequestReader(Limits(bulk_bytes=4))
     assert read(encode_command([b"PING"]), encode_command([b"PINGS"]), reader=reader) == [
         [b"PING"],
@@ -176,7 +180,7 @@ def test_auth_in_a_pipeline_lifts_the_limits_for_later_requests() -> None:
     assert reader.next() is None
 
 
-def test_an_unfinished_request_is_bounded() -> None:
+def test_the_query_buffer_limit_is_enforced() -> None:
     reader = RequestReader(Limits(query_buffer_bytes=1000))
     reader.feed(b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$5000\r\n")
     assert reader.next() is None
@@ -216,7 +220,7 @@ def test_a_long_pipeline() -> None:
     assert read(*(data[offset : offset + 777] for offset in range(0, len(data), 777))) == argvs
 
 
-def test_replies() -> None:
+def test_replies_are_parsed_across_reads() -> None:
     reader = ReplyReader()
     reader.feed(b"+OK\r\n-ERR no\r\n*2\r\n$1\r\na\r\n-WRONGTYPE x\r\n%1\r\n+k\r\n,1.5\r\n_\r\n:")
     assert reader.replies() == [b"OK", b"ERR no", [b"a", b"WRONGTYPE x"], {b"k": 1.5}, None]

@@ -1,3 +1,5 @@
+"""Tests for encoding replies in RESP2 and RESP3."""
+
 import math
 
 import pytest
@@ -75,18 +77,18 @@ def encoded(value: Reply, protocol: int = 2) -> bytes:
         (Verbatim(b"hi"), b"$2\r\nhi\r\n", b"=6\r\ntxt:hi\r\n"),
     ],
 )
-def test_every_type(value: Reply, resp2: bytes, resp3: bytes) -> None:
+def test_every_reply_type_is_encoded_in_resp2_and_resp3(value: Reply, resp2: bytes, resp3: bytes) -> None:
     assert encoded(value, 2) == resp2
     assert encoded(value, 3) == resp3
 
 
-def test_appends() -> None:
+def test_encode_appends_to_the_buffer() -> None:
     out = bytearray(b"+OK\r\n")
     encode(1, 2, out)
     assert out == b"+OK\r\n:1\r\n"
 
 
-def test_large_values_are_whole() -> None:
+def test_large_values_are_encoded_completely() -> None:
     large = b"x" * 100_000
     assert encoded(large) == b"$100000\r\n" + large + b"\r\n"
     assert encoded([large, b"y"]) == b"*2\r\n$100000\r\n" + large + b"\r\n$1\r\ny\r\n"
