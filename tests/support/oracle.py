@@ -16,7 +16,7 @@ from tests.support.frames import Frame, Incomplete, parse_frame, parse_reply
 
 SERVER = shutil.which("redis-server")
 START_SECONDS_MAX = 10.0
-LAST = b"that was the last of the replies"
+_END_MARKER = b"that was the last of the replies"
 
 
 def to_argv(argv: tuple[bytes | str | int, ...]) -> list[bytes]:
@@ -45,8 +45,8 @@ class Connection:
     def pipeline(self, requests: Iterable[Sequence[bytes]]) -> bytes:
         """Pipelines the requests and returns their replies as one byte string."""
         encoded = b"".join(map(encode_command, requests))
-        self._socket.sendall(encoded + encode_command([b"ECHO", LAST]))
-        data, end = bytearray(self._received), b"$%d\r\n%b\r\n" % (len(LAST), LAST)
+        self._socket.sendall(encoded + encode_command([b"ECHO", _END_MARKER]))
+        data, end = bytearray(self._received), b"$%d\r\n%b\r\n" % (len(_END_MARKER), _END_MARKER)
         self._received = b""
         while not data.endswith(end):
             piece = self._socket.recv(1 << 20)

@@ -18,9 +18,16 @@ from tests.cluster.node.single import RawClient, SingleNode
 from tests.parity.drive import LATER, SOON, Family
 from tests.parity.test_families import families
 
-ODD = (b"PING\r\n", b"\r\n", b"*0\r\n", b"get k\r\n", b"*1\r\n$4\r\nPING\r\n")
-BROKEN = (b"*x\r\n", b"*1\r\n$-1\r\n", b"*2\r\n:1\r\n", b"GET 'a\r\n", b"*-5\r\n", b"*01\r\n$4\r\nPING\r\n")
-AROUND = [
+UNUSUAL_REQUESTS = (b"PING\r\n", b"\r\n", b"*0\r\n", b"get k\r\n", b"*1\r\n$4\r\nPING\r\n")
+MALFORMED_REQUESTS = (
+    b"*x\r\n",
+    b"*1\r\n$-1\r\n",
+    b"*2\r\n:1\r\n",
+    b"GET 'a\r\n",
+    b"*-5\r\n",
+    b"*01\r\n$4\r\nPING\r\n",
+)
+SESSION_COMMANDS = [
     "MULTI",
     "EXEC",
     "DISCARD",
@@ -42,11 +49,11 @@ def bytes_of(rng: Random, family: Family) -> bytes:
         made += encode_command(command)
         chance = rng.random()
         if chance < 0.04:
-            made += encode_command([arg.encode() for arg in rng.choice(AROUND).split()])
+            made += encode_command([arg.encode() for arg in rng.choice(SESSION_COMMANDS).split()])
         elif chance < 0.06:
-            made += rng.choice(ODD)
+            made += rng.choice(UNUSUAL_REQUESTS)
     if rng.random() < 0.05:
-        made += rng.choice(BROKEN)
+        made += rng.choice(MALFORMED_REQUESTS)
     return bytes(made)
 
 

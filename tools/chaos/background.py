@@ -14,7 +14,7 @@ from typing import IO, NamedTuple
 from starling.tools.admin.client import Access, AdminError
 from starling.tools.up.processes import environment
 
-_WAITING_STARLING = (
+_RUN_ARGS_FROM_STDIN = (
     "import json, sys; from starling.tools.subcommands import run; sys.exit(run(json.load(sys.stdin)))"
 )
 _FINISH_S = 90.0
@@ -58,7 +58,7 @@ class Background:
 
     def prepare(self) -> None:
         """Starts the next `starling` process early, because its imports take longer than many faults last."""
-        self._spare = self._spare or self._spawn([sys.executable, "-c", _WAITING_STARLING])
+        self._spare = self._spare or self._spawn([sys.executable, "-c", _RUN_ARGS_FROM_STDIN])
 
     def start(self, name: str, arguments: Sequence[str], program: str | None = None) -> None:
         """Starts `starling`, or the redis-cli given as `program`, with the cluster's credentials.

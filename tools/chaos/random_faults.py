@@ -13,7 +13,7 @@ _FATAL = ("kill {}", "kill {}", "restart {}", "restart-with {settings} {}", "los
 
 A round has at most one, because with cluster-write-acks 1 a write is guaranteed to be on only two nodes.
 """
-_GENTLE = ("pause {}", "partition {}", "partition {} replica-of {key}")
+_NON_FATAL = ("pause {}", "partition {}", "partition {} replica-of {key}")
 _NETWORK = ("delay 5", "delay 20", "drop 0.02", "drop 0.1")
 _SETTINGS = (
     "appendonly=yes,appendfsync=always",
@@ -37,9 +37,10 @@ def random_rounds(random: Random, nodes: int = 9) -> Iterator[list[str]]:
     while True:
         chance = random.random()
         if chance < 0.15:
-            yield _round(random, beside=f"join primary-of {_moving_key(random)}")
+            yield _round(random, concurrent=f"join primary-of {_moving_key(random)}")
             # A fault may have prevented the join, so add another node for del-node to remove.
-            yield [f"add-node primary-of {_moving_key(random)}", "wait-ok", *_round(random, beside="leave")]
+            add_replica = f"add-node primary-of {_moving_key(random)}"
+            yield [add_replica, "wait-ok", *_round(random, concurrent="leave")]
         elif chance < 0.3:
             new = f"node {nodes + 1}"
             shard = ["add-node", f"add-node {new}", f"wait-replicas 1 {new}"]
@@ -51,9 +52,9 @@ def random_rounds(random: Random, nodes: int = 9) -> Iterator[list[str]]:
         yield ["trim", *_round(random)]
 
 
-def _round(random: Random, *, target: str = "", beside: str = "") -> list[str]:
-    """Generates one round. `target` receives the moved slots, and `beside` is started just before the
-    faults.
+def _round(random: Random, *, target: str = "", concurrent: str = "") -> list[str]:
+    """Generates one round. `target` receives the moved slots, and the step `concurrent` starts just before
+    the faults.
     """
     key = _moving_key(random)
     tool = random.choice(("reshard", "redis-cli-reshard"))
@@ -67,14 +68,14 @@ def _round(random: Random, *, target: str = "", beside: str = "") -> list[str]:
         return random.choice(choices).format(node, key=key, settings=random.choice(_SETTINGS))
 
     # del-node removes a copy of the data, so no second fault may keep the other replicas out of sync.
-    is_single = beside == "leave"
+    is_single = concurrent == "leave"
     lines = [draw(_NETWORK)] if random.random() < 0.3 and not is_single else []
     lines += [draw(_PERSISTENCE, f"primary-of {key}")] if random.random() < 0.4 else []
     lines += ["wait 1", *([reshard, "wait-open"] if reshards_first else [])]
-    lines += [beside, f"wait {random.uniform(0, 0.4):.1f}"] if beside else []
-    events = [draw(_FATAL + _GENTLE)]
+    lines += [concurrent, f"wait {random.uniform(0, 0.4):.1f}"] if concurrent else []
+    events = [draw(_FATAL + _NON_FATAL)]
     if random.random() < 0.4 and not is_single:
-        events.append(draw(_GENTLE))
+        events.append(draw(_NON_FATAL))
     if random.random() < 0.4:
         events.append(draw(_OPERATIONS))
     random.shuffle(events)
@@ -94,7 +95,7 @@ def _moving_key(random: Random) -> str:
     return tag_of(random.choice(MOVING_SLOTS))
 
 
-def careful_rounds(random: Random) -> Iterator[list[str]]:
+def conservative_rounds(random: Random) -> Iterator[list[str]]:
     """Like random_rounds(), but for an existing cluster.
 
     Its network cannot be controlled, and its data matters, so a primary is restarted only after its failover.

@@ -22,7 +22,7 @@ from starling.tools.admin.access import login_of, with_access
 from starling.tools.admin.client import Access, AdminError, parse_address
 from starling.tools.admin.replicas import in_sync_replicas
 from starling.tools.chaos.page import read_page
-from starling.tools.chaos.random_faults import careful_rounds, random_rounds
+from starling.tools.chaos.random_faults import conservative_rounds, random_rounds
 from starling.tools.chaos.run import Report, Run
 from starling.tools.chaos.scenario import Step, read_scenario, rounds_of
 from starling.tools.output import say
@@ -108,7 +108,7 @@ def chaos(
         seed = SystemRandom().randrange(1_000_000) if seed is None else seed
         minutes = _RANDOM_MINUTES if minutes is None else minutes
         size = primaries * (replicas + 1)
-        drawn = careful_rounds(Random(seed)) if found else random_rounds(Random(seed), size)
+        drawn = conservative_rounds(Random(seed)) if found else random_rounds(Random(seed), size)
         rounds = (read_scenario(lines) for lines in drawn)
         log(f"random faults with --seed {seed}")
     if minutes is not None:
@@ -157,7 +157,7 @@ def _find(where: str, access: Access, options: Options, *, is_random: bool) -> R
 
 
 @contextmanager
-def _borrowed(cluster: RunningCluster, run: Run, log: Callable[[str], None]) -> Iterator[None]:
+def _restored_afterwards(cluster: RunningCluster, run: Run, log: Callable[[str], None]) -> Iterator[None]:
     """Heals an existing cluster and deletes the test keys, however the run ends."""
     log("Warning: unsaved keys are lost if a primary restarts before it has been failed over.")
     with closing(cluster):
@@ -202,7 +202,7 @@ def _play(
     run = Run(cluster, log, is_lenient=is_lenient)
     is_stopped = False
     try:
-        with cluster if isinstance(cluster, Cluster) else _borrowed(cluster, run, log):
+        with cluster if isinstance(cluster, Cluster) else _restored_afterwards(cluster, run, log):
             run.play(rounds)
     except KeyboardInterrupt:
         is_stopped = True

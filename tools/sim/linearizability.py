@@ -1,4 +1,4 @@
-"""Checks what clients saw for linearizability: registers, counters, locks and append-only lists.
+"""Checks client histories of registers, counters, locks and append-only lists for linearizability.
 
 This is the search of Wing and Gong with Lowe's memoization, key by key. An operation takes effect at one
 moment between its call and its return; the search looks for an order of such moments that explains every

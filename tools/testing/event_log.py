@@ -51,8 +51,9 @@ class EventLog:
         faults = [(ClusterEvent({"time": int(at.timestamp() * 1000)}), fault) for at, fault in self._faults]
         begun_ms = int(self._begun_at.timestamp() * 1000)
         found = sorted(faults + events, key=lambda each: each[0].fields["time"])
-        page = EventFormatter()
-        lines = [line for each in found if each[0].fields["time"] >= begun_ms for line in page.lines(*each)]
+        formatter = EventFormatter()
+        recent = [each for each in found if each[0].fields["time"] >= begun_ms]
+        lines = [line for each in recent for line in formatter.lines(*each)]
         return "\n".join(lines[-_LINES_MAX:])
 
     def text(self, lines_max: int = _LINES_MAX) -> str:

@@ -22,8 +22,8 @@ KEYS = 16
 LATE_S = 1.0
 _PAUSE_S = 0.001
 _TIMEOUT_S = 30.0
-_BEAT_S = 0.05
-_STANDSTILL_S = 0.3
+_TICK_S = 0.05
+_SUSPENSION_MIN_S = 0.3
 _NUMBERS = count(1)
 """Gives each Writes its own keys, because values left by an earlier one would hide a loss."""
 
@@ -51,7 +51,7 @@ class ActiveClock:
     """A monotonic clock that excludes the time during which this process was suspended.
 
     A suspended machine delays the clients, which is not the cluster's fault. Call now_s() at least every
-    _BEAT_S.
+    _TICK_S.
     """
 
     def __init__(self) -> None:
@@ -63,8 +63,8 @@ class ActiveClock:
         """Returns the current time in seconds. It never decreases."""
         with self._lock:
             now_s = time.monotonic()
-            if now_s - self._last_call_s > _STANDSTILL_S:
-                self._suspended_s += now_s - self._last_call_s - _BEAT_S
+            if now_s - self._last_call_s > _SUSPENSION_MIN_S:
+                self._suspended_s += now_s - self._last_call_s - _TICK_S
             self._last_call_s = now_s
             return now_s - self._suspended_s
 
@@ -129,7 +129,7 @@ class Writes:
             clients = [self._connect() for _ in self._shards]
         except (RedisError, RedisClusterException) as error:
             raise AdminError(f"cannot connect to the cluster: {error}") from error
-        self._threads.append(threading.Thread(target=self._beat, daemon=True))
+        self._threads.append(threading.Thread(target=self._tick_clock, daemon=True))
         self._threads[-1].start()
         for shard, client in zip(self._shards, clients, strict=True):
             self._threads.append(threading.Thread(target=self._write, args=(shard, client), daemon=True))
@@ -140,8 +140,8 @@ class Writes:
             self.end()
             raise
 
-    def _beat(self) -> None:
-        while not self._ending.wait(_BEAT_S):
+    def _tick_clock(self) -> None:
+        while not self._ending.wait(_TICK_S):
             self._time.now_s()
 
     def _idle(self) -> str:

@@ -15,7 +15,7 @@ def consistent_views() -> dict[str, NodeView]:
 
     def member(name: str) -> Member:
         primary = "a" if name == "c" else None
-        return Member(name, ("127.0.0.1", ord(name)), 0, frozenset(), primary, 1, True, set(SLOTS[name]))
+        return Member(name, ("127.0.0.1", ord(name)), 0, frozenset(), primary, 1, set(SLOTS[name]))
 
     views = {name: {other: member(other) for other in SLOTS} for name in SLOTS}
     return {name: NodeView(view, view[name]) for name, view in views.items()}

@@ -11,8 +11,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-
 from starling.cluster.core.effects import Address, Send
 from starling.protocol.gossip.messages import Vote
 from starling.protocol.gossip.slotset import ALL_SLOTS, to_ranges
@@ -26,12 +24,11 @@ class InvariantBroken(Exception):
 class Invariants:
     """Checks the invariants after every input and outgoing message of a simulated cluster.
 
-    It takes over the cluster's input hook, and calls `on_input` after its own checks.
+    It takes over the cluster's `on_input` and `on_send` hooks.
     """
 
-    def __init__(self, cluster: CoreCluster, on_input: Callable[[SimNode], None] | None = None) -> None:
+    def __init__(self, cluster: CoreCluster) -> None:
         self._cluster = cluster
-        self._next = on_input
         self._votes: dict[tuple[str, int], str] = {}
         self._names: dict[Address, str] = {}
         """The last node seen at each address. A vote can be sent to an address that its candidate has
@@ -73,8 +70,6 @@ class Invariants:
             self._config_epochs[me.node_id] = me.config_epoch
         if node.core.failing or self._fails.get(node) != {}:
             self._check_fail_flags(node)
-        if self._next is not None:
-            self._next(node)
 
     def _won(self, node: SimNode, epoch: int) -> None:
         winner = self._winners.setdefault(epoch, node.core.me.node_id)

@@ -11,7 +11,7 @@ from starling.tools.sim.cores.measure import MEASURES as GOSSIP_MEASURES
 from starling.tools.sim.cores.measure import Case, Outcome
 from starling.tools.sim.parallel import run_jobs
 
-_BIG = 3000
+_SEQUENTIAL_NODES_MIN = 3000
 """From this cluster size on, simulations run one at a time, because each needs most of the memory."""
 
 
@@ -50,7 +50,7 @@ def measured(name: str, cases: Sequence[Case], *, workers: int | None = None) ->
 
     The default is one process per CPU, or a single process for very large clusters.
     """
-    if workers is None and any(case.nodes >= _BIG for case in cases):
+    if workers is None and any(case.nodes >= _SEQUENTIAL_NODES_MIN for case in cases):
         workers = 1
     yield from run_jobs(_measured, [(name, case) for case in cases], workers=workers)
 

@@ -35,7 +35,7 @@ def play(path: Path) -> ScenarioResult:
     except ScriptError as error:
         raise ScriptError(f"{path}:{run.line.number}: {error}") from error
     except Exception as error:
-        run.print_error(reason_of(error))
+        run.record_failure(reason_of(error))
     return result
 
 
@@ -59,7 +59,7 @@ class _Run:
             self._block(commands)
             if expected and self._script.printed != expected:
                 diff = difflib.unified_diff(expected, self._script.printed, "expected", "got", lineterm="")
-                self.print_error("\n".join(["unexpected output", *diff]))
+                self.record_failure("\n".join(["unexpected output", *diff]))
         if self.line.startswith("settle"):
             # The fault search does the same check after its final `settle`, so a saved script reproduces the
             # failure.
@@ -76,6 +76,6 @@ class _Run:
         for self.line in commands:
             yield self.line
 
-    def print_error(self, what: str) -> None:
+    def record_failure(self, what: str) -> None:
         seed = self._script.cluster.seed
         self._result.failures.append(f"{self._result.path}:{self.line.number}: seed {seed}: {what}")

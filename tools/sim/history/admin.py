@@ -120,12 +120,12 @@ class Admin:
             elif is_migrate:
                 self._faults.targets = (host, _commands(data)[0].split()[1])
             process.sleep(rng.uniform(0, self._pause_s) if is_migrate or rng.random() < 0.3 else 0)
-            dice, delay_ms = rng.random(), rng.uniform(0, 8)
-            if dice < 0.08:
-                state.later(delay_ms, self._faults.strike)
-            elif dice < 0.11 and self._draw("failover"):
+            chance, delay_ms = rng.random(), rng.uniform(0, 8)
+            if chance < 0.08:
+                state.later(delay_ms, self._faults.inject)
+            elif chance < 0.11 and self._draw("failover"):
                 self.spawn("failover", self._failover)
-            elif dice < 0.13 and self._draw("kill-tool"):
+            elif chance < 0.13 and self._draw("kill-tool"):
                 state.later(delay_ms, partial(self._kill, process))
         if state.timeline is not None:
             commands = "; ".join(_commands(data))

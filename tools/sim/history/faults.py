@@ -41,7 +41,7 @@ class Faults:
 
     def start(self) -> None:
         """Schedules the first faults."""
-        self._state.later(self._random.uniform(100, 2000), self._strike_repeatedly)
+        self._state.later(self._random.uniform(100, 2000), self._inject_repeatedly)
         self._state.later(self._random.uniform(100, 1000), self._save_repeatedly)
         self._supervise()
         if "bad-network" in self._state.kinds and self._random.random() < 0.4:
@@ -57,16 +57,16 @@ class Faults:
         for restart in list(self._down.values()):
             restart()
 
-    def strike(self) -> None:
+    def inject(self) -> None:
         """Injects one fault now."""
         if self._state.is_over or not self._choices or not self._state.may_disturb():
             return
         hosts = self._cluster.alive()
-        aimed = [host for host in hosts if host.host in self.targets]
-        if aimed and self._random.random() < 0.7:
-            hosts = aimed
+        targeted = [host for host in hosts if host.host in self.targets]
+        if targeted and self._random.random() < 0.7:
+            hosts = targeted
             if self._random.random() < 0.25:
-                hosts = [each for host in aimed for each in self._state.replicas_of(host)] or aimed
+                hosts = [each for host in targeted for each in self._state.replicas_of(host)] or targeted
         if hosts:
             self._random.choice(self._choices)(self._random.choice(hosts))
             self._state.is_disturbed = True
@@ -74,10 +74,10 @@ class Faults:
     def _note(self, text: str) -> None:
         self._state.note("FAULT", text)
 
-    def _strike_repeatedly(self) -> None:
+    def _inject_repeatedly(self) -> None:
         if not self._state.is_over:
-            self.strike()
-            self._state.later(self._random.uniform(100, 1800), self._strike_repeatedly)
+            self.inject()
+            self._state.later(self._random.uniform(100, 1800), self._inject_repeatedly)
 
     # Crashes and restarts
 

@@ -4,7 +4,7 @@ import pytest
 
 from starling.cluster.core.effects import Address, Send
 from starling.protocol.gossip.messages import Vote
-from starling.tools.sim.cores.cluster import CoreCluster, SimNode
+from starling.tools.sim.cores.cluster import CoreCluster
 from starling.tools.sim.cores.invariants import InvariantBroken, Invariants, check_converged
 
 
@@ -80,17 +80,6 @@ def test_fail_requires_real_failure_reports_from_a_majority(voters: list[str], w
     peer.failed_members_hash = core._suspicion._members_hash
     with pytest.raises(InvariantBroken, match=why):
         check_node(cluster, "n1")
-
-
-def test_chained_input_hook_is_called() -> None:
-    cluster, seen = CoreCluster(1), []
-
-    def note(node: SimNode) -> None:
-        seen.append(node.name)
-
-    Invariants(cluster, note)
-    cluster.load(3, 3)
-    assert seen == ["n1", "n2", "n3"]
 
 
 def test_slot_with_two_owners_or_servers_is_detected() -> None:

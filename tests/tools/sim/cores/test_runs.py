@@ -32,12 +32,12 @@ def test_measured_returns_an_outcome_per_case() -> None:
     ],
 )
 def test_invalid_cases_are_explained(measure: str, case: Case, reason: str) -> None:
-    assert (reason in invalid_reason(measure, case)) is True
+    assert reason in invalid_reason(measure, case)
     assert bool(invalid_reason(measure, case)) is bool(reason)
 
 
 @pytest.mark.parametrize(("share", "value"), [(0.5, 2), (0.99, 4), (0.0, 1)])
-def test_percentiles(share: float, value: int) -> None:
+def test_percentile_uses_the_nearest_rank(share: float, value: int) -> None:
     assert percentile([4, 1, 3, 2], share) == value
 
 

@@ -105,15 +105,15 @@ def test_failover_succeeds_despite_datagram_loss() -> None:
 
 def test_partitioned_primary_stops_serving_and_rejoins_as_a_replica() -> None:
     cluster = formed(4)
-    lone, *others = cluster.hosts
-    cluster.network.cut([lone.host], [host.host for host in others])
-    cluster.until(lambda: not cluster.is_ok(lone), 10_000)
-    assert lone.node.core is not None
-    lone_id = lone.node.core.me.node_id
+    isolated, *others = cluster.hosts
+    cluster.network.cut([isolated.host], [host.host for host in others])
+    cluster.until(lambda: not cluster.is_ok(isolated), 10_000)
+    assert isolated.node.core is not None
+    isolated_id = isolated.node.core.me.node_id
     cores = [host.node.core for host in others if host.node.core is not None]
-    cluster.until(lambda: not any(core.peers[lone_id].owned for core in cores), 10_000)
+    cluster.until(lambda: not any(core.peers[isolated_id].owned for core in cores), 10_000)
     cluster.network.heal()
-    cluster.until(lambda: lone.node.replication.link_up, 30_000)
+    cluster.until(lambda: isolated.node.replication.link_up, 30_000)
     cluster.until(lambda: all(cluster.is_ok(host) for host in cluster.hosts), 30_000)
     check_keys(cluster)
 
@@ -144,15 +144,15 @@ def test_shutdown_saves_the_data() -> None:
 
 def test_demoted_primary_logs_the_writes_it_discards() -> None:
     cluster = formed(7)
-    lone, *others = cluster.hosts
-    cluster.network.cut([lone.host], [host.host for host in others])
+    isolated, *others = cluster.hosts
+    cluster.network.cut([isolated.host], [host.host for host in others])
     # The key is in slot 3300 of the first primary, which has not detected the partition yet.
-    assert lone.call("SET", "b", "written alone") == b"OK"
+    assert isolated.call("SET", "b", "written alone") == b"OK"
     successor = others[2].node.core
     assert successor is not None
     cluster.until(lambda: not successor.me.is_replica, 10_000)
     cluster.network.heal()
-    cluster.until(lambda: lone.node.replication.link_up, 30_000)
-    logged = [line for line in lone.world.lines if "Discarding what I wrote" in line]
+    cluster.until(lambda: isolated.node.replication.link_up, 30_000)
+    logged = [line for line in isolated.world.lines if "Discarding what I wrote" in line]
     assert len(logged) == 1
     assert logged[0].endswith(" 1 commands.")

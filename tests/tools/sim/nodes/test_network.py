@@ -113,26 +113,26 @@ def test_connect_to_a_closed_port_is_refused() -> None:
 
 def test_stalled_stream_times_out_only_with_a_stall_limit() -> None:
     pair = Pair()
-    stalled, patient = Recorder(), Recorder()
+    stalled, long_timeout = Recorder(), Recorder()
     pair.worlds[1].connect("10.0.0.1", 7000, stalled, stall_ms=700)
-    pair.worlds[1].connect("10.0.0.1", 7000, patient)
+    pair.worlds[1].connect("10.0.0.1", 7000, long_timeout)
     pair.simulation.run_for(100)
     pair.network.cut(["10.0.0.1"], ["10.0.0.2"])
-    for one in (stalled, patient):
+    for one in (stalled, long_timeout):
         assert one.link is not None
         one.link.write(b"lost")
     pair.simulation.run_for(1500)
-    assert (stalled.ends, patient.ends) == (["Connection timed out"], [])
+    assert (stalled.ends, long_timeout.ends) == (["Connection timed out"], [])
 
 
 def test_a_connect_succeeds_if_the_cut_heals_before_its_timeout():
     pair = Pair()
     pair.network.cut(["10.0.0.1"], ["10.0.0.2"])
-    patient, hasty = Recorder(), Recorder()
-    pair.worlds[1].connect("10.0.0.1", 7000, patient, timeout_ms=60_000)
-    pair.worlds[1].connect("10.0.0.1", 7000, hasty, timeout_ms=1500)
+    long_timeout, short_timeout = Recorder(), Recorder()
+    pair.worlds[1].connect("10.0.0.1", 7000, long_timeout, timeout_ms=60_000)
+    pair.worlds[1].connect("10.0.0.1", 7000, short_timeout, timeout_ms=1500)
     pair.simulation.run_for(2500)
     pair.network.heal()
     pair.simulation.run_for(1000)
-    assert patient.link is not None
-    assert hasty.ends == ["Connection timed out"]
+    assert long_timeout.link is not None
+    assert short_timeout.ends == ["Connection timed out"]
