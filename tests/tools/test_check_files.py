@@ -10,7 +10,9 @@ from starling.tools.cli import main
 from tests.support.engine_harness import EngineHarness
 
 
-def test_check_aof(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_check_aof_exits_with_1_until_the_file_is_fixed(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     path = tmp_path / "file.aof"
     path.write_bytes(encode_command([b"PING"]) + b"*1\r\n")
     assert main(["check-aof", str(path)]) == 1
@@ -21,7 +23,9 @@ def test_check_aof(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["check-aof", str(tmp_path / "nothing")]) == 1
 
 
-def test_check_rdb(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_check_rdb_exits_with_1_for_a_truncated_file(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     path = tmp_path / "dump.rdb"
     path.write_bytes(b"".join(snapshot(EngineHarness().server.databases, {})))
     assert main(["check-rdb", str(path)]) == 0

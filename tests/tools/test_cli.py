@@ -8,7 +8,7 @@ import pytest
 from starling.tools.cli import main
 
 
-def test_a_nodes_arguments_pass_untouched(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_node_arguments_are_passed_on_unchanged(monkeypatch: pytest.MonkeyPatch) -> None:
     seen: list[list[str]] = []
 
     def node(argv: list[str]) -> int:

@@ -37,11 +37,11 @@ def add_node(
     for member in cluster.members:
         cluster.client(member).call("CLUSTER", "MEET", host, port, bus_port)
     node_id = client.text("CLUSTER", "MYID")
-    everyone = [*(cluster.client(member) for member in cluster.members), client]
+    clients = [*(cluster.client(member) for member in cluster.members), client]
     ids = {member.id for member in cluster.members} | {node_id}
     wait_until_met(
         "all nodes to know the new one",
-        lambda: _first_lagging(everyone, lambda one: not _knows(one, ids)),
+        lambda: _first_lagging(clients, lambda one: not _knows(one, ids)),
         _WAIT_S,
         report,
         bus_port,
@@ -51,7 +51,7 @@ def add_node(
         pair = (node_id, primary.id)
         wait_until(
             "all nodes to see the replica",
-            lambda: _first_lagging(everyone, lambda one: not _sees_replica(one, *pair)),
+            lambda: _first_lagging(clients, lambda one: not _sees_replica(one, *pair)),
             _WAIT_S,
             report,
         )
@@ -77,19 +77,19 @@ def set_secret(node: Client, secret: str | bytes, report: Callable[[str], None])
         )
 
 
-def _share_secret(member: Client, newcomer: Client, report: Callable[[str], None]) -> bool:
+def _share_secret(member: Client, new_node: Client, report: Callable[[str], None]) -> bool:
     """Copies the cluster's secret to a new node, which cannot join without it. Returns whether it did."""
     try:
         name, secret = member.call("CONFIG", "GET", "cluster-secret")
     except (ServerError, ValueError):
         return False  # Redis has no such directive, and some hosted services disable CONFIG.
-    if not secret or newcomer.call("CONFIG", "GET", name) == [name, secret]:
+    if not secret or new_node.call("CONFIG", "GET", name) == [name, secret]:
         return False
-    set_secret(newcomer, secret, report)
+    set_secret(new_node, secret, report)
     return True
 
 
-def _share_functions(member: Client, newcomer: Client, report: Callable[[str], None]) -> bool:
+def _share_functions(member: Client, new_node: Client, report: Callable[[str], None]) -> bool:
     """Copies the cluster's functions to a new primary, because clients expect them on every primary.
 
     Returns whether anything was copied. Raises AdminError if the new node has different functions.
@@ -100,15 +100,15 @@ def _share_functions(member: Client, newcomer: Client, report: Callable[[str], N
         if "unknown command" not in error.reply:
             raise
         return False  # FUNCTION requires Redis 7.0.
-    if newcomer.call("FUNCTION", "DUMP") == functions:
+    if new_node.call("FUNCTION", "DUMP") == functions:
         return False
     # Python functions belong to the node's configuration, not to its data set, so they do not count.
-    if any(library[3] != b"PYTHON" for library in newcomer.call("FUNCTION", "LIST")):
+    if any(library[3] != b"PYTHON" for library in new_node.call("FUNCTION", "LIST")):
         raise AdminError(
-            f"{show(newcomer.address)} is not empty: it has other functions (FUNCTION FLUSH removes them)"
+            f"{show(new_node.address)} is not empty: it has other functions (FUNCTION FLUSH removes them)"
         )
     try:
-        newcomer.call("FUNCTION", "RESTORE", functions)
+        new_node.call("FUNCTION", "RESTORE", functions)
     except ServerError as error:
         if error.code != "NOREPLICAS":
             raise
@@ -181,8 +181,8 @@ def _require_no_keys(cluster: Cluster, member: Member) -> None:
 
     Such a primary can still hold the only copy of keys in a slot that it is importing.
     """
-    coming = {slot for one in cluster.primaries for slot, to in one.migrating.items() if to == member.id}
-    if member.is_primary and (slots := coming | member.importing.keys()):
+    incoming = {slot for one in cluster.primaries for slot, to in one.migrating.items() if to == member.id}
+    if member.is_primary and (slots := incoming | member.importing.keys()):
         raise AdminError(f"{member.title} is importing slots {show_ranges(slots)}; run starling fix first")
     if member.id in cluster.absent:
         # The first node that we queried may not know yet that this node was promoted.

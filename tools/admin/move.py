@@ -60,8 +60,10 @@ class _Mover:
         self._opened: set[int] = set()
 
     def run(self) -> None:
-        for (source_id, target_id), going in groupby(self._moves, lambda one: (one.source_id, one.target_id)):
-            slots = [move.slot for move in going]
+        for (source_id, target_id), route_moves in groupby(
+            self._moves, lambda one: (one.source_id, one.target_id)
+        ):
+            slots = [move.slot for move in route_moves]
             while slots:
                 # Redis does not fail over a primary without slots, so move a single slot to such a target
                 # first.
@@ -155,10 +157,10 @@ class _Mover:
     def _withdraw(self, slots: list[int], target: Member) -> None:
         """Clears IMPORTING for slots that the source has refused to open towards our target."""
         client = self._cluster.client(target)
-        coming = {
+        migrating_to_target = {
             slot for one in self._cluster.primaries for slot, to in one.migrating.items() if to == target.id
         }
-        slots = [slot for slot in slots if slot not in coming]
+        slots = [slot for slot in slots if slot not in migrating_to_target]
         if any(count_in_slots(client, slots)):
             raise AdminError(f"another tool is moving them, and {target.title} has some of their keys")
         set_slots(client, slots, "STABLE")

@@ -53,10 +53,10 @@ def balance(owned: Mapping[str, set[int]], weights: Mapping[str, float]) -> list
         round(slot_count * sum(weights[node_id] for node_id in ids[:end]) / total)
         for end in range(len(ids) + 1)
     ]
-    due = {node_id: edges[index + 1] - edges[index] for index, node_id in enumerate(ids)}
-    spare = [(slot, node_id) for node_id in ids for slot in sorted(owned[node_id])[due[node_id] :]]
-    wanting = [node_id for node_id in ids for _ in range(due[node_id] - len(owned[node_id]))]
-    return [Move(slot, source, target) for (slot, source), target in zip(spare, wanting, strict=True)]
+    quota = {node_id: edges[index + 1] - edges[index] for index, node_id in enumerate(ids)}
+    spare = [(slot, node_id) for node_id in ids for slot in sorted(owned[node_id])[quota[node_id] :]]
+    receivers = [node_id for node_id in ids for _ in range(quota[node_id] - len(owned[node_id]))]
+    return [Move(slot, source, target) for (slot, source), target in zip(spare, receivers, strict=True)]
 
 
 @dataclass

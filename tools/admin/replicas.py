@@ -21,18 +21,18 @@ def shortage(primary: Client, replicas: int) -> str:
     limits = {name: value for name, value in _limits(primary).items() if value > replicas}
     if not limits:
         return ""
-    there = {0: "no replica", 1: "1 replica"}.get(replicas, f"{replicas} replicas")
-    return f"it would reject writes, as {_describe_limits(limits)} and it has {there}: add a replica first"
+    count = {0: "no replica", 1: "1 replica"}.get(replicas, f"{replicas} replicas")
+    return f"it would reject writes, as {_describe_limits(limits)} and it has {count}: add a replica first"
 
 
 def missing(primary: Client) -> str:
     """Describes the in-sync replicas that a primary lacks for accepting writes, or returns "" if it has
     enough.
     """
-    limits, there = _limits(primary), in_sync_replicas(primary)
-    if len(there) >= max(limits.values(), default=0):
+    limits, ports = _limits(primary), in_sync_replicas(primary)
+    if len(ports) >= max(limits.values(), default=0):
         return ""
-    return f"{_describe_limits(limits)}, and in sync with it: {', '.join(map(str, there)) or 'no replica'}"
+    return f"{_describe_limits(limits)}, and in sync with it: {', '.join(map(str, ports)) or 'no replica'}"
 
 
 def _limits(primary: Client) -> dict[str, int]:

@@ -128,11 +128,11 @@ def events(
 ) -> None:
     """Show cluster events: failures, elections and slot moves (Starling nodes only)."""
     reader = EventReader(Cluster(parse_address(where), access, timeout_s=TIMEOUT_S))
-    page = EventFormatter()
+    formatter = EventFormatter()
     try:
         for event in stream_events(reader, follow=follow):
             text = describe_event(event, reader.names)
-            for line in [event.as_json(text)] if as_json else page.lines(event, text):
+            for line in [event.as_json(text)] if as_json else formatter.lines(event, text):
                 say(line)
     except KeyboardInterrupt:
         return
@@ -227,9 +227,9 @@ def _move(cluster: Cluster, moves: list[plan.Move], yes: bool, batch: int) -> No
     by_id = {member.id: member for member in cluster.members}
     routes = sorted({(one.source_id, one.target_id) for one in moves})
     for source_id, target_id in routes:
-        going = [one.slot for one in moves if (one.source_id, one.target_id) == (source_id, target_id)]
+        route_slots = [one.slot for one in moves if (one.source_id, one.target_id) == (source_id, target_id)]
         source, target = by_id[source_id], by_id[target_id]
-        say(f"{len(going)} slots from {source.title} to {target.title}: {show_ranges(going)}")
+        say(f"{len(route_slots)} slots from {source.title} to {target.title}: {show_ranges(route_slots)}")
     targets = [by_id[target_id] for target_id in {one.target_id for one in moves}]
     for target in targets:
         if reason := shortage(cluster.client(target), len(cluster.replicas_of(target))):
@@ -286,8 +286,8 @@ def rebalance(
     """Move slots until each primary owns its share."""
     with closing(Cluster(parse_address(where), access)) as cluster:
         _require_healthy(cluster)
-        taking = [member for member in cluster.primaries if member.slots or use_empty]
-        owned = {member.id: member.slots for member in taking}
+        participants = [member for member in cluster.primaries if member.slots or use_empty]
+        owned = {member.id: member.slots for member in participants}
         weights = dict.fromkeys(owned, 1.0) | _weights(cluster, weight or [])
         moves = plan.balance(owned, weights)
         drains = any(not weights[move.source_id] for move in moves)

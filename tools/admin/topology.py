@@ -34,7 +34,6 @@ class Member:
     flags: frozenset[str]
     primary_id: str | None
     epoch: int
-    linked: bool
     slots: set[int] = field(default_factory=set)
     migrating: dict[int, str] = field(default_factory=dict)
     importing: dict[int, str] = field(default_factory=dict)
@@ -78,7 +77,6 @@ def _parse_line(columns: list[str], queried: Address) -> Member:
         flags=flags,
         primary_id=None if columns[3] == "-" else columns[3],
         epoch=int(columns[6]),
-        linked=columns[7] == "connected",
         listed=(host, int(port)),
     )
     for column in columns[8:]:

@@ -21,7 +21,7 @@ from starling.tools.up.processes import NODE_COMMAND, NodeDir, environment, wait
 
 SERVER_CORE, LOAD_CORE = 0, 1
 WAIT_TIMEOUT_S = 30.0
-_QUIET = ("--save", "", "--appendonly", "no", "--bind", HOST, "--enable-debug-command", "yes")
+_BASE_OPTIONS = ("--save", "", "--appendonly", "no", "--bind", HOST, "--enable-debug-command", "yes")
 CLUSTER = ("--cluster-enabled", "yes")
 
 
@@ -119,7 +119,8 @@ def started(
     """
     with server_folder() as folder:
         node_dir = NodeDir(folder, free_port())
-        args = [*program.command, "--port", str(node_dir.port), "--dir", str(folder), *_QUIET, *options]
+        args = [*program.command, "--port", str(node_dir.port), "--dir", str(folder)]
+        args += [*_BASE_OPTIONS, *options]
         with node_dir.log.open("wb") as log, on_core(core):
             process = subprocess.Popen(
                 args,

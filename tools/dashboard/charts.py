@@ -10,9 +10,13 @@ from starling.tools.live.rows import NodeRow
 
 _KEPT_S = 180
 _GAP_S = 5
-"""A longer gap between points means that no page was open. A shorter one is caused by a busy machine."""
+"""The longest interval between points that is drawn as a continuous line. A busy machine can cause shorter
+gaps; a longer one means that no page was open.
+"""
 _LINES_MAX = 10
-"""More lines cannot be told apart, and drawing fifty takes a third of a second."""
+"""The maximum number of lines per chart. More cannot be told apart, and drawing fifty takes a third of a
+second.
+"""
 
 
 class Charts:

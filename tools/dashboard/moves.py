@@ -18,7 +18,9 @@ _MEMBERS_MAX = 200
 reply, which has a line for every member, so polling all nodes would be too expensive.
 """
 _SHOWN_S = 5.0
-"""Keep showing a migration this long, because no slot is open for a moment between two batches."""
+"""How long a migration stays on the page after its last open slot was seen. No slot is open for a moment
+between two batches.
+"""
 
 
 class _Open(NamedTuple):
@@ -56,13 +58,13 @@ class Moves:
         for (source_id, target_id), seen_s in list(self._seen_s.items()):
             if now_s - seen_s > _SHOWN_S:
                 continue
-            is_open = self._open[source_id]
+            migrating = self._open[source_id]
             found.append(
                 {
                     "from": source_id,
                     "to": target_id,
-                    "open": ranges(is_open.slots.get(target_id, [])),
-                    "keys": is_open.keys[target_id],
+                    "open": ranges(migrating.slots.get(target_id, [])),
+                    "keys": migrating.keys[target_id],
                     "moved": _moved(events, source_id, target_id),
                 }
             )
@@ -73,7 +75,7 @@ def _moved(events: Sequence[ClusterEvent], source_id: str, target_id: str) -> in
     """Returns the number of slots in the ongoing slot-move event between two nodes, or 0 if there is none."""
     since_ms = time.time() * 1000 - MERGE_WINDOW_MS
     for event in reversed(events):
-        is_same_way = (event.fields.get("from"), event.fields.get("node")) == (source_id, target_id)
-        if is_same_way and event.slots and event.last_ms >= since_ms:
+        is_same_route = (event.fields.get("from"), event.fields.get("node")) == (source_id, target_id)
+        if is_same_route and event.slots and event.last_ms >= since_ms:
             return len(event.slots)
     return 0

@@ -12,18 +12,20 @@ from starling.tools.admin.client import Address, Client, ServerError
 from starling.tools.live.monitor import NodeStatus
 
 _KEPT = 500
-"""This exceeds what the nodes report in one poll, so that a rumor is not dropped before all have
-reported it.
+"""The number of rumors kept. It exceeds what the nodes report in one poll, so that no rumor is dropped before
+all nodes have reported it.
 """
 _SHOWN = 20
 _SETTLING_S = 1.0
-"""All nodes are polled at the same moment, so their reports of one rumor arrive within this time."""
+"""How long to collect reports of a rumor before showing it. All nodes are polled at the same moment, so their
+reports arrive within this time.
+"""
 
 _Key: TypeAlias = tuple[str, str, int]
 
 
 class Delivery(NamedTuple):
-    """One node's receipt of a rumor. `sender` is empty for the node where the rumor originated."""
+    """The arrival of a rumor at one node. `sender` is empty for the node where the rumor originated."""
 
     receiver: str
     sender: str

@@ -11,8 +11,8 @@ from starling.tools.live.monitor import ClusterMonitor
 
 _KEYS_MAX = 100
 _SHOWN_MAX = 10
-_LATELY_S = 10
-_AROUND = 20
+_RECENT_S = 10
+_NEIGHBOURS_PER_SIDE = 20
 
 
 def inspect_slot(monitor: ClusterMonitor, text: str) -> dict[str, Any]:
@@ -27,7 +27,7 @@ def inspect_slot(monitor: ClusterMonitor, text: str) -> dict[str, Any]:
     owner = next((member for member in monitor.members if slot in member.slots), None)
     if owner is None:
         raise AdminError(f"No node serves slot {slot}")
-    around = range(max(0, slot - _AROUND), min(SLOT_COUNT, slot + _AROUND + 1))
+    around = range(max(0, slot - _NEIGHBOURS_PER_SIDE), min(SLOT_COUNT, slot + _NEIGHBOURS_PER_SIDE + 1))
     client = monitor.client(owner)
     try:
         (keys,) = client.call_all([("CLUSTER", "GETKEYSINSLOT", slot, _KEYS_MAX)])
@@ -44,7 +44,7 @@ def inspect_slot(monitor: ClusterMonitor, text: str) -> dict[str, Any]:
         "keys": counts[slot - around.start],
         "asked": len(keys),
         "bytes": sum(size for size in sizes if isinstance(size, int)),
-        "used_lately": sum(seconds <= _LATELY_S for seconds in idle_s) if idle_s or not keys else None,
+        "used_lately": sum(seconds <= _RECENT_S for seconds in idle_s) if idle_s or not keys else None,
         "some": [key.decode(errors="replace") for key in keys[:_SHOWN_MAX]],
         "around": [
             (each, count if each in owner.slots else None) for each, count in zip(around, counts, strict=True)

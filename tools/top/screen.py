@@ -199,15 +199,14 @@ def _cell(column: Column, text: str, style: str = "") -> Text:
 
 def _latest(events: list[ClusterEvent], size: Size, names: Mapping[str, str]) -> Text:
     """Renders as many of the latest events as fit in the pane, below their date header."""
-    to_json = (
-        [(event, describe_event(event, names)) for event in events[-size.height :]] if size.height else []
-    )
-    while to_json:
+    latest = events[-size.height :] if size.height else []
+    described = [(event, describe_event(event, names)) for event in latest]
+    while described:
         page = EventFormatter(max(size.width, _EVENT_WIDTH_MIN))
-        lines = [line for event, text in to_json for line in page.lines(event, text)]
+        lines = [line for event, text in described for line in page.lines(event, text)]
         if len(lines) <= size.height:
             return Text("\n".join(lines))
-        to_json = to_json[1:]
+        described = described[1:]
     return Text()
 
 

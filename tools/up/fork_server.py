@@ -21,7 +21,7 @@ from threading import Lock
 from typing import Any, Protocol
 
 CAN_FORK = sys.platform == "linux"
-"""On macOS, system libraries may crash in a forked process."""
+"""Nodes are forked only on Linux, because macOS system libraries may crash in a forked process."""
 _POLL_S = 0.002
 
 

@@ -58,7 +58,7 @@ def test_different_copy_at_the_target_is_kept_and_an_identical_one_is_replaced()
 
 
 @pytest.mark.parametrize("fails_over", [False, True])
-def test_the_leftover_of_our_own_migrate_is_replaced_unless_the_source_has_changed(fails_over):
+def test_copy_left_by_a_failed_migrate_is_replaced_unless_the_source_failed_over(fails_over):
     fake = with_replicas()
     fake.fail_once[(1, "MIGRATE")] = "IOERR error or timeout reading to target instance"
 

@@ -18,7 +18,9 @@ def fake(monkeypatch: pytest.MonkeyPatch) -> FakeCluster:
     return found
 
 
-def test_check_of_a_healthy_cluster(fake: FakeCluster, capsys: pytest.CaptureFixture[str]) -> None:
+def test_check_lists_the_nodes_of_a_healthy_cluster(
+    fake: FakeCluster, capsys: pytest.CaptureFixture[str]
+) -> None:
     assert main(["check", "127.0.0.1:1"]) == 0
     text = capsys.readouterr().out
     assert f"primary {fake.nodes[2].id} 127.0.0.1:2 5462 slots [5461-10922]" in text
@@ -33,14 +35,14 @@ def test_check_of_an_unhealthy_cluster_exits_with_1(
     assert "[7]" in capsys.readouterr().out
 
 
-def test_info(fake: FakeCluster, capsys: pytest.CaptureFixture[str]) -> None:
+def test_info_shows_slot_and_key_counts(fake: FakeCluster, capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["info", "127.0.0.1:1"]) == 0
     text = capsys.readouterr().out
     assert "5461" in text
     assert "15 keys in 3 primaries" in text
 
 
-def test_events(fake: FakeCluster, capsys: pytest.CaptureFixture[str]) -> None:
+def test_events_are_printed_as_text_or_json(fake: FakeCluster, capsys: pytest.CaptureFixture[str]) -> None:
     fake.add_event(1, 1000, "fail", node=fake.nodes[3].id)
     fake.add_event(2, 1001, "fail", node=fake.nodes[3].id)
     assert main(["events", "127.0.0.1:1"]) == 0
@@ -59,7 +61,7 @@ def test_events(fake: FakeCluster, capsys: pytest.CaptureFixture[str]) -> None:
     }
 
 
-def test_events_end_by_ctrl_c(
+def test_ctrl_c_ends_events_follow_cleanly(
     fake: FakeCluster, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def interrupt(_: float) -> None:
@@ -86,7 +88,9 @@ def test_reshard_refuses_a_target_that_would_reject_writes(
     assert main(args) == 0
 
 
-def test_reshard(fake: FakeCluster, capsys: pytest.CaptureFixture[str]) -> None:
+def test_reshard_moves_the_lowest_slots_of_the_source(
+    fake: FakeCluster, capsys: pytest.CaptureFixture[str]
+) -> None:
     args = ["reshard", "127.0.0.1:1", "--from", f"{HOST}:1", "--to", f"{HOST}:2", "--slots", "3", "--yes"]
     assert main(args) == 0
     text = capsys.readouterr().out
@@ -95,7 +99,7 @@ def test_reshard(fake: FakeCluster, capsys: pytest.CaptureFixture[str]) -> None:
     assert {0, 1, 2} <= fake.nodes[2].slots
 
 
-def test_reshard_from_all(fake: FakeCluster) -> None:
+def test_reshard_takes_slots_from_all_other_primaries_by_default(fake: FakeCluster) -> None:
     assert main(["reshard", "127.0.0.1:1", "--to", fake.nodes[2].id, "--slots", "100", "-y"]) == 0
     assert [len(fake.nodes[port].slots) for port in (1, 2, 3)] == [5411, 5562, 5411]
 
@@ -117,7 +121,7 @@ def test_reshard_of_an_unhealthy_cluster_changes_nothing(
         (["--to", f"{HOST}:2", "--slots", "16384", "-y"], "the sources have 10922"),
     ],
 )
-def test_reshard_refuses(
+def test_reshard_rejects_invalid_arguments_in_one_line(
     fake: FakeCluster, capsys: pytest.CaptureFixture[str], args: list[str], message: str
 ) -> None:
     assert main(["reshard", "127.0.0.1:1", *args]) == 1
@@ -126,7 +130,7 @@ def test_reshard_refuses(
     assert error.count("\n") == 1
 
 
-def test_without_a_terminal_yes_must_be_given(
+def test_yes_is_required_without_a_terminal(
     fake: FakeCluster, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("sys.stdin.isatty", lambda: False, raising=False)
@@ -135,7 +139,9 @@ def test_without_a_terminal_yes_must_be_given(
     assert fake.sent("CLUSTER SETSLOT") == []
 
 
-def test_rebalance(fake: FakeCluster, capsys: pytest.CaptureFixture[str]) -> None:
+def test_rebalance_applies_weights_and_skips_a_balanced_cluster(
+    fake: FakeCluster, capsys: pytest.CaptureFixture[str]
+) -> None:
     assert main(["rebalance", "127.0.0.1:1", "--weight", f"{HOST}:1=0", "--yes"]) == 0
     assert [len(fake.nodes[port].slots) for port in (1, 2, 3)] == [0, 8192, 8192]
     assert len(fake.keys(2)) + len(fake.keys(3)) == 15
@@ -149,7 +155,7 @@ def test_weight_0_drains_a_primary_below_the_threshold(fake: FakeCluster) -> Non
 
 
 @pytest.mark.parametrize("weight", ["", "x", "-1", "nan", "inf", "1e308"])
-def test_rebalance_refuses_weights(
+def test_rebalance_rejects_invalid_weights(
     fake: FakeCluster, weight: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert main(["rebalance", "127.0.0.1:1", "--weight", f"{HOST}:1={weight}", "--yes"]) == 1
@@ -157,7 +163,7 @@ def test_rebalance_refuses_weights(
     assert main(["rebalance", "127.0.0.1:1", "--weight", "1", "--yes"]) == 1
 
 
-def test_fix(fake: FakeCluster, capsys: pytest.CaptureFixture[str]) -> None:
+def test_fix_resumes_an_interrupted_migration(fake: FakeCluster, capsys: pytest.CaptureFixture[str]) -> None:
     fake.nodes[1].migrating[0] = fake.nodes[2].id
     fake.nodes[2].importing[0] = fake.nodes[1].id
     assert main(["fix", "127.0.0.1:1"]) == 0
@@ -184,7 +190,9 @@ def test_add_node_failover_and_del_node(fake: FakeCluster, capsys: pytest.Captur
     assert "mutually exclusive" in capsys.readouterr().err
 
 
-def test_create(fake: FakeCluster, capsys: pytest.CaptureFixture[str]) -> None:
+def test_create_forms_a_cluster_only_from_empty_nodes(
+    fake: FakeCluster, capsys: pytest.CaptureFixture[str]
+) -> None:
     for port, node in fake.nodes.items():
         fake.nodes[port] = FakeNode(node.port, known={port})
     assert main(["create", f"{HOST}:1", f"{HOST}:2", f"{HOST}:3", "--yes"]) == 0
@@ -203,7 +211,9 @@ def test_a_host_with_two_names_is_one_host(fake: FakeCluster, capsys: pytest.Cap
     assert capsys.readouterr().out.count("is on the same host as its primary") == 3
 
 
-def test_call(fake: FakeCluster, capsys: pytest.CaptureFixture[str]) -> None:
+def test_call_runs_on_every_node_and_exits_with_1_on_any_failure(
+    fake: FakeCluster, capsys: pytest.CaptureFixture[str]
+) -> None:
     assert main(["call", "127.0.0.1:1", "DBSIZE"]) == 0
     assert capsys.readouterr().out.splitlines() == ["127.0.0.1:1: 15", "127.0.0.1:2: 0", "127.0.0.1:3: 0"]
     fake.fail_once[(2, "DBSIZE")] = "ERR no"

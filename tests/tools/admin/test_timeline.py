@@ -17,7 +17,7 @@ from starling.tools.admin.timeline import (
 NAMES = {letter * 40: f"10.0.0.{number}:7000" for number, letter in enumerate("abcdef", 1)}
 
 
-def saw(
+def report(
     observer: str, time_ms: int, event: str, node: str = "", *, slots: range = range(0), **more: Any
 ) -> Observation:
     fields = {"time": time_ms, "epoch": 7, "event": event, **more}
@@ -41,35 +41,41 @@ def test_cluster_events_entry_is_parsed() -> None:
 
 
 def test_reports_of_the_same_event_are_merged_at_the_earliest_time() -> None:
-    found = Timeline().add([saw("b", 20, "fail", "c"), saw("a", 10, "fail", "c"), saw("a", 5, "fail", "d")])
+    found = Timeline().add(
+        [report("b", 20, "fail", "c"), report("a", 10, "fail", "c"), report("a", 5, "fail", "d")]
+    )
     assert brief(found) == [(5, "fail", "a"), (10, "fail", "ab")]
 
 
 def test_recovery_separates_two_failures() -> None:
     timeline = Timeline()
-    first = [saw("a", 10, "fail", "c"), saw("a", 20, "fail-cleared", "c"), saw("a", 30, "fail", "c")]
+    first = [report("a", 10, "fail", "c"), report("a", 20, "fail-cleared", "c"), report("a", 30, "fail", "c")]
     assert brief(timeline.add(first)) == [(10, "fail", "a"), (20, "fail-cleared", "a"), (30, "fail", "a")]
 
 
 def test_late_report_adds_no_event() -> None:
     timeline = Timeline()
-    (promotion, _) = timeline.add([saw("a", 10, "promoted", "b"), saw("a", 10, "slots", "b", slots=range(9))])
+    (promotion, _) = timeline.add(
+        [report("a", 10, "promoted", "b"), report("a", 10, "slots", "b", slots=range(9))]
+    )
     assert (
-        timeline.add([saw("c", 99_999, "promoted", "b"), saw("c", 99_999, "slots", "b", slots=range(9))])
+        timeline.add(
+            [report("c", 99_999, "promoted", "b"), report("c", 99_999, "slots", "b", slots=range(9))]
+        )
         == []
     )
     assert len(promotion.seen_by) == 2
 
 
 def test_each_start_and_each_election_is_a_separate_event() -> None:
-    starts = [saw("a", 10, "started", "a"), saw("a", 20, "started", "a")]
-    elections = [saw("b", 30, "election", "b"), saw("b", 40, "election", "b", epoch=8)]
+    starts = [report("a", 10, "started", "a"), report("a", 20, "started", "a")]
+    elections = [report("b", 30, "election", "b"), report("b", 40, "election", "b", epoch=8)]
     assert len(Timeline().add(starts + elections)) == 4
 
 
 def test_simultaneous_events_are_in_causal_order() -> None:
     found = Timeline().add(
-        [saw("a", 10, event, "b") for event in ("promoted", "election-won", "election", "fail")]
+        [report("a", 10, event, "b") for event in ("promoted", "election-won", "election", "fail")]
     )
     assert [event for _, event, _ in brief(found)] == ["fail", "election", "election-won", "promoted"]
 
@@ -77,36 +83,36 @@ def test_simultaneous_events_are_in_causal_order() -> None:
 def test_slot_moves_reported_in_pieces_are_merged() -> None:
     timeline = Timeline()
     pieces = [
-        saw("a", 10, "slots", "b", slots=range(100)),
-        saw("c", 11, "slots", "b", slots=range(50)),
-        saw("c", 5000, "slots", "b", slots=range(50, 120)),
+        report("a", 10, "slots", "b", slots=range(100)),
+        report("c", 11, "slots", "b", slots=range(50)),
+        report("c", 5000, "slots", "b", slots=range(50, 120)),
     ]
     (event,) = timeline.add(pieces)
     assert (event.slots, len(event.seen_by)) == (set(range(120)), 2)
-    (later,) = timeline.add([saw("a", 6000, "slots", "b", slots=range(100, 130))])
+    (later,) = timeline.add([report("a", 6000, "slots", "b", slots=range(100, 130))])
     assert later.slots == set(range(120, 130)), "an event that was returned does not change"
 
 
 def test_slots_that_move_back_form_a_new_event() -> None:
-    moves = [saw("a", 10, "slots", "b", slots=range(9)), saw("a", 20, "slots", "c", slots=range(9))]
-    assert len(Timeline().add([*moves, saw("a", 30, "slots", "b", slots=range(9))])) == 3
+    moves = [report("a", 10, "slots", "b", slots=range(9)), report("a", 20, "slots", "c", slots=range(9))]
+    assert len(Timeline().add([*moves, report("a", 30, "slots", "b", slots=range(9))])) == 3
 
 
 @pytest.mark.parametrize(
     ("observation", "text"),
     [
         (
-            saw("a", 1, "fail", "b", voters=["a" * 40, "c" * 40]),
+            report("a", 1, "fail", "b", voters=["a" * 40, "c" * 40]),
             "10.0.0.2:7000 is FAIL, as reported by 10.0.0.1:7000, 10.0.0.3:7000",
         ),
-        (saw("a", 1, "follows", "b", primary="9" * 40), "10.0.0.2:7000 is now a replica of 99999999"),
-        (saw("a", 1, "slots", "b", slots=range(3)), "10.0.0.2:7000 now owns slots 0-2"),
+        (report("a", 1, "follows", "b", primary="9" * 40), "10.0.0.2:7000 is now a replica of 99999999"),
+        (report("a", 1, "slots", "b", slots=range(3)), "10.0.0.2:7000 now owns slots 0-2"),
         (
-            saw("a", 1, "slots", "", slots=range(0, 10, 2), **{"from": "b" * 40}),
+            report("a", 1, "slots", "", slots=range(0, 10, 2), **{"from": "b" * 40}),
             "no node now owns 5 slots (from 10.0.0.2:7000)",
         ),
-        (saw("a", 1, "address", "b", address="h:1"), "bbbbbbbb changed its address to h:1"),
-        (saw("a", 1, "of a later version", "b"), "10.0.0.2:7000: of a later version"),
+        (report("a", 1, "address", "b", address="h:1"), "bbbbbbbb changed its address to h:1"),
+        (report("a", 1, "of a later version", "b"), "10.0.0.2:7000: of a later version"),
     ],
 )
 def test_event_descriptions(observation: Observation, text: str) -> None:
@@ -118,7 +124,7 @@ def test_formatter_wraps_at_80_columns_and_prints_a_header_per_day() -> None:
     timeline, formatter = Timeline(), EventFormatter()
     day_ms = 86_400_000
     first, second, third = timeline.add(
-        [saw("a", at_ms, "started", "a") for at_ms in (day_ms, day_ms + 1, 9 * day_ms)]
+        [report("a", at_ms, "started", "a") for at_ms in (day_ms, day_ms + 1, 9 * day_ms)]
     )
     day, *lines = formatter.lines(first, "word " * 30)
     assert day.endswith("nodes")

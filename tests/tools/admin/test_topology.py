@@ -23,10 +23,9 @@ def test_cluster_nodes_is_parsed() -> None:
     assert me.migrating == {7: "67ed"}
     assert me.importing == {9: "292f"}
     assert me.is_primary
-    assert (replica.primary_id, replica.is_primary, replica.linked) == ("e7d1", False, True)
+    assert (replica.primary_id, replica.is_primary) == ("e7d1", False)
     assert replica.address == ("127.0.0.1", 30004)
     assert "fail" in failed.flags
-    assert not failed.linked
     assert lost.address == ("", 0)
 
 

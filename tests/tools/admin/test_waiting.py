@@ -8,7 +8,7 @@ from starling.tools.admin.client import AdminError, ServerError
 from starling.tools.admin.waiting import wait_until
 
 
-def test_it_waits_until_nothing_is_missing() -> None:
+def test_wait_ends_when_the_condition_returns_an_empty_string() -> None:
     answers = iter(["two", "one", ""])
     wait_until("all", lambda: next(answers), timeout_s=10)
     assert next(answers, None) is None

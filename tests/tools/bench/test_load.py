@@ -54,14 +54,14 @@ def test_result_row_is_found_after_a_warning() -> None:
     assert read_csv("WARNING: something\n" + CSV)["test"] == "GET"
 
 
-def test_without_redis_benchmark(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_missing_redis_benchmark_names_the_package_to_install(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PATH", "")
     with pytest.raises(AdminError, match="redis-tools"):
         run_benchmark([])
 
 
 @pytest.mark.skipif(shutil.which("redis-benchmark") is None, reason="no redis-benchmark")
-def test_a_failure_is_reported() -> None:
+def test_redis_benchmark_failure_is_reported() -> None:
     with pytest.raises(AdminError, match="redis-benchmark failed"):
         run_benchmark(["--no-such-option"])
 

@@ -7,7 +7,7 @@ from tests.tools.bench.conftest import needs_redis_benchmark
 
 
 @needs_redis_benchmark
-def test_the_replica_is_measured(plan: Plan) -> None:
+def test_replica_cpu_time_per_write_is_measured(plan: Plan) -> None:
     (row,) = run_replica_cost(plan)
     assert row.unit == " us CPU"
     assert (row.value(REFERENCE) or 0) > 0

@@ -7,7 +7,7 @@ from tests.tools.bench.conftest import needs_redis_benchmark
 
 
 @needs_redis_benchmark
-def test_a_row_for_each_script(plan: Plan) -> None:
+def test_each_script_gets_a_row_with_its_cpu_time(plan: Plan) -> None:
     rows = list(run_scripts(plan))
     assert [row.title for row in rows] == [script.name for script in SCRIPTS]
     short, _, loop = (row.value(REFERENCE) or 0.0 for row in rows)

@@ -53,7 +53,7 @@ def test_failed_start_reports_the_log() -> None:
         pass
 
 
-def test_without_redis_server(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_missing_redis_server_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PATH", "")
     with pytest.raises(AdminError, match="redis-server is not installed"):
         redis_server()

@@ -11,7 +11,7 @@ from starling.tools.bench.servers import REFERENCE
 from starling.tools.bench.snapshots import run_snapshots, watch
 
 
-def test_a_save_a_load_and_a_full_sync(plan: Plan) -> None:
+def test_bgsave_rdb_load_and_full_sync_are_measured(plan: Plan) -> None:
     rows = list(run_snapshots(plan))
     assert [row.title for row in rows] == [
         "BGSAVE",

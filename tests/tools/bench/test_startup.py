@@ -9,7 +9,7 @@ from starling.tools.bench.servers import REFERENCE, Program
 from starling.tools.bench.startup import ROUNDS_FACTOR, read, run_startup
 
 
-def test_time_and_cpu_time_until_a_node_listens(plan: Plan) -> None:
+def test_startup_time_and_cpu_time_are_measured(plan: Plan) -> None:
     (row,) = run_startup(plan)
     assert json_title(row.title) == "until a node listens"
     assert len(row.rounds) == ROUNDS_FACTOR

@@ -103,7 +103,9 @@ def test_json_has_each_sections_rows_and_failure(capsys: pytest.CaptureFixture[s
     assert found["sections"]["lucky"]["rows"][0]["rounds"][0]["Starling"]["value"] == 50.0
 
 
-def test_without_redis_server(capsys: pytest.CaptureFixture[str], redis_server: Path) -> None:
+def test_bench_exits_with_1_without_redis_server(
+    capsys: pytest.CaptureFixture[str], redis_server: Path
+) -> None:
     redis_server.unlink()
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("PATH", str(redis_server.parent))

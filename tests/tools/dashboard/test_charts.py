@@ -30,9 +30,9 @@ def test_unsampled_time_is_a_gap_and_old_points_are_dropped() -> None:
     charts = Charts()
     for now_s in (1, 100, 102, 200):
         charts.add(now_s, [row("a", 10, now_s)])
-    page_state = charts.to_json()
-    assert page_state["times"] == [99, 100, 102, 199, 200]
-    assert page_state["requests"] == {"a": [None, 100, 102, None, 200]}
+    curves = charts.to_json()
+    assert curves["times"] == [99, 100, 102, 199, 200]
+    assert curves["requests"] == {"a": [None, 100, 102, None, 200]}
 
 
 def test_history_is_bounded() -> None:

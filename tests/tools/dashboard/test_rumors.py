@@ -47,7 +47,7 @@ def test_each_poll_resumes_after_the_nodes_last_rumor() -> None:
     assert [line for _, line in fake.log if "RUMORS" in line] == ["CLUSTER RUMORS 0", "CLUSTER RUMORS 5"]
 
 
-def test_a_redis_server_is_asked_once() -> None:
+def test_node_without_cluster_rumors_is_queried_only_once() -> None:
     fake, rumors = three_primaries(), Rumors()
     fake.fail_once = {(1, "CLUSTER RUMORS"): "ERR unknown subcommand 'RUMORS'"}
     poll(rumors, fake, 1, 1)
@@ -90,7 +90,7 @@ def test_alive_count_is_fixed_when_the_rumor_is_first_shown() -> None:
     assert [rumors.to_json({}, alive)[0]["alive"] for alive in (2, 3)] == [2, 2]
 
 
-def test_only_the_latest_are_kept() -> None:
+def test_only_the_20_latest_rumors_are_shown() -> None:
     fake, rumors = three_primaries(), Rumors()
     common = {"rumor": "member", "version": 1}
     fake.nodes[1].rumors = [{"id": at, "time": at, "node": str(at), **common} for at in range(1, 100)]

@@ -130,7 +130,9 @@ def test_an_action_needs_the_token(server: PageServer, play: FakePlay) -> None:
         (" " * 70000, 400, None),
     ],
 )
-def test_actions_that_are_refused(server: PageServer, body: str, status: int, text: str | None) -> None:
+def test_unknown_or_malformed_action_is_rejected(
+    server: PageServer, body: str, status: int, text: str | None
+) -> None:
     answer = fetch(server, "/play", "POST", body, X_Token=token(server))
     assert answer == (status, text or answer[1])
 

@@ -4,6 +4,6 @@ import pytest
 
 
 @pytest.fixture(autouse=True)
-def quick(monkeypatch: pytest.MonkeyPatch) -> None:
+def fast_polling(monkeypatch: pytest.MonkeyPatch) -> None:
     """Shortens the monitor's polling interval."""
     monkeypatch.setattr("starling.tools.live.monitor._POLL_S", 0.2)

@@ -30,7 +30,7 @@ def server() -> Iterator[tuple[int, int]]:
         process.kill()
 
 
-def test_only_the_process_behind_the_connection_is_the_node(server: tuple[int, int]) -> None:
+def test_pid_is_accepted_only_if_its_process_owns_the_connection(server: tuple[int, int]) -> None:
     pid, port = server
     client = Client(("127.0.0.1", port))
     assert process_of(client, pid) is None

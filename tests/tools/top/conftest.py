@@ -1,3 +1,3 @@
-from tests.tools.live.conftest import quick
+from tests.tools.live.conftest import fast_polling
 
-__all__ = ["quick"]
+__all__ = ["fast_polling"]

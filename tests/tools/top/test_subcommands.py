@@ -12,7 +12,7 @@ from starling.tools.up.ports import free_port
 from tests.support.process import Start
 
 
-def test_without_a_terminal(capsys: pytest.CaptureFixture[str]) -> None:
+def test_top_requires_a_terminal(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["top", "127.0.0.1:1"]) == 1
     assert capsys.readouterr().err == "starling: `top` needs a terminal; use `info` or `events` instead\n"
 

@@ -11,15 +11,15 @@ from tests.tools.live.helpers import four_nodes, monitored
     ("number", "text"),
     [(None, ""), (999, "999"), (1000, "1.0k"), (9960, "10k"), (15400, "15k"), (999_600, "1.0M")],
 )
-def test_short_numbers(number: int | None, text: str) -> None:
+def test_numbers_are_shortened_to_four_characters(number: int | None, text: str) -> None:
     assert short(number) == text
 
 
-def test_short_bytes() -> None:
+def test_byte_counts_are_shortened_in_powers_of_1024() -> None:
     assert short(1536 * 1024, 1024) == "1.5M"
 
 
-def test_rows_and_their_order() -> None:
+def test_each_column_formats_and_sorts_the_rows() -> None:
     fake = four_nodes()
     fake.nodes[2].flags.add("fail?")
     with monitored(fake) as monitor:

@@ -81,7 +81,9 @@ def test_fork_server_has_no_threads_or_extra_descriptors(nodes: list[tuple[Forke
     assert {entry.name for entry in Path(f"/proc/{server.pid}/fd").iterdir()} == {"0", "1", "2"}
 
 
-def test_exit_codes(nodes: list[tuple[ForkedNode, Client]]) -> None:
+def test_exit_code_or_fatal_signal_of_a_forked_node_is_reported(
+    nodes: list[tuple[ForkedNode, Client]],
+) -> None:
     (first, _), (second, _) = nodes
     assert first.poll() is None
     first.send_signal(signal.SIGTERM)

@@ -42,7 +42,7 @@ def test_a_broken_layout_is_reported(tmp_path: Path, text: str) -> None:
         read_layout(tmp_path)
 
 
-def test_a_taken_port_stops_it_before_anything_starts(tmp_path: Path) -> None:
+def test_port_in_use_is_reported_before_any_node_starts(tmp_path: Path) -> None:
     with socket.create_server(("127.0.0.1", free_port())) as taken:
         port = taken.getsockname()[1]
         cluster = LocalCluster(tmp_path / "c", Layout(port, 3, 0, {}), FAILURE)
@@ -52,7 +52,7 @@ def test_a_taken_port_stops_it_before_anything_starts(tmp_path: Path) -> None:
     assert not (tmp_path / "c" / str(port) / "node.log").exists()
 
 
-def test_a_node_that_does_not_start_ends_the_others(tmp_path: Path) -> None:
+def test_failed_start_of_one_node_stops_the_others(tmp_path: Path) -> None:
     cluster = LocalCluster(tmp_path, Layout(free_port(3), 3, 0, {}), FAILURE)
     with pytest.raises(AdminError, match="did not start: Bad directive"):
         cluster.up()
@@ -81,7 +81,7 @@ def test_many_nodes_have_a_longer_node_timeout(tmp_path: Path) -> None:
         assert cluster.defaults()["cluster-node-timeout"] == str(timeout_ms)
 
 
-def test_a_secret_for_a_cluster_that_was_made_without_is_refused(tmp_path: Path) -> None:
+def test_secret_is_rejected_for_a_cluster_created_without_one(tmp_path: Path) -> None:
     layout = Layout(free_port(3), 3, 0, {})
     (tmp_path / "cluster.json").write_text(json.dumps(asdict(layout)))
     for text, expected in (("", "created without a secret"), ("cluster-secret s3cret\n", "did not start")):

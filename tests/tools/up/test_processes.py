@@ -41,7 +41,7 @@ def wait_for_output(node_dir: NodeDir) -> None:
         time.sleep(0.01)
 
 
-def test_start_and_stop(node_dir: NodeDir) -> None:
+def test_node_is_started_with_its_options_and_stopped_by_its_pidfile(node_dir: NodeDir) -> None:
     process = start(node_dir, {"cluster-node-timeout": "1000", "save": "900 1"}, SLEEPER)
     wait_for_output(node_dir)
     assert node_dir.pid() == process.pid
@@ -92,7 +92,7 @@ def test_empty_value_is_passed_as_an_empty_argument(node_dir: NodeDir) -> None:
     assert node_dir.log.read_text().strip().endswith("'--save', '']")
 
 
-def test_a_pid_of_another_program_is_not_ours(node_dir: NodeDir) -> None:
+def test_pidfile_of_another_program_is_ignored(node_dir: NodeDir) -> None:
     node_dir.folder.mkdir()
     for text in (str(os.getpid()), "nonsense", ""):
         node_dir.pidfile.write_text(text)

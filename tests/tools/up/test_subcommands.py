@@ -32,7 +32,7 @@ def layouts(monkeypatch: pytest.MonkeyPatch) -> list[Layout]:
     return found
 
 
-def keep(folder: Path, **fields: object) -> None:
+def save_layout(folder: Path, **fields: object) -> None:
     kept = {"port": 7100, "primaries": 3, "replicas": 0, "options": {"save": ""}} | fields
     (folder / "cluster.json").write_text(json.dumps(kept))
 
@@ -49,7 +49,7 @@ def test_options_set_the_layout(tmp_path: Path, layouts: list[Layout]) -> None:
 
 
 def test_a_folder_keeps_its_layout(tmp_path: Path, layouts: list[Layout]) -> None:
-    keep(tmp_path)
+    save_layout(tmp_path)
     main(["up", "--detach", "--dir", str(tmp_path), "--option", "appendonly=yes"])
     assert layouts == [Layout(7100, 3, 0, {"save": "", "appendonly": "yes"})]
 
@@ -58,7 +58,7 @@ def test_a_folder_keeps_its_layout(tmp_path: Path, layouts: list[Layout]) -> Non
 def test_options_that_contradict_the_saved_layout_are_rejected(
     tmp_path: Path, layouts: list[Layout], args: list[str], capsys: pytest.CaptureFixture[str]
 ) -> None:
-    keep(tmp_path)
+    save_layout(tmp_path)
     assert main(["up", "--detach", "--dir", str(tmp_path), *args]) == 1
     assert "use another --dir" in capsys.readouterr().err
     assert layouts == []
@@ -75,7 +75,7 @@ def test_layout_that_exceeds_the_port_range_is_rejected(
 
 
 @pytest.mark.parametrize("option", ["x", "=1"])
-def test_an_option_has_a_name_and_a_value(
+def test_option_without_a_name_or_value_is_rejected(
     tmp_path: Path, layouts: list[Layout], option: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert main(["up", "--dir", str(tmp_path), "--option", option]) == 1
@@ -85,7 +85,7 @@ def test_an_option_has_a_name_and_a_value(
 def test_down_without_running_nodes(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["down", "--dir", str(tmp_path)]) == 1
     assert "there is no cluster" in capsys.readouterr().err
-    keep(tmp_path)
+    save_layout(tmp_path)
     assert main(["down", "--dir", str(tmp_path)]) == 0
     assert capsys.readouterr().out == "0 nodes stopped\n"
 
