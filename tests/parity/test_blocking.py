@@ -93,7 +93,7 @@ def test_random_blocking_commands(drive: Drive) -> None:
 @pytest.mark.parametrize("protocol", [2, 3])
 def test_timeout_replies(oracle: Oracle, protocol: int) -> None:
     script = steps("0 BLPOP a b 0.5", "1 BLMOVE a b LEFT RIGHT 0.5", "2 BZMPOP 0.5 1 a MIN", "3 WAIT 5 500")
-    compare_with_redis(oracle, script, clients=4, protocol=protocol, runs_out=True)
+    compare_with_redis(oracle, script, clients=4, protocol=protocol, times_out=True)
 
 
 @pytest.mark.parametrize("protocol", [2, 3])

@@ -64,7 +64,7 @@ class StarlingClients:
         self.harness.server.tracking.flush_invalidations()
         return self._take()
 
-    def run_out(self) -> list[bytes]:
+    def time_out(self) -> list[bytes]:
         """Advances the clock past all blocking timeouts and returns the bytes that each client receives."""
         self.harness.clock.now_ms += LONGER_THAN_ANY_TIMEOUT_MS
         self.harness.engine.tick()
@@ -137,7 +137,7 @@ class RedisClients:
                 raise TimeoutError("the real server's client does not wait")
         return [b""] * len(self._sockets)
 
-    def run_out(self, waiting: Sequence[int]) -> list[bytes]:
+    def time_out(self, waiting: Sequence[int]) -> list[bytes]:
         """Waits for the blocked clients to time out and returns the bytes that each client received."""
         got = [b""] * len(self._sockets)
         for client in waiting:
@@ -165,14 +165,14 @@ def compare_with_redis(
     *,
     clients: int = 3,
     protocol: int = 2,
-    runs_out: bool = False,
+    times_out: bool = False,
     harness: EngineHarness | None = None,
     before_step: Callable[[Step], bool] = lambda _step: False,
 ) -> list[tuple[list[bytes], bytes]]:
     """Runs the steps on both servers, starting empty, and returns each request with its reply.
 
     Raises AssertionError at the first difference in what any client receives. Steps of a blocked client are
-    skipped, as are steps for which `before_step` returns True. With `runs_out`, the clients still blocked at
+    skipped, as are steps for which `before_step` returns True. With `times_out`, the clients still blocked at
     the end must have short timeouts, and their timeout replies are compared too.
     """
     ours, theirs = StarlingClients(clients, protocol, harness), RedisClients(oracle, clients, protocol)
@@ -194,8 +194,8 @@ def compare_with_redis(
             )
             played.append((request, mine[step.client]))
         waiting = [client for client in range(clients) if ours.is_waiting(client)]
-        if runs_out:
-            assert ours.run_out() == theirs.run_out(waiting), "\n".join([*transcript, "time runs out"])
+        if times_out:
+            assert ours.time_out() == theirs.time_out(waiting), "\n".join([*transcript, "time runs out"])
     finally:
         theirs.close()
     return played
