@@ -25,7 +25,7 @@ _JSON_WORDING = {
     "SIGKILL to first accepted write, node timeout": "from a kill to the next write, node-timeout",
     "time until a node accepts connections": "until a node listens",
 }
-"""Maps parts of the table's titles to their wording in JSON. A part must precede any part that it contains."""
+"""Maps parts of the table's titles to their wording in JSON. A part precedes any part that it contains."""
 
 
 def json_title(title: str) -> str:
