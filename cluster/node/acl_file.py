@@ -5,7 +5,7 @@ from __future__ import annotations
 from starling.cluster.node.clients.ports import StartError
 from starling.cluster.node.world import Files
 from starling.cluster.session.acl.users import UserError, Users
-from starling.cluster.spec.options import Options
+from starling.cluster.spec.options import ServerOptions
 
 
 def read_text(files: Files, path: str) -> str:
@@ -16,7 +16,7 @@ def read_text(files: Files, path: str) -> str:
     return found.decode(errors="surrogateescape")
 
 
-def load_users(users: Users, files: Files, options: Options) -> None:
+def load_users(users: Users, files: Files, options: ServerOptions) -> None:
     """Loads the ACL users at startup. Raises StartError."""
     if options.aclfile and options.user:
         raise StartError(

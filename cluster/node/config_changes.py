@@ -16,7 +16,7 @@ from starling.cluster.node.log import Log
 from starling.cluster.node.persistence.aof_rewrite import AofRewriter
 from starling.cluster.node.persistence.rdb import RdbPersistence
 from starling.cluster.node.world import TlsError, World
-from starling.cluster.spec.options import Options
+from starling.cluster.spec.options import ServerOptions
 
 DESCRIPTORS_RESERVED = 32
 """File descriptors kept back from clients, for files, the cluster bus and outgoing connections."""
@@ -40,7 +40,7 @@ class ConfigHost(Protocol):
 
     world: World
     log: Log
-    options: Options
+    options: ServerOptions
     settings: Settings
     bus_port: int
     core: Core | None

@@ -15,7 +15,7 @@ from starling.cluster.engine.command_table import apply_renames
 from starling.cluster.node.world import Files
 from starling.cluster.session.acl.users import check_line
 from starling.cluster.spec.option_kinds import OptionError
-from starling.cluster.spec.options import BY_NAME, DIRECTIVES, Options
+from starling.cluster.spec.options import BY_NAME, DIRECTIVES, ServerOptions
 from starling.protocol.resp.inline import split_args
 
 _INCLUDE_DEPTH_MAX = 64
@@ -69,7 +69,7 @@ def _quoted(arg: str) -> str:
     return '"' + escaped.replace("\t", "\\t").replace("\a", "\\a").replace("\b", "\\b") + '"'
 
 
-def load(options: Options, text: str, read: Callable[[str], str], enter: Callable[[str], None]) -> None:
+def load(options: ServerOptions, text: str, read: Callable[[str], str], enter: Callable[[str], None]) -> None:
     """Applies the directives in `text` to `options`.
 
     `read(pattern)` returns the text of the included files, or raises UnreadableConfigError. `enter(path)`
@@ -82,7 +82,7 @@ def load(options: Options, text: str, read: Callable[[str], str], enter: Callabl
 
 
 def _load(
-    options: Options, text: str, read: Callable[[str], str], enter: Callable[[str], None], depth: int
+    options: ServerOptions, text: str, read: Callable[[str], str], enter: Callable[[str], None], depth: int
 ) -> None:
     for number, raw in enumerate(text.split("\n"), 1):
         line = raw.strip(" \t\r\n")
@@ -111,7 +111,7 @@ def _load(
             raise ConfigError(_fatal(error.strerror or str(error), number, line)) from error
 
 
-def _check_names(options: Options) -> None:
+def _check_names(options: ServerOptions) -> None:
     try:
         apply_renames(options.rename_command)
     except ValueError as error:
@@ -141,7 +141,7 @@ def _fatal(reason: str, number: int = 0, line: str = "") -> str:
     return f"\n*** FATAL CONFIG FILE ERROR (Redis 7.0.15) ***\n{where}{reason}\n"
 
 
-def rewrite(files: Files, path: str, options: Options, *, include_defaults: bool = False) -> str | None:
+def rewrite(files: Files, path: str, options: ServerOptions, *, include_defaults: bool = False) -> str | None:
     """Performs CONFIG REWRITE, keeping the file's comments and order. Returns an error message on failure."""
     if not path:
         return "The server is running without a config file"
@@ -156,7 +156,7 @@ def rewrite(files: Files, path: str, options: Options, *, include_defaults: bool
     return None
 
 
-def rewritten(text: str, options: Options, *, include_defaults: bool = False) -> str:
+def rewritten(text: str, options: ServerOptions, *, include_defaults: bool = False) -> str:
     """Returns the config file `text`, updated to match `options`.
 
     Existing directives are replaced where they stand, and their surplus lines are removed. Other directives

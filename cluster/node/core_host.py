@@ -13,7 +13,7 @@ from starling.cluster.node.stray_keys import StrayKeys
 from starling.protocol.gossip.messages import Message
 
 if TYPE_CHECKING:
-    from starling.cluster.node.server import Node
+    from starling.cluster.node.server import ServerNode
 
 
 class NodeCoreHost:
@@ -21,7 +21,7 @@ class NodeCoreHost:
     to the command engine and to replication.
     """
 
-    def __init__(self, node: Node) -> None:
+    def __init__(self, node: ServerNode) -> None:
         self._node = node
         self._stray_keys = StrayKeys(node.world, node.log, node.server, node.engine)
 

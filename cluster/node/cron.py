@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from starling.cluster.node.errors import run_guarded
 
 if TYPE_CHECKING:
-    from starling.cluster.node.server import Node
+    from starling.cluster.node.server import ServerNode
 
 _TICK_MS = 100
 _TICKS_PER_SECOND = 10
@@ -20,7 +20,7 @@ class Cron:
     A step that raises is reported, and neither skips the other steps nor the next tick.
     """
 
-    def __init__(self, node: Node) -> None:
+    def __init__(self, node: ServerNode) -> None:
         self._node = node
         self._ticks = 0
         self._errors_seen = 0

@@ -32,7 +32,7 @@ from starling.cluster.core.settings import Settings
 from starling.cluster.node.bus.bus import Bus
 from starling.cluster.node.errors import RESOURCE_ERRORS, error_text, is_shortage, run_guarded
 from starling.cluster.node.world import Timer, World
-from starling.cluster.spec.options import Options
+from starling.cluster.spec.options import ServerOptions
 from starling.protocol.gossip.messages import Ack, IndirectAck, Message, Probe, ProbeRequest
 
 SYNC_DELAY_MS = 1000
@@ -375,7 +375,7 @@ class CoreDriver:
         self._host.cluster_event(self._core.current_epoch, effect)
 
 
-def update_settings(settings: Settings, options: Options, bus_port: int) -> None:
+def update_settings(settings: Settings, options: ServerOptions, bus_port: int) -> None:
     """Copies the cluster directives into the cluster core's settings. `bus_port` is the port that the bus
     listens on.
     """

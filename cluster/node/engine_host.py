@@ -13,13 +13,13 @@ from starling.cluster.session.session import Session
 from starling.protocol.resp.types import Reply
 
 if TYPE_CHECKING:
-    from starling.cluster.node.server import Node
+    from starling.cluster.node.server import ServerNode
 
 
 class NodeEngineHost:
     """Implements `Host` by delegating to the node's components. server/host.py documents the methods."""
 
-    def __init__(self, node: Node, *, executable: str, config_path: str, os_name: str) -> None:
+    def __init__(self, node: ServerNode, *, executable: str, config_path: str, os_name: str) -> None:
         self._node = node
         self.executable = executable
         self.config_path = config_path

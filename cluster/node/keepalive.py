@@ -15,7 +15,7 @@ from types import FrameType
 
 from starling.cluster.node.bus.links import IncomingLink, OutgoingLink
 from starling.cluster.node.os.world import OsWorld
-from starling.cluster.node.server import Node
+from starling.cluster.node.server import ServerNode
 
 BUSY_MIN_MS = 30
 """A command is interrupted only after it has run this long. A shorter delay cannot matter to the failure
@@ -58,7 +58,7 @@ replicated command appears to run in them.
 class KeepAlive:
     """The BusyTimer callback that runs the failure detector during a slow command."""
 
-    def __init__(self, world: OsWorld, node: Node) -> None:
+    def __init__(self, world: OsWorld, node: ServerNode) -> None:
         self._world = world
         self._node = node
         self._has_given_up = False

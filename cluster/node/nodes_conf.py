@@ -8,10 +8,10 @@ from starling.cluster.core.settings import Settings
 from starling.cluster.node.clients.ports import StartError
 from starling.cluster.node.log import Log
 from starling.cluster.node.world import SYNCED, World
-from starling.cluster.spec.options import Options
+from starling.cluster.spec.options import ServerOptions
 
 
-def load_core(world: World, log: Log, options: Options, settings: Settings, bus_port: int) -> Core:
+def load_core(world: World, log: Log, options: ServerOptions, settings: Settings, bus_port: int) -> Core:
     """Creates the cluster core from nodes.conf, or as a new node if there is no file. Raises StartError."""
     files, name = world.files, options.cluster_config_file
     try:

@@ -20,8 +20,8 @@ from starling.cluster.node.library_files import load_libraries
 from starling.cluster.node.log import Log
 from starling.cluster.node.os.busy_timer import BusyTimer, stop_busy_timer
 from starling.cluster.node.os.world import OsWorld
-from starling.cluster.node.server import Node
-from starling.cluster.spec.options import Options
+from starling.cluster.node.server import ServerNode
+from starling.cluster.spec.options import ServerOptions
 from starling.hot_path import is_outdated
 
 REDIS_VERSION = "7.0.15"
@@ -57,7 +57,7 @@ def main(argv: list[str]) -> int:
     if argv and (code := _handle_info_flags(argv)) is not None:
         return code
     line = config_file.read_command_line(argv)
-    options = Options()
+    options = ServerOptions()
     folder = str(Path.cwd())
     config_path = str(Path(line.path).absolute()) if line.path else ""
     try:
@@ -94,7 +94,7 @@ def _handle_info_flags(argv: list[str]) -> int | None:
     return None
 
 
-def _load_options(options: Options, line: config_file.CommandLine, config_path: str) -> None:
+def _load_options(options: ServerOptions, line: config_file.CommandLine, config_path: str) -> None:
     parts = []
     if config_path:
         parts.append(_read_files(config_path))
@@ -142,7 +142,7 @@ def _become_daemon() -> None:
     os.close(null)
 
 
-def _run(world: OsWorld, options: Options, config_path: str, argv: list[str], folder: str) -> int:
+def _run(world: OsWorld, options: ServerOptions, config_path: str, argv: list[str], folder: str) -> int:
     log = Log(world.log, world.unix_ms, world.pid)
     log.level = options.loglevel
     system = os.uname()
@@ -160,7 +160,7 @@ def _run(world: OsWorld, options: Options, config_path: str, argv: list[str], fo
     _allow_clients(world, options, log)
     try:
         load_libraries([path for (path,) in options.load_library], log)
-        node = Node(
+        node = ServerNode(
             world,
             options,
             executable=str(Path(sys.argv[0]).absolute()),
@@ -195,7 +195,7 @@ def _restart(folder: str, delay_ms: int) -> None:
     os.execv(sys.executable, [sys.executable, *sys.orig_argv[1:]])
 
 
-def _allow_clients(world: OsWorld, options: Options, log: Log) -> None:
+def _allow_clients(world: OsWorld, options: ServerOptions, log: Log) -> None:
     """Lowers maxclients to what the system allows, and sets spare descriptors aside."""
     possible = world.allow_descriptors(options.maxclients + DESCRIPTORS_RESERVED)
     world.reserve_descriptors(has_bus=options.cluster_enabled)
@@ -208,7 +208,7 @@ def _allow_clients(world: OsWorld, options: Options, log: Log) -> None:
         )
 
 
-def _announce(world: OsWorld, options: Options, log: Log) -> None:
+def _announce(world: OsWorld, options: ServerOptions, log: Log) -> None:
     """Writes the pid file and the banner. Scripts that wait for either assume that the ports are open."""
     _write_pidfile(options, log)
     mode = "cluster" if options.cluster_enabled else "standalone"
@@ -218,7 +218,7 @@ def _announce(world: OsWorld, options: Options, log: Log) -> None:
         log("notice", f"Running mode={mode}, port={options.client_port()}.")
 
 
-def _write_pidfile(options: Options, log: Log) -> None:
+def _write_pidfile(options: ServerOptions, log: Log) -> None:
     if options.daemonize and not options.pidfile:
         options.set("pidfile", ["/var/run/redis.pid"])
     if not options.pidfile:
@@ -229,7 +229,7 @@ def _write_pidfile(options: Options, log: Log) -> None:
         log("warning", f"Failed to write PID file: {error.strerror}")
 
 
-def _handle_signals(world: OsWorld, node: Node) -> None:
+def _handle_signals(world: OsWorld, node: ServerNode) -> None:
     """Makes SIGTERM and SIGINT act like SHUTDOWN. A second SIGINT exits immediately."""
     received: list[signal.Signals] = []
 

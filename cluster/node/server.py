@@ -44,7 +44,7 @@ from starling.cluster.node.shutdown import Shutdown
 from starling.cluster.node.world import Endpoint, World
 from starling.cluster.replication.replication import Replication
 from starling.cluster.server.server import Server
-from starling.cluster.spec.options import Options
+from starling.cluster.spec.options import ServerOptions
 from starling.cluster.store.clock import Clock
 from starling.cluster.store.keyspace import Keyspace
 from starling.protocol.position import AUX_FIELD
@@ -53,7 +53,7 @@ if TYPE_CHECKING:
     from starling.cluster.node.monitoring.http import MetricsServer
 
 
-class Node:
+class ServerNode:
     """Owns a node's components, and provides the hooks that they share, such as after_requests()."""
 
     restart_delay_ms: int | None = None
@@ -63,7 +63,7 @@ class Node:
     def __init__(
         self,
         world: World,
-        options: Options,
+        options: ServerOptions,
         *,
         executable: str = "",
         config_path: str = "",

@@ -17,7 +17,7 @@ from starling.cluster.node.persistence.rdb import RdbPersistence
 from starling.cluster.node.replication.handover import Handover, HandoverHost
 from starling.cluster.node.world import Timer
 from starling.cluster.server.server import Server
-from starling.cluster.spec.options import Options
+from starling.cluster.spec.options import ServerOptions
 
 _POLL_MS = 10
 _OVERDUE_MS = 2000
@@ -31,7 +31,7 @@ _FOREVER_MS = 1 << 62
 class ShutdownHost(HandoverHost, Protocol):
     """The part of the node that shutdown uses."""
 
-    options: Options
+    options: ServerOptions
     server: Server
     engine: Engine
     write_acks: WriteAcks

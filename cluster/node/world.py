@@ -13,7 +13,7 @@ from typing import Final, Literal, NoReturn, Protocol, runtime_checkable
 
 from starling.cluster.server.host import Usage
 from starling.cluster.server.memory_accounting import Allocated
-from starling.cluster.spec.options import Options
+from starling.cluster.spec.options import ServerOptions
 
 BY_SIGNAL: Final = "terminated by signal "
 STOPPED: Final = f"{BY_SIGNAL}10"
@@ -261,7 +261,7 @@ class World(Protocol):
         process exits, because the code waiting for that timer would hang.
         """
 
-    def use_tls(self, options: Options) -> None:
+    def use_tls(self, options: ServerOptions) -> None:
         """Applies the current tls-* directives to new connections; established connections stay open. On
         TlsError the previous settings remain.
         """

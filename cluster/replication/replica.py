@@ -13,7 +13,7 @@ from typing import TypeAlias
 
 from starling.cluster.replication import replication as states
 from starling.cluster.replication.replication import Replication
-from starling.cluster.spec.options import Options
+from starling.cluster.spec.options import ServerOptions
 from starling.protocol import slot_records
 from starling.protocol.psync import (
     COMPARING_DATA,
@@ -140,7 +140,7 @@ class PrimaryLink:
     An instance is finished after Hangup or closed(). Each new connection uses a new instance.
     """
 
-    def __init__(self, replication: Replication, options: Options, now_ms: int) -> None:
+    def __init__(self, replication: Replication, options: ServerOptions, now_ms: int) -> None:
         self._replication = replication
         self._options = options
         self._effects: list[Effect] = []

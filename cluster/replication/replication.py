@@ -23,7 +23,7 @@ from dataclasses import dataclass
 from starling.cluster.replication.backlog import Backlog
 from starling.cluster.replication.divergence import Divergence
 from starling.cluster.replication.primary import ONLINE, Replica, Replicas
-from starling.cluster.spec.options import Options
+from starling.cluster.spec.options import ServerOptions
 from starling.protocol.position import ANCESTORS_MAX, UNCOUNTED, Ancestors, Position
 from starling.protocol.psync import CommandStream, Continue, FullResync
 from starling.protocol.resp.primitives import encode_command
@@ -88,7 +88,7 @@ class Replication:
     is_behind           our data was loaded from a file, and may lack writes that we acknowledged later
     """
 
-    def __init__(self, options: Options, rng: random.Random) -> None:
+    def __init__(self, options: ServerOptions, rng: random.Random) -> None:
         self._options = options
         self._rng = rng
         self.id = new_id(rng)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from starling.cluster.spec.options import Options
+from starling.cluster.spec.options import ServerOptions
 from starling.cluster.store.clock import Clock
 from starling.protocol.aof import timestamp_line
 from starling.protocol.resp.primitives import encode_command
@@ -18,7 +18,7 @@ class AofBuffer:
     `synced_bytes` have been fsynced.
     """
 
-    def __init__(self, clock: Clock, options: Options) -> None:
+    def __init__(self, clock: Clock, options: ServerOptions) -> None:
         self.is_open = False
         self.error = ""
         self.pending = bytearray()

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from starling.cluster.spec.options import Options
+from starling.cluster.spec.options import ServerOptions
 
 EXACT_USEC = 1024
 """Durations below this limit are counted exactly."""
@@ -22,7 +22,7 @@ BUCKET_NS = 1024
 """The first bucket of LATENCY HISTOGRAM. Each later bucket is twice as large."""
 
 
-def slow_threshold_usec(options: Options) -> int:
+def slow_threshold_usec(options: ServerOptions) -> int:
     """Returns the duration below which a command only needs an exact histogram count.
 
     A slower command may need rounding, a SLOWLOG entry or a LATENCY sample. Returns 0 if latency tracking is

@@ -31,7 +31,7 @@ from starling.cluster.session.waiters import Waiter, Waiters
 from starling.cluster.session.watches import Watches
 from starling.cluster.spec.command import CommandSpec
 from starling.cluster.spec.errors import QUOTED_BYTES_MAX
-from starling.cluster.spec.options import Options
+from starling.cluster.spec.options import ServerOptions
 from starling.cluster.store.clock import Clock
 from starling.cluster.store.frequency import configure_lfu_counting
 from starling.cluster.store.keyspace import Keyspace
@@ -170,7 +170,7 @@ class Server:
 
     def __init__(
         self,
-        options: Options,
+        options: ServerOptions,
         clock: Clock,
         random: random.Random,
         databases: list[Keyspace],

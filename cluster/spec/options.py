@@ -1,6 +1,6 @@
 """A node's configuration values.
 
-    options = Options()
+    options = ServerOptions()
     options.port                                  # typed: int
     options.set("save", ["900", "1"])             # a config file line or a command-line option
     options.change({"maxmemory": "100mb"})        # CONFIG SET: all or nothing
@@ -21,7 +21,7 @@ from starling.cluster.spec.option_kinds import (
     OptionError,
 )
 
-__all__ = ["ChangeRefused", "OptionError", "Options", "UnknownOption"]
+__all__ = ["ChangeRefused", "OptionError", "ServerOptions", "UnknownOption"]
 
 
 class UnknownOption(OptionError):
@@ -52,7 +52,7 @@ _DEFAULTS = {option.attribute: option.default for option in DIRECTIVES.values()}
 BUS_PORT_OFFSET = 10000
 
 
-class Options(Directives):
+class ServerOptions(Directives):
     """The configuration of one node, initialised to the defaults."""
 
     def __init__(self) -> None:

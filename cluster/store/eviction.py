@@ -17,7 +17,7 @@ from operator import itemgetter
 from random import Random
 from sys import intern
 
-from starling.cluster.spec.options import Options
+from starling.cluster.spec.options import ServerOptions
 from starling.cluster.store.frequency import FREQUENCY_MAX, frequency
 from starling.cluster.store.keyspace import END_OF_TIME_MS, Keyspace
 from starling.cluster.store.table import KeyEntry
@@ -37,7 +37,7 @@ Victim = tuple[Keyspace, bytes]
 class Evictor:
     """Chooses eviction victims across databases. Call begin() before each series of choose() calls."""
 
-    def __init__(self, databases: Sequence[Keyspace], options: Options, random: Random) -> None:
+    def __init__(self, databases: Sequence[Keyspace], options: ServerOptions, random: Random) -> None:
         self._databases = databases
         self._options = options
         self._random = random

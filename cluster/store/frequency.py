@@ -15,7 +15,7 @@ from __future__ import annotations
 from functools import partial
 from random import Random
 
-from starling.cluster.spec.options import Options
+from starling.cluster.spec.options import ServerOptions
 from starling.cluster.store.keyspace import Keyspace
 from starling.cluster.store.table import INITIAL_FREQUENCY, KeyEntry
 
@@ -44,7 +44,7 @@ def is_lfu_policy(policy: str) -> bool:
     return policy.endswith("-lfu")
 
 
-def configure_lfu_counting(database: Keyspace, options: Options, random: Random) -> None:
+def configure_lfu_counting(database: Keyspace, options: ServerOptions, random: Random) -> None:
     """Turns a database's LFU counting on or off to match maxmemory-policy."""
     if not is_lfu_policy(options.maxmemory_policy):
         database.on_use = None
@@ -52,6 +52,6 @@ def configure_lfu_counting(database: Keyspace, options: Options, random: Random)
         database.on_use = partial(_count, database, options, random)
 
 
-def _count(database: Keyspace, options: Options, random: Random, entry: KeyEntry) -> None:
+def _count(database: Keyspace, options: ServerOptions, random: Random, entry: KeyEntry) -> None:
     counter = frequency(entry, database.clock.now_ms, options.lfu_decay_time)
     entry.frequency = incremented(counter, options.lfu_log_factor, random)

@@ -12,7 +12,7 @@ from starling.cluster.server.host import BusLink, Migration, Usage
 from starling.cluster.server.memory_accounting import Allocated
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import Session
-from starling.cluster.spec.options import Options
+from starling.cluster.spec.options import ServerOptions
 from starling.cluster.store.clock import Clock
 from starling.cluster.store.keyspace import Keyspace
 from starling.protocol.resp.types import LATER, NO_REPLY, OK, Reply
@@ -204,8 +204,8 @@ class Client:
 class EngineHarness:
     """An engine with its server state and a stub host. `client` is its first client."""
 
-    def __init__(self, options: Options | None = None, core: Core | None = None) -> None:
-        self.options = options or Options()
+    def __init__(self, options: ServerOptions | None = None, core: Core | None = None) -> None:
+        self.options = options or ServerOptions()
         self.stopwatch = Stopwatch()
         self.clock = Clock(NOW_MS, self.stopwatch)
         self.replication = Replication(self.options, random.Random(1))

@@ -16,7 +16,7 @@ from starling.cluster.server.host import Host, Usage
 from starling.cluster.server.memory_accounting import Allocated
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import Session
-from starling.cluster.spec.options import Options
+from starling.cluster.spec.options import ServerOptions
 from starling.cluster.store.clock import Clock
 from starling.cluster.store.keyspace import SLOTS, Keyspace
 from starling.protocol.resp.reader import RequestReader
@@ -32,7 +32,7 @@ NOTHING = Allocated(0, 0)
 class TappedReplication(Replication):
     """Records the commands that the engine propagates, as if a replica were connected."""
 
-    def __init__(self, options: Options, rng: random.Random) -> None:
+    def __init__(self, options: ServerOptions, rng: random.Random) -> None:
         super().__init__(options, rng)
         self.backlog = Backlog(0, 1)
         self.fed: list[list[bytes]] = []
@@ -127,7 +127,7 @@ class Local:
 
     def __init__(self, *, cluster: bool = False, protocol: int = 2, now_ms: int = NOW_MS) -> None:
         self.clock = Clock(now_ms)
-        self.options = Options()
+        self.options = ServerOptions()
         self.replication = TappedReplication(self.options, random.Random(2))
         self.host = QuietHost(self.clock)
         self.server = Server(

@@ -18,7 +18,7 @@ from starling.cluster.node.log import Log
 from starling.cluster.server.client_info import describe
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import Kind, Session
-from starling.cluster.spec.options import Options
+from starling.cluster.spec.options import ServerOptions
 
 EVICTABLE_KINDS = frozenset((Kind.NORMAL, Kind.PUBSUB))
 LIMIT_BYTES_MIN = 128 << 10
@@ -33,7 +33,7 @@ class Connection(Protocol):
 
 class MemoryHost(Protocol):
     log: Log
-    options: Options
+    options: ServerOptions
     server: Server
 
 

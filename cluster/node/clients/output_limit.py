@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from starling.cluster.session.session import Kind, Session
-from starling.cluster.spec.options import Options
+from starling.cluster.spec.options import ServerOptions
 
 NO_LIMIT = 1 << 62
 UNCOUNTED_BYTES = 16 << 10
@@ -25,7 +25,7 @@ class OutputLimit:
         self._soft_since_ms = 0
         """When the output reached the soft limit, or 0 while it is below that limit."""
 
-    def is_exceeded(self, options: Options, session: Session, pending_bytes: int, now_ms: int) -> bool:
+    def is_exceeded(self, options: ServerOptions, session: Session, pending_bytes: int, now_ms: int) -> bool:
         """Whether the output has reached the hard limit, or has stayed at the soft limit for too long."""
         hard, soft, soft_s = options.client_output_buffer_limit[_limit_class(session)]
         if hard and session.kind is Kind.REPLICA:
@@ -44,7 +44,7 @@ def counted_reply_bytes(size_bytes: int) -> int:
     return max(size_bytes - UNCOUNTED_BYTES, COUNTED_BYTES_MIN) if size_bytes > UNCOUNTED_BYTES else 0
 
 
-def unchecked_reply_bytes(options: Options) -> int:
+def unchecked_reply_bytes(options: ServerOptions) -> int:
     """Returns the size below which replies cannot reach any hard limit, so that the check can be skipped."""
     hard_limits = [limits[0] for limits in options.client_output_buffer_limit.values()]
     limit = min(filter(None, hard_limits), default=NO_LIMIT)

@@ -11,7 +11,7 @@ from typing import Literal, NamedTuple
 
 from starling.cluster.node.log import Log
 from starling.cluster.node.world import Endpoint, Listener, World
-from starling.cluster.spec.options import Options
+from starling.cluster.spec.options import ServerOptions
 
 _NO_SUCH_ADDRESS = (errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT, errno.EPROTONOSUPPORT, errno.ENOENT)
 
@@ -44,7 +44,7 @@ class ClientPorts:
     def __init__(
         self,
         world: World,
-        options: Options,
+        options: ServerOptions,
         log: Log,
         acceptor: Callable[[PortProtocol], Callable[[], Endpoint]],
     ) -> None:

@@ -14,7 +14,7 @@ from starling.cluster.node.log import Log, Throttle
 from starling.cluster.node.world import PortKind, World
 from starling.cluster.server.server import Server
 from starling.cluster.session.session import Kind, Session
-from starling.cluster.spec.options import Options
+from starling.cluster.spec.options import ServerOptions
 from starling.cluster.store.clock import Clock
 from starling.protocol.resp.reader import Limits
 
@@ -27,7 +27,7 @@ class ClientHost(Protocol):
 
     world: World
     log: Log
-    options: Options
+    options: ServerOptions
     clock: Clock
     engine: Engine
     write_acks: WriteAcks

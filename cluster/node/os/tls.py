@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from starling.cluster.node.world import TLS_FAILED, TlsError, TlsPeerKind
-from starling.cluster.spec.options import Options
+from starling.cluster.spec.options import ServerOptions
 
 _VERSIONS = {
     "tlsv1": ssl.TLSVersion.TLSv1,
@@ -40,7 +40,7 @@ class TlsContexts:
         return self.clients if peer_kind == "clients" else self.members
 
 
-def load_contexts(options: Options) -> TlsContexts:
+def load_contexts(options: ServerOptions) -> TlsContexts:
     """Loads the certificates and keys, and builds the contexts. Raises TlsError."""
     if not options.tls_cert_file:
         raise TlsError("No tls-cert-file configured!")
@@ -69,7 +69,7 @@ def load_contexts(options: Options) -> TlsContexts:
 
 
 def _context(
-    side: int, options: Options, identity: tuple[str, str, str], verify_mode: ssl.VerifyMode
+    side: int, options: ServerOptions, identity: tuple[str, str, str], verify_mode: ssl.VerifyMode
 ) -> ssl.SSLContext:
     context = ssl.SSLContext(side)
     context.check_hostname = False
@@ -118,7 +118,7 @@ def _load_identity(context: ssl.SSLContext, certificate: str, key: str, password
         raise TlsError(f"Failed to load private key: {key} for {certificate}: {reason}") from error
 
 
-def _load_ca_certificates(context: ssl.SSLContext, options: Options) -> None:
+def _load_ca_certificates(context: ssl.SSLContext, options: ServerOptions) -> None:
     file, folder = options.tls_ca_cert_file, options.tls_ca_cert_dir
     if not (file or folder):
         return
@@ -128,7 +128,7 @@ def _load_ca_certificates(context: ssl.SSLContext, options: Options) -> None:
         raise TlsError(f"Failed to configure CA certificate(s) file/directory: {reason_of(error)}") from error
 
 
-def _choose_ciphers(context: ssl.SSLContext, options: Options) -> None:
+def _choose_ciphers(context: ssl.SSLContext, options: ServerOptions) -> None:
     if options.tls_ciphers:
         try:
             context.set_ciphers(options.tls_ciphers)

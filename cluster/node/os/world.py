@@ -46,7 +46,7 @@ from starling.cluster.node.os.tls_listener import TlsListener
 from starling.cluster.node.world import Endpoint, Link, PortKind, ProgressCounter, TlsPeerKind
 from starling.cluster.server.host import Usage
 from starling.cluster.server.memory_accounting import Allocated
-from starling.cluster.spec.options import Options
+from starling.cluster.spec.options import ServerOptions
 
 _UNIX_BACKLOG = 511
 _ACCEPTED_AT_ONCE = 100
@@ -214,7 +214,7 @@ class OsWorld:
     def call_at(self, when_ms: int, callback: Callable[[], None]) -> OsTimer:
         return OsTimer(self, when_ms, callback)
 
-    def use_tls(self, options: Options) -> None:
+    def use_tls(self, options: ServerOptions) -> None:
         self._tls = load_contexts(options)
 
     def _contexts(self) -> TlsContexts:

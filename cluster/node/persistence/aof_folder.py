@@ -12,7 +12,7 @@ import contextlib
 from starling.cluster.node.errors import RESOURCE_ERRORS, error_text
 from starling.cluster.node.log import Log
 from starling.cluster.node.world import Files
-from starling.cluster.spec.options import Options
+from starling.cluster.spec.options import ServerOptions
 from starling.protocol.aof_manifest import BASE, AofFile, CorruptManifest, Manifest, parse_manifest
 
 TEMPORARY_INCREMENT = "temp-appendonly.aof.incr"
@@ -25,7 +25,7 @@ class AofFolderError(Exception):
 class AofFolder:
     """Manages the AOF directory. `manifest` mirrors the file on disk; change it only through persist()."""
 
-    def __init__(self, files: Files, log: Log, options: Options) -> None:
+    def __init__(self, files: Files, log: Log, options: ServerOptions) -> None:
         self.files = files
         self.manifest = Manifest()
         self._log = log

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from starling.cluster.node.world import World
-from starling.cluster.spec.options import Options
+from starling.cluster.spec.options import ServerOptions
 from starling.cluster.store.dump import Loader
 
 
@@ -16,7 +16,7 @@ def pause(world: World, keys: int, delay_us: int) -> None:
         world.stall(duration_us)
 
 
-def slowed(loader: Loader, world: World, options: Options) -> Iterator[None]:
+def slowed(loader: Loader, world: World, options: ServerOptions) -> Iterator[None]:
     """Runs the loader's steps with key-load-delay applied."""
     keys = loader.keys_loaded
     for _ in loader.steps():

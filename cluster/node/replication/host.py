@@ -14,7 +14,7 @@ from starling.cluster.node.replication.failover import FailoverCommand
 from starling.cluster.node.world import World
 from starling.cluster.replication.replication import Replication
 from starling.cluster.server.server import Server
-from starling.cluster.spec.options import Options
+from starling.cluster.spec.options import ServerOptions
 from starling.cluster.store.clock import Clock
 
 
@@ -23,7 +23,7 @@ class ReplicaHost(Protocol):
 
     world: World
     log: Log
-    options: Options
+    options: ServerOptions
     clock: Clock
     server: Server
     engine: Engine

@@ -25,7 +25,7 @@ from starling.cluster.node.persistence.rdb import RdbPersistence
 from starling.cluster.node.world import AppendFile, Link, World
 from starling.cluster.replication.replication import Replication
 from starling.cluster.server.server import Server
-from starling.cluster.spec.options import Options
+from starling.cluster.spec.options import ServerOptions
 from starling.cluster.store import dump
 from starling.cluster.store.clock import Clock
 from starling.cluster.store.keyspace import Keyspace
@@ -42,7 +42,7 @@ class ReceiverHost(Protocol):
 
     world: World
     log: Log
-    options: Options
+    options: ServerOptions
     clock: Clock
     server: Server
     replication: Replication

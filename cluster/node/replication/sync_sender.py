@@ -25,7 +25,7 @@ from starling.cluster.node.world import Child, World
 from starling.cluster.replication.primary import DATA, RDB_PARTS, SEND_BULK, WAIT_BGSAVE, Replica
 from starling.cluster.replication.replication import Replication
 from starling.cluster.server.server import Server
-from starling.cluster.spec.options import Options
+from starling.cluster.spec.options import ServerOptions
 from starling.protocol.psync import FullResync
 
 UNSENT_BYTES_PAUSE = 8 << 20
@@ -39,7 +39,7 @@ class SenderHost(Protocol):
 
     world: World
     log: Log
-    options: Options
+    options: ServerOptions
     replication: Replication
     rdb: RdbPersistence
     engine: Engine

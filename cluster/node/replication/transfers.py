@@ -34,7 +34,7 @@ from starling.cluster.server.host import Migration
 from starling.cluster.server.server import Server
 from starling.cluster.server.slot_state import FENCE, RETURNING, fence_token
 from starling.cluster.session.session import Session
-from starling.cluster.spec.options import Options
+from starling.cluster.spec.options import ServerOptions
 from starling.cluster.store import dump
 from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.keyslot import key_slot
@@ -57,7 +57,7 @@ class TransferHost(Protocol):
     """The part of the node that MIGRATE uses."""
 
     world: World
-    options: Options
+    options: ServerOptions
     server: Server
     engine: Engine
     replication: Replication

@@ -2,7 +2,7 @@ from __future__ import annotations
 
 from sys import getrefcount
 
-from starling.cluster.spec.options import Options
+from starling.cluster.spec.options import ServerOptions
 from starling.protocol.keyslot import key_slot
 from tests.support.engine_harness import EngineHarness
 from tests.support.local import Local
@@ -63,7 +63,7 @@ def test_commands_that_fail_to_apply_are_logged() -> None:
 
 
 def test_applied_commands_are_not_propagated_to_replicas_again() -> None:
-    harness = EngineHarness(Options())
+    harness = EngineHarness(ServerOptions())
     harness.feeds()
     apply(harness, "SET k v")
     assert harness.feeds() == b""

@@ -4,7 +4,7 @@ import pytest
 
 from starling.cluster.engine.command_table import CommandEntry
 from starling.cluster.server.context import Context
-from starling.cluster.spec.options import Options
+from starling.cluster.spec.options import ServerOptions
 from starling.protocol.resp.types import LATER, NO_REPLY, OK, ErrorReply
 from tests.support.engine_harness import NOW_MS, Client, EngineHarness
 
@@ -58,7 +58,7 @@ def test_an_internal_error_fails_only_its_request(monkeypatch: pytest.MonkeyPatc
 
 
 def test_requirepass_rejects_commands_until_auth() -> None:
-    options = Options()
+    options = ServerOptions()
     options.requirepass = "secret"
     harness = EngineHarness(options)
     assert harness.call("GET", "k") == b"NOAUTH Authentication required."
@@ -68,7 +68,7 @@ def test_requirepass_rejects_commands_until_auth() -> None:
 
 
 def test_rename_command() -> None:
-    options = Options()
+    options = ServerOptions()
     options.set("rename-command", ["FLUSHALL", ""])
     options.set("rename-command", ["GET", "FETCH"])
     harness = EngineHarness(options)

@@ -9,7 +9,7 @@ from collections.abc import Callable
 import pytest
 
 from starling.cluster.scripting.time_slices import SLICE_NS
-from starling.cluster.spec.options import Options
+from starling.cluster.spec.options import ServerOptions
 from starling.protocol.keyslot import key_slot
 from starling.protocol.resp.primitives import encode_command
 from starling.protocol.resp.types import LATER, ErrorReply, Push
@@ -22,7 +22,7 @@ def stream(*commands: str) -> bytes:
 
 
 def test_a_scripts_effects_are_replicated_instead_of_the_script() -> None:
-    harness = EngineHarness(Options())
+    harness = EngineHarness(ServerOptions())
     harness.feeds()
     harness.call(
         "EVAL", "redis.call('set', 'a', 1) redis.call('spop', 'none') return redis.call('incr', 'a')", 0
@@ -34,7 +34,7 @@ def test_a_scripts_effects_are_replicated_instead_of_the_script() -> None:
 
 
 def test_set_repl_excludes_writes_from_replicas_or_the_aof() -> None:
-    harness = EngineHarness(Options())
+    harness = EngineHarness(ServerOptions())
     harness.server.aof_buffer.is_open = True
     harness.feeds()
     script = """

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable
 from itertools import count
 
-from starling.cluster.node.server import Node
+from starling.cluster.node.server import ServerNode
 from starling.cluster.node.world import Link
-from starling.cluster.spec.options import Options
+from starling.cluster.spec.options import ServerOptions
 from starling.protocol.resp.primitives import encode_command
 from starling.tools.sim.clock import Simulation
 from starling.tools.sim.nodes.network import Network
@@ -66,7 +66,7 @@ class SingleNode:
     def start(self, **settings: str) -> None:
         """Starts the node from the files on its disk, with `settings` as overrides. Raises StartError."""
         self._settings |= settings
-        options = Options()
+        options = ServerOptions()
         defaults = {"port": str(PORT), "protected-mode": "no", "save": ""}
         for name, value in (
             defaults | {key.replace("_", "-"): setting for key, setting in self._settings.items()}
@@ -76,7 +76,7 @@ class SingleNode:
         self.world = SimWorld(self.simulation, self.network, HOST, self.disk, self._runs)
         if self.stopwatch_ns is not None:
             self.world.stopwatch_ns = self.stopwatch_ns  # type: ignore[method-assign]
-        self.node = Node(self.world, options)
+        self.node = ServerNode(self.world, options)
         self.node.start()
 
     def restart_slow(self, step_ns: int) -> None:

@@ -6,7 +6,7 @@ import starling.cluster.commands  # noqa: F401 - fills the table
 from starling.cluster.node.acl_file import load_users
 from starling.cluster.node.clients.ports import StartError
 from starling.cluster.session.acl.users import Users
-from starling.cluster.spec.options import Options
+from starling.cluster.spec.options import ServerOptions
 from starling.tools.sim.clock import Simulation
 from starling.tools.sim.nodes.disk import SimDisk, SimFiles
 
@@ -15,7 +15,7 @@ def loaded(text: str | None, **settings: object) -> list[str]:
     disk = SimDisk()
     if text is not None:
         disk.contents["users.acl"] = text.encode()
-    users, options = Users(), Options()
+    users, options = Users(), ServerOptions()
     for name, value in settings.items():
         setattr(options, name, value)
     load_users(users, SimFiles(Simulation(1), "host", disk), options)

@@ -12,7 +12,7 @@ import pytest
 from starling.cluster.node import config_file
 from starling.cluster.node.config_file import ConfigError, UnreadableConfigError
 from starling.cluster.node.process import main
-from starling.cluster.spec.options import Options
+from starling.cluster.spec.options import ServerOptions
 from tests.support.server_process import ServerProcess
 
 
@@ -20,8 +20,8 @@ def no_files(path: str) -> str:
     raise UnreadableConfigError(path)
 
 
-def load(text: str, files: dict[str, str] | None = None) -> Options:
-    options = Options()
+def load(text: str, files: dict[str, str] | None = None) -> ServerOptions:
+    options = ServerOptions()
     folders: list[str] = []
     config_file.load(options, text, no_files if files is None else files.__getitem__, folders.append)
     return options

@@ -19,7 +19,7 @@ from starling.cluster.replication.replica import (
     Write,
 )
 from starling.cluster.replication.replication import Replication
-from starling.cluster.spec.options import Options
+from starling.cluster.spec.options import ServerOptions
 from starling.protocol.resp.primitives import encode_command
 
 HISTORY = "a" * 40
@@ -34,7 +34,7 @@ class Link:
     """A PrimaryLink that connected at time 1000 ms, and a record of all its effects."""
 
     def __init__(self, **options: object) -> None:
-        self.options = Options()
+        self.options = ServerOptions()
         for name, value in options.items():
             self.options.set(name.replace("_", "-"), [str(value)])
         self.replication = Replication(self.options, random.Random(5))

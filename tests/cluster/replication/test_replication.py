@@ -6,7 +6,7 @@ import random
 
 from starling.cluster.replication.primary import ONLINE, Replica
 from starling.cluster.replication.replication import NO_ID, Replication
-from starling.cluster.spec.options import Options
+from starling.cluster.spec.options import ServerOptions
 from starling.protocol.psync import Continue, FullResync
 from starling.protocol.resp.primitives import encode_command
 
@@ -15,7 +15,7 @@ SELECT_0 = encode_command([b"SELECT", b"0"])
 
 
 def primary(*, seed: int = 1) -> Replication:
-    return Replication(Options(), random.Random(seed))
+    return Replication(ServerOptions(), random.Random(seed))
 
 
 def attached(replication: Replication, *, state: str = ONLINE, now_ms: int = 1000) -> Replica:
@@ -228,7 +228,7 @@ def test_info_of_a_replica_whose_link_is_down() -> None:
 
 
 def test_a_former_primary_learns_where_it_diverged_and_what_it_discards() -> None:
-    old, new = Replication(Options(), random.Random(1)), Replication(Options(), random.Random(2))
+    old, new = Replication(ServerOptions(), random.Random(1)), Replication(ServerOptions(), random.Random(2))
     old.attach(Replica(1, "h"), 0)
     old.feed(encode_command([b"SET", b"k", b"1"]))
     new.adopt(old.id, old.offset)

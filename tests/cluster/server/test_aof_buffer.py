@@ -1,7 +1,7 @@
 from __future__ import annotations
 
 from starling.cluster.server.aof_buffer import AofBuffer
-from starling.cluster.spec.options import Options
+from starling.cluster.spec.options import ServerOptions
 from starling.cluster.store.clock import Clock
 from starling.protocol.resp.primitives import encode_command
 from tests.support.engine_harness import EngineHarness
@@ -10,7 +10,7 @@ SELECT = [encode_command([b"SELECT", b"%d" % number]) for number in range(4)]
 
 
 def open_buffer(**settings: str) -> tuple[Clock, AofBuffer]:
-    options = Options()
+    options = ServerOptions()
     for name, value in settings.items():
         options.set(name.replace("_", "-"), [value])
     clock = Clock(5_000)

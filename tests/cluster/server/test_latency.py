@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from starling.cluster.server.latency import buckets, percentile_usec, round_duration, slow_threshold_usec
-from starling.cluster.spec.options import Options
+from starling.cluster.spec.options import ServerOptions
 
 
 @pytest.mark.parametrize(
@@ -19,7 +19,7 @@ from starling.cluster.spec.options import Options
     ],
 )
 def test_the_slow_threshold_is_the_lowest_configured_limit(settings: dict[str, str], usec: int) -> None:
-    options = Options()
+    options = ServerOptions()
     options.change(settings)
     assert slow_threshold_usec(options) == usec
 

@@ -4,7 +4,7 @@ import pytest
 
 from starling.cluster.spec.directives import STARLING_ONLY
 from starling.cluster.spec.option_kinds import Lines, OptionError, Text
-from starling.cluster.spec.options import BY_NAME, DIRECTIVES, ChangeRefused, Options, UnknownOption
+from starling.cluster.spec.options import BY_NAME, DIRECTIVES, ChangeRefused, ServerOptions, UnknownOption
 from tests.support.oracle import Oracle
 
 OWN_CHOICE = b", failover"
@@ -23,7 +23,7 @@ def test_names_and_defaults_are_those_of_redis(oracle: Oracle) -> None:
     theirs = {
         name.text.decode(): value.text.decode() for name, value in zip(frames[::2], frames[1::2], strict=True)
     }
-    ours = Options().get(BY_NAME)
+    ours = ServerOptions().get(BY_NAME)
     assert set(ours) - set(theirs) == OWN
     assert set(theirs) <= set(ours)
     unequal = {name for name in theirs if ours[name] != theirs[name]}
@@ -41,7 +41,7 @@ def test_config_set_errors_match_redis(oracle: Oracle, value: str) -> None:
             continue
         theirs = oracle.call("CONFIG", "SET", name, value).text
         try:
-            Options().change({name: value})
+            ServerOptions().change({name: value})
             ours = b"OK"
         except ChangeRefused as refusal:
             ours = f"ERR CONFIG SET failed (possibly related to argument '{name}') - {refusal}".encode()
@@ -49,14 +49,14 @@ def test_config_set_errors_match_redis(oracle: Oracle, value: str) -> None:
 
 
 def test_an_option_is_a_typed_attribute() -> None:
-    options = Options()
+    options = ServerOptions()
     assert options.port + 1 == 6380
     options.port = 7000
-    assert (options.port, Options().port) == (7000, 6379)
+    assert (options.port, ServerOptions().port) == (7000, 6379)
 
 
 def test_save_and_buffer_limit_lines_accumulate() -> None:
-    options = Options()
+    options = ServerOptions()
     options.set("save", ["900", "1"])
     options.set("SAVE", ["60", "10", "30", "5"])
     assert (60, 10) in options.save
@@ -85,7 +85,7 @@ def test_save_and_buffer_limit_lines_accumulate() -> None:
     ],
 )
 def test_invalid_lines_get_the_redis_error(name: str, values: list[str], reason: str) -> None:
-    options = Options()
+    options = ServerOptions()
     with pytest.raises(OptionError, match=reason) as caught:
         options.set(name, values)
     assert isinstance(caught.value, UnknownOption) == (name == "no-such")
@@ -93,7 +93,7 @@ def test_invalid_lines_get_the_redis_error(name: str, values: list[str], reason:
 
 
 def test_change_is_all_or_nothing() -> None:
-    options = Options()
+    options = ServerOptions()
     with pytest.raises(ChangeRefused) as caught:
         options.change({"maxmemory": "1gb", "hz": "x"})
     assert (caught.value.name, options.maxmemory) == ("hz", 0)
@@ -103,14 +103,14 @@ def test_change_is_all_or_nothing() -> None:
 
 
 def test_setting_the_same_file_path_counts_as_a_change() -> None:
-    options = Options()
+    options = ServerOptions()
     settings = {"tls-cert-file": "node.crt", "maxclients": "7"}
     assert options.change(settings) == ["tls-cert-file", "maxclients"]
     assert options.change(settings) == ["tls-cert-file"]
 
 
 def test_immutable_and_protected_directives_are_refused() -> None:
-    options = Options()
+    options = ServerOptions()
     with pytest.raises(ChangeRefused, match="can't set immutable config"):
         options.change({"cluster-enabled": "yes"})
     with pytest.raises(ChangeRefused, match="can't set protected config"):
@@ -120,7 +120,7 @@ def test_immutable_and_protected_directives_are_refused() -> None:
 
 
 def test_rendered_lines_read_back_to_the_same_values() -> None:
-    options = Options()
+    options = ServerOptions()
     options.change(
         {
             "save": "60 10 30 5",
@@ -136,7 +136,7 @@ def test_rendered_lines_read_back_to_the_same_values() -> None:
     assert lines["requirepass"] == ['requirepass "a \\"b\\" \\\\c"']
     assert lines["save"] == ["save 60 10", "save 30 5"]
     assert lines["hz"] == []
-    again = Options()
+    again = ServerOptions()
     for name, rows in lines.items():
         if name != "requirepass":
             for row in rows:
@@ -148,7 +148,7 @@ def test_rendered_lines_read_back_to_the_same_values() -> None:
 
 
 def test_events_come_in_canonical_order() -> None:
-    options = Options()
+    options = ServerOptions()
     for given, kept in [("KEA", "AKE"), ("$lE", "$lE"), ("El$", "$lE"), ("g$lshzxetdK", "AK")]:
         options.change({"notify-keyspace-events": given})
         assert options.notify_keyspace_events == kept
@@ -158,5 +158,5 @@ def test_events_come_in_canonical_order() -> None:
 def test_invalid_announced_addresses_are_refused(word: str) -> None:
     for name in ("cluster-announce-ip", "cluster-announce-hostname"):
         with pytest.raises(ChangeRefused):
-            Options().change({name: word})
-    Options().change({"cluster-announce-ip": "fe80::1%eth0", "cluster-announce-hostname": "a.b-c"})
+            ServerOptions().change({name: word})
+    ServerOptions().change({"cluster-announce-ip": "fe80::1%eth0", "cluster-announce-hostname": "a.b-c"})

@@ -6,7 +6,7 @@ from random import Random
 
 import pytest
 
-from starling.cluster.spec.options import Options
+from starling.cluster.spec.options import ServerOptions
 from starling.cluster.store.clock import Clock
 from starling.cluster.store.eviction import Evictor
 from starling.cluster.store.frequency import configure_lfu_counting
@@ -20,7 +20,7 @@ class Store:
     """Two databases and an Evictor with the given maxmemory-policy."""
 
     def __init__(self, policy: str) -> None:
-        self.options = Options()
+        self.options = ServerOptions()
         self.options.change({"maxmemory-policy": policy})
         self.clock = Clock(NOW_MS)
         self.databases = [Keyspace(self.clock, index) for index in range(2)]

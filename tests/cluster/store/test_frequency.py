@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from random import Random
 
-from starling.cluster.spec.options import Options
+from starling.cluster.spec.options import ServerOptions
 from starling.cluster.store.clock import Clock
 from starling.cluster.store.frequency import (
     FREQUENCY_MAX,
@@ -66,7 +66,7 @@ def test_a_key_created_before_lfu_was_enabled_has_the_initial_counter() -> None:
 
 
 def test_a_database_counts_accesses_only_under_an_lfu_policy() -> None:
-    options, clock = Options(), Clock(NOW_MS)
+    options, clock = ServerOptions(), Clock(NOW_MS)
     database = Keyspace(clock)
     database.put(b"k", b"v")
     options.change({"maxmemory-policy": "allkeys-lfu", "lfu-log-factor": "0"})

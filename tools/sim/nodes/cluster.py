@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable
 
-from starling.cluster.node.server import Node
+from starling.cluster.node.server import ServerNode
 from starling.cluster.node.world import Endpoint, Link
-from starling.cluster.spec.options import Options
+from starling.cluster.spec.options import ServerOptions
 from starling.protocol.resp.primitives import encode_command
 from starling.protocol.resp.reader import ReplyReader
 from starling.protocol.resp.types import ErrorReply, Reply
@@ -35,7 +35,7 @@ class SimHost:
         self.settings: dict[str, str] = {}
         self.disk = SimDisk()
         self.world: SimWorld
-        self.node: Node
+        self.node: ServerNode
         self._cluster = cluster
         self._runs = 0
         self.start()
@@ -45,7 +45,7 @@ class SimHost:
         cluster = self._cluster
         self._runs += 1
         self.world = SimWorld(cluster.simulation, cluster.network, self.host, self.disk, self._runs)
-        self.node = Node(self.world, cluster.options(**self.settings))
+        self.node = ServerNode(self.world, cluster.options(**self.settings))
         self.node.start()
 
     def crash(self) -> None:
@@ -134,9 +134,9 @@ class SimCluster:
         self.hosts.append(SimHost(self, f"10.0.0.{len(self.hosts) + 1}"))
         return self.hosts[-1]
 
-    def options(self, **overrides: str) -> Options:
+    def options(self, **overrides: str) -> ServerOptions:
         """Builds a node's configuration from the defaults, the cluster's settings and `overrides`."""
-        options = Options()
+        options = ServerOptions()
         defaults = {"port": str(PORT), "cluster-enabled": "yes", "protected-mode": "no", "save": ""}
         for name, value in (
             defaults | {key.replace("_", "-"): arg for key, arg in (self._settings | overrides).items()}

@@ -12,7 +12,7 @@ from starling.cluster.node.errors import RESOURCE_ERRORS, error_text
 from starling.cluster.node.world import STOPPED, Endpoint, Link, PortKind, ProgressCounter, TlsPeerKind
 from starling.cluster.server.host import Usage
 from starling.cluster.server.memory_accounting import Allocated
-from starling.cluster.spec.options import Options
+from starling.cluster.spec.options import ServerOptions
 from starling.tools.sim.clock import ScheduledEvent, Simulation
 from starling.tools.sim.nodes.disk import SimAppendFile, SimDisk, SimFiles
 from starling.tools.sim.nodes.injection import is_injected
@@ -277,7 +277,7 @@ class SimWorld:
     def call_at(self, when_ms: int, callback: Callable[[], None]) -> ScheduledEvent:
         return self.later(max(0, when_ms * 1000 - self.simulation.now_us), "timer", callback)
 
-    def use_tls(self, options: Options) -> None:
+    def use_tls(self, options: ServerOptions) -> None:
         """Does nothing, because the simulated network has no TLS."""
 
     def listen(

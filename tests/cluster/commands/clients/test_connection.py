@@ -2,7 +2,7 @@ from __future__ import annotations
 
 import pytest
 
-from starling.cluster.spec.options import Options
+from starling.cluster.spec.options import ServerOptions
 from starling.protocol.resp.types import LATER, OK, Verbatim
 from tests.support.engine_harness import Client, EngineHarness
 
@@ -22,7 +22,7 @@ def test_hello_reports_server_details_and_switches_protocol() -> None:
 
 
 def test_hello_with_a_password() -> None:
-    options = Options()
+    options = ServerOptions()
     options.requirepass = "secret"
     harness = EngineHarness(options)
     assert harness.client.raw("HELLO", 3).startswith(b"-NOAUTH HELLO must be called with the client already")

@@ -8,16 +8,16 @@ import pytest
 
 from starling.cluster.node.os.tls import load_contexts
 from starling.cluster.node.world import TlsError
-from starling.cluster.spec.options import Options
+from starling.cluster.spec.options import ServerOptions
 from tests.support.certificates import PASSWORD, Certificates
 from tests.support.oracle import SERVER
 
 
-def options(certificates: Certificates, **changes: str) -> Options:
+def options(certificates: Certificates, **changes: str) -> ServerOptions:
     """Returns options with the test certificates configured. `changes` overrides directives; "" clears
     one.
     """
-    made = Options()
+    made = ServerOptions()
     settings = certificates.options() | {name.replace("_", "-"): value for name, value in changes.items()}
     for name, value in settings.items():
         made.set(name, [value])
@@ -86,7 +86,7 @@ def test_configuration_errors_match_redis(
         text=True,
         timeout=20,
     ).stdout
-    ours = Options()
+    ours = ServerOptions()
     for name, value in settings.items():
         ours.set(name, [value])
     with pytest.raises(TlsError) as error:

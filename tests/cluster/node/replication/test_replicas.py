@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from starling.cluster.node.server import Node
+from starling.cluster.node.server import ServerNode
 from starling.cluster.store.keyspace import Keyspace
 from starling.protocol.resp.primitives import encode_command
 from starling.protocol.resp.types import ErrorReply
@@ -32,7 +32,7 @@ def caught_up(one: SimHost, other: SimHost) -> bool:
     return (ours.id, ours.offset) == (theirs.id, theirs.offset)
 
 
-def keys(node: Node) -> set[bytes]:
+def keys(node: ServerNode) -> set[bytes]:
     return {key for database in node.server.databases for key in Keyspace.keys(database)}
 
 

@@ -6,17 +6,17 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from starling.cluster.spec.options import Options
+from starling.cluster.spec.options import ServerOptions
 from starling.cluster.store.values.stream import Stream, Trim
 from starling.cluster.store.values.stream_groups import Group
 from starling.protocol.stream_id import ID_MAX
 
-LIMITS = Options()
-SMALL = Options()
+LIMITS = ServerOptions()
+SMALL = ServerOptions()
 SMALL.set("stream-node-max-entries", ["3"])
 
 
-def filled(count: int, limits: Options = LIMITS) -> Stream:
+def filled(count: int, limits: ServerOptions = LIMITS) -> Stream:
     """Returns a stream with the ids 1 to `count`."""
     stream = Stream()
     for id_ in range(1, count + 1):

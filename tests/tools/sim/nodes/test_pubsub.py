@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from starling.cluster.node.server import Node
+from starling.cluster.node.server import ServerNode
 from starling.cluster.store.values.list import List
 from starling.protocol.resp.types import Push
 from starling.tools.sim.nodes.cluster import SimCluster, SimHost
@@ -11,7 +11,7 @@ from starling.tools.sim.nodes.cluster import SimCluster, SimHost
 def listening(host: SimHost, *args: bytes) -> list[object]:
     """Runs a command in a new session, and returns the list that collects its later push messages."""
     got: list[object] = []
-    node: Node = host.node
+    node: ServerNode = host.node
     session = node.engine.open("10.0.0.9:1", "10.0.0.1:6379", got.append, lambda: None)
     node.engine.serve(session, list(args))
     got.clear()
