@@ -97,12 +97,13 @@ class Stream:
     # Reading
 
     def range(
-        self, low: int, high: int, limit: int = -1, *, reverse: bool = False
+        self, low: int, high: int, most: int = -1, *, reverse: bool = False
     ) -> Iterator[tuple[int, Items]]:
         """Yields the entries with ids from `low` to `high` inclusive, highest first if `reverse`.
 
-        A non-negative `limit` caps their number. The stream must not change during the iteration.
+        A non-negative `most` caps their number. The stream must not change during the iteration.
         """
+        limit = most
         for index in self._node_indexes(low, high, reverse):
             if not limit:
                 break
@@ -400,6 +401,27 @@ class Stream:
             for restored in result.groups.values():
                 restored.entries_read = result.entries_up_to(restored.last_id)
         return result
+
+    # Deprecated aliases, kept because a custom Python command can get a stream from ctx.db.
+
+    @property
+    def news(self) -> int:
+        return self.wakeups
+
+    def shown(self, low: int, high: int, most: int = -1, reverse: bool = False) -> list[Reply]:
+        return self.range_reply(low, high, most, reverse)
+
+    def last_living_id(self) -> int:
+        return self.last_live_id()
+
+    def shed(self, count: int) -> None:
+        self.free_some(count)
+
+    def expendable(self, trim: Trim, *, acknowledged: bool) -> list[int]:
+        return self.trimmable_ids(trim, acknowledged=acknowledged)
+
+    def is_whole_from(self, id_: int) -> bool:
+        return self.has_no_gaps_from(id_)
 
 
 def _is_full(node: StreamNode, more_bytes: int, limits: NodeLimits) -> bool:

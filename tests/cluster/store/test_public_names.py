@@ -13,6 +13,7 @@ from starling.cluster.store.keyspace import Keyspace
 from starling.cluster.store.lazy_free import LazyFreeQueue
 from starling.cluster.store.recording_keyspace import Recorder, RecordingKeyspace
 from starling.cluster.store.values.expiring_hash import ExpiringHash
+from starling.cluster.store.values.stream import Stream
 from starling.extending import Hash, List, Set, SortedSet
 from starling.protocol.keyslot import key_slot
 
@@ -24,6 +25,7 @@ HASH = f"{PACKED} alter delete draw fields flat get items scan set"
 PUBLIC_NAMES = {
     Hash: HASH,
     ExpiringHash: f"{HASH} ends expire is_due next_ms noted_ms of persist purge shed",
+    Stream: "expendable is_whole_from last_living_id news range shed shown",
     List: f"{PACKED} elements insert keep pop push remove replace slice",
     Set: f"{PACKED} add draw members remove scan take_one",
     SortedSet: f"""{PACKED} at lex_bounds names rank remove remove_ranks scan score score_bounds scores set
