@@ -5,7 +5,7 @@ from __future__ import annotations
 import threading
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Self
 
@@ -23,14 +23,11 @@ from starling.tools.testing.running import RunningCluster
 COURSE = Path(__file__).parent / "course"
 _CHECK_EVERY_S = 60.0
 _CHECK = "check the writes"
-_SCENE_NAMES = {"2-a-network-partition": "2-a-network-parts", "5-two-primaries-die": "5-two-die-at-once"}
-"""The names of scenes in the dashboard's HTTP API, where they differ from the file names of their pages."""
 
 
 def course() -> list[Page]:
-    """Returns the guided scenes of docs/course, in order."""
-    pages = map(read_page, sorted(COURSE.glob("[0-9]*.md")))
-    return [replace(page, name=_SCENE_NAMES.get(page.name, page.name)) for page in pages]
+    """Returns the guided scenes of docs/course, in order. The HTTP API identifies them by file name."""
+    return [read_page(path) for path in sorted(COURSE.glob("[0-9]*.md"))]
 
 
 @dataclass
