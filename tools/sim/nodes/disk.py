@@ -111,10 +111,6 @@ class SimFiles:
         self._check("files.enter")
         return folder
 
-    def append(self, name: str, data: bytes) -> None:
-        self._check("files.append")
-        self._disk.contents[name] = self._disk.contents.get(name, b"") + data
-
     def read_parts(self, name: str, part_bytes: int) -> Iterator[bytes]:
         self._check("files.read_parts")
         data = self._disk.contents.get(name)
