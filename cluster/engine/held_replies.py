@@ -7,6 +7,8 @@ from __future__ import annotations
 from collections import deque
 from dataclasses import dataclass
 
+# A MIGRATE source recognises these two errors by their first words (UNCONFIRMED in transfers.py), also
+# across releases, so their text must not change.
 WRITE_TIMEOUT_ERROR = (
     b"-NOREPLICAS Not enough replicas have acknowledged the write in time. It may have been applied, and may "
     b"still be lost.\r\n"

@@ -17,7 +17,7 @@ _T = TypeVar("_T")
 
 
 class LibraryContext(Context):
-    """The context for one call of a library command's handler.
+    """The context for one call of a custom Python command's handler.
 
     `propagate(database, argv)` queues a command for replicas and the AOF. `refusal(key)` returns an error if
     this node must not accept a write to that key now. Commands passed to propagate_instead() are ignored,
