@@ -1,4 +1,4 @@
-"""Generates docs/configuration.md and docs/cli.md from the declarations in the code. Run by `make docs`."""
+"""Generates the configuration, CLI and command references from their declarations. Run by `make docs`."""
 
 from __future__ import annotations
 
@@ -177,11 +177,10 @@ def _table(header: tuple[str, ...], rows: list[str]) -> str:
 
 def pages() -> dict[Path, str]:
     """Returns the up-to-date content of each page that is wholly or partly generated."""
-    compatibility = DOCS / "compatibility.md"
     return {
         DOCS / "configuration.md": configuration_page(),
         DOCS / "cli.md": cli_page(),
-        compatibility: command_table.replaced(compatibility.read_text()),
+        command_table.PAGE: command_table.replaced(command_table.PAGE.read_text()),
     }
 
 

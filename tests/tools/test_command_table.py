@@ -1,16 +1,11 @@
-"""Checks that the table of commands in docs/compatibility.md matches the command declarations."""
+"""Tests the generator of the command table. tests/test_docs.py checks that the page is up to date."""
 
 from __future__ import annotations
 
 import pytest
 
 from starling.cluster.spec.command import COMMANDS
-from starling.tools.command_table import BEGIN, END, PAGE, replaced, table
-
-
-def test_page_is_up_to_date() -> None:
-    page = PAGE.read_text()
-    assert replaced(page) == page, "run: .venv/bin/python -m starling.tools.command_table"
+from starling.tools.command_table import BEGIN, END, replaced, table
 
 
 def test_table_lists_every_command() -> None:
