@@ -1,6 +1,6 @@
 """Keeps a node in the cluster while a slow command blocks its event loop.
 
-Python takes 5 to 100 times as long as Redis for the same command, so a command that Redis finishes well
+Python can take many times as long as Redis for the same command, so a command that Redis finishes well
 within the node timeout could get a healthy primary failed over. To prevent that, a CPU timer interrupts the
 command and runs the failure detector: the node answers probes and sends its own, which also renews its lease.
 

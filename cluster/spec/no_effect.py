@@ -28,7 +28,7 @@ _REASONS: Final = {
     "The forked child fsyncs the file once, at the end.": "rdb-save-incremental-fsync "
     "aof-rewrite-incremental-fsync",
     "Writes are always sent to replicas without delay.": "repl-disable-tcp-nodelay",
-    "A replica that cannot apply or persist a write logs the error and continues.": ""
+    "A replica that cannot apply or persist a write logs the error and never exits.": ""
     "propagation-error-behavior replica-ignore-disk-write-errors",
     "Lists have a fixed, uncompressed layout in memory.": "list-max-listpack-size list-compress-depth",
     "One thread serves all clients.": "io-threads io-threads-do-reads",

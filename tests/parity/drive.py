@@ -341,7 +341,7 @@ class Run:
         self._local = Local(protocol=case.protocol)
         self._local.options.enable_debug_command = "yes"
         self._events = EventListener(oracle, self._local)
-        self._tally = coverage
+        self._coverage = coverage
         self._soon_ms = soon_ms
         self._end_ms = 0
         self._changes_before = 0
@@ -376,7 +376,7 @@ class Run:
         self._compare_state()
 
     def _send(self, commands: Sequence[Command]) -> None:
-        self._pipeline(commands, self._tally)
+        self._pipeline(commands, self._coverage)
         self._done += commands
 
     def _pipeline(self, commands: Sequence[Command], coverage: Coverage | None = None) -> list[bytes]:
@@ -445,8 +445,8 @@ class Run:
         """Runs a command with a random effect, then restores redis-server's resulting key on both servers."""
         self._local.now_ms = _now_ms()
         ours, theirs = self._local.raw(*command), self._connection.raw(*command)
-        if self._tally is not None:
-            self._tally.note(command, ours)
+        if self._coverage is not None:
+            self._coverage.note(command, ours)
         self._done.append(command)
         if ours != theirs:
             mine, others = parse_reply(ours), parse_reply(theirs)

@@ -1,7 +1,7 @@
 """Keys that exist both at a slot's owner and at the node that imports the slot.
 
 Either copy can be the newer one. After a MIGRATE whose reply was lost, the owner's is. After a failover that
-lost the MIGRATING state, clients have created the key anew at the owner, and each copy has writes that the
+lost the MIGRATING state, clients have recreated the key at the owner, and each copy has writes that the
 other lacks. The nodes do not record which of these happened.
 """
 
