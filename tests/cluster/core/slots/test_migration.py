@@ -8,6 +8,7 @@ from starling.cluster.core.admin_commands import (
     AddSlots,
     AdminCommand,
     CommandRefused,
+    DelSlots,
     Forget,
     KeysLoaded,
     Replicate,
@@ -275,3 +276,26 @@ def test_a_node_does_not_outbid_its_own_successor() -> None:
     deliver(core, 3, rumor(3, successor))
     assert core.me.primary_id == node_id(3)
     assert core.owners[12] is core.peers[node_id(3)]
+
+
+@pytest.mark.parametrize("release", [SetSlotNode(1, node_id(1), 0), DelSlots((1,))])
+def test_setslot_node_is_accepted_for_a_slot_that_was_already_released(release: AdminCommand) -> None:
+    """This node still claims the slot but no longer owns it, so the command must not hand it over again."""
+    core = source()
+    core.execute(core.now_ms, release)
+    core.execute(core.now_ms, SetSlotNode(1, node_id(1), 0))
+    assert core.owners[1] is core.peers[node_id(1)]
+    core.execute(core.now_ms, SetSlotNode(1, core.me.node_id, 0))
+    assert core.owners[1] is core.me
+    core.execute(core.now_ms, SetSlotNode(1, node_id(1), 0))
+    assert core.owners[1] is core.peers[node_id(1)]
+
+
+def test_a_slot_can_be_handed_over_again_after_its_target_became_our_replica() -> None:
+    core = source()
+    add_member(core, 3)
+    core.execute(core.now_ms, SetSlotNode(1, node_id(3), 0))
+    deliver(core, 3, rumor(3, bus.ClaimFact(node_id(3), 2, 0, core.me.node_id, 0)))
+    assert core.owners[1] is core.me
+    core.execute(core.now_ms, SetSlotNode(1, node_id(1), 0))
+    assert core.owners[1] is core.peers[node_id(1)]
