@@ -69,9 +69,9 @@ class SetSlotNode:
 
 @value
 class MarksChanged:
-    """The replication stream has changed this replica's `replicated_marks`.
+    """The replication stream has changed this replica's copy of its primary's migrating and importing slots.
 
-    `claim` is the primary's slot claim at that point in the stream.
+    That copy is `State.replicated_marks`. `claim` is the primary's slot claim at that point in the stream.
     """
 
     claim: ClaimFact | None
@@ -79,12 +79,12 @@ class MarksChanged:
 
 @value
 class MarksLoaded:
-    """The node has loaded `replicated_marks` from the AOF at startup."""
+    """The node has loaded its migrating and importing slots (`State.replicated_marks`) from the AOF."""
 
 
 @value
 class MarksReplicated:
-    """The in-sync replicas have received the ACCEPTED marks of these slots (a slotset)."""
+    """The in-sync replicas know that SETSLOT NODE assigned these slots (a slotset) to this primary."""
 
     slots: int = field(repr=False)
 

@@ -642,7 +642,6 @@ class Core(Queries):
 
     def _update_replication_status(self, command: ReplicationStatus) -> None:
         self.offset = self.me.replication_offset = command.offset
-        self.link_up = command.link_up
         silent_ms = self.now_ms - command.fresh_ms if command.fresh_ms else 0
         self.data_age_ms = silent_ms - command.ping_period_ms
         self.syncing = command.syncing or command.void

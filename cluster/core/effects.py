@@ -50,7 +50,7 @@ class Persist:
 
 @value
 class RoleChanged:
-    """This node now replicates `primary_id` at this host and client port. All are None if it is a primary."""
+    """This node now replicates `primary_id` at this host and client port. All are None for a primary."""
 
     primary_id: str | None
     host: str | None

@@ -36,19 +36,19 @@ class Health:
         self._served_for: tuple[int, ...] = ()
 
     def restarted(self) -> None:
-        """Drops the lease after a restart with saved slots, which another node may have taken over since."""
+        """Stops serving after a restart until a majority confirms that our slots were not taken over."""
         self._restarted_ms = self._state.now_ms
         self._restarting = True
         self._lease_lost = True
 
     def lose_lease(self, next_probe: int) -> None:
-        """Drops the lease until a majority has acked probes numbered `next_probe` or higher."""
+        """Stops serving until a majority of primaries has acked probes numbered `next_probe` or higher."""
         self._lease_lost = True
         self._lease_probe = next_probe
         self._confirmed_by.clear()
 
     def answered(self, node_id: str, probe: int, stale: bool) -> None:
-        """Counts an ack toward regaining the lease, unless it calls our slot claim stale."""
+        """Counts an ack toward the majority that lets this node serve again, unless it disputes our slots."""
         if self._lease_lost and probe >= self._lease_probe:
             if stale:
                 self._confirmed_by.discard(node_id)
@@ -124,7 +124,8 @@ class Health:
         state = self._state
         primary = state.primary()
         replicated = primary.owned if primary is not None else 0
-        # A missing key of an open slot needs a redirect, on a replica too.
+        # An open slot always needs a routing check, on a replica too, because a missing key must be
+        # redirected.
         open_slots = state.replicated_marks if state.me.is_replica else state.migrating
         served_for = (state.is_ok, state.me.is_replica, state.me.owned, replicated, *open_slots)
         if served_for == self._served_for:

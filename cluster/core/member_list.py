@@ -74,7 +74,7 @@ class SharedView:
 
     @cached_property
     def view(self) -> ViewHash:
-        """The view hash of a node that knows exactly these members."""
+        """The hash of the cluster view of a node that knows exactly these members."""
         found = ViewHash()
         for peer in self.peers.values():
             found.change(peer.node_id, 0, peer.record_hash)
@@ -82,7 +82,11 @@ class SharedView:
 
 
 class PeerTable(MutableMapping[str, Peer]):
-    """A node's peers by id. A peer is copied from the SharedView on first access, so values() copies all."""
+    """A node's peers by id.
+
+    Simulated nodes share one initial view (SharedView), from which a peer is copied on first access. values()
+    therefore copies all peers.
+    """
 
     __slots__ = ("_base", "_gone", "_own")
 
@@ -214,7 +218,7 @@ class Owners:
         found.discard("")
         return found
 
-    def give(self, slots: int, node_id: str) -> None:
+    def assign(self, slots: int, node_id: str) -> None:
         """Assigns these slots to a node, or unassigns them if `node_id` is ""."""
         if self._shared and slots:
             self._ids = list(self._ids)

@@ -173,7 +173,7 @@ class _Parser:
         self._moves: list[tuple[int, str, str]] = []
         self._claimed = 0
         self._sync_records: dict[str, SyncRecord] = {}
-        self._sync_kept: tuple[str, ...] = ()
+        self._last_in_sync: tuple[str, ...] = ()
 
     def _fail(self, reason: str) -> CorruptNodesConf:
         return CorruptNodesConf(f"line {self._number}: {reason}")
@@ -214,7 +214,7 @@ class _Parser:
             variables["lastVoteEpoch"],
             variables.get("incarnation", 0),
             self._sync_records,
-            self._sync_kept,
+            self._last_in_sync,
         )
 
     def _number_in(self, text: str, maximum: int) -> int:
@@ -233,7 +233,7 @@ class _Parser:
         pairs = dict(zip(fields[1::2], fields[2::2], strict=True))
         try:
             self._sync_records = sync_records.from_text(pairs.get("inSync", ""))
-            self._sync_kept = sync_records.ids_from_text(pairs.get("inSyncKept", ""))
+            self._last_in_sync = sync_records.ids_from_text(pairs.get("inSyncKept", ""))
         except ValueError as error:
             raise self._fail(f"bad inSync: {error}") from error
         known = ("currentEpoch", "lastVoteEpoch", "incarnation")

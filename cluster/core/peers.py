@@ -91,11 +91,11 @@ class Peer:
         return Peer(*_values(self))
 
     def supports(self, capability: Capability) -> bool:
-        """Whether the member is known to have this capability. False while that is not known yet."""
+        """Returns whether the member is known to have this capability. It is False while that is unknown."""
         return self.capabilities is not None and capability in self.capabilities
 
     def lacks(self, capability: Capability) -> bool:
-        """Whether the member is known not to have this capability. False while that is not known yet."""
+        """Returns whether the member is known to lack this capability. It is False while that is unknown."""
         return self.capabilities is not None and capability not in self.capabilities
 
     def member_fact(self) -> MemberFact:

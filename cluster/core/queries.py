@@ -15,7 +15,7 @@ class Queries(State):
     """Adds read-only queries to the State."""
 
     def slot_ranges(self, node_id: str) -> list[tuple[int, int]]:
-        """Inclusive ranges of the slots a node owns."""
+        """Returns the inclusive ranges of the slots that a node owns."""
         peer = self.peers.get(node_id)
         return list(slotset.to_ranges(peer.owned)) if peer is not None else []
 

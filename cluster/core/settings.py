@@ -41,5 +41,5 @@ class Settings:
 
     @property
     def election_ms(self) -> int:
-        """How long a candidate waits for votes."""
+        """The election timeout: how long a candidate waits for votes."""
         return max(2 * self.node_timeout_ms, ELECTION_MIN_MS)

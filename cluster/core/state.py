@@ -106,7 +106,6 @@ class State:
         self.stats = GossipStats()
         self.rumor_trace = RumorTrace()
         self.offset = 0
-        self.link_up = False
         self.data_age_ms = 0
         self.diverged = False
         self.syncing = False
@@ -142,13 +141,17 @@ class State:
         return self.peers.get(self.me.primary_id) if self.me.primary_id else None
 
     def can_be_failed_over(self) -> bool:
-        """Whether this primary has data for a replica to take over: it owns slots, or imports its first."""
+        """Returns whether this primary has data for a replica to take over: it owns slots or is importing
+        some.
+        """
         if self.me.is_replica:
             return False
         return bool(self.me.owned) or (bool(self.importing) and self._voters_support_slot_failover())
 
     def claims_need_consent(self) -> bool:
-        """Whether an imported slot may be claimed only with the consent of replicas and voters."""
+        """Returns whether this node must wait for its replicas and a majority before it claims an imported
+        slot.
+        """
         return bool(self.settings.write_acks) and self._voters_support_slot_failover()
 
     def _voters_support_slot_failover(self) -> bool:
@@ -160,7 +163,7 @@ class State:
         return mark.node_id if mark is not None and mark.kind is MarkKind.MIGRATING else ""
 
     def primary_imports(self) -> bool:
-        """Whether this replica's primary is importing a slot."""
+        """Returns whether this replica's primary is importing a slot."""
         return any(mark.kind is not MarkKind.MIGRATING for mark in self.replicated_marks.values())
 
     def quorum(self) -> int:

@@ -154,7 +154,7 @@ class Election:
             return self._state.now_ms if is_eligible else None
         if self._epoch is not None:
             return self._next_ask_ms
-        if self._is_open():
+        if self._is_in_progress():
             return max(self._start_ms, self._state.now_ms)
         return self._start_ms + 2 * self._state.settings.election_ms
 
@@ -214,7 +214,7 @@ class Election:
         now_ms = self._state.now_ms
         if self._start_ms is None or now_ms - self._start_ms >= 2 * self._state.settings.election_ms:
             self._schedule(primary)
-        if not self._is_open():
+        if not self._is_in_progress():
             self._give_up()
         elif self._is_hopeless(primary):
             self._give_up()
@@ -228,8 +228,10 @@ class Election:
             self._request_votes(primary)
 
     def _is_hopeless(self, primary: Peer) -> bool:
-        """Returns whether an election could only disqualify a live primary as a voter, without
-        replacing it.
+        """Returns whether an election against a live primary cannot win because too few voters are reachable.
+
+        With cluster-write-acks such an election does harm: the votes would stop the primary from counting as
+        a voter, without replacing it.
         """
         state = self._state
         if not state.settings.write_acks or primary.failed:
@@ -240,7 +242,7 @@ class Election:
         voters = (self._state.peers[node_id] for node_id in self._state.failing_primaries)
         return {voter.node_id for voter in voters if voter.suspected or voter.fail_holds()}
 
-    def _is_open(self) -> bool:
+    def _is_in_progress(self) -> bool:
         state = self._state
         return self._start_ms is not None and state.now_ms - self._start_ms <= state.settings.election_ms
 
@@ -288,9 +290,9 @@ class Election:
 
     def _take_epoch(self, primary: Peer, *, skip: int = 0) -> None:
         state = self._state
-        dead = (peer.node_id for peer in state.failing.values() if peer.failed and peer.owned)
+        failed_ids = (peer.node_id for peer in state.failing.values() if peer.failed and peer.owned)
         state.current_epoch += (
-            1 if self._manual.can_start else 1 + sum(node_id < primary.node_id for node_id in dead)
+            1 if self._manual.can_start else 1 + sum(node_id < primary.node_id for node_id in failed_ids)
         )
         state.current_epoch += skip
         self._epoch, self._primary_id = state.current_epoch, primary.node_id
@@ -319,8 +321,8 @@ class Election:
         voted = settled(self._votes)
         for voter in state.primaries:
             # Voters marked FAIL are usually dead, so they are asked only from the second round on.
-            needless = voter.node_id in voted or (first and voter.failed)
-            if not needless and (voter is not primary or self._asks_primary()):
+            can_skip = voter.node_id in voted or (first and voter.failed)
+            if not can_skip and (voter is not primary or self._asks_primary()):
                 if not first:
                     # The primary may have died before its latest claim reached this voter.
                     claim = primary.claim_fact()
@@ -344,8 +346,9 @@ class Election:
         """Returns whether the primary that is being replaced is asked for its vote too.
 
         In a manual failover it is, because a cluster of two primaries has no majority without it. With
-        cluster-write-acks it is not: it would fence itself, and could not acknowledge writes if the election
-        then failed. A restarted primary acknowledges nothing anyway, so it votes if its vote is needed.
+        cluster-write-acks it is not: its vote would block its own in-sync records, so it could not
+        acknowledge writes if the election then failed. A restarted primary acknowledges nothing anyway, so it
+        votes if its vote is needed.
         """
         return self._is_unanimous() or (self._manual.can_start and not self._state.settings.write_acks)
 
@@ -361,18 +364,19 @@ class Election:
         state = self._state
         if message.election_epoch != self._epoch or not source.owned or source.is_replica:
             return
-        # When every vote is needed, our primary votes too and lists itself as doubted. Ignore the doubts:
-        # they guard against a second majority, which cannot exist here.
+        # When every vote is needed, our primary votes too, and reports that it has voted to replace itself.
+        # Ignore such reports: they guard against a second majority, which cannot exist here.
         self._votes[source.node_id] = () if self._is_unanimous() else message.doubted
         self._voters_records[source.node_id] = message.records
         primary = self._eligible_to_replace()
         # Count only current voters. A voter that was replaced after voting shares one vote with its
         # successor.
         votes = {voter: self._votes[voter] for voter in self._votes.keys() & {*state.primary_ids}}
-        if primary is None or not self._is_open():
+        if primary is None or not self._is_in_progress():
             return
         if count_undoubted(votes) >= state.quorum():
-            # Store the records only after winning, because their fences may belong to abandoned elections.
+            # Store the voters' in-sync records only after winning. They include fences (blocks on a primary's
+            # further records) that may come from abandoned elections.
             for records in self._voters_records.values():
                 self._records.learn(records)
             text, epoch = "Failover election won: I'm the new master.", self._epoch
@@ -403,7 +407,7 @@ class Election:
         primary = self._eligible_to_replace()
         lost = self._refusals | (self._absent_voters(primary) - self._votes.keys())
         out_of_reach = len(lost) > len(state.primary_ids) - state.quorum()
-        if primary is not None and self._is_open() and out_of_reach:
+        if primary is not None and self._is_in_progress() and out_of_reach:
             self._lose()
             # Forced elections are not staggered, so without a random skip they would collide again.
             self._take_epoch(primary, skip=state.rng.randint(0, 2) if self._manual.can_start else 0)
@@ -496,8 +500,9 @@ class Election:
         self._state.answer(source, vote)
 
     def _primary_to_replace(self, source: Peer) -> Peer | None:
-        """Returns the primary that the election is about: the candidate's primary, or itself in a
-        re-election.
+        """Returns the primary that an election is about, or None if there is none.
+
+        That is the candidate's primary, or the candidate itself if it is a primary that runs for re-election.
         """
         if source.is_replica:
             return self._state.peers.get(source.primary_id or "")

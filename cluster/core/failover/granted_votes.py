@@ -17,26 +17,31 @@ from starling.protocol.values import value
 class _Vote:
     epoch: int
     slots_by_epoch: tuple[tuple[int, int], ...]
-    """Pairs of (epoch, slots): this vote's slots, and those that only the candidate's earlier requests
-    had.
+    """The slots that the candidate requested, as (epoch, slotset) pairs.
+
+    The last pair is this vote. The others hold slots that the candidate requested only in earlier epochs.
     """
     at_ms: int
 
 
 class GrantedVotes:
-    """The latest vote for each pair of a primary and a candidate. A primary that asks to be re-elected is its
-    own candidate."""
+    """Stores this node's latest failover vote for each primary and candidate.
+
+    A primary that runs for re-election counts as its own candidate.
+    """
 
     def __init__(self) -> None:
         self._votes: dict[str, dict[str, _Vote]] = {}
-        self._fixed: dict[str, int] = {}
-        """For each primary in `_votes`, the fence epoch that no withdrawal can lift. It came from nodes.conf
-        or from other voters, so its candidate is unknown.
+        self._permanent_fences: dict[str, int] = {}
+        """For each primary in `_votes`, the highest epoch of a vote against it that cannot be withdrawn.
+
+        That vote is known from nodes.conf or from other voters, so its candidate is unknown.
         """
 
     def add(self, primary_id: str, candidate_id: str, epoch: int, slots: int, now_ms: int) -> None:
         votes = self._votes.setdefault(primary_id, {})
-        # Slots that have left the shard since keep their earlier epoch, or their new owner would be fenced.
+        # Slots that have left the shard since keep the epoch of the earlier vote. Otherwise this vote would
+        # block the in-sync records of their new owner.
         earlier = votes[candidate_id].slots_by_epoch if candidate_id in votes else ()
         kept = [(at, left) for at, voted in earlier if (left := voted & ~slots)]
         votes[candidate_id] = _Vote(epoch, (*kept, (epoch, slots)), now_ms)
@@ -44,9 +49,9 @@ class GrantedVotes:
     def knows(self, primary_id: str) -> bool:
         return primary_id in self._votes
 
-    def fix(self, primary_id: str, fence: int) -> None:
-        """Records a fence epoch for this primary that no withdrawn vote can lift."""
-        self._fixed[primary_id] = max(fence, self._fixed.get(primary_id, 0))
+    def add_permanent_fence(self, primary_id: str, fence: int) -> None:
+        """Records a vote against this primary that cannot be withdrawn, because its candidate is unknown."""
+        self._permanent_fences[primary_id] = max(fence, self._permanent_fences.get(primary_id, 0))
 
     def withdraw(self, primary_id: str, candidate_id: str, up_to_epoch: int) -> bool:
         """Forgets a vote that its candidate will not use, and returns whether there was one."""
@@ -57,11 +62,11 @@ class GrantedVotes:
         return True
 
     def last_epoch(self, primary_id: str) -> int:
-        """The latest epoch of any vote about this primary."""
+        """Returns the latest epoch in which we voted to replace or re-elect this primary."""
         return self._latest(primary_id, self._votes[primary_id].values())
 
     def last_epoch_against(self, primary_id: str) -> int:
-        """The latest epoch in which we voted to replace this primary, as opposed to re-electing it."""
+        """Returns the latest epoch in which we voted to replace this primary rather than re-elect it."""
         return self._latest(primary_id, self._except(primary_id, primary_id))
 
     def last_epoch_for_slots(self, slots: int) -> int:
@@ -80,4 +85,4 @@ class GrantedVotes:
         return (vote for each, vote in self._votes.get(primary_id, {}).items() if each not in candidate_ids)
 
     def _latest(self, primary_id: str, votes: Iterable[_Vote]) -> int:
-        return max(self._fixed.get(primary_id, 0), *(vote.epoch for vote in votes), 0)
+        return max(self._permanent_fences.get(primary_id, 0), *(vote.epoch for vote in votes), 0)

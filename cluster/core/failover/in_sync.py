@@ -95,7 +95,7 @@ class InSyncSets:
         self._record = SyncRecord(me.node_id, me.config_epoch, version + 1, fence, members)
         self.proposed = members
         self._stored_by = {}
-        self._records.keep(self._record)
+        self._records.store(self._record)
         self._send()
         self._count()
 
@@ -104,7 +104,8 @@ class InSyncSets:
         assert self._record is not None
         self._next_ms = state.now_ms + (REPEAT_MS if self.is_proposing() else REMIND_MS)
         message = InSync(state.me.node_id, state.current_epoch, self._record)
-        # Until there is agreement, ask every voter again, because the doubts in its last ack may have ended.
+        # Until there is agreement, ask every voter again. Its last ack may have disqualified another voter
+        # because of a failover vote that has been withdrawn since.
         for voter in state.primaries:
             if voter is not state.me and (self.is_proposing() or voter.node_id not in self._stored_by):
                 state.send(voter, message)
@@ -190,7 +191,7 @@ class InSyncSets:
     # Re-election
 
     def renew_soon(self) -> None:
-        """Schedules an election in which this primary runs for its own slots, to start a new term."""
+        """Schedules an election in which this primary runs for its own slots, to get a new config epoch."""
         self._renews = True
 
     def _renew(self) -> None:
@@ -248,8 +249,11 @@ class InSyncSets:
     # The read lease
 
     def probe_confirmed(self, voter: Peer, sent_ms: int, doubted: tuple[str, ...]) -> None:
-        """Extends the lease after a member has acked the probe sent at `sent_ms` without calling our claim
-        stale.
+        """Extends the read lease after a member has acked the probe sent at `sent_ms` and accepted our slot
+        claim.
+
+        `doubted` lists the primaries that the member has voted to replace. If this primary is among them, it
+        starts a re-election.
         """
         state = self._state
         if (
@@ -257,8 +261,8 @@ class InSyncSets:
             and self._is_active_primary()
             and state.now_ms >= self._renewal_ends_ms
         ):
-            # An ack during a re-election may predate it and is ignored. If the doubt remains, a later ack
-            # repeats it.
+            # An ack during a re-election may predate it and is ignored. If the vote against us still stands,
+            # a later ack reports it again.
             self.renew_soon()
         if state.settings.write_acks:
             self._confirmations[voter.node_id] = sent_ms, doubted
@@ -284,7 +288,8 @@ class InSyncSets:
         answers = {node_id: self._confirmations.get(node_id, (0, ())) for node_id in state.primary_ids}
         doubted = {*self._records.doubted()}
         for sent_ms, doubts in answers.values():
-            # A voter that has not acked within the node timeout does not count, and neither do its doubts.
+            # A voter that has not acked within the node timeout does not count, and cannot disqualify other
+            # voters.
             if sent_ms > state.now_ms - timeout_ms:
                 doubted.update(doubts)
         sent = sorted(

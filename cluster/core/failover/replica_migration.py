@@ -27,10 +27,10 @@ class SpareReplicas:
         self._roles = roles
         self._orphaned_ms: dict[str, int] = {}
         self._next_ms = state.now_ms
-        self._seen = -1
+        self._checked_changes = -1
 
     def deadline_ms(self) -> int | None:
-        if not self._is_spare() or (self._seen == self._state.changes and not self._orphaned_ms):
+        if not self._is_spare() or (self._checked_changes == self._state.changes and not self._orphaned_ms):
             return None
         return self._next_ms
 
@@ -38,16 +38,16 @@ class SpareReplicas:
         state = self._state
         if not self._is_spare():
             self._orphaned_ms.clear()
-            self._seen = -1
+            self._checked_changes = -1
             return
         if state.now_ms < self._next_ms:
             return
         self._next_ms = state.now_ms + CHECK_PERIOD_MS
-        self._seen = state.changes
+        self._checked_changes = state.changes
         orphans = [primary.node_id for primary in state.primaries if self._is_orphaned(primary)]
         self._orphaned_ms = {id_: self._orphaned_ms.get(id_, state.now_ms) for id_ in orphans}
         due = [id_ for id_, since_ms in self._orphaned_ms.items() if state.now_ms - since_ms >= DELAY_MS]
-        if due and self._is_ours_to_move():
+        if due and self._should_migrate():
             state.trace("notice", f"Migrating to orphaned master {due[0]}")
             self._roles.replicate(state.peers[due[0]])
 
@@ -72,7 +72,7 @@ class SpareReplicas:
             if node_id not in failing or not failing[node_id].failed
         ]
 
-    def _is_ours_to_move(self) -> bool:
+    def _should_migrate(self) -> bool:
         state = self._state
         ours = self._working(state.me.primary_id or "")
         if sum(node_id not in state.failing for node_id in ours) <= self._barrier():

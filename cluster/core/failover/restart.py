@@ -66,11 +66,11 @@ class Restart:
         if state.me.is_replica or not self._has_slots():
             return
         self.loaded, self._started_ms = loaded, state.now_ms
-        self._hold(bool(self._replica_ids()))
+        self._set_comparing(bool(self._replica_ids()))
         if state.is_comparing_data:
             self._log("notice", "Restarted as a primary: checking whether a replica has newer data.")
 
-    def _hold(self, is_comparing: bool) -> None:
+    def _set_comparing(self, is_comparing: bool) -> None:
         if is_comparing != self._state.is_comparing_data:
             self._state.is_comparing_data = is_comparing
             self._state.emit(ServingChanged())
@@ -103,7 +103,7 @@ class Restart:
         if not state.is_comparing_data and report.node_id in self._reports:
             return  # Its data has been compared already, and it has synced from us since.
         self._reports[report.node_id] = state.now_ms, report
-        self._hold(state.is_comparing_data or bool(self._newer_replicas(self.loaded)))
+        self._set_comparing(state.is_comparing_data or bool(self._newer_replicas(self.loaded)))
         if state.is_comparing_data:
             self._decide(self.loaded)
 
@@ -113,7 +113,7 @@ class Restart:
         self._end()
 
     def _end(self) -> None:
-        self._hold(False)
+        self._set_comparing(False)
         self.loaded = None
         self._reports.clear()
 
@@ -131,37 +131,37 @@ class Restart:
             self._decide(self.loaded)
 
     def _decide(self, loaded: DataReport) -> None:
-        self._forget_silent(loaded)
+        self._drop_expired_reports(loaded)
         newer = self._newer_replicas(loaded)
         if self._must_wait(newer):
             return
         if not newer:
-            self._hold(False)
+            self._set_comparing(False)
             self._log("notice", "No replica has reported newer data: serving the data loaded from disk.")
-            if self._is_strict() and self._witnesses():
+            if self._is_strict() and self._up_to_date_replicas():
                 self._end()  # No other replica can have an acknowledged write that we lack.
             return
-        eligible = [each for each in newer if not self._objection(each)]
+        eligible = [each for each in newer if not self._ineligibility_reason(each)]
         # An in-sync replica that has restarted may lack acknowledged writes that a newer one has.
         if not eligible or (
-            self._is_strict() and not self._witnesses() and self._best(newer) not in eligible
+            self._is_strict() and not self._up_to_date_replicas() and self._best(newer) not in eligible
         ):
             best = self._best(newer)
             self._log(
                 "warning",
-                f"Replica {best} has newer data but {self._objection(best)}. Not "
+                f"Replica {best} has newer data but {self._ineligibility_reason(best)}. Not "
                 "serving until CLUSTER FAILOVER TAKEOVER is run on the node whose data is to be kept.",
             )
             return
         self._hand_over(self._state.peers[self._best(eligible)])
 
-    def _objection(self, node_id: str) -> str:
+    def _ineligibility_reason(self, node_id: str) -> str:
         """Returns the reason why this replica must not be promoted automatically, or "" if it may be."""
         if self._state.peers[node_id].no_failover:
             return "cluster-replica-no-failover is set"
         return "could not apply all of it" if self._data(node_id).is_diverged else ""
 
-    def _forget_silent(self, loaded: DataReport) -> None:
+    def _drop_expired_reports(self, loaded: DataReport) -> None:
         """Drops the reports of replicas with newer data that have gone silent, since they will not take over.
 
         A running replica whose sync is refused reports again every second.
@@ -181,7 +181,7 @@ class Restart:
     def _is_strict(self) -> bool:
         return bool(self._state.settings.write_acks and self._in_sync_ids())
 
-    def _witnesses(self) -> set[str]:
+    def _up_to_date_replicas(self) -> set[str]:
         """Returns the replicas that have reported their data and are certain to have every acknowledged
         write.
         """
@@ -193,7 +193,7 @@ class Restart:
 
     def _is_newer(self, node_id: str, loaded: DataReport) -> bool:
         data = self._data(node_id)
-        if node_id in self._witnesses():
+        if node_id in self._up_to_date_replicas():
             both_empty = data.content is loaded.content is Content.NOTHING
             return not both_empty and relation(loaded.position, data.position) is not Relation.INCLUDES
         if self._is_strict() and node_id not in self._in_sync_ids():
@@ -203,7 +203,11 @@ class Restart:
         return is_newer(data, loaded)
 
     def _newer_replicas(self, loaded: DataReport) -> list[str]:
-        known = (each for each in self._witnesses() or self._reports if self._state.member(each) is not None)
+        known = (
+            each
+            for each in self._up_to_date_replicas() or self._reports
+            if self._state.member(each) is not None
+        )
         return sorted(each for each in known if self._is_newer(each, loaded))
 
     def _best(self, node_ids: list[str]) -> str:
@@ -214,13 +218,13 @@ class Restart:
         return best
 
     def _must_wait(self, newer: list[str]) -> bool:
-        """Whether a replica that has not reported yet could change the decision."""
+        """Returns whether a replica that has not reported its data yet could change which node serves."""
         state = self._state
         missing = self._replica_ids() - self._reports.keys()
         waited_ms = state.now_ms - self._started_ms
-        witnesses = self._witnesses()
+        up_to_date = self._up_to_date_replicas()
         # If we voted for a successor before, it may have won without our hearing of it.
-        is_settled = bool(witnesses) and not self._records.voted_against_myself()
+        is_settled = bool(up_to_date) and not self._records.voted_against_myself()
         if self._is_strict() and not is_settled and (needed := missing & self._in_sync_ids()):
             if waited_ms > self._timeout_ms():
                 self._log(
@@ -229,14 +233,14 @@ class Restart:
                     "acknowledged writes that this node lacks. CLUSTER FAILOVER TAKEOVER here gives them up.",
                 )
             return True
-        if witnesses and not newer:
+        if up_to_date and not newer:
             return False
         if any(self._data(each).is_live for each in newer):
             return bool(missing) and waited_ms < RECONNECT_MS
         return any(waited_ms < self._report_timeout_ms(state.peers[each]) for each in missing)
 
     def _report_timeout_ms(self, replica: Peer) -> int:
-        """How long after the start we wait for this replica's report."""
+        """Returns how long after its restart this primary waits for a replica to report its data."""
         if replica.pong_received_ms > self._started_ms and not replica.failing:
             return self._timeout_ms() + STUCK_CONNECT_MS
         return RECONNECT_MS if replica.fail_holds() else self._timeout_ms()
@@ -276,8 +280,8 @@ class Restart:
         if state.diverged:
             return  # We may not take over, but the primary must not conclude that we have no data either.
         if is_our_primary and state.synced and state.syncing:
-            # A sync that began before its restart will not finish. We still have our old data when that link
-            # closes.
+            # A full sync that began before the primary restarted will not finish. Answer later: we still have
+            # our old data once that link closes.
             return
         # Older releases ask every in-sync replica without comparing data, so accept such a request only if
         # this replica has synced since its own start.

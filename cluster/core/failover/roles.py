@@ -95,6 +95,6 @@ class Roles:
             self._state.emit(ServingChanged())
 
     def begin(self) -> None:
-        """Emits the initial role if this node starts as a replica. The node assumes that it is a primary."""
+        """Emits RoleChanged at startup if this node is a replica, because the server starts as a primary."""
         self._reported = RoleChanged(None, None, None)
         self.emit_role()

@@ -15,7 +15,7 @@ def same_shard(state: State, one: Peer, other: Peer) -> bool:
 
 
 def supersedes(state: State, new: Peer, old: Peer) -> bool:
-    """Whether `new` has taken over from `old`, which still calls itself a primary."""
+    """Returns whether `new` has replaced `old`, which still announces itself as a primary."""
     if new.is_replica or old.is_replica or new.config_epoch <= old.config_epoch:
         return False
     # Older releases could leave two working primaries with one shard id. Their slots are disjoint.
@@ -23,13 +23,13 @@ def supersedes(state: State, new: Peer, old: Peer) -> bool:
 
 
 def successor(state: State, primary: Peer) -> Peer | None:
-    """The newest primary that supersedes this one, if any. Takes O(members)."""
+    """Returns the newest primary that has replaced this one, or None. Takes O(members)."""
     found = [peer for peer in state.peers.values() if supersedes(state, peer, primary)]
     return max(found, key=lambda peer: peer.config_epoch, default=None)
 
 
 def current_primary(state: State, peer: Peer) -> Peer:
-    """The node that now serves the data of `peer`, as far as this node knows. Takes O(members)."""
+    """Returns the current primary of a peer's shard, in this node's view. Takes O(members)."""
     seen: set[str] = set()
     while peer.node_id not in seen and peer.is_replica:
         seen.add(peer.node_id)

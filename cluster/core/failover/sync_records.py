@@ -40,8 +40,9 @@ _HEX = frozenset("0123456789abcdef")
 
 
 class SyncRecords:
-    """Stores the in-sync records and fences of all primaries, including this node. They are saved in
-    nodes.conf.
+    """Stores each primary's list of in-sync replicas, and the epoch of our last vote against it (its fence).
+
+    The records cover this node too, and are saved in nodes.conf.
     """
 
     def __init__(self, state: State) -> None:
@@ -78,7 +79,7 @@ class SyncRecords:
         return newest
 
     def _is_ahead(self, record: SyncRecord) -> bool:
-        """Returns whether the record's term is newer than the config epoch that we know for its author."""
+        """Returns whether the record has a newer config epoch than the one we know for its primary."""
         author = self._state.peers.get(record.primary_id)
         return author is not None and record.version > 0 and record.term > author.config_epoch
 
@@ -94,9 +95,13 @@ class SyncRecords:
         return candidate.node_id not in (record.primary_id, *record.members)
 
     def fence(self, primary: Peer, candidate: Peer, epoch: int, slots: int) -> None:
-        """Records our vote for `candidate` to take these slots, and fences the primary. The caller saves."""
+        """Records our vote for `candidate` to take these slots. The caller saves nodes.conf.
+
+        From now on, this node rejects the primary's in-sync records unless its config epoch is at least
+        `epoch`.
+        """
         if not self._votes.knows(primary.node_id):
-            self._votes.fix(primary.node_id, self._fence(primary))
+            self._votes.add_permanent_fence(primary.node_id, self._fence(primary))
         self._votes.add(primary.node_id, candidate.node_id, epoch, slots, self._state.now_ms)
         primary.voted_epoch = epoch
         known = self._state.sync_records
@@ -105,7 +110,7 @@ class SyncRecords:
             known[primary.node_id] = replace(record, fence=max(record.fence, epoch))
 
     def withdraw(self, candidate: Peer, message: ElectionEnded) -> None:
-        """Lifts the fence that our vote set, after the candidate has reported that it did not win."""
+        """Withdraws our vote after its candidate has lost, so that we accept the primary's records again."""
         state = self._state
         primary = state.peers.get(message.primary_id)
         if primary is None or not self._votes.withdraw(
@@ -119,7 +124,9 @@ class SyncRecords:
             state.save()
 
     def has_rival(self, primary: Peer, candidate_id: str = "") -> bool:
-        """Whether we voted within two node timeouts for another replica that may yet replace the primary."""
+        """Returns whether we voted, within two node timeouts, for another replica that may yet replace the
+        primary.
+        """
         since_ms = self._state.now_ms - 2 * self._state.settings.node_timeout_ms
         return self._votes.has_rival(primary, candidate_id, since_ms)
 
@@ -146,7 +153,7 @@ class SyncRecords:
         return (primary.node_id,)
 
     def voted_against_myself(self) -> bool:
-        """Whether this primary has voted for its own successor in its present term."""
+        """Returns whether this primary has voted for its own replacement in its current config epoch."""
         return self._is_voted_against(self._state.me)
 
     def _is_doubted(self, peer: Peer) -> bool:
@@ -171,7 +178,7 @@ class SyncRecords:
         return max(peer.voted_epoch, record.fence if record is not None else 0)
 
     def _owner_fence(self, owner: Peer) -> int:
-        """Returns the lowest term in which we accept a record from this slot owner.
+        """Returns the lowest config epoch at which we accept an in-sync record from this slot owner.
 
         That is the latest epoch of any vote of ours about the owner, its slots or a primary that it replaced.
         """
@@ -182,7 +189,7 @@ class SyncRecords:
         return max(self._votes.last_epoch_for_slots(owner.owned), *fences)
 
     def has_voted_against(self, primary: Peer) -> bool:
-        """Whether this node has voted to replace the primary in its current config epoch."""
+        """Returns whether this node has voted to replace the primary in its current config epoch."""
         return self._owner_fence(primary) > primary.config_epoch
 
     def slotless_successor(self, peer: Peer) -> Peer | None:
@@ -196,18 +203,18 @@ class SyncRecords:
         return tuple(self._state.sync_records.values())
 
     def learn(self, records: Iterable[SyncRecord]) -> None:
-        """Merges the records and fences that came with a vote for this node. The caller saves."""
+        """Merges the in-sync records that came with a vote for this node. The caller saves nodes.conf."""
         for record in records:
             known = self._state.sync_records.get(record.primary_id)
             fence = max(record.fence, known.fence if known is not None else 0)
-            self._votes.fix(record.primary_id, record.fence)
+            self._votes.add_permanent_fence(record.primary_id, record.fence)
             newest = record if known is None or _recency(known) < _recency(record) else known
             self._state.sync_records[record.primary_id] = replace(newest, fence=fence)
 
-    def keep(self, record: SyncRecord) -> None:
-        """Stores a primary's newest record, which is fsynced before it is acked.
+    def store(self, record: SyncRecord) -> None:
+        """Stores a primary's newest in-sync record, which is fsynced before it is acked.
 
-        It drops the records of the primary's predecessors, unless their fences are still needed.
+        It drops the records of the primary's predecessors, unless they still document our vote against one.
         """
         known = self._state.sync_records
         for other in list(known.values()):
@@ -219,8 +226,10 @@ class SyncRecords:
         self._state.save(durable=True)
 
     def receive(self, source: Peer, message: InSync) -> None:
-        """Stores a record if the rules allow it, and replies to its primary. A replica may also relay the
-        record.
+        """Stores a primary's in-sync record unless it is outdated or blocked by our vote, and replies to the
+        primary.
+
+        One of the primary's replicas may also relay the record, and gets no reply.
         """
         state, record = self._state, message.record
         author = state.member(record.primary_id)
@@ -229,15 +238,15 @@ class SyncRecords:
         fence = self._owner_fence(author)
         known = state.sync_records.get(author.node_id)
         is_known = known is not None and _recency(known) == _recency(record)
-        taken = is_known or (fence <= record.term and self._may_store(author, record, known))
-        if taken and not is_known:
-            self.keep(replace(record, fence=self._fence(author)))
+        is_stored = is_known or (fence <= record.term and self._may_store(author, record, known))
+        if is_stored and not is_known:
+            self.store(replace(record, fence=self._fence(author)))
         if author is not source:
             return
         state.answer(
             source,
             InSyncAck(
-                state.me.node_id, state.current_epoch, record.term, record.version, taken, fence,
+                state.me.node_id, state.current_epoch, record.term, record.version, is_stored, fence,
                 self.doubted(),
             ),
         )  # fmt: skip
@@ -253,7 +262,7 @@ class SyncRecords:
         return not self._old_lease_may_hold()
 
     def _old_lease_may_hold(self) -> bool:
-        """Returns whether a replaced primary may still hold a lease granted by this node or its
+        """Returns whether a replaced primary may still serve reads under a lease from this node or its
         predecessor.
         """
         state = self._state

@@ -114,7 +114,8 @@ class AntiEntropy:
             return
         ours = state.view.parts(count)
         differing = [part for part in range(count) if ours[part] != message.hashes[part]]
-        # Start at a random part, so that many askers get different parts and can complete each other.
+        # Start at a random part, so that nodes that ask at the same time get different parts and can get the
+        # rest from each other.
         first = state.rng.randrange(len(differing)) if differing else 0
         parts: list[int] = []
         facts: list[Fact] = []
@@ -130,10 +131,12 @@ class AntiEntropy:
         self._send_view(source, facts, count, tuple(parts), more=more, spread=message.spread)
 
     def receive_view(self, source: Peer, message: View) -> None:
-        """Merges a member's facts. If they answer our request, replies with the facts that we have newer.
+        """Merges a member's facts. If they answer our request, replies with any facts that are newer on this
+        node.
 
         After a handshake, a node gossips the new facts only if it also had new facts for the other node.
-        Otherwise it joined alone, and would repeat the facts to the cluster that they came from.
+        Otherwise it is a single node joining a cluster, and would repeat the facts to the cluster that they
+        came from.
         """
         is_answer = is_count(message.count) and _are_valid_parts(message.parts, message.count)
         facts = [fact for fact in message.facts if not isinstance(fact, UnknownFact)]
@@ -169,8 +172,8 @@ class AntiEntropy:
         """Sends facts with the member facts first, because a claim or FAIL about an unknown node is
         ignored.
         """
-        command = (MemberFact, ClaimFact, FailFact)
-        ordered = tuple(sorted(facts, key=lambda fact: command.index(type(fact))))
+        order = (MemberFact, ClaimFact, FailFact)
+        ordered = tuple(sorted(facts, key=lambda fact: order.index(type(fact))))
         state = self._state
         view = View(state.me.node_id, state.current_epoch, ordered, count, parts, more, spread)
         state.send(peer, view, reliable=True)

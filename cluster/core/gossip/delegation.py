@@ -22,15 +22,16 @@ from starling.protocol.values import value
 
 @value
 class Names:
-    """A duty given as a list of member ids, in sending order."""
+    """The recipients of a rumor, as a list of member ids in sending order."""
 
     ids: tuple[str, ...]
 
 
 @value
 class Arc:
-    """A duty given as the ring range from `after` (exclusive) to `until` (inclusive); empty if they are
-    equal.
+    """The recipients of a rumor, as a range on the ring of sorted member ids.
+
+    The range runs from `after` (exclusive) to `until` (inclusive), and is empty if the two are equal.
     """
 
     after: str
@@ -39,7 +40,7 @@ class Arc:
 
 @value
 class Ring:
-    """A duty that covers all members, starting at an index derived from `seed`.
+    """All members as the recipients of a rumor, starting at an index that is derived from `seed`.
 
     Nodes that start the same rumor use the same seed, so they choose the same relays.
     """
@@ -49,7 +50,7 @@ class Ring:
 
 Duty: TypeAlias = Names | Arc | Ring
 Part: TypeAlias = tuple[str, Names | Arc]
-"""The id of a relay and the duty that is delegated to it."""
+"""The id of a relay, and the members that it must forward a rumor to."""
 
 
 def split(
@@ -59,10 +60,11 @@ def split(
     can_relay: Callable[[str], bool],
     is_leaf: Callable[[str], bool] = lambda _: False,
 ) -> list[Part]:
-    """Splits a duty among at most `parts` relays, in parts of about equal size.
+    """Splits a rumor's recipients (`duty`) among at most `parts` relays, in parts of about equal size.
 
     `member_ids` must be sorted. A member for which `can_relay` is false (this node, or a failing one) is
-    skipped in favor of the next. If `is_leaf` is true for it, it is returned as well, with an empty duty.
+    skipped in favor of the next. If `is_leaf` is true for it, it is returned as well, with no members to
+    forward to.
     """
     if isinstance(duty, Names):
         relays = [node_id for node_id in duty.ids if can_relay(node_id)]

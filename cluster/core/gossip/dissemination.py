@@ -80,8 +80,8 @@ class Spreading:
     """A fact that this node is spreading, and the members that it has covered so far.
 
     `has` holds the members known to have the fact or to get it from another node; this node never sends it to
-    them. `names` and `ranges` are the duties that this node has accepted, finished or not. `is_unsent` marks
-    a rumor that started here and has not been sent yet.
+    them. `names` and `ranges` hold the recipients that this node is responsible for, whether or not it has
+    reached them. `is_unsent` marks a rumor that started here and has not been sent yet.
     """
 
     fact: Fact
@@ -177,10 +177,6 @@ class Gossip:
         self._open.clear()
         self._batches.clear()
 
-    def is_idle(self) -> bool:
-        """Returns whether this node has no rumor left to send and no ack to wait for."""
-        return not self._open and not self._batches
-
     def _begin(self, fact: Fact) -> Spreading:
         self._sweep()
         self._count_started(1)
@@ -256,10 +252,10 @@ class Gossip:
     def receive_rumors(self, source: Peer, message: Rumors) -> None:
         acks: list[RumorAck] = [RumorAck(False, 0)] * len(message.rumors)
         # Merge member facts first, because other facts about an unknown node are rejected.
-        command = sorted(
+        order = sorted(
             range(len(message.rumors)), key=lambda at: not isinstance(message.rumors[at].fact, MemberFact)
         )
-        for at in command:
+        for at in order:
             acks[at] = self._receive(source, message.rumors[at])
         state = self._state
         answer = RumorAcks(
@@ -270,7 +266,7 @@ class Gossip:
     def _receive(self, source: Peer, rumor: Rumor) -> RumorAck:
         fact = rumor.fact
         if isinstance(fact, UnknownFact):
-            # Ack without accepting the duty, so that the sender covers those members itself.
+            # Ack without agreeing to forward the rumor, so that the sender reaches those members itself.
             return RumorAck(True, 0)
         news = self._merge(fact, source)
         if fact.node_id not in self._state.peers:
@@ -336,14 +332,14 @@ class Gossip:
                 self._acknowledged(sent, spreading, part, ack, message.member_list_hash)
 
     def _acknowledged(
-        self, sent: _Batch, spreading: Spreading, part: Names | Arc, ack: RumorAck, member_ids: int
+        self, sent: _Batch, spreading: Spreading, part: Names | Arc, ack: RumorAck, members_hash: int
     ) -> None:
         if ack.has_fact:
             spreading.has.add(sent.relay)
         else:
             self._try_again(sent, spreading, part)
         if isinstance(part, Names):
-            if member_ids == self._members_hash():
+            if members_hash == self._members_hash():
                 ids = self._state.member_ids
                 spreading.has.update(ids[index] for index in range(len(ids)) if ack.notified >> index & 1)
             part = spreading.open_names(part)
@@ -405,7 +401,7 @@ class Gossip:
             # Rumors with the same duty are split the same way, so that they share datagrams.
             key = (duty, isinstance(spreading.fact, SuspectFact))
             if key not in parts:
-                # Members that may be dead are not sent doubts about other members.
+                # Members that may be dead are not sent suspicions about other members.
                 is_leaf = _never if key[1] else self._is_leaf
                 fanout, member_ids = self._state.settings.gossip_fanout, self._state.member_ids
                 parts[key] = split(duty, fanout, member_ids, self._can_relay, is_leaf)
@@ -432,11 +428,12 @@ class Gossip:
 
     def _repeat(self, number: int, sent: _Batch) -> None:
         items = [item for item in sent.items if self._is_current(item[0])]
-        # A relay that got the fact from another node has not accepted this duty, so split the duty again.
+        # A relay that got the fact from another node has not agreed to forward it to these members, so choose
+        # new relays for them.
         self._open += [item for item in items if sent.relay in item[0].has]
         items = [item for item in items if sent.relay not in item[0].has]
         if self._state.member(sent.relay) is None:
-            # The relay has been forgotten, but the members of its duty still need the rumor.
+            # The relay has been forgotten, but the members that it was to forward to still need the rumor.
             self._open += items
             return
         if sent.sends <= SENDS_BEFORE_TAKE_OVER and self._is_doubtful(sent.relay):
@@ -445,7 +442,7 @@ class Gossip:
                 return
             items = [(spreading, _empty_duty(part, sent.relay)) for spreading, part in items]
         elif sent.sends == SENDS_BEFORE_TAKE_OVER:
-            # Reassign the relay's duty, so that those members stop waiting for it.
+            # Reach the relay's recipients through other relays, so that they stop waiting for it.
             self._open += items
             items = [(spreading, _empty_duty(part, sent.relay)) for spreading, part in items]
         if items and sent.sends < SENDS_MAX:

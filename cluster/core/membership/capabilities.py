@@ -1,9 +1,9 @@
 """Finds out which optional bus features each member supports (`Peer.capabilities`).
 
-Release 41037ec rejects any frame that it cannot parse in full, so the query is a message that it accepts but
-never sends: Rumors without a rumor. Every release answers that with an empty RumorAcks. Later releases append
-their capabilities to the answer, which is safe because only they send the query. So an answer without
-capabilities identifies 41037ec, and no answer leaves them unknown.
+The oldest supported release, 41037ec, rejects any frame that it cannot parse in full. The query is therefore
+a message that it accepts but never sends: Rumors without a rumor. Every release answers that with an empty
+RumorAcks. Later releases append their capabilities to the answer, which is safe because only they send the
+query. So an answer without capabilities identifies 41037ec, and no answer leaves them unknown.
 
 Nodes ask each other directly because an old node would not relay the information. A node asks:
 - every member after its own start, and each member that joins;
@@ -39,7 +39,7 @@ AFTER_START = 1 << 31
 
 @dataclass(slots=True)
 class _Query:
-    """An unanswered query. `due_ms` is None once its tries are used up."""
+    """An unanswered capability query. `due_ms` is None once its attempts are used up."""
 
     number: int
     due_ms: int | None
@@ -59,7 +59,7 @@ class CapabilityExchange:
         self._batch_size = 0
 
     def ask_all(self) -> None:
-        """Asks every member: capabilities are not stored in nodes.conf."""
+        """Asks every member for its capabilities at startup, because nodes.conf does not store them."""
         for peer in self._state.members:
             self._ask(peer, self._state.now_ms)
             self._queries[peer.node_id].number |= AFTER_START

@@ -43,7 +43,7 @@ class ReportTable:
     def __bool__(self) -> bool:
         return bool(self._sets)
 
-    def cast(self, suspect: str, incarnation: int, now_ms: int) -> None:
+    def add_own(self, suspect: str, incarnation: int, now_ms: int) -> None:
         """Adds this node's report against a suspect, in the current round and in later ones."""
         self._own_reports[suspect] = incarnation
         reports = self._sets.get(suspect)
@@ -98,8 +98,8 @@ class ReportTable:
             reports = self._sets[suspect]
             if own := self._own_bit(suspect, reports.incarnation):
                 # Only a bogus message can reach ROUND_MAX. Wrap around: that round expires like any other.
-                following = reports.round + 1 if reports.round < ROUND_MAX else 0
-                self._sets[suspect] = _ReportSet(reports.incarnation, following, now_ms, own)
+                next_round = reports.round + 1 if reports.round < ROUND_MAX else 0
+                self._sets[suspect] = _ReportSet(reports.incarnation, next_round, now_ms, own)
             else:
                 del self._sets[suspect]
         return bool(old)

@@ -404,7 +404,7 @@ class Membership:
         me.shard_id = make_node_id(state.rng)
         if command.hard:
             self._take_new_identity()
-        # No member is left to receive this, but the new version overrides our old claim at the next
+        # No member is left to receive this announcement, but its version overrides our old claim at the next
         # handshake.
         self._announcer.claim()
         state.save(durable=True)

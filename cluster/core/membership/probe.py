@@ -65,7 +65,7 @@ class _PendingProbe:
 
     `sent_ms` maps each probe's number to its send time, latest last. The time is None for a probe sent over
     TCP, whose latency is not comparable. `indirect` is set if this node probes on its own initiative, and so
-    uses indirect probes and gossips a doubt. `doubted` is set once the doubt has been gossiped.
+    uses indirect probes and then gossips a suspicion. `doubted` is set once it has gossiped that.
     """
 
     due_ms: int = 0
@@ -90,9 +90,9 @@ class ProbeListener:
     The other arguments are the probe's send time and the primaries that the member has voted to replace.
     """
     doubted: Callable[[Peer], None]
-    """Called once when a member has missed enough probes for this node to gossip a doubt about it."""
+    """Called once when a member has missed enough probes for this node to gossip a suspicion about it."""
     still_silent: Callable[[Peer], None]
-    """Called for each further unanswered probe after the doubt was gossiped."""
+    """Called for each unanswered probe from the time that the suspicion is gossiped."""
     probed_suspect: Callable[[Peer], None]
     """Called when a periodic probe goes to a member that is PFAIL or FAIL."""
 
@@ -175,9 +175,10 @@ class Prober:
         return max(PERIOD_MIN_MS, min(PERIOD_MAX_MS, self._state.settings.node_timeout_ms // 2))
 
     def _retry_ms(self, tries: int, *, indirect: bool) -> int:
-        """Returns the delay before the next attempt.
+        """Returns the delay before the next probe of a member that has not acked.
 
-        It is short while the attempts lead up to a doubt, and otherwise a quarter of the node timeout.
+        It is short while the attempts lead up to a gossiped suspicion, and otherwise a quarter of the node
+        timeout.
         """
         trip_ms = self._round_trip.timeout_ms(1)
         slow_ms = max(RETRY_MIN_MS, self._state.settings.node_timeout_ms // 4, trip_ms)
@@ -186,7 +187,9 @@ class Prober:
         return min(slow_ms, max(RETRY_MIN_MS, RETRY_TRIPS * trip_ms))
 
     def _tries_max(self) -> int:
-        """Returns the number of unanswered probes after which this node gossips a doubt about the member."""
+        """Returns the number of unanswered probes after which this node gossips a suspicion about a
+        member.
+        """
         return 2 + round(math.log10(len(self._state.member_ids)) / 2)
 
     def _next_members(self) -> list[Peer]:
@@ -217,7 +220,7 @@ class Prober:
     def probe(self, peer: Peer, *, indirect: bool = False) -> None:
         """Sends a probe. If the member is PFAIL or FAIL the probe says so, which lets it refute that.
 
-        With `indirect`, a missing ack leads to indirect probes and then to a doubt.
+        With `indirect`, a missing ack leads to indirect probes and then to a gossiped suspicion.
         """
         state = self._state
         is_pending = peer.ping_sent_ms != 0

@@ -157,8 +157,8 @@ class Suspicion:
     def _report(self, peer: Peer) -> None:
         if self._state.me.owned and not peer.fail_holds():
             self._sync_member_list()
-            self._reports.cast(peer.node_id, peer.incarnation, self._state.now_ms)
-            self._has_news()
+            self._reports.add_own(peer.node_id, peer.incarnation, self._state.now_ms)
+            self._send_reports_soon()
         self._count(peer)
 
     def is_alive(self, peer: Peer) -> None:
@@ -179,7 +179,7 @@ class Suspicion:
 
     # Failure reports
 
-    def _has_news(self) -> None:
+    def _send_reports_soon(self) -> None:
         self._wait_ms = REPORT_PERIOD_MS
         soon_ms = self._state.now_ms + GATHER_MS
         self._next_ms = soon_ms if self._next_ms is None else min(self._next_ms, soon_ms)
@@ -216,7 +216,7 @@ class Suspicion:
             self._reports.expire(now_ms - 2 * self._state.settings.node_timeout_ms + 1, now_ms)
             and self._reports
         ):
-            self._has_news()
+            self._send_reports_soon()
 
     def _exchange(self) -> None:
         """Sends all known failure reports to cluster-gossip-fanout random voters."""
@@ -247,7 +247,7 @@ class Suspicion:
                     break
         return list(chosen.values())
 
-    def _readable(self, source: Peer, message: FailureReports, voters: int) -> int:
+    def _translate_voters(self, source: Peer, message: FailureReports, voters: int) -> int:
         """Translates a received bitmap to our member list. If the lists differ, only the sender's bit is
         kept.
         """
@@ -262,7 +262,7 @@ class Suspicion:
         self._sync_member_list()
         self._end_old_rounds()
         for group in message.groups:
-            voters = self._readable(source, message, group.voters)
+            voters = self._translate_voters(source, message, group.voters)
             for report in group.reports:
                 if report.node_id == state.me.node_id:
                     self.refute(report.incarnation)
@@ -272,7 +272,7 @@ class Suspicion:
                     continue
                 if report.age_ms < 2 * state.settings.node_timeout_ms and report.incarnation < COUNTER_MAX:
                     if voters and self._reports.merge(report.node_id, report, voters, state.now_ms):
-                        self._has_news()
+                        self._send_reports_soon()
                     self._check(peer)
                     self._count(peer)
 

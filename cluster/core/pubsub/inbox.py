@@ -18,16 +18,20 @@ from starling.protocol.gossip.capabilities import Capability
 from starling.protocol.gossip.messages import Publication, Published, ShardBatch
 
 GAP_MS = 3_000
-"""How long to wait for missing messages that no sender is known to retransmit: those from before our start,
-and those relayed by release 41037ec. For others the wait is the node timeout, because a paused node may still
-hold them.
+"""How long to wait for missing messages that no sender is known to retransmit.
+
+Those are messages from before our start, and messages relayed by the oldest supported release. For others the
+wait is the node timeout if that is longer, because a paused node may still hold them.
 """
 
 LATE_MS = 100
-"""A wait that expires this late starts over: this node was paused, and the messages may be in its socket."""
+"""A wait for missing messages starts over if it expires this late.
+
+This node was paused in that case, and the messages may be unread in its socket.
+"""
 
 HELD_BYTES_MIN = 3 * WINDOW_BYTES
-"""The lowest limit on held bytes. Retransmission alone can queue this much behind a gap."""
+"""At least this many bytes may be buffered behind a missing message. Retransmission can queue this much."""
 
 
 class _Item(NamedTuple):
@@ -118,7 +122,9 @@ class Inbox:
             self._waiting[key] = stream
 
     def _skip_to(self, stream: _Stream, number: int) -> None:
-        """Gives up on the missing messages below a number, and delivers the held ones between them."""
+        """Gives up on the missing messages below a sequence number, and delivers the buffered ones between
+        them.
+        """
         while stream.next < number:
             self._state.stats.publish_gaps += stream.has_begun
             stream.fragments.clear()

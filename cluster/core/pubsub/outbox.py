@@ -89,7 +89,7 @@ class Outbox:
         return self._retransmit(now_ms, lost)
 
     def deadline_ms(self, timeout_ms: int) -> int:
-        """When the oldest frame in flight times out."""
+        """Returns when the oldest frame in flight times out."""
         oldest = next(iter(self.in_flight.values()))
         backoff_ms = min(timeout_ms << min(max(self.timeouts - 1, 0), 8), max(timeout_ms, RETRY_MAX_MS))
         return max(oldest.sent_ms, self.progress_ms) + backoff_ms + oldest.size // SLOWEST_BYTES_PER_MS

@@ -50,7 +50,7 @@ FRAME_BYTES = 64 << 10
 """A frame that batches several messages holds at most this many payload bytes."""
 
 MESSAGE_BYTES_MAX = FRAME_BYTES_MAX - FRAME_BYTES
-"""Larger messages are sent in fragments, which release 41037ec cannot receive."""
+"""Larger messages are sent in fragments, which the oldest supported release cannot receive."""
 
 FRAGMENT_BYTES = 1 << 20
 
@@ -59,8 +59,9 @@ FRAGMENT_BYTES = 1 << 20
 class _Receiver:
     """The sending state for one member.
 
-    `dropped` maps each publisher to the (life, number) up to which its messages for this member were dropped.
-    `last_dropped` identifies the last dropped message, so that a fragmented one is counted once.
+    `dropped` maps each publisher to the process run (`life`) and sequence number up to which its messages for
+    this member were dropped. `last_dropped` identifies the last dropped message, so that a fragmented one is
+    counted once.
     """
 
     outbox: Outbox
@@ -96,7 +97,9 @@ class Publishing:
         )
 
     def flush(self) -> int | None:
-        """Sends what was published in this loop iteration. Returns when tick() is due, if that changed."""
+        """Sends the messages published in this loop iteration. Returns the next deadline, or None if there
+        were none.
+        """
         if not self._written:
             return None
         written, self._written = self._written, {}
@@ -209,7 +212,7 @@ class Publishing:
             message = frame.message
             if peer.supports(Capability.RELIABLE_PUBLISH):
                 message = replace(message, floor=self._floor(peer.node_id, message))
-            # After a downgrade this fails for what was queued before. _time_out() then drops it.
+            # A member that was downgraded cannot parse the frames queued before that. _time_out() drops them.
             if _can_receive(peer, message):
                 self._state.send(peer, message, reliable=True)
 
@@ -284,8 +287,8 @@ class Publishing:
     # Receiving
 
     def receive_sharded(self, message: bus.ShardPublished) -> None:
-        """Delivers an SPUBLISH from a node that runs release 41037ec or does not know our capabilities
-        yet.
+        """Delivers an SPUBLISH from a node that runs the oldest supported release or does not know our
+        capabilities.
         """
         self._state.emit(Deliver(message.channel, message.message, sharded=True))
 
@@ -304,13 +307,13 @@ class Publishing:
             state.stats.publish_dropped += len(message.publications)
 
     def _is_news(self, source: Peer, number: int) -> bool:
-        """Schedules the ack of a frame. Returns False for a duplicate within the latest run of frame
-        numbers.
+        """Schedules the ack of a frame, and returns False if it repeats one of the latest consecutive
+        frames.
         """
         first, last = self._runs.get(source.node_id, (number, number - 1))
         is_news = not first <= number <= last
         if is_news and number != last + 1:
-            # An acknowledgement names one unbroken run, so the previous run needs its own.
+            # An ack covers one range of consecutive frames, so the previous range needs its own.
             if source.node_id in self._acks_due:
                 self._send_ack(source.node_id)
             first = number

@@ -23,7 +23,7 @@ from starling.protocol.gossip import slotset
 
 
 class SlotClaims:
-    """Claims the slots in `State.accepted` as soon as that is safe."""
+    """Claims the imported slots that SETSLOT NODE has assigned to this node, as soon as that is safe."""
 
     def __init__(self, state: State, slots: Slots, epochs: Epochs, grants: EpochGrants) -> None:
         self._state = state
@@ -33,7 +33,7 @@ class SlotClaims:
         self._replicated = 0
 
     def replicated(self, slots: int) -> None:
-        """Records that the in-sync replicas have received the ACCEPTED marks of these slots."""
+        """Records that the in-sync replicas know that these slots were assigned to this node."""
         self._replicated |= slots
 
     def update(self) -> None:

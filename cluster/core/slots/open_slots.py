@@ -30,7 +30,7 @@ class SlotFailover:
         self._predecessor_id = state.me.primary_id
 
     def marks(self) -> dict[int, SlotMark]:
-        """Returns the slot marks that this primary must replicate to its replicas."""
+        """Returns the migrating and importing slots that this primary must replicate to its replicas."""
         state = self._state
         # A successor may take over a slot that was handed over a moment ago. It must redirect, not serve.
         migrating = self._slots.handed_over() | state.migrating
@@ -65,7 +65,7 @@ class SlotFailover:
         state.accepted = 0
 
     def _open_marked_slots(self) -> int:
-        """Opens the slots that have replicated marks, and returns how many were newly opened."""
+        """Restores the replicated migrating and importing states, and returns how many slots it opened."""
         state = self._state
         before = len(state.migrating) + len(state.importing)
         for slot, mark in state.replicated_marks.items():
@@ -128,7 +128,7 @@ class SlotFailover:
                 state.send(primary, notice, reliable=True)
 
     def receive_still_migrating(self, source: Peer, message: StillMigrating) -> None:
-        """Marks slots as importing whose marks were not replicated to this node before it was promoted.
+        """Marks slots as importing if that state was not replicated to this node before it was promoted.
 
         Otherwise the source and this node would redirect clients to each other forever.
         """

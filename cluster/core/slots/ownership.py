@@ -154,8 +154,10 @@ class Slots:
         return not state.settings.write_acks or (state.is_ok and not state.claims_need_consent())
 
     def _expect(self, successor: Peer | None, slots: int) -> None:
-        """Holds the released slots that no other node claims for `successor`. The caller resolves
-        ownership.
+        """Lets `successor` briefly count as the owner of released slots that no node claims yet.
+
+        The old owner's release may arrive before the new owner's claim, and clients would be refused while
+        the slots are unassigned. The caller resolves ownership.
         """
         unclaimed = without(slots, sum(self._winners(slots).values())) if slots else 0
         if unclaimed and successor is not None:
@@ -231,7 +233,7 @@ class Slots:
         state = self._state
         before = {"": changed & state.uncovered}
         touched = state.owners.among(changed) | taken.keys()
-        state.owners.give(changed, "")
+        state.owners.assign(changed, "")
         assigned = 0
         for node_id in touched:
             peer = leaving if leaving is not None and node_id == leaving.node_id else state.peers.get(node_id)
@@ -239,7 +241,7 @@ class Slots:
                 continue
             before[node_id] = peer.owned & changed
             gains = taken.get(node_id, 0) if peer is not leaving else 0
-            state.owners.give(gains, node_id)
+            state.owners.assign(gains, node_id)
             assigned |= gains
             peer.owned = without(peer.owned, changed) | gains
             peer.is_replica = peer.primary_id is not None and not peer.owned
@@ -281,7 +283,7 @@ class Slots:
             self._roles.replicate(winner, same_data=same_data)
 
     def _reclaim(self, slots: int) -> None:
-        """Accepts recently imported slots again after a late claim of their source has won them back."""
+        """Starts to claim recently imported slots again after a late claim of their source won them back."""
         state = self._state
         if not (slots and self._outbids_left and state.claims_need_consent()):
             return
@@ -292,7 +294,7 @@ class Slots:
         self._outbids_left -= 1
 
     def accept(self, slots: int) -> None:
-        """Marks slots as accepted. They stay in the importing state until claims.py has claimed them."""
+        """Records that slots were assigned to this node. They stay importing until it may claim them."""
         state = self._state
         for slot in slotset.to_slots(slots):
             if owner_id := state.owners.id_of(slot) or state.importing.get(slot):
@@ -409,6 +411,7 @@ class Slots:
     def hand_over(self, slot: int, owner: Peer) -> None:
         """Hands one of our slots over to `owner`. We keep claiming it until the new owner's claim arrives."""
         slots = 1 << slot
+        # This transition is always legal: a handed-over or deleted slot is never owned by this node.
         self._states.apply(SlotEvent.HAND_OVER, slots, owner.node_id)
         self._states.hand_over_epoch = self._state.me.config_epoch
         if self._remind_ms is None:
@@ -447,7 +450,7 @@ class Slots:
             self.claim(assigned, imported=True)
 
     def stop_defending(self, slots: int) -> None:
-        """Stops defending imported slots, because they are about to migrate to another node."""
+        """Stops outbidding other nodes' claims on imported slots that are about to migrate again."""
         self._states.apply(SlotEvent.MIGRATE, slots)
 
     def claim(self, slots: int, *, imported: bool = False) -> None:

@@ -24,10 +24,10 @@ OVERRIDE_MS = 1000
 
 
 class SlotState(StrEnum):
-    """A temporary state of a slot. Some states hold the slot for a particular node or shard, its holder."""
+    """A temporary state of a slot. Some states also name a node or shard, called the slot's holder."""
 
     HANDED_OVER = auto()
-    """This node has given the slot to the holder with SETSLOT NODE, and awaits the holder's claim.
+    """This node has given the slot to another node (the holder) with SETSLOT NODE, and awaits its claim.
 
     It redirects clients to the holder, but keeps claiming the slot. Otherwise the other nodes would see an
     unassigned slot and stop serving whenever a tool tells the source before the target. It must not claim the
@@ -59,7 +59,7 @@ class SlotState(StrEnum):
     """
 
     IMPORTED = auto()
-    """This node has imported the slot from the holder, which is a shard id, and has not passed it on."""
+    """This node has imported the slot and has not passed it on. The holder is the source shard's id."""
 
     DEFENDED = auto()
     """This node has just imported the slot, and answers a competing claim by taking a greater config epoch.
@@ -101,7 +101,7 @@ class SlotEvent(StrEnum):
     NEW_OWNER_CLAIMED = auto()
     """Another node claims a slot that this node has handed over or deleted."""
     HAND_OVER_CANCELLED = auto()
-    """The holder of a handed-over slot is forgotten, or this node has become a replica."""
+    """The node that the slot was handed over to is forgotten, or this node has become a replica."""
     PROMOTED = auto()
     """This node has become a primary. The event applies to all slots."""
     TAKE_OVER = auto()
@@ -115,7 +115,7 @@ class SlotEvent(StrEnum):
 
 
 class Transition(NamedTuple):
-    """The effect of an event on a slot. The event is a bug if the slot is in a state of `illegal_in`."""
+    """The states that an event ends and starts. Applying it in one of the `illegal_in` states is a bug."""
 
     ends: tuple[SlotState, ...] = ()
     starts: SlotState | None = None
@@ -166,7 +166,7 @@ class SlotStates:
         """This node's config epoch at its latest hand-over."""
 
     def apply(self, event: SlotEvent, slots: int, holder: str = "") -> None:
-        """Applies an event to these slots. `holder` is the holder in the state that the event starts.
+        """Applies an event to these slots. `holder` is the node or shard that the new state refers to.
 
         Raises IllegalTransition.
         """
@@ -182,7 +182,7 @@ class SlotStates:
             self._add(starts, slots, holder)
 
     def change_holder(self, old_id: str, new_id: str | None) -> None:
-        """Holds the slots that were held for a demoted primary for its successor, or for no node if None."""
+        """Passes the slots that await a demoted primary's claim to its successor. None releases them."""
         for state in (HANDED_OVER, EXPECTED):
             slots = self._held[state].pop(old_id, 0)
             if slots and new_id is not None:
@@ -196,7 +196,7 @@ class SlotStates:
         return slots
 
     def by_holder(self, state: SlotState) -> Mapping[str, int]:
-        """Returns the slots in a state, keyed by their holder."""
+        """Returns the slots in a state, keyed by the id of the node or shard that the state refers to."""
         return self._held[state]
 
     def unclaimable(self, config_epoch: int) -> int:

@@ -312,7 +312,7 @@ class Cluster:
         return [node for node in self.nodes.values() if node.alive and not node.paused]
 
     def agree(self) -> bool:
-        """Whether all running nodes have the same view."""
+        """Returns whether all running nodes have the same view."""
         cores = [node.core for node in self.running()]
         views = [(core.view_hash, self.map(core)) for core in cores]
         return all(view == views[0] for view in views)

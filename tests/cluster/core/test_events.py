@@ -78,11 +78,11 @@ def test_events_of_a_failover_and_the_old_primarys_return() -> None:
 
 def test_forgetting_a_member_emits_events_for_it_and_its_slots() -> None:
     cluster = formed(3)
-    leaver = cluster.id("n3")
-    cluster.execute("n1", Forget(leaver))
+    forgotten_id = cluster.id("n3")
+    cluster.execute("n1", Forget(forgotten_id))
     events = [(event.kind, event.node_id, event.other_id) for event in cluster.nodes["n1"].events]
-    assert ("forgotten", leaver, "") in events
-    assert ("slots", "", leaver) in events
+    assert ("forgotten", forgotten_id, "") in events
+    assert ("slots", "", forgotten_id) in events
     assert not [kind for kind, *_ in events if kind == "promoted"]
 
 

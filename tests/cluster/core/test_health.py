@@ -17,7 +17,7 @@ from tests.cluster.core.cluster import Cluster
 from tests.cluster.core.single_core import add_member, deliver, make_core, node_id, sent
 
 
-def three(**settings: Any) -> Core:
+def one_of_three_primaries(**settings: Any) -> Core:
     """Returns one primary of a three-primary cluster that covers all slots."""
     core = make_core(**settings)
     core.execute(core.now_ms, SetConfigEpoch(1))
@@ -39,7 +39,7 @@ def set_flags(core: Core, number: int, **flags: bool) -> None:
 
 
 def test_the_state_is_ok_with_full_coverage_and_a_reachable_majority() -> None:
-    core = three()
+    core = one_of_three_primaries()
     assert core.is_ok
     assert core.serving == b"\1" * 6000 + bytes(10384)
 
@@ -64,7 +64,7 @@ def test_a_new_cluster_becomes_ok_without_a_delay() -> None:
 
 
 def test_a_failed_owner_takes_the_cluster_down_only_if_full_coverage_is_required() -> None:
-    core = three()
+    core = one_of_three_primaries()
     set_flags(core, 1, failed=True)
     update(core)
     assert not any(core.serving)
@@ -75,7 +75,7 @@ def test_a_failed_owner_takes_the_cluster_down_only_if_full_coverage_is_required
 
 
 def test_a_minority_is_down_and_serves_again_after_the_rejoin_delay() -> None:
-    core = three(require_full_coverage=False)
+    core = one_of_three_primaries(require_full_coverage=False)
     for number in (1, 2):
         set_flags(core, number, suspected=True)
     update(core)
@@ -89,7 +89,7 @@ def test_a_minority_is_down_and_serves_again_after_the_rejoin_delay() -> None:
 
 
 def test_a_migrating_slot_needs_a_routing_check() -> None:
-    core = three()
+    core = one_of_three_primaries()
     core.execute(core.now_ms, SetSlotMigrating(7, node_id(1)))
     assert [slot for slot in range(10) if not core.serving[slot]] == [7]
 
@@ -99,7 +99,7 @@ def answer(core: Core, number: int, probe: int, *, stale: bool = False) -> None:
 
 
 def test_a_resumed_node_serves_only_after_a_majority_has_acked() -> None:
-    core = three()
+    core = one_of_three_primaries()
     before = core._prober.next_number
     assert core.deadline_ms() is not None
     core.tick((core.deadline_ms() or 0) + 5000)
@@ -118,7 +118,7 @@ def test_a_resumed_node_serves_only_after_a_majority_has_acked() -> None:
 
 
 def test_a_message_before_the_first_tick_also_ends_the_lease() -> None:
-    core = three()
+    core = one_of_three_primaries()
     core.receive(
         core.lease_ends_ms + 1, Address("10.0.0.1", 17101), bus.Probe(node_id(1), 3, 1, core.view_hash, 0, 0)
     )
@@ -126,7 +126,7 @@ def test_a_message_before_the_first_tick_also_ends_the_lease() -> None:
 
 
 def test_a_restarted_owner_waits_for_acks_and_the_restart_delay() -> None:
-    core = three()
+    core = one_of_three_primaries()
     core.execute(core.now_ms, SaveConfig())
     saved = [effect.text for effect in core.take_effects() if isinstance(effect, Persist)][-1]
     again = make_core(core.now_ms + 100, saved)
@@ -144,7 +144,7 @@ def test_a_restarted_owner_waits_for_acks_and_the_restart_delay() -> None:
 
 
 def test_a_restarted_owner_does_not_serve_without_acks() -> None:
-    core = three(require_full_coverage=False)
+    core = one_of_three_primaries(require_full_coverage=False)
     core.execute(core.now_ms, SaveConfig())
     saved = [effect.text for effect in core.take_effects() if isinstance(effect, Persist)][-1]
     again = make_core(core.now_ms + 100, saved, require_full_coverage=False)
@@ -170,7 +170,7 @@ def test_a_resumed_primary_never_serves_alongside_its_successor() -> None:
 
 
 def test_a_voter_for_a_successor_denies_the_old_primary_its_lease() -> None:
-    core = three()
+    core = one_of_three_primaries()
     add_member(core, 3, of=1)
     set_flags(core, 1, failed=True)
     request = bus.VoteRequest(node_id(3), 9, 9, 2, core.peers[node_id(1)].owned, False)

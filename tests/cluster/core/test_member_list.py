@@ -83,8 +83,8 @@ def test_the_owner_table_is_copied_on_write() -> None:
     shared = base()
     peers = PeerTable(shared)
     owners, untouched = Owners(peers, shared), Owners(PeerTable(shared), shared)
-    owners.give(from_slots((1, 2)), IDS[4])
-    owners.give(from_slots((7,)), "")
+    owners.assign(from_slots((1, 2)), IDS[4])
+    owners.assign(from_slots((7,)), "")
     assert [peer.node_id if peer else "" for peer in owners[:4]] == [IDS[1], IDS[4], IDS[4], ""]
     assert owners[7] is None
     assert owners[1] is peers[IDS[4]]

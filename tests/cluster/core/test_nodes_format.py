@@ -38,7 +38,7 @@ REDIS = (
 )
 
 
-def busy() -> Core:
+def populated_core() -> Core:
     core = make_core()
     core.execute(core.now_ms, AddSlots((1, 2, 3, 7, 16383)))
     add_member(core, 1, slots=range(100, 200), epoch=4)
@@ -79,7 +79,7 @@ def test_blank_lines_and_the_order_of_lines_do_not_matter(text: str) -> None:
 
 
 def test_a_saved_view_is_restored() -> None:
-    core = busy()
+    core = populated_core()
     again = make_core(saved=saved_text(core))
     kept = ("host", "port", "bus_port", "is_replica", "primary_id", "owned", "hostname")
     assert again.peers[node_id(1)].config_epoch == 4
@@ -109,7 +109,7 @@ def test_randomly_assigned_slots_are_written_as_ranges() -> None:
 
 
 def test_a_cached_line_is_rebuilt_when_any_field_changes() -> None:
-    core = busy()
+    core = populated_core()
     peer = core.peers[node_id(3)]
     changes: dict[str, object] = {
         "host": "10.9.9.9", "port": 7999, "bus_port": 17999, "hostname": "", "tls_port": 8999,
@@ -124,7 +124,7 @@ def test_a_cached_line_is_rebuilt_when_any_field_changes() -> None:
 
 
 def test_flags_match_redis() -> None:
-    core = busy()
+    core = populated_core()
     core.execute(core.now_ms, Meet("10.0.0.9", 7009, 17009))
     flags = {line.split()[0]: line.split()[2] for line in core.nodes_text().splitlines()}
     assert flags.pop(core.me.node_id) == "myself,master"
@@ -136,7 +136,7 @@ def test_flags_match_redis() -> None:
 
 
 def test_a_replica_is_shown_with_its_primarys_epoch() -> None:
-    core = busy()
+    core = populated_core()
     core.peers[node_id(2)].config_epoch = 77
     assert core.node_line(node_id(2)).split()[6] == "4"
     core.me.claims = core.me.owned = 0
@@ -210,7 +210,7 @@ def test_random_inputs_keep_slots_on_primaries_and_nodes_conf_loadable(seed: int
 
 
 def test_a_file_truncated_anywhere_is_rejected() -> None:
-    text = saved_text(busy())
+    text = saved_text(populated_core())
     for end in range(len(text)):
         with pytest.raises(CorruptNodesConf, match=r"^line \d+: "):
             parse(text[:end])

@@ -227,7 +227,7 @@ def test_a_majority_of_votes_promotes_the_replica() -> None:
     assert kinds.index(Persist) < kinds.index(Send)
 
 
-def test_a_vote_does_not_count_if_another_voter_doubts_its_sender() -> None:
+def test_a_vote_does_not_count_if_another_voter_has_voted_to_replace_its_sender() -> None:
     core = candidate(write_acks=1)
     lose_primary(core)
     run(core, 600)
@@ -235,7 +235,7 @@ def test_a_vote_does_not_count_if_another_voter_doubts_its_sender() -> None:
     deliver(core, 2, bus.Vote(node_id(2), epoch, epoch, (), (node_id(3),)))
     deliver(core, 3, bus.Vote(node_id(3), epoch, epoch))
     assert core.me.is_replica
-    # The doubted voter may have been re-elected since, so both voters are asked again.
+    # The voter that was voted against may have been re-elected since, so both voters are asked again.
     assert {send.to.port for send in sent(run(core, 600), bus.VoteRequest)} == {17102, 17103}
     deliver(core, 2, bus.Vote(node_id(2), epoch, epoch))
     assert not core.me.is_replica

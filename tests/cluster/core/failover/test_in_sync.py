@@ -37,8 +37,7 @@ def primary() -> Core:
     add_member(core, 4, slots=range(100, 200), epoch=4)
     add_member(core, 5, slots=range(200, 300), epoch=5)
     for number in (2, 3):
-        address = add_member(core, number)
-        assert address
+        add_member(core, number)
         core.peers[node_id(number)].is_replica = True
         core.peers[node_id(number)].primary_id = core.me.node_id
     return core
@@ -54,12 +53,12 @@ def propose(core: Core, *members: str) -> SyncRecord:
 
 
 def answer(
-    core: Core, number: int, record: SyncRecord, *, taken: bool = True, fence: int = 0, doubts: str = ""
+    core: Core, number: int, record: SyncRecord, *, stored: bool = True, fence: int = 0, doubts: str = ""
 ) -> list[Effect]:
     doubted = (doubts,) if doubts else ()
     return deliver(
         core, number,
-        bus.InSyncAck(node_id(number), 0, record.term, record.version, taken, fence, doubted),
+        bus.InSyncAck(node_id(number), 0, record.term, record.version, stored, fence, doubted),
     )  # fmt: skip
 
 
@@ -109,12 +108,12 @@ def test_an_outdated_or_negative_ack_does_not_count() -> None:
     answer(core, 4, first)
     second = propose(core, R2, R3)
     answer(core, 4, first)
-    answer(core, 5, second, taken=False)
+    answer(core, 5, second, stored=False)
     assert core.agreed_in_sync == (R2,)
     assert second.version > first.version
 
 
-def test_an_ack_does_not_count_if_another_voter_doubts_its_sender() -> None:
+def test_an_ack_does_not_count_if_another_voter_has_voted_to_replace_its_sender() -> None:
     core = primary()
     add_member(core, 6, slots=range(300, 400), epoch=6)
     add_member(core, 7, slots=range(400, 500), epoch=7)
@@ -128,8 +127,8 @@ def test_an_ack_does_not_count_if_another_voter_doubts_its_sender() -> None:
 
 
 def test_an_ack_expires_after_the_election_timeout() -> None:
-    """The ack's sender may have been replaced since, and later acks from others no longer list it as
-    doubted.
+    """The ack's sender may have been replaced since, and later acks from other voters no longer reveal
+    that.
     """
     core = primary()
     add_member(core, 6, slots=range(300, 400), epoch=6)
@@ -158,7 +157,7 @@ def test_a_new_config_epoch_repeats_the_proposal() -> None:
 
 def test_a_fenced_primary_has_itself_re_elected() -> None:
     core = primary()
-    answer(core, 4, propose(core, R2), taken=False, fence=30)
+    answer(core, 4, propose(core, R2), stored=False, fence=30)
     core.tick(core.now_ms + 100)
     (request, *_) = sent(core.take_effects(), bus.VoteRequest)
     assert isinstance(request.message, bus.VoteRequest)
@@ -216,7 +215,7 @@ def test_the_lease_counts_from_the_probe_that_a_majority_acked() -> None:
     assert core.leased_until_ms() == at_ms + 1000 - 125
 
 
-def test_a_doubted_voter_does_not_extend_the_lease() -> None:
+def test_a_voter_that_another_has_voted_to_replace_does_not_extend_the_lease() -> None:
     core = primary()
     add_member(core, 6, slots=range(300, 400), epoch=6)
     add_member(core, 7, slots=range(400, 500), epoch=7)
@@ -248,11 +247,11 @@ def restarted(**settings: Any) -> Core:
 def test_a_restarted_primary_serves_when_a_replica_of_an_older_release_declines_to_take_over() -> None:
     core = restarted()
     assert core.is_comparing_data
-    guess = DataReport(Position("a" * 40, 10), Content.KEYS, is_live=True)
-    core.execute(core.now_ms + 1, ReplicaReported(R2, guess, is_estimate=True))
-    core.execute(core.now_ms + 2000, ReplicaReported(R2, guess, is_estimate=True))
-    question, *_ = sent(core.take_effects(), bus.RestartedWithoutData)
-    assert _goes_to(question, 2)
+    estimate = DataReport(Position("a" * 40, 10), Content.KEYS, is_live=True)
+    core.execute(core.now_ms + 1, ReplicaReported(R2, estimate, is_estimate=True))
+    core.execute(core.now_ms + 2000, ReplicaReported(R2, estimate, is_estimate=True))
+    request, *_ = sent(core.take_effects(), bus.RestartedWithoutData)
+    assert _goes_to(request, 2)
     deliver(core, 2, bus.RestartedWithoutDataAck(R2, 0, True))
     core.tick(core.now_ms + 1000)
     assert core.is_comparing_data

@@ -27,7 +27,7 @@ def spare(**settings: Any) -> Core:
     return core
 
 
-def named(core: Core, node_id: str) -> Core:
+def with_id(core: Core, node_id: str) -> Core:
     """Changes the core's node id, which decides whether it is the replica that migrates."""
     me = core.me
     del core.peers[me.node_id]
@@ -61,7 +61,7 @@ def new_primaries(core: Core, duration_ms: int) -> list[str | None]:
 
 
 def test_the_spare_replica_with_the_smallest_id_migrates_after_a_delay() -> None:
-    core = named(spare(), FIRST)
+    core = with_id(spare(), FIRST)
     fail(core, 14)
     assert new_primaries(core, 4900) == []
     assert new_primaries(core, 1200) == [node_id(2)]
@@ -70,7 +70,7 @@ def test_the_spare_replica_with_the_smallest_id_migrates_after_a_delay() -> None
 
 
 def test_a_replica_with_a_greater_id_stays() -> None:
-    core = named(spare(), LAST)
+    core = with_id(spare(), LAST)
     fail(core, 14)
     assert new_primaries(core, 10_000) == []
 
@@ -80,12 +80,12 @@ def test_failed_replicas_with_smaller_ids_do_not_block_a_migration() -> None:
     add_member(core, 16, of=1)
     for number in (12, 13, 14):
         fail(core, number)
-    named(core, node_id(15))
+    with_id(core, node_id(15))
     assert new_primaries(core, 10_000) == [node_id(2)]
 
 
 def test_the_barrier_and_allow_replica_migration_are_checked_at_migration_time() -> None:
-    core = named(spare(migration_barrier=3), FIRST)
+    core = with_id(spare(migration_barrier=3), FIRST)
     fail(core, 14)
     assert new_primaries(core, 10_000) == []
     core.settings.migration_barrier = 2
@@ -97,7 +97,7 @@ def test_the_barrier_and_allow_replica_migration_are_checked_at_migration_time()
 
 
 def test_the_delay_restarts_if_the_orphan_had_a_replica_meanwhile() -> None:
-    core = named(spare(), FIRST)
+    core = with_id(spare(), FIRST)
     fail(core, 14)
     assert new_primaries(core, 4000) == []
     core.peers[node_id(14)].failed = False
@@ -110,7 +110,7 @@ def test_the_delay_restarts_if_the_orphan_had_a_replica_meanwhile() -> None:
 
 def test_a_primary_whose_replica_was_forgotten_gets_no_spare() -> None:
     core = spare()
-    named(core, FIRST)
+    with_id(core, FIRST)
     core.execute(core.now_ms, Forget(node_id(14)))
     assert not core.peers[node_id(2)].wants_replicas
     assert new_primaries(core, 10_000) == []
@@ -123,43 +123,43 @@ def test_a_new_primary_wants_a_replica_only_if_the_cluster_has_replicas() -> Non
     claim = bus.ClaimFact(node_id(3), 2, 9, "", 1)
     core._merge(claim, core.peers[node_id(3)])
     assert core.peers[node_id(3)].wants_replicas
-    alone = make_core()
-    add_member(alone, 3, slots=range(10))
-    alone.execute(alone.now_ms, AddSlots((20,)))
-    assert not alone.peers[node_id(3)].wants_replicas
+    without_replicas = make_core()
+    add_member(without_replicas, 3, slots=range(10))
+    without_replicas.execute(without_replicas.now_ms, AddSlots((20,)))
+    assert not without_replicas.peers[node_id(3)].wants_replicas
 
 
 def test_a_suspected_replica_does_not_count_toward_the_barrier() -> None:
-    core = named(spare(migration_barrier=2), FIRST)
+    core = with_id(spare(migration_barrier=2), FIRST)
     suspect = core.peers[node_id(13)]
     suspect.suspected = True
     core.failure_flags_changed(suspect)
-    assert not core._spare._is_ours_to_move()
+    assert not core._spare._should_migrate()
     suspect.suspected = False
     core.failure_flags_changed(suspect)
-    assert core._spare._is_ours_to_move()
+    assert core._spare._should_migrate()
 
 
 def test_the_last_working_replica_stays_whatever_the_barrier_is() -> None:
-    core = named(spare(migration_barrier=0), FIRST)
+    core = with_id(spare(migration_barrier=0), FIRST)
     fail(core, 12)
-    assert core._spare._is_ours_to_move()
+    assert core._spare._should_migrate()
     fail(core, 13)
-    assert not core._spare._is_ours_to_move()
+    assert not core._spare._should_migrate()
 
 
 def test_among_equally_large_shards_the_smallest_replica_id_migrates() -> None:
-    for other, is_ours in ((5, False), (15, True)):
-        core = named(spare(), node_id(11))
+    for other, migrates in ((5, False), (15, True)):
+        core = with_id(spare(), node_id(11))
         add_member(core, other, of=2)
         add_member(core, 16, of=2)
-        assert core._spare._is_ours_to_move() is is_ours
+        assert core._spare._should_migrate() is migrates
 
 
 def test_the_shard_with_most_replicas_donates_unless_its_primary_has_failed() -> None:
-    core = named(spare(), FIRST)
+    core = with_id(spare(), FIRST)
     for number in (15, 16, 17):
         add_member(core, number, of=2)
-    assert not core._spare._is_ours_to_move()
+    assert not core._spare._should_migrate()
     fail(core, 2)
-    assert core._spare._is_ours_to_move()
+    assert core._spare._should_migrate()

@@ -24,7 +24,7 @@ def send_record(core: Core, number: int, sync_record: SyncRecord) -> list[Effect
     return deliver(core, number, bus.InSync(node_id(number), 0, sync_record))
 
 
-def taken(effects: list[Effect]) -> bool:
+def is_stored(effects: list[Effect]) -> bool:
     (answer,) = sent(effects, bus.InSyncAck)
     assert isinstance(answer.message, bus.InSyncAck)
     return answer.message.stored
@@ -32,7 +32,7 @@ def taken(effects: list[Effect]) -> bool:
 
 def test_a_replica_that_the_record_leaves_out_gets_no_vote() -> None:
     core = voter()
-    assert taken(send_record(core, 1, record(1, 2)))
+    assert is_stored(send_record(core, 1, record(1, 2)))
     assert not sent(ask(core, 3, 9), bus.Vote)
     assert not sent(ask(core, 3, 9, force=True), bus.Vote)
     assert sent(ask(core, 2, 9), bus.Vote)
@@ -52,15 +52,15 @@ def test_a_record_is_fsynced_before_it_is_acked() -> None:
 def test_an_empty_record_lets_any_replica_be_elected() -> None:
     core = voter()
     send_record(core, 1, record(1, 2))
-    assert taken(send_record(core, 1, record(1, version=2)))
+    assert is_stored(send_record(core, 1, record(1, version=2)))
     assert sent(ask(core, 3, 9), bus.Vote)
 
 
 def test_an_older_record_does_not_replace_a_newer_one() -> None:
     core = voter()
-    assert taken(send_record(core, 1, record(1, 2, version=5)))
-    assert not taken(send_record(core, 1, record(1, 3, version=4)))
-    assert taken(send_record(core, 1, record(1, 2, version=5)))
+    assert is_stored(send_record(core, 1, record(1, 2, version=5)))
+    assert not is_stored(send_record(core, 1, record(1, 3, version=4)))
+    assert is_stored(send_record(core, 1, record(1, 2, version=5)))
     assert core.sync_records[node_id(1)].members == (node_id(2),)
 
 
@@ -76,7 +76,7 @@ def test_a_vote_against_a_primary_fences_its_records_for_that_term() -> None:
     assert again.sync_records[node_id(1)].fence == 9
 
 
-def test_votes_and_probe_acks_list_the_doubted_primaries() -> None:
+def test_votes_and_probe_acks_list_the_primaries_that_were_voted_against() -> None:
     core = voter()
     core.settings.write_acks = 1
     add_member(core, 5, slots=range(300, 400), epoch=5)
@@ -102,7 +102,7 @@ def test_a_replaced_primary_stays_doubted_until_its_messages_are_too_old_to_coun
     assert sent(ask(core, 2, 9), bus.Vote)
     deliver(core, 2, rumor(2, bus.ClaimFact(node_id(2), 9, 9, "", slotset.from_slots(SLOTS))))
     run(core, core.settings.node_timeout_ms + 1)
-    assert taken(send_record(core, 2, record(2, 3, term=9)))
+    assert is_stored(send_record(core, 2, record(2, 3, term=9)))
     assert doubted_by(core) == (node_id(1),)
     again = make_core(core.now_ms, saved="".join(_saved(core)), write_acks=1)
     assert doubted_by(again) == (node_id(1),)
@@ -155,10 +155,10 @@ def test_a_restarted_voter_stores_no_record_for_one_node_timeout() -> None:
     core.settings.write_acks = 1
     core.save(durable=True)
     again = make_core(core.now_ms, saved="".join(_saved(core)), write_acks=1)
-    assert not taken(send_record(again, 1, record(1, 2)))
+    assert not is_stored(send_record(again, 1, record(1, 2)))
     again.tick(again.now_ms + again.settings.node_timeout_ms + 1)
     again.take_effects()
-    assert taken(send_record(again, 1, record(1, 2)))
+    assert is_stored(send_record(again, 1, record(1, 2)))
 
 
 def test_a_newly_elected_voter_stores_no_record_for_one_node_timeout() -> None:
@@ -168,9 +168,9 @@ def test_a_newly_elected_voter_stores_no_record_for_one_node_timeout() -> None:
     for number in (2, 3):
         deliver(core, number, bus.Vote(node_id(number), core.current_epoch, core.current_epoch))
     assert not core.me.is_replica
-    assert not taken(send_record(core, 2, record(2, 4)))
+    assert not is_stored(send_record(core, 2, record(2, 4)))
     run(core, core.settings.node_timeout_ms + 1)
-    assert taken(send_record(core, 2, record(2, 4)))
+    assert is_stored(send_record(core, 2, record(2, 4)))
 
 
 def _saved(core: Core) -> list[str]:
@@ -179,7 +179,7 @@ def _saved(core: Core) -> list[str]:
     return [effect.text for effect in core.take_effects() if isinstance(effect, Persist)]
 
 
-def test_a_vote_carries_the_voters_records_and_an_ack_its_doubts() -> None:
+def test_a_vote_carries_the_voters_records_and_an_ack_the_primaries_it_voted_against() -> None:
     core = voter()
     add_member(core, 5, slots=range(300, 400), epoch=4)
     send_record(core, 5, record(5, 6, term=4))
@@ -213,7 +213,7 @@ def test_a_candidate_is_judged_by_the_slot_owners_record_not_its_last_known_prim
     core = voter()
     send_record(core, 1, record(1, 2, 3))
     taken_over(core)
-    assert taken(send_record(core, 2, record(2, 1, term=9)))
+    assert is_stored(send_record(core, 2, record(2, 1, term=9)))
     assert core.peers[node_id(3)].primary_id == node_id(1)
     assert not sent(ask(core, 3, 10, config_epoch=9, force=True), bus.Vote)
 
@@ -225,11 +225,11 @@ def test_a_vote_fences_any_later_known_owner_of_its_slots() -> None:
     assert sent(ask(core, 3, 10), bus.Vote)
     taken_over(core)
     deliver(core, 1, rumor(1, bus.ClaimFact(node_id(1), 9, 2, node_id(2), 0)))
-    assert not taken(send_record(core, 2, record(2, 1, term=9)))
+    assert not is_stored(send_record(core, 2, record(2, 1, term=9)))
 
 
 def test_a_successors_record_applies_before_its_claim_arrives() -> None:
-    """The voter learned this record from the votes of its own election."""
+    """The voter received this in-sync record together with the votes that elected it."""
     core = voter()
     send_record(core, 1, record(1, 2, 3))
     core._records.learn((record(2, 4, term=9),))
@@ -241,15 +241,15 @@ def test_a_successors_record_is_rejected_while_the_old_primarys_lease_may_hold()
     core = voter()
     deliver(core, 1, bus.Probe(node_id(1), 0, 1, 0, 0, 0))
     deliver(core, 2, rumor(2, bus.ClaimFact(node_id(2), 9, 9, "", slotset.from_slots(SLOTS))))
-    assert not taken(send_record(core, 2, record(2, 3, term=9)))
+    assert not is_stored(send_record(core, 2, record(2, 3, term=9)))
     core.now_ms += core.settings.node_timeout_ms
-    assert taken(send_record(core, 2, record(2, 3, term=9)))
+    assert is_stored(send_record(core, 2, record(2, 3, term=9)))
 
 
 def test_a_record_is_taken_only_from_its_primary_or_relayed_by_its_replica() -> None:
     core = voter()
     assert not sent(send_record(core, 4, record(1, 2)), bus.InSyncAck)
-    assert not taken(send_record(core, 2, record(2, 3)))
+    assert not is_stored(send_record(core, 2, record(2, 3)))
     assert not core.sync_records
     assert not sent(send_record(core, 2, record(1, 2)), bus.InSyncAck)
     assert core.sync_records == {node_id(1): record(1, 2)}

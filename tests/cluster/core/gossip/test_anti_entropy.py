@@ -74,8 +74,8 @@ def test_a_reply_has_only_the_differing_parts_with_member_facts_first() -> None:
     assert isinstance(view, bus.View)
     assert (view.count, view.parts, view.more) == (16, (0,), False)
     kinds = [type(fact) for fact in view.facts]
-    here = len(kinds) // 2
-    assert kinds == [bus.MemberFact] * here + [bus.ClaimFact] * here + [bus.FailFact]
+    member_count = len(kinds) // 2
+    assert kinds == [bus.MemberFact] * member_count + [bus.ClaimFact] * member_count + [bus.FailFact]
     assert far not in {fact.node_id for fact in view.facts}
 
 
@@ -172,8 +172,8 @@ def test_remaining_parts_are_requested_while_exchanges_bring_new_facts() -> None
     add_member(core, 2)
     nothing_new = bus.View(node_id(1), 0, known(core, 1, 2), 1, (0,), True, False)
     assert not deliver(core, 1, nothing_new)
-    we_know_better = bus.View(node_id(1), 0, known(core, 1), 1, (0,), True, False)
-    effects = deliver(core, 1, we_know_better)
+    lacks_a_member = bus.View(node_id(1), 0, known(core, 1), 1, (0,), True, False)
+    effects = deliver(core, 1, lacks_a_member)
     assert sent(effects, bus.View)
     assert sent(effects, bus.ViewRequest)
     newer = bus.MemberFact(node_id(2), 9, "10.0.0.1", 7102, 17102)
@@ -210,11 +210,14 @@ def test_the_other_node_is_asked_to_gossip_only_if_it_sent_new_facts() -> None:
     core = make_core()
     add_member(core, 1)
     add_member(core, 2)
-    for facts, passes_on in ((), False), ((bus.MemberFact(node_id(3), 1, "10.0.0.1", 7103, 17103),), True):
+    for facts, asks_to_gossip in (
+        ((), False),
+        ((bus.MemberFact(node_id(3), 1, "10.0.0.1", 7103, 17103),), True),
+    ):
         message = bus.View(node_id(1), 0, (*known(core, 1), *facts), 1, (0,), False, True)
         (answer,) = sent(deliver(core, 1, message), bus.View)
         assert isinstance(answer.message, bus.View)
-        assert answer.message.spread == passes_on
+        assert answer.message.spread == asks_to_gossip
 
 
 def test_a_reply_has_at_least_one_part_and_starts_at_a_random_one(monkeypatch: pytest.MonkeyPatch) -> None:

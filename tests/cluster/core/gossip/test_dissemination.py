@@ -8,6 +8,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from starling.cluster.core.admin_commands import BumpEpoch, Forget
+from starling.cluster.core.core import Core
 from starling.cluster.core.effects import Address, Effect, Send
 from starling.cluster.core.gossip.delegation import Arc, Names
 from starling.cluster.core.gossip.dissemination import (
@@ -33,7 +34,7 @@ from starling.protocol.gossip.messages import (
     fact_key,
 )
 from tests.cluster.core.cluster import Cluster, CoreNode
-from tests.cluster.core.failover.test_replica_migration import named
+from tests.cluster.core.failover.test_replica_migration import with_id
 from tests.cluster.core.single_core import add_member, deliver, make_core, node_id, pass_time, rumor, sent
 
 
@@ -46,7 +47,7 @@ class RumorTracker:
 
     def __init__(self, cluster: Cluster) -> None:
         self.sends = 0
-        self.broken: list[str] = []
+        self.violations: list[str] = []
         self._cluster = cluster
         self._known: dict[tuple[str, FactKey, int], set[str]] = {}
         self._times: dict[tuple[str, FactKey, int], Counter[str]] = {}
@@ -103,11 +104,13 @@ class RumorTracker:
         self.sends += len(message.rumors)
         for each in message.rumors:
             if relay.core.me.node_id in self._of(node, each):
-                self.broken.append(f"{node.name} sends {relay.name} {each.fact}")
+                self.violations.append(f"{node.name} sends {relay.name} {each.fact}")
             times = self._times.setdefault(_key(node, each), Counter())
             times[relay.name] += 1
             if times[relay.name] > SENDS_MAX:
-                self.broken.append(f"{node.name} sends {relay.name} {times[relay.name]} times {each.fact}")
+                self.violations.append(
+                    f"{node.name} sends {relay.name} {times[relay.name]} times {each.fact}"
+                )
 
 
 def _key(node: CoreNode, rumor: Rumor) -> tuple[str, FactKey, int]:
@@ -118,8 +121,13 @@ def equal(cluster: Cluster) -> bool:
     return len({node.core.view_hash for node in cluster.running()}) == 1
 
 
+def is_idle(core: Core) -> bool:
+    """Returns whether the core has no rumor left to send and no ack to wait for."""
+    return not core._gossip._open and not core._gossip._batches
+
+
 def idle(cluster: Cluster) -> bool:
-    return all(node.core._gossip.is_idle() for node in cluster.running())
+    return all(is_idle(node.core) for node in cluster.running())
 
 
 @settings(max_examples=8, deadline=None)
@@ -143,7 +151,7 @@ def test_no_rumor_is_sent_to_a_member_known_to_have_it_and_every_rumor_ends(
         cluster.run(3)
     cluster.run_until(lambda: idle(cluster), 5000)
     assert tracker.sends >= len(cluster.running()) - 1
-    assert tracker.broken == []
+    assert tracker.violations == []
 
 
 def test_the_tracker_detects_redundant_sends(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -153,7 +161,7 @@ def test_the_tracker_detects_redundant_sends(monkeypatch: pytest.MonkeyPatch) ->
     tracker = RumorTracker(cluster)
     cluster.execute("n1", BumpEpoch())
     cluster.run(20)
-    assert tracker.broken
+    assert tracker.violations
 
 
 @pytest.mark.parametrize("size", [8, 32, BITMAP_MEMBERS, BITMAP_MEMBERS + 1, 200])
@@ -178,9 +186,9 @@ def test_nodes_that_start_the_same_rumor_do_not_rely_on_each_other_in_a_cycle(si
         dead = cluster.nodes[f"n{size}"]
         cluster.kill(dead.name)
         fact = FailFact(dead.core.me.node_id, 1, size, 1, (1 << size) - 1)
-        finders = cluster.rng.sample(cluster.running(), min(size - 1, 2 + seed % 6))
+        originators = cluster.rng.sample(cluster.running(), min(size - 1, 2 + seed % 6))
         by_rumor = Rumors(fact.node_id, 0, 0, (Rumor(fact),))
-        for node in finders:
+        for node in originators:
             node.core.receive(cluster.now_ms, dead.address, by_rumor)
             cluster._after(node)
         # This is too short for a retry or anti-entropy to help.
@@ -254,7 +262,7 @@ def test_an_unacked_rumor_is_resent_and_then_given_up() -> None:
         core._gossip.flush()
         sends += len(sent(core.take_effects(), Rumors))
     assert sends == SENDS_MAX
-    assert core._gossip.is_idle()
+    assert is_idle(core)
 
 
 def test_a_stalled_node_reads_waiting_acks_before_it_resends() -> None:
@@ -294,7 +302,7 @@ def test_an_acknowledged_rumor_is_not_sent_again() -> None:
     assert (core.open_rumors, core.stats.rumors) == (1, before + 1)
     deliver(core, 1, RumorAcks(node_id(1), 0, send.message.number, 0, (RumorAck(True, ALL),)))
     assert core.open_rumors == 0
-    assert core._gossip.is_idle()
+    assert is_idle(core)
     assert core._gossip.deadline_ms() is None
 
 
@@ -309,7 +317,7 @@ def test_acks_that_match_no_sent_batch_are_ignored() -> None:
     deliver(core, 1, RumorAcks(node_id(1), 0, 99, 0, (RumorAck(True, ALL),)))
     deliver(core, 1, RumorAcks(node_id(1), 0, numbers[0], 0, ()))
     deliver(core, 1, RumorAcks(node_id(1), 0, numbers[1], 0, (RumorAck(True, ALL),)))
-    assert not core._gossip.is_idle()
+    assert not is_idle(core)
 
 
 def test_the_sender_covers_a_duty_that_the_relay_declines() -> None:
@@ -327,7 +335,7 @@ def test_the_sender_covers_a_duty_that_the_relay_declines() -> None:
         ack = RumorAcks(node_id(number), 0, send.message.number, 4711, (RumorAck(True, 0),))
         core.receive(core.now_ms, send.to, ack)
     assert sorted(notified) == [1, 2, 3]
-    assert core._gossip.is_idle()
+    assert is_idle(core)
 
 
 def test_a_duplicate_rumor_is_acked_again_but_relayed_once() -> None:
@@ -448,7 +456,7 @@ def test_a_rumor_expires_even_if_members_remain() -> None:
         core._gossip.tick()
         core._gossip.flush()
         core.take_effects()
-    assert core._gossip.is_idle()
+    assert is_idle(core)
 
 
 def test_expired_rumors_are_dropped() -> None:
@@ -463,7 +471,7 @@ def test_expired_rumors_are_dropped() -> None:
 
 @pytest.mark.parametrize("number", [0, 5, 10])
 def test_the_ack_of_a_duplicate_covers_only_members_between_receiver_and_sender(number: int) -> None:
-    core = named(make_core(), node_id(number))
+    core = with_id(make_core(), node_id(number))
     for other in range(1, 10):
         if other != number:
             add_member(core, other)

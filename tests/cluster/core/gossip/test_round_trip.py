@@ -89,8 +89,8 @@ def answer(core: Core, effects: list[Effect], silent: Peer | None) -> None:
 
 
 def doubted(core: Core, silent: Peer | None, duration_ms: int) -> int | None:
-    """Returns the milliseconds until the core gossips a doubt, or None. All members but `silent` ack at
-    once.
+    """Returns the milliseconds until the core gossips a suspicion, or None. All members except `silent`
+    ack.
     """
     begin_ms = core.now_ms
     while core.now_ms - begin_ms < duration_ms:
@@ -111,7 +111,7 @@ def doubt_after_ms(core: Core, silent: Peer) -> int:
     return took_ms
 
 
-def be_late(core: Core) -> None:
+def stall(core: Core) -> None:
     core.tick((core.deadline_ms() or 0) + 600)
     answer(core, core.take_effects(), None)
 
@@ -120,7 +120,7 @@ def test_a_recently_stalled_node_is_slower_to_doubt_others() -> None:
     healthy_ms = doubt_after_ms(*core_with_five_members())
     for quiet_ms, is_slow in ((1, True), (20_000, False)):
         core, silent = core_with_five_members()
-        be_late(core)
+        stall(core)
         doubted(core, None, quiet_ms)
         assert (doubt_after_ms(core, silent) > 3 * healthy_ms) is is_slow
 
@@ -128,7 +128,7 @@ def test_a_recently_stalled_node_is_slower_to_doubt_others() -> None:
 def test_a_stall_does_not_extend_the_node_timeout() -> None:
     """A partitioned primary relies on the node timeout to stop serving in time."""
     core, silent = core_with_five_members(1000)
-    be_late(core)
+    stall(core)
     core._prober.probe(silent, indirect=True)
     begin_ms = core.now_ms
     while not silent.suspected:

@@ -1,4 +1,4 @@
-"""Nodes learn each other's capabilities. tests/e2e/test_upgrade.py runs the real release 41037ec."""
+"""Nodes learn each other's capabilities. tests/e2e/test_upgrade.py tests this against a real old release."""
 
 from __future__ import annotations
 
@@ -18,9 +18,10 @@ from tests.cluster.core.single_core import add_member, deliver, make_core, node_
 
 
 def restart_as_41037ec(cluster, name):
-    """Restarts a node as release 41037ec, which sends no capability queries and numbers its probes from 1.
+    """Restarts a node as the oldest supported release, 41037ec.
 
-    That release answers a query like any other rumor message.
+    That release sends no capability queries, numbers its probes from 1, and answers a query like any other
+    rumor message.
     """
     core = cluster.restart(name).core
     for peer in core.members:
@@ -32,7 +33,7 @@ def restart_as_41037ec(cluster, name):
 
 
 def seen(cluster, name):
-    """The capabilities that the other nodes hold for one node."""
+    """Returns the set of capabilities that the other nodes have recorded for one node."""
     others = (node for node in cluster.running() if node.name != name)
     return {getattr(node.core.peers.get(cluster.id(name)), "capabilities", None) for node in others}
 

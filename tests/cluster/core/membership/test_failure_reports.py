@@ -15,7 +15,7 @@ def voter(index: int) -> ReportTable:
     return table
 
 
-def pass_on(source: ReportTable, target: ReportTable, now_ms: int) -> None:
+def send_reports(source: ReportTable, target: ReportTable, now_ms: int) -> None:
     for group in source.groups(now_ms):
         for report in group.reports:
             target.merge(report.node_id, report, group.voters, now_ms)
@@ -25,22 +25,22 @@ def pass_on(source: ReportTable, target: ReportTable, now_ms: int) -> None:
 def test_merging_in_any_order_converges_on_the_filed_reports(exchanges: list[tuple[int, int]]) -> None:
     voters = [voter(index) for index in range(5)]
     for one in voters[:3]:
-        one.cast(A, 1, 0)
-    for giver, taker in exchanges:
-        pass_on(voters[giver], voters[taker], 1)
+        one.add_own(A, 1, 0)
+    for sender, receiver in exchanges:
+        send_reports(voters[sender], voters[receiver], 1)
     for one in voters:
         assert one.voters(A, 1) & ~0b111 == 0
     for _ in range(2):
         for source in voters:
             for target in voters:
-                pass_on(source, target, 2)
+                send_reports(source, target, 2)
     assert all(one.voters(A, 1) == 0b111 for one in voters)
 
 
 def test_suspects_with_the_same_voters_share_a_bitmap() -> None:
     table = voter(0)
-    table.cast(A, 1, 0)
-    table.cast(B, 4, 0)
+    table.add_own(A, 1, 0)
+    table.add_own(B, 4, 0)
     (group,) = table.groups(7)
     assert group.voters == 1
     assert set(group.reports) == {FailureReport(A, 1, 0, 7), FailureReport(B, 4, 0, 7)}
@@ -50,12 +50,12 @@ def test_suspects_with_the_same_voters_share_a_bitmap() -> None:
 
 def test_a_report_counts_only_up_to_its_incarnation() -> None:
     table = voter(0)
-    table.cast(A, 1, 0)
+    table.add_own(A, 1, 0)
     table.merge(A, FailureReport(A, 2, 0, 0), 0b10, 0)
     assert table.voters(A, 2) == 0b10
     table.merge(A, FailureReport(A, 1, 9, 0), 0b100, 0)
     assert table.voters(A, 1) == 0b10
-    table.cast(A, 2, 0)
+    table.add_own(A, 2, 0)
     assert table.voters(A, 2) == 0b11
     assert table.voters(A, 3) == 0
 
@@ -64,29 +64,29 @@ def test_received_reports_cannot_set_this_nodes_bit() -> None:
     table = voter(0)
     table.merge(A, FailureReport(A, 1, 0, 0), 0b11, 0)
     assert table.voters(A, 1) == 0b10
-    table.cast(A, 1, 0)
+    table.add_own(A, 1, 0)
     table.withdraw(A)
     assert table.voters(A, 1) == 0b10
 
 
 def test_a_standing_report_starts_the_next_round() -> None:
     table, other = voter(0), voter(1)
-    table.cast(A, 1, 100)
+    table.add_own(A, 1, 100)
     table.merge(A, FailureReport(A, 1, 0, 40), 0b10, 110)
     table.merge(B, FailureReport(B, 1, 0, 0), 0b10, 60)
-    pass_on(table, other, 110)
+    send_reports(table, other, 110)
     assert not table.expire(60, 200)
     assert table.expire(71, 200)
     assert table.voters(A, 1) == 0b01
     assert table.voters(B, 1) == 0
-    pass_on(table, other, 200)
+    send_reports(table, other, 200)
     assert other.voters(A, 1) == 0b01
     assert not other.merge(A, FailureReport(A, 1, 0, 0), 0b100, 200)
 
 
 def test_closing_drops_all_reports_against_a_suspect() -> None:
     table = voter(0)
-    table.cast(A, 1, 0)
+    table.add_own(A, 1, 0)
     table.close(A)
     assert not table
     table.merge(A, FailureReport(A, 2, 0, 0), 0b10, 0)
@@ -97,7 +97,7 @@ def test_closing_drops_all_reports_against_a_suspect() -> None:
 
 def test_bits_are_renumbered_when_the_member_list_changes() -> None:
     table = voter(1)
-    table.cast(A, 1, 0)
+    table.add_own(A, 1, 0)
     table.merge(A, FailureReport(A, 1, 0, 0), 0b101, 0)
     table.renumber(("1", "2", "3"), ("0", "2", "3"), 0b10)
     assert table.voters(A, 1) == 0b110
@@ -111,12 +111,12 @@ def test_bits_yields_the_indexes_of_set_bits(indexes: set[int]) -> None:
 
 def test_a_withdrawn_report_is_not_renewed() -> None:
     table = voter(0)
-    table.cast(A, 1, 0)
+    table.add_own(A, 1, 0)
     table.merge(A, FailureReport(A, 1, 0, 0), 0b10, 0)
     table.withdraw(A)
     assert table.merge(A, FailureReport(A, 1, 1, 0), 0b10, 0)
     assert table.voters(A, 1) == 0b10
-    table.cast(A, 1, 0)
+    table.add_own(A, 1, 0)
     table.close(A)
     assert table.merge(A, FailureReport(A, 1, 0, 0), 0b10, 0)
     assert table.voters(A, 1) == 0b10
@@ -124,7 +124,7 @@ def test_a_withdrawn_report_is_not_renewed() -> None:
 
 def test_the_round_number_wraps_around() -> None:
     table = voter(0)
-    table.cast(A, 1, 100)
+    table.add_own(A, 1, 100)
     table.merge(A, FailureReport(A, 1, ROUND_MAX, 0), 0b10, 110)
     assert table.voters(A, 1) == 0b11
     table.expire(200, 300)

@@ -199,8 +199,10 @@ def test_a_meet_with_implausible_facts_is_ignored(bad_fields: dict[str, Any]) ->
 def test_elections_work_after_a_bogus_message_has_raised_the_epoch_to_its_limit() -> None:
     cluster = Cluster()
     cluster.form(3, 1)
-    liar = bus.MemberFact(node_id(9), 1, "10.0.0.9", 7109, 17109)
-    meet = bus.Meet(node_id(9), bus.COUNTER_MAX, liar, bus.ClaimFact(node_id(9), 1, 0, "", 0), "", node_id(6))
+    bogus = bus.MemberFact(node_id(9), 1, "10.0.0.9", 7109, 17109)
+    meet = bus.Meet(
+        node_id(9), bus.COUNTER_MAX, bogus, bus.ClaimFact(node_id(9), 1, 0, "", 0), "", node_id(6)
+    )
     deliver(cluster.core("n3"), 9, meet)
     deliver(cluster.core("n3"), 9, bus.ViewRequest(node_id(9), 0, (0,), True))
     cluster.execute("n3", Forget(node_id(9)))

@@ -42,8 +42,10 @@ def test_an_isolated_node_detects_its_minority_in_a_cluster_of_any_size(primarie
     assert cluster.run_until(lambda: not core.is_ok, 2000) >= 1000
 
 
-@pytest.mark.parametrize(("silent", "requested"), [(0, False), (8, False), (16, True), (32, True)])
-def test_all_primaries_are_probed_only_if_many_in_the_sample_are_silent(silent: int, requested: bool) -> None:
+@pytest.mark.parametrize(("silent", "probes_all"), [(0, False), (8, False), (16, True), (32, True)])
+def test_all_primaries_are_probed_only_if_many_in_the_sample_are_silent(
+    silent: int, probes_all: bool
+) -> None:
     core = make_core()
     for number in range(1, 101):
         add_member(core, number, slots=range(10 * number, 10 * number + 10), epoch=number)
@@ -59,7 +61,7 @@ def test_all_primaries_are_probed_only_if_many_in_the_sample_are_silent(silent: 
     while (deadline_ms := core.deadline_ms() or 0) <= end_ms:
         core.tick(deadline_ms)
         probed |= {send.to.port for send in sent(core.take_effects(), bus.Probe)}
-    assert (len(probed) > 60) is requested
+    assert (len(probed) > 60) is probes_all
 
 
 def test_a_node_in_a_large_cluster_sends_fanout_probes_per_period() -> None:
@@ -91,10 +93,10 @@ def test_an_indirect_ack_is_sent_only_after_the_target_has_acked() -> None:
     core = make_core()
     add_member(core, 1)
     add_member(core, 2)
-    requested = deliver(core, 1, bus.ProbeRequest(node_id(1), 0, node_id(2)))
-    (probe,) = sent(requested, bus.Probe)
+    effects = deliver(core, 1, bus.ProbeRequest(node_id(1), 0, node_id(2)))
+    (probe,) = sent(effects, bus.Probe)
     assert probe.to.port == 17102
-    assert not sent(requested, bus.IndirectAck)
+    assert not sent(effects, bus.IndirectAck)
     assert isinstance(probe.message, bus.Probe)
     answer = bus.Ack(node_id(2), 0, probe.message.number, 0, 0, 0, False)
     (indirect_ack,) = sent(deliver(core, 2, answer), bus.IndirectAck)

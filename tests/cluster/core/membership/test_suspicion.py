@@ -265,7 +265,7 @@ def test_a_stalled_node_reports_no_failures() -> None:
     )
 
 
-def fall_silent(core: Core, number: int) -> None:
+def make_pfail(core: Core, number: int) -> None:
     """Makes the member PFAIL, as if it had left a probe unanswered for the node timeout."""
     peer = core.peers[node_id(number)]
     peer.ping_sent_ms = core.now_ms - 1000
@@ -282,7 +282,7 @@ def test_only_slot_owners_send_failure_reports(slots: tuple[int, ...]) -> None:
     add_member(core, 1, slots=range(10, 20), epoch=1)
     add_member(core, 2, slots=range(20, 30), epoch=2)
     add_member(core, 3)
-    fall_silent(core, 3)
+    make_pfail(core, 3)
     core.take_effects()
     core.tick(core.now_ms + 50)
     assert {send.to.port for send in sent(core.take_effects(), bus.FailureReports)} == (
@@ -325,7 +325,7 @@ def test_one_of_two_primaries_cannot_mark_the_other_fail() -> None:
     core = make_core()
     core.execute(core.now_ms, AddSlots((1,)))
     add_member(core, 1, slots=range(10, 20), epoch=2)
-    fall_silent(core, 1)
+    make_pfail(core, 1)
     assert not core.peers[node_id(1)].failed
 
 
@@ -368,7 +368,7 @@ def test_our_failure_report_is_withdrawn_when_the_suspect_proves_alive(sign: str
     add_member(core, 1, slots=range(10, 20), epoch=1)
     add_member(core, 2, slots=range(20, 30), epoch=2)
     add_member(core, 3)
-    fall_silent(core, 3)
+    make_pfail(core, 3)
     core.tick(core.now_ms + 50)
     effects = core.take_effects()
     assert sent(effects, bus.FailureReports)

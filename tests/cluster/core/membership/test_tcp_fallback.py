@@ -8,16 +8,16 @@ from starling.protocol.gossip.messages import MemberFact
 from tests.cluster.core.single_core import add_member, deliver, make_core, node_id, rumor, sent
 
 
-class Filtered:
+class FirewalledMember:
     """A core and one member behind a firewall that blocks UDP.
 
-    Setting `passes` lets UDP through. Setting `is_deaf` makes the member ignore TCP too.
+    Setting `allows_udp` lets UDP through. Setting `ignores_tcp` makes the member answer no probe at all.
     """
 
     def __init__(self) -> None:
         self.core = make_core()
-        self.passes = False
-        self.is_deaf = False
+        self.allows_udp = False
+        self.ignores_tcp = False
         self.logged: list[str] = []
         add_member(self.core, 1)
 
@@ -33,7 +33,7 @@ class Filtered:
             effect.text for effect in effects if isinstance(effect, Trace) and "UDP" in effect.text
         ]
         for send in sent(effects, bus.Probe):
-            if (send.reliable or self.passes) and not self.is_deaf:
+            if (send.reliable or self.allows_udp) and not self.ignores_tcp:
                 assert isinstance(send.message, bus.Probe)
                 answer = bus.Ack(node_id(1), 0, send.message.number, core.view_hash, 0, 0, False)
                 core.receive(core.now_ms, send.to._replace(by_link=send.reliable), answer)
@@ -41,13 +41,13 @@ class Filtered:
 
 
 def test_a_member_that_answers_only_over_tcp_uses_tcp_until_udp_works_again() -> None:
-    member = Filtered()
+    member = FirewalledMember()
     member.run(3000)
     assert member.core.by_link == {node_id(1)}
     assert not member.core.peers[node_id(1)].suspected
     member.run(2 * TRY_PERIOD_MS)
     assert len(member.logged) == 1
-    member.passes = True
+    member.allows_udp = True
     member.run(TRY_PERIOD_MS + 2000)
     assert not member.core.by_link
     assert member.logged[1:] == ["Datagrams (UDP) reach all nodes again."]
@@ -55,11 +55,11 @@ def test_a_member_that_answers_only_over_tcp_uses_tcp_until_udp_works_again() ->
 
 def test_tcp_is_tried_again_after_a_member_refutes_its_suspicion() -> None:
     """The member's first ack over TCP is lost, and its refutations arrive by gossip."""
-    member = Filtered()
-    member.is_deaf = True
+    member = FirewalledMember()
+    member.ignores_tcp = True
     member.run(1200)
     assert member.core.peers[node_id(1)].suspected
-    member.is_deaf = False
+    member.ignores_tcp = False
     for incarnation in range(2, 5):
         deliver(member.core, 1, rumor(1, MemberFact(node_id(1), incarnation, "10.0.0.1", 7101, 17101)))
         assert not member.core.peers[node_id(1)].suspected
@@ -68,8 +68,8 @@ def test_tcp_is_tried_again_after_a_member_refutes_its_suspicion() -> None:
 
 
 def test_occasional_datagram_loss_does_not_trigger_the_fallback() -> None:
-    member = Filtered()
-    member.passes = True
+    member = FirewalledMember()
+    member.allows_udp = True
     fallback = member.core._prober._tcp_fallback
     peer = member.core.peers[node_id(1)]
     for number in range(10):
@@ -90,7 +90,7 @@ def test_a_message_received_over_tcp_is_answered_over_tcp() -> None:
 
 
 def test_a_forgotten_member_is_removed_from_the_fallback_set() -> None:
-    member = Filtered()
+    member = FirewalledMember()
     member.run(3000)
     member.core._forgotten(node_id(1))
     assert not member.core.by_link

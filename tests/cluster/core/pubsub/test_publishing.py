@@ -100,7 +100,8 @@ def test_messages_from_members_are_delivered_and_those_from_non_members_are_not(
     assert Deliver(b"a", b"b", True) in deliver(core, 1, bus.ShardPublished(node_id(1), 1, b"a", b"b"))
     assert texts(deliver(core, 1, frame_from_member(1, [b"b"]))) == [b"b"]
     assert not deliver(core, 9, bus.ShardPublished(node_id(9), 1, b"a", b"b"))
-    # Messages from an unknown publisher, or with an implausible `life`, are dropped too.
+    # Messages from an unknown publisher, or with an implausibly large process run number (`life`), are
+    # dropped too.
     assert not texts(deliver(core, 1, frame_from_member(2, [b"b"], origin=9)))
     assert not texts(deliver(core, 1, frame_from_member(3, [b"b"], life=bus.COUNTER_MAX + 1)))
 
@@ -247,7 +248,7 @@ def test_held_empty_messages_are_bounded_too() -> None:
     assert 40 * len(batch) - len(texts(effects)) <= HELD_BYTES_MIN // PUBLICATION_OVERHEAD_BYTES
 
 
-def test_an_ack_names_one_unbroken_run_of_frames() -> None:
+def test_an_ack_covers_one_range_of_consecutive_frames() -> None:
     core = make_core()
     add_member(core, 1)
     runs = []

@@ -273,10 +273,10 @@ def test_our_claim_is_reannounced_above_a_version_that_our_disk_has_lost() -> No
 
 def test_unversioned_claims_from_nodes_conf_resolve_the_same_in_any_order() -> None:
     """Claims loaded from nodes.conf have no version, and their author may never return to renew them."""
-    gone, younger = node_id(1), slotset.from_slots(range(5, 9))
+    gone, newer_slots = node_id(1), slotset.from_slots(range(5, 9))
     facts = [
         bus.ClaimFact(gone, 0, 3, "", slotset.from_slots(range(5))),
-        bus.ClaimFact(gone, 0, 4, "", younger),
+        bus.ClaimFact(gone, 0, 4, "", newer_slots),
         bus.ClaimFact(gone, 0, 4, node_id(2), 0),
     ]
     views = set()
@@ -286,7 +286,7 @@ def test_unversioned_claims_from_nodes_conf_resolve_the_same_in_any_order() -> N
         for fact in order:
             core._merge(fact, core.me)
         expire_expected_slots(core)
-        assert core.peers[gone].owned == younger
+        assert core.peers[gone].owned == newer_slots
         views.add(core.peers[gone].record_hash)
     assert len(views) == 1
     assert not core._merge(facts[0], core.me)

@@ -28,7 +28,7 @@ def primary(**settings: Any) -> Core:
     return core
 
 
-def route(core: Core, slot: int, **question: object) -> str | None:
+def route(core: Core, slot: int, **arguments: object) -> str | None:
     defaults: dict[str, object] = {
         "writes": True,
         "readonly": False,
@@ -37,11 +37,11 @@ def route(core: Core, slot: int, **question: object) -> str | None:
         "missing": 0,
     }
     defaults |= {"pubsub": False, "migrate": False, "by_tls": False}
-    return core.route(slot, **{**defaults, **question})  # type: ignore[arg-type]
+    return core.route(slot, **{**defaults, **arguments})  # type: ignore[arg-type]
 
 
 @pytest.mark.parametrize(
-    ("slot", "question", "answer"),
+    ("slot", "arguments", "reply"),
     [
         (MINE, {}, None),
         (FOREIGN, {}, f"MOVED {FOREIGN} 10.0.0.1:7101"),
@@ -59,8 +59,8 @@ def route(core: Core, slot: int, **question: object) -> str | None:
         (IMPORTED, {"migrate": True}, None),
     ],
 )
-def test_a_primary_routes_as_redis_does(slot: int, question: dict[str, object], answer: str | None) -> None:
-    assert route(primary(), slot, **question) == answer
+def test_a_primary_routes_as_redis_does(slot: int, arguments: dict[str, object], reply: str | None) -> None:
+    assert route(primary(), slot, **arguments) == reply
 
 
 def test_asking_is_accepted_only_for_importing_slots() -> None:
