@@ -23,6 +23,7 @@ app = typer.Typer(
     help="A decentralised, Redis-Cluster-compatible key-value store.",
     no_args_is_help=True,
     add_completion=False,
+    rich_markup_mode=None,  # Plain help: the Rich layout truncates long flag names.
     pretty_exceptions_enable=False,
     context_settings={"help_option_names": ["-h", "--help"]},
 )
