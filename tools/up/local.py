@@ -136,6 +136,8 @@ class LocalCluster:
                 f"the cluster in {self.folder} was created without a secret: add one with CONFIG SET "
                 "cluster-secret and CONFIG REWRITE on all nodes"
             )
+        if not is_new:
+            self._require_cluster_config(missing)
         try:
             for node_dir in missing:
                 if is_new and self.secret:
@@ -158,6 +160,16 @@ class LocalCluster:
             if is_new:
                 self._delete_node_files()
             raise
+
+    def _require_cluster_config(self, node_dirs: Sequence[NodeDir]) -> None:
+        """Raises AdminError if a node has lost its nodes.conf, without which it would never rejoin."""
+        for node_dir in node_dirs:
+            file = node_dir.folder / (self._setting(node_dir, "cluster-config-file") or "nodes.conf")
+            if not file.exists():
+                raise AdminError(
+                    f"{file} is missing, so the node at port {node_dir.port} cannot rejoin the cluster; "
+                    'see "Replace a dead node" in docs/operations.md'
+                )
 
     def start(self, node_dir: NodeDir) -> None:
         """Starts one node, which loads its data if it has any."""

@@ -52,6 +52,19 @@ def test_port_in_use_is_reported_before_any_node_starts(tmp_path: Path) -> None:
     assert not (tmp_path / "c" / str(port) / "node.log").exists()
 
 
+def test_a_lost_node_directory_is_reported_before_any_node_starts(tmp_path: Path) -> None:
+    port = free_port(3)
+    layout = {"port": port, "primaries": 3, "replicas": 0, "options": {}}
+    (tmp_path / "cluster.json").write_text(json.dumps(layout))
+    for intact in (port, port + 2):
+        (tmp_path / str(intact)).mkdir()
+        (tmp_path / str(intact) / "nodes.conf").touch()
+    cluster = LocalCluster(tmp_path, Layout(**layout), FAILURE)
+    with pytest.raises(AdminError, match=f"node at port {port + 1} cannot rejoin"):
+        cluster.up()
+    assert cluster.processes == {}
+
+
 def test_failed_start_of_one_node_stops_the_others(tmp_path: Path) -> None:
     cluster = LocalCluster(tmp_path, Layout(free_port(3), 3, 0, {}), FAILURE)
     with pytest.raises(AdminError, match="did not start: Bad directive"):
@@ -87,6 +100,7 @@ def test_secret_is_rejected_for_a_cluster_created_without_one(tmp_path: Path) ->
     for text, expected in (("", "created without a secret"), ("cluster-secret s3cret\n", "did not start")):
         for node_dir in layout.node_dirs(tmp_path):
             node_dir.configure(text)
+            (node_dir.folder / "nodes.conf").touch()
         with pytest.raises(AdminError, match=expected):
             LocalCluster(tmp_path, layout, FAILURE, secret="new").up()
 
