@@ -208,7 +208,15 @@ def failover(client: Client, option: str, *, timeout_s: float = 10.0) -> float:
     `option` is the argument of CLUSTER FAILOVER: "", "FORCE" or "TAKEOVER".
     """
     started_s = time.monotonic()
-    client.call("CLUSTER", "FAILOVER", *([option] if option else []))
+    try:
+        client.call("CLUSTER", "FAILOVER", *([option] if option else []))
+    except ServerError as error:
+        # The role is not checked beforehand, because a restarted primary accepts TAKEOVER.
+        if "FAILOVER to a replica" not in error.reply:
+            raise
+        raise AdminError(
+            f"{show(client.address)} is a primary; give the address of one of its replicas"
+        ) from error
     wait_until("the replica to become a primary", lambda: _first_lagging([client], _is_replica), timeout_s)
     return time.monotonic() - started_s
 

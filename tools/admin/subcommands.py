@@ -79,7 +79,7 @@ def _require_healthy(cluster: Cluster) -> None:
 def check(where: EntryNode, *, access: Access) -> None:
     """Check that the nodes agree on the slots, and that all slots are covered and none is open.
 
-    Exits with code 1 if the check finds a problem.
+    Exits with code 1 if any of these fails. A node that is marked as failed causes only a warning.
     """
     cluster = Cluster(parse_address(where), access)
     _list_members(cluster)

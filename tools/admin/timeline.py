@@ -43,10 +43,10 @@ _KINDS = {
     "joined": _Kind("{node} has joined"),
     "address": _Kind("{id} changed its address to {address}", detail="address"),
     "pfail": _Kind("{node} does not answer (PFAIL)"),
-    "pfail-cleared": _Kind("{node} answers again", "pfail"),
+    "pfail-cleared": _Kind("{node} is reachable again (PFAIL cleared)", "pfail"),
     "fail": _Kind("{node} is FAIL{voters}"),
     "fail-cleared": _Kind("{node} is no longer FAIL", "fail"),
-    "cluster-fail": _Kind("cluster_state:fail"),
+    "cluster-fail": _Kind("the cluster is down (cluster_state:fail)"),
     "election": _Kind("{node} started an election in epoch {epoch}", detail="epoch"),
     "vote": _Kind("{node} received votes from {seen_by}", detail="epoch"),
     "election-lost": _Kind("{node} lost the election in epoch {epoch}", detail="epoch"),
@@ -54,7 +54,7 @@ _KINDS = {
     "promoted": _Kind("{node} is now a primary"),
     "follows": _Kind("{node} is now a replica of {primary}", "promoted", "primary"),
     "slots": _Kind("{node} now owns {slots}{previous_owner}"),
-    "cluster-ok": _Kind("cluster_state:ok", "cluster-fail"),
+    "cluster-ok": _Kind("the cluster is up (cluster_state:ok)", "cluster-fail"),
     "forgotten": _Kind("{node} was removed (CLUSTER FORGET)", "joined"),
     "views-differ": _Kind("the nodes' views of the cluster differ"),
     "views-agree": _Kind("the nodes' views of the cluster agree again", "views-differ"),
@@ -224,7 +224,7 @@ class EventFormatter:
     def lines(self, event: ClusterEvent, text: str) -> list[str]:
         """Returns the output lines for one event."""
         at = datetime.fromtimestamp(event.fields["time"] / 1000)
-        day = f"{at:%Y-%m-%d}    nodes"
+        day = f"{at:%Y-%m-%d}  seen by"
         head = [] if day == self._day else [day]
         self._day = day
         start = f"{at:%H:%M:%S}.{at.microsecond // 1000:03}  {len(event.seen_by) or '':5}  "

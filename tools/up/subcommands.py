@@ -131,7 +131,7 @@ def _layout(
     for name, value in explicit.items():
         if value is not None and value != getattr(kept, name):
             raise AdminError(
-                f"{folder} has a cluster with {name} {getattr(kept, name)}, not {value}; use another --dir"
+                f"{folder} has a cluster with --{name} {getattr(kept, name)}, not {value}; use another --dir"
             )
     return Layout(kept.port, kept.primaries, kept.replicas, {**kept.options, **options}, kept.tls)
 

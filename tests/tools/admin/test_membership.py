@@ -124,7 +124,7 @@ def test_a_failover_waits_for_the_new_role() -> None:
 
 
 def test_a_primary_cannot_take_over() -> None:
-    with pytest.raises(AdminError, match="to a replica"):
+    with pytest.raises(AdminError, match="is a primary; give the address of one of its replicas"):
         membership.failover(three_primaries().client((HOST, 1)), "")
 
 

@@ -47,7 +47,7 @@ def test_events_are_printed_as_text_or_json(fake: FakeCluster, capsys: pytest.Ca
     fake.add_event(2, 1001, "fail", node=fake.nodes[3].id)
     assert main(["events", "127.0.0.1:1"]) == 0
     day, line = capsys.readouterr().out.splitlines()
-    assert day.endswith("    nodes")
+    assert day.endswith("  seen by")
     assert line.endswith(".000      2  127.0.0.1:3 is FAIL")
     assert main(["events", "127.0.0.1:1", "--json"]) == 0
     event = json.loads(capsys.readouterr().out)
@@ -71,7 +71,7 @@ def test_ctrl_c_ends_events_follow_cleanly(
     monkeypatch.setattr("starling.tools.admin.events.time.sleep", interrupt)
     assert main(["events", "127.0.0.1:1", "--follow"]) == 0
     captured = capsys.readouterr()
-    assert captured.out.endswith("cluster_state:ok\n")
+    assert captured.out.endswith("(cluster_state:ok)\n")
     assert captured.err == ""
 
 

@@ -127,7 +127,7 @@ def test_formatter_wraps_at_80_columns_and_prints_a_header_per_day() -> None:
         [report("a", at_ms, "started", "a") for at_ms in (day_ms, day_ms + 1, 9 * day_ms)]
     )
     day, *lines = formatter.lines(first, "word " * 30)
-    assert day.endswith("nodes")
+    assert day.endswith("seen by")
     assert len(lines) > 1
     assert max(map(len, lines)) <= WIDTH
     assert lines[1].startswith(" " * 21 + "word")
