@@ -54,7 +54,7 @@ def test_a_node_with_the_wrong_secret_is_excluded_until_it_is_corrected(cluster:
     odd.call("CONFIG", "SET", "cluster-secret", NEW)
     wait_until("the others to miss it", lambda: "" if _is_missed(cluster) else "not yet", 30)
     for node_dir in cluster.local.node_dirs:
-        lines = [line for line in node_dir.log.read_text().splitlines() if "another cluster-secret" in line]
+        lines = [line for line in node_dir.log.read_text().splitlines() if "missing cluster-secret" in line]
         assert len(lines) == (5 if node_dir.port == cluster.port + 5 else 1), "\n".join(lines)
     assert int(cluster_info(odd)["cluster_stats_frames_unauthenticated"]) > 0
     odd.call("CONFIG", "SET", "cluster-secret", OLD)

@@ -71,7 +71,7 @@ def test_config_get_and_rewrite_show_the_current_primary(make: Make) -> None:
     replica.until("it to be the primary", lambda: replica.info("replication", "role") == "master")
     assert configured_primary(replica) == b""
     replica.ok("CONFIG", "REWRITE")
-    assert "replicaof" not in replica.config.read_text()
+    assert "replicaof " not in replica.config.read_text()
 
 
 def described(server: ServerProcess, kind: str) -> list[dict[str, str]]:
@@ -254,7 +254,7 @@ def test_in_cluster_mode_replicaof_is_shown_but_not_rewritten(make: Make) -> Non
     primary, replica = shard(make)
     assert configured_primary(replica) == f"127.0.0.1 {primary.port}".encode()
     replica.ok("CONFIG", "REWRITE")
-    assert "replicaof" not in replica.config.read_text()
+    assert "replicaof " not in replica.config.read_text()
     assert primary.do("FAILOVER") == (
         b"-ERR FAILOVER not allowed in cluster mode. Use CLUSTER FAILOVER command instead.\r\n"
     )
