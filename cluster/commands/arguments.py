@@ -140,7 +140,9 @@ def lex_range(low: bytes, high: bytes) -> LexRange:
 
 
 def _lex_bound(text: bytes) -> tuple[int, bytes | None, bool]:
-    """Returns (side, member, is exclusive). The side is -1 for "-", 1 for "+" and 0 for a member."""
+    """Parses one ZRANGEBYLEX bound into (infinity, member, is exclusive). The first item is -1 for "-", 1 for
+    "+", and 0 for "[member" or "(member".
+    """
     if text in (b"-", b"+"):
         return (-1 if text == b"-" else 1), None, False
     if text[:1] in (b"[", b"("):

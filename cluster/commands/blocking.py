@@ -82,10 +82,12 @@ def wait_for(
     in_exec: Reply = NULL_ARRAY,
     grows: bool = False,
 ) -> Reply:
-    """Blocks the client on `keys` and returns LATER, or returns `in_exec` if blocking is not allowed.
+    """Blocks the client until one of `keys` can serve it, and returns LATER, the marker for "no reply yet".
+    Inside EXEC or a script it cannot block, and returns `in_exec` instead.
 
-    On timeout the client gets a null array. Set `grows` if pushes to an existing list can satisfy the client,
-    and not only the creation of the key. The module docstring describes `attempt` and `kind`.
+    When a key changes and holds the type `kind` (None: any), `attempt(key)` is called and returns the reply,
+    or LATER to stay blocked. On timeout the client gets a null array. Set `grows` if pushes to an existing
+    list can satisfy the client, and not only the creation of the key.
     """
     server = ctx.server
     if server.runner.is_nested():
@@ -105,9 +107,10 @@ def _null_array() -> Reply:
 def pop_or_block(
     ctx: Context, keys: Sequence[bytes], kind: type[_V], pop: Callable[[bytes, _V], Reply], deadline_ms: int
 ) -> Reply:
-    """Pops from the first of `keys` that holds a `kind` collection, or blocks until one does.
+    """Calls `pop` on the first of `keys` that holds a collection of type `kind`, and returns its reply. If
+    there is none, blocks the client until there is.
 
-    Raises CommandError if an earlier key holds another type.
+    Raises a WRONGTYPE error if an earlier key holds another type.
     """
     for key in keys:
         value = ctx.db.typed_for_write(key, kind)

@@ -17,7 +17,9 @@ from starling.protocol.glob import matcher
 from starling.protocol.resp.types import Reply
 
 REPEATS_MAX: Final = 1 << 22
-"""The most random members that one request may draw with repeats. Redis is limited only by memory."""
+"""The most members that SRANDMEMBER, HRANDFIELD or ZRANDMEMBER may return for a negative count, which allows
+repeats. Redis is limited only by memory.
+"""
 
 NO_KEYS: Final = "ERR numkeys should be greater than 0"
 
@@ -25,14 +27,18 @@ _S = TypeVar("_S", Hash, Set, SortedSet)
 
 
 def report_removed(ctx: Context, key: bytes, event: bytes, count: int, value: Sized) -> None:
-    """Reports that `count` members were removed from a collection, and deletes the key if it is now empty."""
+    """Fires the keyspace event `event` for the removal of `count` members from a collection and marks the key
+    as modified. Deletes the key if the collection is now empty.
+    """
     ctx.changed(key, event, count)
     if not len(value) and ctx.db.delete(key):
         ctx.changed(key, b"del", 0)
 
 
 def wrong_arity(name: str) -> CommandError:
-    """Returns the arity error, for argument counts that the declared arity cannot check."""
+    """Returns Redis's "wrong number of arguments" error, for handlers that check more than the command's
+    arity can express, such as an even number of arguments.
+    """
     return CommandError(f"ERR wrong number of arguments for '{name}' command")
 
 
@@ -53,9 +59,10 @@ def store_result(ctx: Context, key: bytes, event: bytes, result: Set | SortedSet
 def parse_mpop_args(
     numkeys: bytes, args: Sequence[bytes], sides: tuple[bytes, bytes]
 ) -> tuple[Sequence[bytes], bool, int]:
-    """Parses the arguments of LMPOP or ZMPOP into (keys, whether the side is `sides[0]`, count).
+    """Parses the arguments of LMPOP or ZMPOP into (keys, whether to pop from `sides[0]`, count).
 
-    Raises CommandError.
+    `sides` holds the two accepted keywords: LEFT and RIGHT, or MIN and MAX. Raises CommandError for invalid
+    arguments.
     """
     size = integer_between(numkeys, 1, INT64_MAX, NO_KEYS)
     if size >= len(args):
@@ -105,9 +112,10 @@ def pairs(ctx: Context, items: Iterable[tuple[bytes, Reply]]) -> list[Reply]:
 def scan(
     ctx: Context, key: bytes, kind: type[_S], cursor_text: bytes, options: Sequence[bytes]
 ) -> tuple[_S | None, int, list[bytes]]:
-    """Runs one step of HSCAN, SSCAN or ZSCAN and returns (value, next cursor, members).
+    """Runs one step of HSCAN, SSCAN or ZSCAN. Returns (the collection, or None if the key is missing; the
+    next cursor; the matching members).
 
-    Raises CommandError.
+    Raises CommandError for invalid arguments or a key of another type.
     """
     cursor = scan_cursor(cursor_text)
     value = ctx.db.typed(key, kind)

@@ -23,7 +23,9 @@ TIME_UNITS: Final = {
 
 
 COMPARISONS: Final = (b"IFEQ", b"IFNE", b"IFDEQ", b"IFDNE")
-"""The options that compare a key's value (IFEQ, IFNE) or its digest (IFDEQ, IFDNE) with an argument."""
+"""The SET and DELEX conditions that compare the key's value (IFEQ, IFNE) or its digest (IFDEQ, IFDNE) with
+an argument.
+"""
 
 
 @dataclass(slots=True)

@@ -19,7 +19,9 @@ _PART_DIGITS = 4000
 _PART = 10**_PART_DIGITS
 _EXPONENT_DIGITS_MAX = 6
 _TEXT_EXPONENT_MAX = {10: 20_000, 16: 100_000}
-"""The largest exponent accepted, by base. No mantissa within the length limit can offset a larger one."""
+"""The largest exponent accepted in a decimal (10) or hexadecimal (16) float argument. With a larger one, no
+number within the length limit is in the range of a long double.
+"""
 
 
 class LongDouble(NamedTuple):
@@ -77,7 +79,9 @@ def _digits(whole: int) -> bytes:
 
 
 def _ratio(text: bytes) -> tuple[int, int] | None:
-    """Parses text into (numerator, denominator). Returns None if it is invalid or far out of range."""
+    """Parses a decimal or hexadecimal float into an exact (numerator, denominator). Returns None if the text
+    is invalid or its exponent is far outside the range of a long double.
+    """
     match, base, power = DECIMAL.match(text), 10, 10
     if match is None:
         match, base, power = HEXADECIMAL.match(text), 16, 2

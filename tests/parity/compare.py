@@ -39,12 +39,14 @@ TIMES_S = frozenset(b"TTL EXPIRETIME".split())
 
 
 def some(*args: st.Draws[bytes] | bytes) -> st.Draws[Command]:
-    """Generates a command from fixed and randomly drawn arguments."""
+    """Returns a random generator of commands. Each argument is either fixed bytes or a generator of bytes."""
     return st.tuples(*(st.just(arg) if isinstance(arg, bytes) else arg for arg in args))
 
 
 def joined(head: st.Draws[Command], tail: st.Draws[Sequence[Command]]) -> st.Draws[Command]:
-    """Generates a command followed by a list of options."""
+    """Returns a random generator of commands, each made of a command from `head` and the options from
+    `tail`.
+    """
     return st.tuples(head, tail).map(lambda parts: (*parts[0], *(arg for part in parts[1] for arg in part)))
 
 
@@ -108,7 +110,9 @@ def _same_payload(ours: Frame, theirs: Frame) -> bool:
 
 
 def _timeless(stream: StreamRecord) -> StreamRecord:
-    """Returns the stream with its consumers' seen times and its delivery times set to zero."""
+    """Returns a copy of a decoded stream with all seen times and delivery times zeroed, so that two servers'
+    dumps compare equal.
+    """
     groups = [
         replace(
             group,
@@ -121,8 +125,8 @@ def _timeless(stream: StreamRecord) -> StreamRecord:
 
 
 def play(oracle: Oracle, script: Sequence[Command], protocol: int = 2, same: Same = same) -> None:
-    """Runs the commands on both servers from an empty database. Raises AssertionError at the first
-    difference.
+    """Empties redis-server, then runs the commands on it and on a new Starling node. Raises AssertionError at
+    the first pair of replies that differ.
     """
     local = Local(protocol=protocol)
     local.options.enable_debug_command = "yes"
@@ -136,6 +140,8 @@ def play(oracle: Oracle, script: Sequence[Command], protocol: int = 2, same: Sam
 
 
 def difference(script: Sequence[Command], protocol: int, ours: bytes, theirs: bytes) -> str:
-    """Formats the commands sent so far and the two differing replies."""
+    """Builds the failure message for a mismatch: the commands sent so far, Starling's reply and
+    redis-server's reply.
+    """
     history = "\n".join(" ".join(map(repr, command)) for command in script)
     return f"RESP{protocol}, after\n{history}\nours   {ours!r}\ntheirs {theirs!r}"

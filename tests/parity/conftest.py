@@ -26,7 +26,9 @@ def server(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[ServerPro
 
 @pytest.fixture
 def drive(oracle: Oracle, record_property: Callable[[str, object], None]) -> driver.Drive:
-    """Returns a function that fuzzes a command family against redis-server and records a summary line."""
+    """Returns a function that fuzzes a group of related commands by comparing Starling with redis-server, and
+    records one line for the test summary.
+    """
 
     def run(family: driver.Driven) -> None:
         began = time.monotonic()

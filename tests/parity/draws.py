@@ -18,7 +18,7 @@ _U = TypeVar("_U")
 
 
 class Draws(Generic[_D]):
-    """A generator of random values."""
+    """A generator of random test values, like a Hypothesis strategy: `draw(rng)` returns one value."""
 
     __slots__ = ("draw",)
 
@@ -31,7 +31,9 @@ class Draws(Generic[_D]):
         return Draws(lambda rng: function(draw(rng)))
 
     def flatmap(self, function: Callable[[_D], Draws[_U]]) -> Draws[_U]:
-        """Returns a generator that draws from the generator that a function builds from each drawn value."""
+        """Returns a generator that draws a value, passes it to `function` to get a second generator, and
+        draws the result from that one.
+        """
         draw = self.draw
         return Draws(lambda rng: function(draw(rng)).draw(rng))
 
@@ -79,7 +81,7 @@ def booleans() -> Draws[bool]:
 
 
 def binary(*, max_size: int) -> Draws[bytes]:
-    """Generates random bytes of up to `max_size`."""
+    """Generates a random byte string of at most `max_size` bytes."""
     return Draws(lambda rng: rng.randbytes(int(rng.random() * (max_size + 1))))
 
 
@@ -96,5 +98,7 @@ def tuples(*each: Draws[Any]) -> Draws[tuple[Any, ...]]:
 
 
 def builds(function: Callable[..., _T], *each: Draws[Any]) -> Draws[_T]:
-    """Calls a function with one value from each generator."""
+    """Returns a generator whose values are the results of calling `function` with one random value from each
+    given generator.
+    """
     return tuples(*each).map(lambda parts: function(*parts))

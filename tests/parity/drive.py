@@ -1,13 +1,16 @@
-"""Differential fuzzer: sends random commands of one family to Starling and to a real redis-server.
+"""Differential fuzzer: sends the same random commands to Starling and to a real redis-server.
+
+Each test fuzzes one `Family`, a group of related commands such as the string commands:
 
     FAMILY = Family("GET SET ...", mixes=(st.one_of(a_get, a_set),), keys=KEYS)
 
     def test_strings(drive: Drive) -> None:
         drive(FAMILY)
 
-A mix generates single commands, and a run is about a hundred commands from one mix. The fuzzer compares
-replies and keyspace events. After each run it compares the hit, miss and change counters, and each key's
-type, expiry, encoding, digest and DUMP payload. It also restores each server's payloads on the other.
+A "mix" is a random generator of single commands, and a test case is about a hundred commands from one mix.
+The fuzzer compares replies and keyspace events. After each case it compares the hit, miss and change
+counters, and each key's type, expiry, encoding, digest and DUMP payload. It also restores each server's
+payloads on the other.
 
 STARLING_PARITY_COMMANDS sets the number of commands per family, and STARLING_PARITY_SEED the first seed.
 """
@@ -54,18 +57,25 @@ DATA_GROUPS = frozenset(
 RUN_COMMANDS_MIN = 60
 RUN_COMMANDS_MAX = 140
 ATTEMPTS = 8
-"""A difference counts only if it shows in every attempt, because some depend on timing: `EXPIRE k 100`
-followed by `EXPIRE k 100 GT` differs when a millisecond passes between them.
+"""The number of times a failing test case is played. A mismatch with redis-server counts only if it shows
+every time, because some depend on timing: `EXPIRE k 100` followed by `EXPIRE k 100 GT` differs when a
+millisecond passes between them.
 """
 
 LONGER_MAX = 4
-"""The fuzzer may send this many times the requested commands to cover every option."""
+"""If some command options are still untested after the requested number of commands, the fuzzer continues up
+to this multiple of that number.
+"""
 
 SOON = b"@SOON"
-"""The pseudo-command (SOON, key) gives the key a short TTL."""
+"""A marker in a fuzzed command sequence: (SOON, key) is sent as a PEXPIREAT that gives the key a short
+TTL.
+"""
 SOON_MS = 15
 LATER = b"@LATER"
-"""The pseudo-command (LATER,) waits until those keys have expired. They are not yet deleted."""
+"""A marker in a fuzzed command sequence: at (LATER,) the fuzzer sleeps until the short TTLs set by SOON
+markers have passed. Active expiry is off, so those keys are then expired but not yet deleted.
+"""
 
 QUESTIONS = ("TYPE KEY", "PEXPIRETIME KEY", "OBJECT ENCODING KEY", "DEBUG DIGEST-VALUE KEY", "DUMP KEY")
 
@@ -80,7 +90,9 @@ NO_OPTIONS: st.Draws[list[Command]] = st.just([])
 
 @dataclass(frozen=True)
 class Case:
-    """One run: the RESP version, the setup commands, and the commands or multi-client steps to send."""
+    """One fuzz test case: the RESP version, the setup commands (`options`), and the random commands to send
+    (`script`).
+    """
 
     protocol: int
     options: Sequence[Any]
@@ -88,7 +100,9 @@ class Case:
 
 
 class Driven(Protocol):
-    """A source of runs for the fuzzer: `Family` for one client, or tests.parity.drive_clients for several."""
+    """The interface through which the fuzzer generates and executes test cases. `Family` implements it for
+    one client, and `MultiClientFamily` for several.
+    """
 
     @property
     def covers(self) -> str: ...
@@ -97,20 +111,23 @@ class Driven(Protocol):
     def untaken(self) -> frozenset[tuple[str, str]]: ...
 
     def cases(self) -> st.Draws[Case]:
-        """Returns a generator of runs."""
+        """Returns a random generator of test cases, each a sequence of commands."""
 
     def play(self, oracle: Oracle, case: Case, soon_ms: int, coverage: Coverage | None) -> None:
-        """Executes a run on both servers. Raises Differs or TooSlow."""
+        """Sends a test case's commands to Starling and to redis-server. Raises Differs if they disagree, or
+        TooSlow if keys with a short TTL expired too early.
+        """
 
 
 @dataclass(frozen=True)
 class Family:
-    """A family of commands to fuzz.
+    """A group of related commands to fuzz together, such as the string commands.
 
-    `covers` lists the commands (a subcommand as "xgroup|create"). Each must succeed with every option and
-    fail at least once, except for the pairs in `untaken`. `options` generates the setup commands of a run.
-    Malformed commands are added to `mixes` but not to `careful`, where their effects could make Redis's
-    replies nondeterministic.
+    `covers` names the commands (a subcommand as "xgroup|create"). Each must succeed with every option and
+    fail at least once, except for the (command, option) pairs in `untaken`. `options` generates the setup
+    commands of a test case. `mixes` and `careful` hold random command generators. The fuzzer adds malformed
+    commands to the output of `mixes`, but not of `careful`, where their effects could make Redis's replies
+    nondeterministic.
     """
 
     covers: str
@@ -123,7 +140,9 @@ class Family:
     careful: tuple[st.Draws[Command], ...] = ()
 
     def cases(self) -> st.Draws[Case]:
-        """Returns a generator of runs. In one run of 15, some keys expire halfway."""
+        """Returns a random generator of test cases, each a sequence of commands. In one case out of 15, some
+        keys expire halfway through.
+        """
         names = self.covers.split()
         ends = st.lists(some(SOON, st.sampled_from(list(self.keys))), min_size=1, max_size=3)
         made = []
@@ -136,7 +155,9 @@ class Family:
         return st.builds(Case, st.sampled_from([2, 3]), self.options, st.one_of(*made))
 
     def play(self, oracle: Oracle, case: Case, soon_ms: int, coverage: Coverage | None) -> None:
-        """Executes a run on both servers. Raises Differs or TooSlow."""
+        """Sends a test case's commands to Starling and to redis-server. Raises Differs if they disagree, or
+        TooSlow if keys with a short TTL expired too early.
+        """
         Run(oracle, self, case, soon_ms, coverage).play()
 
 
@@ -159,7 +180,9 @@ class Coverage:
             )
 
     def gaps(self, family: Driven) -> list[str]:
-        """Returns the family's commands, options and error cases that no run has covered yet."""
+        """Returns one message for each coverage gap so far: a command that has never succeeded or never
+        failed, or an option that no successful command has used.
+        """
         found = []
         for name in family.covers.split():
             if name not in self.taken:
@@ -172,34 +195,46 @@ class Coverage:
 
 
 def specs() -> Iterator[CommandSpec]:
-    """Yields every command and subcommand that has a handler."""
+    """Yields the declaration of every command, with a container such as CONFIG replaced by its
+    subcommands.
+    """
     for spec in COMMANDS.values():
         yield from spec.subcommands.values() if spec.handler is None else [spec]
 
 
 def names_of_data_commands() -> set[str]:
-    """Returns the data commands' names in the form of INFO commandstats, such as "xgroup|create"."""
+    """Returns the names of the data type, key, Pub/Sub and transaction commands, spelled as in INFO
+    commandstats (such as "xgroup|create").
+    """
     return {spec.name for spec in specs() if spec.group in DATA_GROUPS}
 
 
 NEWER_THAN_THE_SERVER = (7, 2)
-"""The oracle is Redis 7.0, so it lacks everything declared as added in this version or later."""
+"""The first Redis version whose commands and options cannot be compared, because the tests use redis-server
+7.0.
+"""
 
 
 def is_newer(version: str) -> bool:
-    """Returns whether a Redis version is newer than the oracle."""
+    """Returns whether a Redis version, such as "7.2.0", is newer than the redis-server 7.0 that the tests
+    compare with.
+    """
     return tuple(int(part) for part in version.split(".")[:2]) >= NEWER_THAN_THE_SERVER
 
 
 def newer_tokens(spec: CommandSpec) -> frozenset[str]:
-    """Returns the command's option tokens that, by its declared history, are newer than the oracle."""
+    """Returns the command's option keywords that were added after Redis 7.0, according to its COMMAND DOCS
+    history.
+    """
     history = " ".join(text for version, text in spec.history if is_newer(version))
     return frozenset(_tokens(spec.arguments)).intersection(re.findall(r"[\w-]+", history))
 
 
 @cache
 def tokens(name: str) -> frozenset[str]:
-    """Returns the literal tokens in a command's syntax that the oracle knows."""
+    """Returns the option keywords of the named command, such as NX and EX for SET, without those added after
+    Redis 7.0.
+    """
     spec = _spec(name)
     return frozenset() if spec is None else frozenset(_tokens(spec.arguments)) - newer_tokens(spec)
 
@@ -223,7 +258,9 @@ def _is_container(name: bytes) -> bool:
 
 
 def name_of(command: Command) -> str:
-    """The declared name of a request's command."""
+    """Returns a request's command name in lowercase, including any subcommand, such as "get" or
+    "xgroup|create".
+    """
     name = command[0].lower()
     if len(command) > 1 and _is_container(name):
         name += b"|" + command[1].lower()
@@ -232,7 +269,9 @@ def name_of(command: Command) -> str:
 
 STRAY = (b"0", b"1", b"2", b"-1", b"x", b"", b"1.5", b"9223372036854775808")
 WAITS = ("BLOCK", "*")
-"""Tokens to leave out of random commands, because they block or generate a time-based id."""
+"""Keywords that randomly assembled commands must not use: BLOCK would block the client, and XADD's "*"
+generates a time-based ID.
+"""
 
 
 def careless(names: Sequence[str], keys: Sequence[bytes]) -> st.Draws[Command]:
@@ -247,11 +286,13 @@ def careless(names: Sequence[str], keys: Sequence[bytes]) -> st.Draws[Command]:
 
 
 Drive = Callable[[Driven], None]
-"""The type of the `drive` fixture."""
+"""The type of the `drive` pytest fixture: a function that fuzzes a group of commands against redis-server."""
 
 
 def config(**values: Sequence[str]) -> st.Draws[list[Command]]:
-    """Generates CONFIG SET commands for all these directives, so that no run inherits another's settings."""
+    """Returns a generator of CONFIG SET commands that set each keyword's directive to one of its values at
+    random. Every directive is set each time, so that no test case inherits another's settings.
+    """
     names = [name.replace("_", "-").encode() for name in values]
     chosen = st.tuples(*(st.sampled_from(each) for each in values.values()))
     return chosen.map(
@@ -262,24 +303,30 @@ def config(**values: Sequence[str]) -> st.Draws[list[Command]]:
 
 
 def ask(question: str, key: bytes) -> Command:
-    """Builds a command from a template such as "LRANGE KEY 0 -1"."""
+    """Builds a command from a template such as "LRANGE KEY 0 -1", replacing KEY with `key`."""
     return tuple(key if arg == "KEY" else arg.encode() for arg in question.split())
 
 
 class TooSlow(Exception):
-    """The keys with a short TTL expired too early, so the run must be repeated with a longer TTL."""
+    """Raised when keys with a short TTL expire before the test case has reached the point where it waits for
+    them. The fuzzer then repeats the case with a longer TTL.
+    """
 
 
 class Differs(Exception):
-    """The two servers disagree. The message shows the commands and both replies."""
+    """Raised when Starling and redis-server disagree. The message shows the commands sent and both
+    replies.
+    """
 
 
 def drive(
     oracle: Oracle, family: Driven, commands: int = COMMANDS_WANTED, first_seed: int = FIRST_SEED
 ) -> Coverage:
-    """Executes random runs in RESP2 and RESP3 until `commands` have been sent and every option is covered.
+    """Sends random command sequences to Starling and redis-server, in RESP2 and RESP3, until at least
+    `commands` commands have been sent and every command option has been used.
 
-    Raises AssertionError with a minimal run for the first difference, or with the uncovered options.
+    Raises AssertionError with a minimized sequence at the first mismatch, or with the options that were never
+    used.
     """
     coverage = Coverage()
     oracle.raw("DEBUG", "SET-ACTIVE-EXPIRE", "0")
@@ -295,7 +342,9 @@ def drive(
 
 
 def differs(oracle: Oracle, family: Driven, case: Case, coverage: Coverage | None = None) -> str:
-    """Returns a description of the run's reproducible difference, or "" if there is none."""
+    """Plays a test case on Starling and redis-server. Returns a description of the mismatch if it recurs in
+    every retry, and otherwise "".
+    """
     soon_ms, attempt, found = SOON_MS, 0, ""
     while attempt < ATTEMPTS:
         try:
@@ -313,7 +362,9 @@ def differs(oracle: Oracle, family: Driven, case: Case, coverage: Coverage | Non
 
 
 def shortest(oracle: Oracle, family: Driven, case: Case) -> str:
-    """Shrinks a failing run by removing commands, and returns the description of its difference."""
+    """Minimizes a failing test case by removing commands for as long as it still fails, and returns the
+    description of the mismatch.
+    """
     found = differs(oracle, family, case)
     left, size = list(case.script), len(case.script) // 2
     while size:
@@ -330,7 +381,9 @@ def shortest(oracle: Oracle, family: Driven, case: Case) -> str:
 
 
 class Run:
-    """Executes one run on both servers, starting from an empty database."""
+    """One execution of a fuzz test case on Starling and on redis-server, both starting from an empty
+    database.
+    """
 
     def __init__(
         self, oracle: Oracle, family: Family, case: Case, soon_ms: int, coverage: Coverage | None
@@ -348,7 +401,9 @@ class Run:
         self._done: list[Command] = []
 
     def play(self) -> None:
-        """Executes the run. Raises Differs or TooSlow."""
+        """Sends the test case's commands to Starling and to redis-server. Raises Differs if they disagree, or
+        TooSlow if keys with a short TTL expired too early.
+        """
         try:
             self._play()
         finally:
@@ -380,7 +435,9 @@ class Run:
         self._done += commands
 
     def _pipeline(self, commands: Sequence[Command], coverage: Coverage | None = None) -> list[bytes]:
-        """Sends the commands as a pipeline, compares replies and events, and returns Starling's replies."""
+        """Sends the commands to Starling and to redis-server, and returns Starling's replies. Raises Differs
+        if the replies or keyspace events differ.
+        """
         real = [self._really(command) for command in commands]
         self._local.now_ms = _now_ms()
         theirs = self._connection.pipeline(real)
@@ -442,7 +499,9 @@ class Run:
         self._done.append((LATER,))
 
     def _draw(self, command: Command, key: bytes) -> None:
-        """Runs a command with a random effect, then restores redis-server's resulting key on both servers."""
+        """Runs a command with a random effect on `key`, such as SPOP, on both servers. Then it overwrites the
+        key on both with redis-server's result, so that their data stays identical.
+        """
         self._local.now_ms = _now_ms()
         ours, theirs = self._local.raw(*command), self._connection.raw(*command)
         if self._coverage is not None:
@@ -466,7 +525,9 @@ class Run:
             self._pipeline([follow])
 
     def _compare_state(self) -> None:
-        """Compares the keys after a run, and restores each server's DUMP payloads on the other."""
+        """Checks that Starling and redis-server hold the same keys and values at the end of a test case, and
+        that each can RESTORE the other's DUMP payloads.
+        """
         keys = list(self._family.keys)
         self._pipeline([(b"SELECT", b"0"), (b"DEBUG", b"DIGEST"), (b"DBSIZE",)])
         for question in (*self._family.state, *QUESTIONS):
@@ -492,7 +553,9 @@ class Run:
 
 
 def drawn_key(command: Command) -> bytes | None:
-    """Returns the key that a command leaves in a random or tie-dependent state, or None if there is none."""
+    """Returns the key to which a command writes a nondeterministic result, or None. Examples are SPOP's key
+    and the destination of a SORT BY whose weights may tie.
+    """
     name = command[0].upper()
     if name == b"SPOP" and len(command) > 1:
         return command[1]

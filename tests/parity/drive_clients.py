@@ -22,7 +22,9 @@ STEPS_MAX = 60
 
 
 def request(*each: st.Draws[object] | str) -> st.Draws[Request]:
-    """Generates a request from fixed and drawn arguments. A string is split at spaces."""
+    """Returns a random generator of requests. Each argument is either a generator of one value, or a fixed
+    string that is split at spaces.
+    """
     parts = [
         st.just(tuple(one.split())) if isinstance(one, str) else one.map(lambda arg: (arg,)) for one in each
     ]
@@ -30,7 +32,9 @@ def request(*each: st.Draws[object] | str) -> st.Draws[Request]:
 
 
 def steps(*requests: str) -> list[Step]:
-    """Parses steps written as "client command arg arg". The argument #2 stands for the id of client 2."""
+    """Parses lines such as "0 GET k" into steps, each a client number and the request that this client sends.
+    An argument such as #2 stands for the CLIENT ID of client 2.
+    """
     made = []
     for each in requests:
         client, *argv = each.split()
@@ -41,15 +45,18 @@ def steps(*requests: str) -> list[Step]:
 
 
 def listening(classes: str = "KEAmn") -> list[Step]:
-    """Returns steps that subscribe client 0 to the keyspace events of these classes."""
+    """Returns the setup requests that set notify-keyspace-events to `classes` and subscribe client 0 to all
+    keyspace events.
+    """
     return steps(f"1 CONFIG SET notify-keyspace-events {classes}", "0 PSUBSCRIBE __key*")
 
 
 @dataclass(frozen=True)
 class MultiClientFamily:
-    """A `Family` for several clients, of which the first `listeners` send no random requests.
+    """A group of related commands to fuzz against redis-server from several clients.
 
-    `before` generates the setup steps of a run. In some runs, the keys in `expiring_keys` expire halfway.
+    The first `listeners` clients only receive messages and send no random requests. `before` generates the
+    setup requests of a test case. In some cases, the keys in `expiring_keys` expire halfway through.
     """
 
     covers: str
@@ -61,7 +68,9 @@ class MultiClientFamily:
     untaken: frozenset[tuple[str, str]] = frozenset()
 
     def cases(self) -> st.Draws[Case]:
-        """Returns a generator of runs in which a random client sends each step."""
+        """Returns a random generator of test cases, each a sequence of requests sent by randomly chosen
+        clients.
+        """
         client = st.integers(self.listeners, self.clients - 1)
         made = []
         for mix in self.mixes:
@@ -75,7 +84,9 @@ class MultiClientFamily:
         return st.builds(Case, st.sampled_from([2, 3]), self.before, st.one_of(*made))
 
     def play(self, oracle: Oracle, case: Case, soon_ms: int, coverage: Coverage | None) -> None:
-        """Executes a run on both servers. Raises Differs or TooSlow."""
+        """Sends a test case's requests to Starling and to redis-server. Raises Differs if they disagree, or
+        TooSlow if keys with a short TTL expired too early.
+        """
         clock = _Expiry(soon_ms)
         script = [clock.translate(step) for step in (*case.options, *case.script)]
         try:
@@ -90,20 +101,24 @@ class MultiClientFamily:
 
 
 class _Expiry:
-    """The moment at which the keys marked with SOON expire."""
+    """Makes keys expire in the middle of a test case: a SOON marker gives a key a short TTL, and a LATER
+    marker waits for that TTL to pass.
+    """
 
     def __init__(self, soon_ms: int) -> None:
         self._end_ms = time.time_ns() // 1_000_000 + soon_ms
 
     def translate(self, step: Step) -> Step:
-        """Translates a SOON step to PEXPIREAT, and returns other steps unchanged."""
+        """Replaces a SOON marker, which means "give this key a short TTL", with a PEXPIREAT request. Returns
+        any other request unchanged.
+        """
         if step.argv[0] == SOON.decode():
             return replace(step, argv=("PEXPIREAT", step.argv[1], self._end_ms))
         return step
 
     def reached(self, step: Step) -> bool:
-        """On a LATER step, waits until the keys have expired and returns True. Raises TooSlow if they already
-        had.
+        """Returns whether the step is a LATER marker, and if so first sleeps until the keys with a short TTL
+        have expired. Raises TooSlow if they expired before the marker was reached.
         """
         if step.argv[0] != LATER:
             return False

@@ -13,7 +13,9 @@ PATTERN = b"__keyevent@*__:*"
 
 
 class EventListener:
-    """Collects the keyspace events of both servers from its creation on."""
+    """Subscribes to the keyspace events of a Starling node and of a redis-server, and collects them for
+    comparison.
+    """
 
     def __init__(self, oracle: Oracle, local: Local) -> None:
         self._theirs = Connection(oracle.port, protocol=3)

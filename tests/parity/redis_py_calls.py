@@ -1,7 +1,9 @@
-"""Calls every data command through redis-py's own methods, with one function per command family.
+"""Calls every data command through redis-py's own methods, with one function per group, such as strings or
+lists.
 
-`r` is a Recorder that wraps a RedisCluster. Commands without a redis-py method use execute_command. All keys
-have the hash tag "{t}", so that multi-key commands work.
+Each function takes `r`, a wrapper around a RedisCluster that records the results, so that Starling's can be
+compared with redis-server's. Commands without a redis-py method use execute_command. All keys have the hash
+tag "{t}", so that multi-key commands work.
 """
 
 from __future__ import annotations
@@ -17,16 +19,21 @@ LATER_S = 4_102_444_800
 """An absolute expiry far in the future, so that results do not depend on timing."""
 
 ABOUT = frozenset(["ttl", "pttl", "object", "xpending_range", "xinfo_stream", "xinfo_consumers"])
-"""Methods that return a TTL or an idle time. Their results are rounded to hundreds of seconds, and the calls
-keep such times near 1050 seconds or near zero, so timing does not change them.
+"""The redis-py methods that return a TTL or an idle time. Their results are rounded down to hundreds of
+seconds before comparison. The tests keep such times near 1050 seconds or near zero, so timing does not change
+the rounded values.
 """
 UNIX_MS_MIN = 1 << 40
-"""Larger values are Unix timestamps rather than durations."""
+"""An integer in a reply that exceeds this value is taken for a Unix time in milliseconds rather than a
+duration.
+"""
 TIMES = frozenset(["idle", "inactive", "time_since_delivered", "seen-time", "active-time"])
 
 Family = Callable[["Recorder"], None]
 RecordedCall = tuple[str, object]
-"""A call as text, with its result or with its error's class and message."""
+"""One recorded redis-py call: (the method and its arguments as text, the result). For an error, the result is
+(exception class name, message).
+"""
 
 
 class Recorder:
@@ -45,21 +52,27 @@ class Recorder:
         return call
 
     def execute_command(self, *args: Any, **options: Any) -> Any:
-        """Records a command for which redis-py has no method."""
+        """Sends a command for which redis-py has no method, and records and returns its result."""
         self.direct.add(str(args[0]).lower())
         return self.note(str(args), self.plain.execute_command, *args, **options)
 
     def help_of(self, container: str, key: str) -> None:
-        """Records only that HELP returns some text, because Starling's wording differs from Redis's."""
+        """Sends `<container> HELP` and records only whether it returned some lines, because Starling's help
+        text differs from Redis's.
+        """
         text = self.plain.execute_command(f"{container} HELP", target_nodes=self.owner(key))
         self.calls.append((f"{container} HELP", len(text) > 2))
 
     def sorted(self, method: str, *args: Any, **options: Any) -> None:
-        """Records a call's result in sorted order, for iterators and for replies in unspecified order."""
+        """Calls the named redis-py method and records its result in sorted order. It is for iterators and for
+        replies in unspecified order.
+        """
         self.note(f"{method}{args}", lambda: sorted(getattr(self.plain, method)(*args, **options)))
 
     def note(self, name: str, call: Callable[..., Any], *args: Any, **options: Any) -> Any:
-        """Calls any function and records its result under `name`."""
+        """Calls `call` with the arguments, and records its result or Redis error under `name`. Returns the
+        result, or None after an error.
+        """
         try:
             result = call(*args, **options)
         except (RedisClusterException, RedisError) as error:
@@ -75,7 +88,9 @@ class Recorder:
 
 
 def settled(result: Any, *, about: bool = False) -> Any:
-    """Returns the result with its time-dependent parts normalised."""
+    """Returns a redis-py result with its timestamps and idle times masked, so that two servers' results
+    compare equal. With `about`, durations are also rounded.
+    """
     if isinstance(result, dict):
         return {
             key: "a time" if _name(key) in TIMES else settled(value, about=about)

@@ -1,5 +1,5 @@
-"""Calls the commands that are newer than Redis 7.0 through redis-py. The oracle lacks them, so the expected
-results are written out.
+"""Tests the commands that are newer than Redis 7.0 through redis-py. The redis-server used for comparison
+lacks them, so the expected results are written out.
 """
 
 from __future__ import annotations
@@ -13,7 +13,9 @@ from tests.parity.redis_py_calls import LATER_S
 
 
 def newer_commands(r: Any) -> None:
-    """Checks the newer commands against their documented behaviour."""
+    """Calls the commands added after Redis 7.0 through the redis-py client `r`, and asserts their documented
+    results.
+    """
     r.flushall(target_nodes=RedisCluster.PRIMARIES)
     r.hset("{t}h", mapping={"a": 1, "b": 2, "c": 3})
     assert r.hexpire("{t}h", 1050, "a", "absent") == [1, -2]
@@ -67,7 +69,9 @@ def newer_string_commands(r: Any) -> None:
 
 
 def valkey_commands(r: Any) -> None:
-    """Checks Valkey's commands, for which redis-py has no methods."""
+    """Checks the replies of DELIFEQ and CLUSTERSCAN, two Valkey commands for which redis-py has no
+    methods.
+    """
     r.set("{t}mine", "x")
     assert [r.execute_command("DELIFEQ", "{t}mine", text) for text in ("y", "x")] == [0, 1]
     cursor, keys = r.execute_command("CLUSTERSCAN", "0", target_nodes=r.get_node_from_key("{t}mine"))
@@ -105,8 +109,8 @@ def newer_stream_commands(r: Any) -> None:
 
 
 def _entries(reply: Any) -> int:
-    """Returns the number of entries in a reply for one stream. With RESP3, redis-py nests them one level
-    deeper.
+    """Returns the number of entries in a single-stream XREADGROUP reply. With RESP3, redis-py nests the
+    entries one level deeper.
     """
     [(_, entries)] = reply.items() if isinstance(reply, dict) else reply
     return len(entries[0] if isinstance(reply, dict) else entries)

@@ -29,7 +29,7 @@ pytestmark = pytest.mark.parity
 USERS = int(os.environ.get("STARLING_PARITY_USERS", "2000"))
 FIRST_SEED = int(os.environ.get("STARLING_PARITY_SEED", "0"))
 PARTS = 4
-"""The users are split into this many tests, which can run in parallel."""
+"""The random ACL users are divided among this many test cases, which can run in parallel."""
 REQUESTS = 200
 NEWER = newer()
 
@@ -43,11 +43,13 @@ REQUESTED = (Path(__file__).parent / "acl_requests.txt").read_text().splitlines(
 COMMANDS = sorted(
     {arg for line in REQUESTED for arg in (line.split()[0].lower(), "|".join(line.lower().split()[:2]))}
 )
-"""The templates' commands, alone and with their first argument as a possible subcommand."""
+"""The command names that random ACL rules use: each command in acl_requests.txt, both alone and as
+"command|first-argument".
+"""
 
 
 SKIPPED = (b"BLPOP", b"AUTH", b"HELLO", b"QUIT", b"RESET", b"SELECT")
-"""Commands that block or change the connection's state."""
+"""Commands that the ACL denial test does not send, because they block or change the connection's state."""
 SHAPES = (
     *("~{p}", "%R~{p}", "%W~{p}", "%rw~{p}", "allkeys", "resetkeys", "&{p}", "allchannels", "resetchannels"),
     *("on", "off", "nopass", "resetpass", ">secret", ">other", "<secret", "#{h}", "!{h}", "reset"),
@@ -67,14 +69,16 @@ def rule(random: Random) -> str:
 
 
 def request(random: Random) -> list[bytes]:
-    """Returns a random request that both servers know."""
+    """Returns a random request from acl_requests.txt, with random key and channel names filled in."""
     names = {"K": KEYS, "C": CHANNELS}
     args = random.choice(REQUESTED).split()
     return [random.choice(names[arg]).encode() if arg in names else arg.encode() for arg in args]
 
 
 def normalised(frame: Frame) -> object:
-    """Normalises an ACL GETUSER reply. redis-server lists individual commands in hash table order."""
+    """Makes an ACL GETUSER reply comparable by turning its per-command rules into a set, because redis-server
+    lists them in hash table order.
+    """
     if frame.children:
         return [normalised(child) for child in frame.children]
     text = frame.text
@@ -94,7 +98,9 @@ def admin(oracle: Oracle) -> Iterator[Connection]:
 
 @pytest.fixture
 def same_commands(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
-    """Hides Starling's newer commands, because they would change which categories describe a user."""
+    """Hides the commands that Redis 7.0 lacks from Starling's ACL code. They would change which +@category
+    rules ACL GETUSER uses to describe a user.
+    """
     every = rules.every_command
 
     def known() -> Iterator[CommandSpec]:
@@ -107,7 +113,9 @@ def same_commands(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
 
 
 def dry_run(local: Local, argv: list[bytes]) -> bytes:
-    """Calls the ACL DRYRUN handler directly, which is much faster than going through the engine."""
+    """Returns Starling's encoded reply to an ACL DRYRUN request. It calls the handler directly, which is much
+    faster than normal command dispatch.
+    """
     try:
         reply = acl_dryrun(local.session.context, *argv[2:])
     except CommandError as error:

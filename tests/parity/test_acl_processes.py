@@ -176,8 +176,8 @@ def the_default_user(kind: str, folder: Path) -> list[object]:
 
 
 def an_acl_file(kind: str, folder: Path) -> list[object]:
-    """The file is read at startup and by ACL LOAD, and written by ACL SAVE. An invalid one changes
-    nothing.
+    """Tests that the ACL file is read at startup and by ACL LOAD, and written by ACL SAVE, and that an
+    invalid file changes nothing. Returns the results for comparison between Starling and redis-server.
     """
     file = folder / "users.acl"
     file.write_text("user default on nopass ~* &* +@all\n\nuser ann on >secret ~a:* +@read (~b:* +@all)\n")
@@ -222,7 +222,9 @@ def lines_of_the_config_file(kind: str, folder: Path) -> list[object]:
 
 
 def malformed_arguments(kind: str, folder: Path) -> list[object]:
-    """Sends malformed ACL rules and arguments."""
+    """Sends malformed ACL rules and arguments to a new server, and returns the replies for comparison between
+    Starling and redis-server.
+    """
     server = ServerProcess(kind, folder / "node")
     rules = (
         "%R",

@@ -23,7 +23,9 @@ pytestmark = [
     pytest.mark.skipif(SERVER is None and not REQUIRED, reason=NO_SERVER),
 ]
 DATA_SETS = int(os.environ.get("STARLING_DATA_SETS", "4"))
-"""The number of random datasets for each direction and each format of the base file."""
+"""The number of random datasets tested per combination of writer (Starling or redis-server) and
+aof-use-rdb-preamble setting.
+"""
 CHECK_AOF = shutil.which("redis-check-aof")
 FOLDER = "appendonlydir"
 
@@ -41,7 +43,9 @@ def commands(rng: random.Random) -> list[Command]:
 
 
 def ours(rng: random.Random, preamble: str) -> tuple[bytes, dict[str, bytes]]:
-    """Writes a random dataset to Starling. Returns its digest and the files of its AOF."""
+    """Writes a random dataset to a Starling node. Returns the node's DEBUG DIGEST, and the contents of its
+    AOF files by path.
+    """
     single = SingleNode(
         appendonly="yes", aof_use_rdb_preamble=preamble, aof_timestamp_enabled=rng.choice(["yes", "no"])
     )
@@ -104,7 +108,9 @@ def test_we_load_redis_servers_folder(seed: int, preamble: str, tmp_path: Path) 
 
 
 def _loading(server: Oracle) -> str:
-    """Returns "" once loading has finished. It uses PING, because DEBUG is also served while loading."""
+    """Returns "" once redis-server has loaded its data, and otherwise its error reply. It probes with PING,
+    because DEBUG is served even while loading.
+    """
     reply = server.raw("PING")
     return "" if reply == b"+PONG\r\n" else reply.decode()
 
@@ -148,7 +154,9 @@ AGED = f"""
     ZADD copied 1 a; PEXPIREAT copied 1000; COPY copied copy; PERSIST copy; ZINCRBY copied 1 a
     SET read a; GETEX read PXAT 1000; GETEX read PERSIST
 """
-"""An AOF whose keys were alive when it was written, but have expired (at 1000 ms) when it is loaded."""
+"""The commands of a test AOF. They set expiries at Unix time 1000 ms, as if the keys were alive when the file
+was written but have expired by the time it is loaded.
+"""
 
 
 def test_keys_do_not_expire_while_an_aof_is_loaded(tmp_path: Path) -> None:

@@ -46,7 +46,9 @@ def test_a_second_pause_only_adds_to_the_first(
 
 
 def test_paused_clients_resume_immediately(server: ServerProcess) -> None:
-    """They must not wait for the next cron run, which is up to 100 ms away."""
+    """After CLIENT UNPAUSE, a paused client must get its reply at once, not at the next server cron tick,
+    which is up to 100 ms away.
+    """
     delays = []
     with closing(Connection(server.port, timeout_s=SERVER_TIMEOUT_S)) as client:
         for _ in range(7):

@@ -95,7 +95,9 @@ ON_EXPIRED_KEY = """
     COPY s d; COPY s d REPLACE; COPY d s REPLACE; RENAME d s; PFMERGE d; SMOVE e d 1; LMOVE d s LEFT LEFT
     WATCH d; DEL d; GETDEL d; SET d 1 KEEPTTL; SET d 1 GET; APPEND d x; EXPIRE d 1; PERSIST d; SPOP d
     XREAD STREAMS d 0; XADD d NOMKSTREAM * f v; TYPE d; OBJECT ENCODING d; TOUCH d; MOVE d 1"""
-"""Commands to run on the key d when it has expired but is not yet deleted."""
+"""Commands that are each run while the key named "d" has expired but is not yet deleted, to compare their
+keyspace events with Redis's.
+"""
 
 WAIT = "wait until d has expired"
 

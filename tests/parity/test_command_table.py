@@ -35,8 +35,8 @@ def value(frame: Frame) -> Any:
 
 
 def facts(row: list[Any]) -> dict[str, Any]:
-    """Normalises one row of COMMAND: unordered parts become sets, and key notes, whose wording differs, are
-    dropped.
+    """Converts one command's entry in the COMMAND reply to a comparable dict. Unordered parts become sets,
+    and the notes of key specs are dropped because their wording differs from Redis's.
     """
     key_specs = [
         {name: fact for name, fact in spec.items() if name != "notes"} | {"flags": set(spec["flags"])}
@@ -71,7 +71,7 @@ def newer() -> set[str]:
 
 @pytest.fixture(scope="module")
 def tables(request: pytest.FixtureRequest) -> tuple[dict[str, Any], dict[str, Any]]:
-    """The command tables of Starling and of redis-server."""
+    """The parsed COMMAND replies of Starling and of redis-server, each keyed by command name."""
     server: Oracle = request.getfixturevalue("oracle")
     ours = whole_table(parse_reply(Local(protocol=3).raw("COMMAND")))
     return ours, whole_table(server.call("COMMAND", protocol=3))
@@ -100,9 +100,13 @@ OWN_ARGUMENTS = {
     ("set", "condition"),
     *((name, "aggregate") for name in ("zunion", "zunionstore", "zinter", "zinterstore")),
 }
-"""Arguments that differ from Redis 7.0 because Starling follows Valkey or a later Redis."""
+"""The (command, argument) pairs left out of the COMMAND DOCS comparison, because Starling declares them as
+Valkey or a later Redis does, not as Redis 7.0 does.
+"""
 FACTS = ("since", "group", "doc_flags", "deprecated_since", "replaced_by")
-"""The COMMAND DOCS fields to compare. Summary, complexity and history texts are Starling's own."""
+"""The COMMAND DOCS fields that must equal Redis's. The summary, complexity and history texts are not
+compared, because Starling words them itself.
+"""
 
 
 def our_arguments(spec: CommandSpec) -> list[Any]:
@@ -116,7 +120,9 @@ def our_arguments(spec: CommandSpec) -> list[Any]:
 
 
 def compared(name: str, arguments: list[Any]) -> list[Any]:
-    """Returns the command's normalised arguments, without those in OWN_ARGUMENTS."""
+    """Returns a command's COMMAND DOCS arguments in comparable form, without those that deliberately differ
+    from Redis 7.0.
+    """
     return [tree(described) for described in arguments if (name, described["name"]) not in OWN_ARGUMENTS]
 
 
@@ -133,7 +139,9 @@ def tree(argument: dict[str, Any]) -> dict[str, Any]:
 
 
 def is_known(argument: dict[str, Any], newer: frozenset[str]) -> bool:
-    """Returns whether Redis 7.0 knows the argument or any of its children."""
+    """Returns whether a COMMAND DOCS argument exists in Redis 7.0: its token is not in `newer`, and if it has
+    nested arguments, at least one of them exists too.
+    """
     parts = argument.get("arguments", [])
     return argument.get("token") not in newer and (not parts or any(is_known(part, newer) for part in parts))
 

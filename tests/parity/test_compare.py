@@ -1,5 +1,5 @@
-"""Tests the reply comparison itself: it finds real differences and ignores those that Redis leaves
-unspecified.
+"""Tests the helpers that compare Starling's replies with redis-server's: they must find real differences, and
+ignore those that Redis leaves unspecified.
 """
 
 from __future__ import annotations
@@ -13,7 +13,9 @@ from tests.support.oracle import Oracle
 
 @pytest.mark.parity
 def test_a_difference_is_found_and_shown(oracle: Oracle) -> None:
-    """OBJECT HELP always differs, because Starling has its own wording."""
+    """The comparison must fail and name the command. OBJECT HELP serves as the mismatch, because Starling's
+    help text differs from Redis's.
+    """
     with pytest.raises(AssertionError, match="OBJECT"):
         play(oracle, [(b"PING",), (b"OBJECT", b"HELP")])
 

@@ -18,7 +18,7 @@ OTHER_LOOPBACK = "127.0.0.2"
 
 @pytest.fixture
 def server(kind: str, tmp_path: Path) -> Iterator[ServerProcess]:
-    """A server that listens on all addresses, as it does by default."""
+    """A Starling or redis-server process that listens on all addresses, as it does by default."""
     wildcards = ("--bind", "*", "-::*", "--protected-mode", "no", "--enable-protected-configs", "yes")
     running = ServerProcess(kind, tmp_path / kind, *wildcards)
     yield running

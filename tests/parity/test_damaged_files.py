@@ -1,6 +1,8 @@
-"""Loads every truncation and every flipped byte of an RDB file, which must fail cleanly or succeed.
+"""Tests loading an RDB file that is truncated or has a flipped bit, at every offset. The load must succeed or
+fail with a clean error.
 
-For a sample of damaged RDB and AOF files, Starling's checkers must agree with Redis's.
+For a sample of damaged RDB and AOF files, Starling's file checkers must also agree with redis-check-rdb and
+redis-check-aof.
 """
 
 from __future__ import annotations
@@ -72,7 +74,9 @@ def flipped(data: bytes, at: int) -> bytes:
 
 
 def damaged(data: bytes, step: int = 1) -> Iterator[bytes]:
-    """Yields the data truncated at each offset, and with a bit flipped at each offset."""
+    """Yields two corrupt copies of the data for every `step`-th offset: one truncated there, and one with a
+    bit flipped there.
+    """
     for at in range(0, len(data), step):
         yield data[:at]
         yield flipped(data, at)

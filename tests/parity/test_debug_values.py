@@ -42,7 +42,9 @@ def same_object(command: Command, ours: Frame, theirs: Frame) -> bool:
 
 @pytest.mark.parametrize("protocol", [2, 3])
 def test_a_reply_of_each_type(oracle: Oracle, debug_enabled: None, protocol: int) -> None:
-    """In RESP3, attrib and push each send two frames. test_debug_protocol covers them."""
+    """DEBUG PROTOCOL must give Redis's reply for each RESP type. In RESP3 the attrib and push types are
+    skipped, because they send two frames; test_debug_protocol.py covers them.
+    """
     names = [name for name in REPLIES if name not in (b"attrib", b"push") or protocol == 2]
     script: list[Command] = [(b"DEBUG", b"PROTOCOL", name) for name in (*names, b"NULL", b"what", b"")]
     play(oracle, [*script, (b"DEBUG", b"PROTOCOL"), (b"DEBUG", b"PROTOCOL", b"a", b"b")], protocol)

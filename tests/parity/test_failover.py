@@ -33,7 +33,9 @@ def test_failover_there_and_back_needs_no_full_sync(request: pytest.FixtureReque
 
 
 def hand_over(primary: Side, replica: Side, key: bytes) -> None:
-    """Fails over to the replica, and checks that a write to it reaches the old primary."""
+    """Runs FAILOVER from the primary to the replica, then checks that a write to the new primary is
+    replicated to the old one.
+    """
     wait("the full sync to be acknowledged", lambda: b"state=online" in primary.do("INFO", "replication"))
     assert primary.do("FAILOVER", "TO", "127.0.0.1", replica.port) == b"+OK\r\n"
     wait("the old primary to follow", lambda: b"role:slave" in primary.do("INFO", "replication"))

@@ -1,4 +1,6 @@
-"""Tests the differential fuzzer itself, and that its families cover every data command."""
+"""Tests the fuzzer that compares Starling with redis-server, and checks that every data command is fuzzed by
+some test module.
+"""
 
 from __future__ import annotations
 
@@ -35,11 +37,13 @@ ELSEWHERE = {
     "xgroup|help": "in our own words",
     "xinfo|help": "in our own words",
 }
-"""Data commands of Redis 7.0 that no family covers, each with the reason."""
+"""The data commands of Redis 7.0 that are not fuzzed, each with the reason."""
 
 
 def families() -> dict[str, Family]:
-    """Returns the FAMILY of each test module in this folder."""
+    """Returns the group of commands that each test module in this folder fuzzes (its `FAMILY` constant), by
+    module name.
+    """
     names = sorted(path.stem for path in Path(__file__).parent.glob("test_*.py"))
     modules = [
         importlib.import_module(f"tests.parity.{name}") for name in names if name != Path(__file__).stem
@@ -96,7 +100,9 @@ def test_the_key_with_a_random_result_is_identified(request_: str, key: bytes | 
 
 
 HELP = Family("", mixes=(some(b"OBJECT", b"HELP"), some(b"PING")), keys=[b"a"])
-"""A family that always shows a difference, because Starling words OBJECT HELP differently."""
+"""A fuzzer input that always produces a mismatch, because Starling's OBJECT HELP text differs from
+Redis's.
+"""
 
 
 @pytest.mark.parity
@@ -111,7 +117,9 @@ def test_a_difference_is_found_and_its_run_shortened(oracle: Oracle) -> None:
 
 @pytest.mark.parity
 def test_keys_expire_during_a_run(oracle: Oracle) -> None:
-    """Both servers see the key before its TTL ends and not after, although active expiry is off."""
+    """The fuzzer can make a key expire in the middle of a test case. Starling and redis-server must both see
+    the key before its TTL ends and not after, although active expiry is off.
+    """
     family = Family("", mixes=(some(b"PING"),), keys=[b"a"], state=["EXISTS KEY"])
     script = [(b"SET", b"a", b"1"), (SOON, b"a"), (b"EXISTS", b"a"), (b"DBSIZE",), (LATER,), (b"DBSIZE",)]
     coverage = Coverage()

@@ -28,11 +28,13 @@ KEPT_SCRIPTS = 20
 KEYS = [b"a", b"b", b"{a}\0\r\n", b"n", b"l", b"h", b"s", b"z", b"g", b"t", b"p"]
 
 Part = list[list[str]]
-"""A rule's alternatives. Each alternates literal text and rule names."""
+"""One rule of the grammar for random Lua programs, as a list of alternatives. In each alternative, even items
+are literal text and odd items name other rules.
+"""
 
 
 def grammar() -> dict[str, Part]:
-    """Returns the grammar's rules by name."""
+    """Parses script_grammar.txt, the grammar for random Lua programs, and returns its rules by name."""
     parts = re.split("^== ", Path(__file__).with_name("script_grammar.txt").read_text(), flags=re.MULTILINE)
     lines = [part.splitlines() for part in parts[1:]]
     return {name: [re.split("<([a-z ]+)>", line) for line in choices if line] for name, *choices in lines}
@@ -49,7 +51,7 @@ MADE: dict[str, Callable[[Random], str]] = {
 
 
 def program(name: str) -> st.Draws[bytes]:
-    """Returns a generator of Lua code for a grammar rule."""
+    """Returns a generator of random Lua code that expands the named rule of script_grammar.txt."""
 
     def written(random: Random, name: str, depth: int) -> str:
         if name in MADE:
@@ -97,7 +99,9 @@ STATE = ["INFO errorstats"]
 
 
 def same_functions(command: Command, ours: Frame, theirs: Frame) -> bool:
-    """Compares replies. Which of several existing functions an error names depends on hash table order."""
+    """Returns whether two replies match. Any two "Function ... already exists" errors match, because the
+    function that Redis names depends on hash table order.
+    """
     pattern = re.compile(rb"ERR Function \w+ already exists")
     return same(command, ours, theirs) or all(pattern.fullmatch(each.text) for each in (ours, theirs))
 

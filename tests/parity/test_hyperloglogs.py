@@ -104,7 +104,9 @@ def test_each_byte_flipped(oracle: Oracle, dense: bool) -> None:
 
 
 def test_impossible_register_values(oracle: Oracle) -> None:
-    """If every register is above the maximum, there is no valid estimate."""
+    """PFCOUNT must reply as Redis does for a corrupt HyperLogLog whose registers all exceed the largest valid
+    value.
+    """
     full = sketch_of(dense=True)[:15] + b"\x80" + b"\xff" * (hyperloglog.DENSE_BYTES - 16)
     play(oracle, [(b"SET", b"a", full), (b"PFCOUNT", b"a"), (b"PFCOUNT", b"a", b"b"), (b"GET", b"a")])
 

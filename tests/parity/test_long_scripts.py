@@ -32,7 +32,9 @@ def server(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[ServerPro
 
 @pytest.fixture
 def other(server: ServerProcess) -> Iterator[Connection]:
-    """A second client, which runs the script."""
+    """A second connection to the server. It runs the long script, while the first connection observes or
+    kills it.
+    """
     other = Connection(server.port, timeout_s=30.0)
     yield other
     other.close()

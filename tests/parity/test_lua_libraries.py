@@ -54,14 +54,18 @@ local function try(call)
 end
 local function all(...) return ... end
 """.replace("\n", " ")
-"""The prelude on the first line of each script. It formats every result as text."""
+"""Lua helper code that is prepended to every test script, joined into one line. It defines `try`, which runs
+a call and formats its results or error as text.
+"""
 
 KEY_LENGTH_MAX = 31
-"""For longer keys the order of `next` differs: Redis's Lua hashes every byte, and stock Lua only some."""
+"""The longest string key in random Lua tables. With longer keys the iteration order differs between the
+servers, because Redis's Lua hashes every byte of a string and Starling's stock Lua only some.
+"""
 
 
 def listed_calls() -> dict[str, list[str]]:
-    """Returns the cases in lua_calls.txt, grouped by library."""
+    """Returns the Lua test expressions in lua_calls.txt, grouped by library."""
     parts = re.split("^== ", Path(__file__).with_name("lua_calls.txt").read_text(), flags=re.MULTILINE)[1:]
     return {lines[0]: lines[1:] for lines in (part.splitlines() for part in parts)}
 
@@ -351,7 +355,7 @@ def cmsgpack_unpack(random: Random) -> str:
 
 
 def layout(random: Random) -> tuple[str, list[str]]:
-    """Returns a random struct format and matching values."""
+    """Returns a random format for Lua's struct.pack and matching values, all as Lua source text."""
     options, values = [], []
     for _ in range(random.randrange(1, 6)):
         options.append(random.choice(("", "", "<", ">", "!", "!4", "!2", " ", "!16", "x")))
@@ -404,14 +408,16 @@ GENERATORS = (
 
 @cache
 def our_node() -> Local:
-    """Returns one node for all tests, because cjson's settings persist between scripts, as they do on the
-    oracle.
+    """Returns the Starling node that all tests share. cjson's settings persist between scripts, so the node
+    must see the same scripts as the shared redis-server.
     """
     return Local()
 
 
 def compare(oracle: Oracle, cases: list[str]) -> None:
-    """Runs the cases on both servers, and fails with the first few differences."""
+    """Evaluates each Lua expression on Starling and on redis-server, and fails with the first five whose
+    results differ.
+    """
     differences = []
     for start in range(0, len(cases), CASES_PER_SCRIPT):
         some = cases[start : start + CASES_PER_SCRIPT]

@@ -63,8 +63,8 @@ USES = {
     "SADD k 1 2": "SADD k 3, SMOVE k set 1",
     "ZADD k 1 a 2 b": "ZADD k 1 c, ZINCRBY k 1 a, ZPOPMIN k",
 }
-"""Maps a command that creates a key to commands that then use it. The number is above 10,000 because Redis
-shares the objects, and so the LFU counters, of smaller ones.
+"""Maps a command that creates a key to the commands whose effect on its LFU counter is tested. SET stores
+10001 because Redis shares the objects, and so the LFU counters, of integers below 10,000.
 """
 
 

@@ -29,9 +29,11 @@ SOURCE, TARGET, THIRD = "source", "target", "third"
 
 
 class Shards:
-    """Connections to three primaries, named by their role in the migration: source, target and third.
+    """Connections to the three primaries of a cluster, named by their role in a slot migration: source,
+    target and third (not involved).
 
-    In requests and replies, `source` stands for that node's id and `source-port` for its port.
+    In requests and replies, a name such as `source` stands for that node's ID, and `source-port` for its
+    port.
     """
 
     def __init__(self, cluster: RunningCluster) -> None:
@@ -43,7 +45,9 @@ class Shards:
             self._connections[name] = Connection(member.address[1])
 
     def do(self, name: str, request: str) -> str:
-        """Sends a request to the named node and returns the reply. '' stands for an empty argument."""
+        """Sends a request to the named node ("source", "target" or "third") and returns the reply. Two single
+        quotes in the request stand for an empty argument.
+        """
         args = [self._names.get(arg, arg).replace("''", "") for arg in request.split()]
         reply = self._connections[name].raw(*args).decode()
         for shown, real in self._names.items():
@@ -73,7 +77,9 @@ def clusters(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Running
 
 @pytest.fixture
 def both(clusters: tuple[RunningCluster, RunningCluster]) -> Iterator[tuple[Shards, Shards]]:
-    """Both clusters, with a slot set to MIGRATING and IMPORTING and three keys on its source."""
+    """Connections to a Starling cluster and a redis-server cluster. In each, one slot is MIGRATING on its
+    owner, which holds three keys in it, and IMPORTING on another node.
+    """
     ours, theirs = (Shards(cluster) for cluster in clusters)
     for each in (ours, theirs):
         assert each.do(SOURCE, "MSET {t2}1 a {t2}2 b {t2}3 c") == "+OK\r\n"
@@ -88,7 +94,9 @@ def both(clusters: tuple[RunningCluster, RunningCluster]) -> Iterator[tuple[Shar
 
 
 def compare(both: tuple[Shards, Shards], script: str) -> list[str]:
-    """Sends each `node request` line to both clusters, asserts that the replies match, and returns them."""
+    """Runs a script on the Starling and redis-server clusters, asserts that the replies match, and returns
+    them. Each line is a node name followed by a request, such as "source GET k".
+    """
     ours, theirs = both
     replies = []
     for line in filter(None, map(str.strip, script.splitlines())):
@@ -100,8 +108,9 @@ def compare(both: tuple[Shards, Shards], script: str) -> list[str]:
 
 
 def test_migrate_works_on_an_open_slot_whatever_keys_are_there(both: tuple[Shards, Shards]) -> None:
-    """A key may expire between GETKEYSINSLOT and MIGRATE. After an interrupted migration, keys may also have
-    to move back from the target when the source has already closed the slot.
+    """MIGRATE must work on a migrating or importing slot even if some keys are missing, as a key may expire
+    after GETKEYSINSLOT. After an interrupted migration, keys may also have to move back from the importing
+    node when the owner has already set the slot to STABLE.
     """
     replies = compare(
         both,
@@ -153,7 +162,9 @@ def test_asking_within_a_transaction_ends_with_it(both: tuple[Shards, Shards]) -
 
 
 def test_a_slot_is_deleted_at_its_owner_only(both: tuple[Shards, Shards]) -> None:
-    """`--cluster fix` deletes a slot and adds it again, which must not affect the clients of other nodes."""
+    """CLUSTER DELSLOTS on a slot's owner must not change the redirects that other nodes give, because
+    `redis-cli --cluster fix` deletes a slot and adds it again.
+    """
     replies = compare(
         both,
         f"""
@@ -174,7 +185,9 @@ def test_a_slot_is_deleted_at_its_owner_only(both: tuple[Shards, Shards]) -> Non
 
 @pytest.mark.parametrize("kind", ["starling", "redis-server"])
 def test_a_restored_file_with_keys_of_other_slots_is_noticed(kind: str, tmp_path: Path) -> None:
-    """The node must mark such slots as importing, or `--cluster fix` would never find their keys."""
+    """A node that loads an RDB file with keys in another node's slot must mark that slot as importing.
+    Otherwise `redis-cli --cluster fix` would never find those keys.
+    """
     server = ServerProcess(kind, tmp_path / "node")
     try:
         server.ok("MSET", "{t2}1", "a", "{t2}2", "b", "x", "c", "foo", "d")

@@ -32,7 +32,7 @@ REQUESTS: tuple[tuple[tuple[bytes, ...], ...], ...] = (
 def sent(server: ServerProcess, requests: tuple[tuple[bytes, ...], ...]) -> bytes | None:
     """Sends the requests, then ECHO and QUIT. Returns all replies, or None if the server disconnects first.
 
-    Partial replies are ignored, because their amount depends on when the client's time slice ends.
+    The replies received before a disconnect are discarded, because their amount depends on timing.
     """
     found = b""
     ending = ((b"ECHO", b"end"), (b"QUIT",))

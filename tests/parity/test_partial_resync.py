@@ -105,7 +105,9 @@ def test_a_primarys_restart_needs_no_full_sync(make: Make, first: str, second: s
 
 @pytest.mark.parametrize(("first", "second"), [(OURS, THEIRS), (THEIRS, OURS)])
 def test_the_other_servers_snapshot_allows_a_partial_resync(make: Make, first: str, second: str) -> None:
-    """A replica shuts down, and a server of the other kind replaces it, starting from its RDB file."""
+    """A Starling replica is replaced by a redis-server that starts from its RDB file, or the reverse. The
+    replacement must need only a partial resync.
+    """
     primary, replica, successor = make(THEIRS), make(first), make(second)
     replicate(replica, primary.port)
     write(primary, "before")

@@ -129,7 +129,9 @@ KINDS: dict[str, Callable[[random.Random], list[Command]]] = {
 
 @pytest.mark.parametrize("kind", KINDS)
 def test_values_travel_both_ways(oracle: Oracle, kind: str) -> None:
-    """A payload restored on the other server must give the same contents and encoding."""
+    """A DUMP payload from Starling must RESTORE on redis-server, and the reverse, with the same contents and
+    encoding on both.
+    """
     for number in range(FIRST_SEED, FIRST_SEED + VALUES):
         rng = random.Random(f"{kind} {number}")
         local = Local(now_ms=time.time_ns() // 1_000_000)
@@ -153,7 +155,9 @@ def test_values_travel_both_ways(oracle: Oracle, kind: str) -> None:
 
 
 def _read_key(local: Local, oracle: Oracle) -> tuple[list[bytes], list[bytes]]:
-    """Returns each server's replies to reads of the key, sorted where unordered and without idle times."""
+    """Reads the type, encoding, digest and contents of key "k", and returns Starling's replies and
+    redis-server's. Unordered replies are sorted, and idle times are removed.
+    """
     kind = local.call("TYPE", "k")
     assert isinstance(kind, bytes)
     local.options.enable_debug_command = "yes"
@@ -174,7 +178,9 @@ def _normalised(question: str, reply: bytes) -> bytes:
 
 
 def damaged(rng: random.Random, payload: bytes) -> bytes:
-    """Corrupts a payload, and usually recomputes its checksum so that the server parses the content."""
+    """Returns a randomly corrupted DUMP payload. It usually has a valid checksum, so that RESTORE goes on to
+    parse the content.
+    """
     body = bytearray(payload[:-10])
     for _ in range(rng.choice((1, 1, 1, 2, 5))):
         at = rng.randrange(len(body))

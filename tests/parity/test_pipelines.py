@@ -14,7 +14,7 @@ from tests.support.server_process import SERVER_TIMEOUT_S, ServerProcess
 pytestmark = pytest.mark.parity
 
 EXPIRED_KEY = ("SET k v PX 100 | GET k | DEBUG SLEEP 0.12",)
-"""Leaves a key that the client has read, and that has expired but is not yet deleted."""
+"""A pipeline after which the client has read key "k", and the key has expired but is not yet deleted."""
 
 
 @pytest.fixture(scope="module")
@@ -28,7 +28,9 @@ def node(oracle: Oracle, tmp_path_factory: pytest.TempPathFactory) -> Iterator[S
 
 
 def play(port: int, parts: tuple[str, ...]) -> list[bytes]:
-    """Sends each part as a pipeline of requests separated by `|`, and returns the bytes received for each."""
+    """Sends each string in `parts` to the server as one pipeline, in which `|` separates the requests.
+    Returns the bytes received for each pipeline.
+    """
     control, client = Connection(port), Connection(port, protocol=3)
     for request in ("FLUSHALL", "DEBUG SET-ACTIVE-EXPIRE 0", "CONFIG SET tracking-table-max-keys 1000"):
         assert control.raw(*request.split()) == b"+OK\r\n"
@@ -82,15 +84,17 @@ def test_replies_and_pushes(oracle: Oracle, node: ServerProcess, parts: tuple[st
 def test_the_tracking_table_is_trimmed_before_the_next_request(
     oracle: Oracle, node: ServerProcess, parts: tuple[str, ...]
 ) -> None:
-    """Key names are masked, because Redis evicts tracked keys at random."""
+    """Once tracking-table-max-keys is exceeded, the invalidations must arrive at the same point as with
+    Redis. Their key names are masked, because Redis evicts tracked keys at random.
+    """
     ours, theirs = (re.sub(rb"\b[abc]\b", b"?", b"".join(play(each.port, parts))) for each in (node, oracle))
     assert ours == theirs
     assert ours.count(b"invalidate") == 2
 
 
 def paused_client_info(port: int) -> list[tuple[bytes, ...]]:
-    """Returns the CLIENT LIST fields of a client during CLIENT PAUSE, its reply, and its fields
-    afterwards.
+    """Sends a SET during CLIENT PAUSE WRITE. Returns the sender's CLIENT LIST fields while it is paused, the
+    reply to SET, and the fields after CLIENT UNPAUSE.
     """
     control, client = Connection(port), Connection(port)
     number = client.call("CLIENT", "ID").text.decode()

@@ -1,6 +1,7 @@
-"""Saves random datasets on one server and loads them on the other. Contents, TTLs and encodings must match.
+"""Tests that Starling and redis-server can load each other's RDB files of random datasets, with the same
+contents, TTLs and encodings.
 
-STARLING_DATA_SETS sets the number of datasets for each direction.
+STARLING_DATA_SETS sets the number of datasets that each server saves.
 """
 
 from __future__ import annotations
@@ -33,7 +34,7 @@ pytestmark = [
 ]
 DATA_SETS = int(os.environ.get("STARLING_DATA_SETS", "8"))
 PARTS = 4
-"""The datasets of each direction are split over this many tests."""
+"""The random datasets that each server saves are divided among this many test cases."""
 PENDING_BYTES = 25
 """The RDB size of a pending stream entry: its id, delivery time and delivery count."""
 CHECK_RDB = shutil.which("redis-check-rdb")
@@ -107,7 +108,9 @@ def test_we_load_redis_servers_file(ours: Side, theirs: Side, part: int) -> None
 
 
 def test_a_value_that_spans_several_reads_is_loaded(ours: Side, theirs: Side) -> None:
-    """A read boundary falls within the consumer group's pending entries."""
+    """Starling reads an RDB file in chunks. This stream is so large that a chunk boundary falls within its
+    consumer group's pending entries.
+    """
     theirs.do("FLUSHALL")
     entries = [to_argv(("XADD", "s", f"{ms}-0", "f", ms)) for ms in range(1, 2 * PART_BYTES // PENDING_BYTES)]
     theirs.reader.ask(*entries, to_argv(("XGROUP", "CREATE", "s", "g", "0")))
@@ -121,7 +124,9 @@ def test_a_value_that_spans_several_reads_is_loaded(ours: Side, theirs: Side) ->
 
 @pytest.mark.parametrize("version", [1, 2, 4, 5, 6, 7, 8, 9, 10])
 def test_files_of_older_rdb_versions_load_identically(ours: Side, theirs: Side, version: int) -> None:
-    """The file has every value encoding since Redis 2.6, in two databases, with expiries in seconds."""
+    """Starling and redis-server must load the same data from an RDB file with every value encoding since
+    Redis 2.6, two databases, and expiries in seconds.
+    """
     kinds = [body for body, _ in EVERY_KIND if body[0] != codes.SET_LISTPACK]
     group = b"\x01\x01g\x01\x00" + b"\x00" + b"\x00"
     kinds.append(bytes((codes.STREAM_LISTPACKS,)) + ONE_ENTRY + group)
@@ -177,7 +182,8 @@ def test_lru_and_lfu_data_survive_a_save_and_load(ours: Side, theirs: Side, sour
 
 
 def carry(source: Side, target: Side, seed: int) -> None:
-    """Fills the source, saves it, loads the file on the target and compares them.
+    """Saves a random dataset on the `source` server, loads that RDB file on the `target` server, and asserts
+    that their data match.
 
     Encodings are compared after the source has reloaded too, because they depend on a value's history.
     """

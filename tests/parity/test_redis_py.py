@@ -28,7 +28,9 @@ pytestmark = [
 LONG_TIMEOUT = {"cluster-node-timeout": "60000"}
 """A long node timeout, so that a busy test machine causes no node to be marked as failed."""
 SENT_AS_ANOTHER = {"incr", "decr", "sort_ro"}
-"""redis-py's methods of these names send INCRBY, DECRBY and SORT, so execute_command has to send these."""
+"""Commands that the tests must send with execute_command, because redis-py's incr(), decr() and sort_ro()
+actually send INCRBY, DECRBY and SORT.
+"""
 
 
 @pytest.fixture(scope="module")

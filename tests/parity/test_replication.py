@@ -1,7 +1,7 @@
-"""Replicates between Starling and redis-server in both directions, under load, with link cuts and a
-promotion.
+"""Tests replication from Starling to redis-server and the reverse, under write load, with dropped replication
+connections and a promotion of the replica.
 
-STARLING_REPLICATION_S extends the test to that many seconds, with a cut every 5 seconds.
+STARLING_REPLICATION_S extends the test to that many seconds, with the connection dropped every 5 seconds.
 """
 
 from __future__ import annotations
@@ -122,7 +122,9 @@ def test_each_replicates_the_other_through_cuts_and_a_promotion(sides: dict[str,
 
 
 def load_with_cuts(primary: Side, replica: Side, link: Proxy) -> int:
-    """Runs a mixed load on the primary while cutting the link repeatedly. Returns the number of cuts."""
+    """Sends random writes to the primary while repeatedly dropping the replication connection, and waits for
+    a partial resync after each drop. Returns the number of drops.
+    """
     cuts, end_s = 0, time.monotonic() + DURATION_S
     with MixedLoad(primary.port, seed=1) as load:
         while cuts < CUTS_MIN or time.monotonic() < end_s:

@@ -26,7 +26,9 @@ Make = Callable[..., ServerProcess]
 
 @pytest.fixture(params=["starling", "redis-server"])
 def make(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Make]:
-    """Returns a function that starts a server with the given arguments. All are killed after the test."""
+    """Returns a function that starts a Starling or redis-server process with the given arguments. The
+    processes are killed after the test.
+    """
     with ExitStack() as stack:
         count = iter(range(9))
 

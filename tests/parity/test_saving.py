@@ -18,7 +18,9 @@ pytestmark = pytest.mark.xdist_group("e2e")
 Start = Callable[..., ServerProcess]
 SLOW = ("--enable-debug-command", "yes", "--save", "3600 1")
 LARGE = {"starling": 5_000_000, "redis-server": 100_000_000}
-"""A value size that takes each server a noticeable time to save."""
+"""For Starling and for redis-server, a string size in bytes that takes that server a noticeable time to
+save.
+"""
 
 
 @pytest.fixture(params=["starling", "redis-server"])
@@ -37,7 +39,9 @@ def start(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Start]:
 
 
 def fill(server: ServerProcess) -> None:
-    """Writes enough data to keep a forked child busy for a while."""
+    """Writes enough data that a BGSAVE or BGREWRITEAOF child process is still running when the test
+    interrupts it.
+    """
     for number in range(4):
         server.do("SETRANGE", f"large{number}", LARGE[server.folder.name], "x")
 
@@ -55,12 +59,14 @@ def stopped(server: ServerProcess) -> list[str]:
 
 
 def until(server: ServerProcess, name: str, value: str) -> None:
-    """Waits until a field of INFO persistence has this value."""
+    """Waits until the INFO persistence field `name` equals `value`."""
     server.until(f"{name} to be {value}", lambda: server.info("persistence", name) == value)
 
 
 def child(server: ServerProcess, message: str) -> int:
-    """Returns the pid in the last log line that says "`message` by pid"."""
+    """Returns the pid of the latest BGSAVE or BGREWRITEAOF child process, taken from the log line "<message>
+    by pid N".
+    """
     return int(re.findall(rf"{message} by pid (\d+)", server.log)[-1])
 
 

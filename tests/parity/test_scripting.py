@@ -279,7 +279,9 @@ STATES: list[list[tuple[str, ...]]] = [
     [("CONFIG", "SET", "maxmemory", "0"), ("REPLICAOF", "127.0.0.1", "1")],
     [("CONFIG", "SET", "replica-serve-stale-data", "no")],
 ]
-"""Server states in sequence: too few replicas, out of memory, a replica, and a stale replica."""
+"""Commands that put a server into four successive states in which scripts may be refused: too few replicas,
+out of memory, read-only replica, and replica that serves no stale data.
+"""
 WRITER = """#!lua name=w
 redis.register_function('w', function() return redis.call('set', 'a', '1') end)
 redis.register_function{

@@ -1,5 +1,7 @@
-"""Replicated slot migrations on real processes: redis-cli drives them, and redis-server reads their
-records."""
+"""Tests Starling's replication of slot migration state on real processes. redis-cli must be able to finish a
+migration after a failover, and redis-server must accept the replication stream, AOF and RDB file that carry
+this state.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +30,9 @@ def until(what, condition):
 
 
 def half_move(cluster):
-    """Moves KEY, and leaves OTHER at the source with a stale copy at the target."""
+    """Starts migrating slot 0 and stops halfway: the key KEY has moved to the importing node, and the key
+    OTHER exists on both nodes. Returns clients for the migrating and the importing node.
+    """
     source, target = cluster.client(cluster.port), cluster.client(cluster.port + 1)
     source.call_all([("RPUSH", KEY, "one", "two"), ("SET", OTHER, "old")])
     target.call("CLUSTER", "SETSLOT", 0, "IMPORTING", view(source)[0].id)

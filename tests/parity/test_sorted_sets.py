@@ -214,7 +214,9 @@ def test_a_sorted_set_that_grows_is_converted_and_stays_so(
 
 
 def test_lex_ranges_over_different_scores(oracle: Oracle) -> None:
-    """The result is deterministic for a listpack, which Redis scans from one end regardless of scores."""
+    """Lexical ranges must match Redis even if the scores differ. The sets are small, so Redis stores them as
+    listpacks, for which the result is deterministic.
+    """
     random = Random(1)
     bounds = [b"-", b"+", *(sign + name for sign in (b"[", b"(") for name in (b"a", b"b", b"c", b"d", b"e"))]
     requests: list[tuple[bytes, ...]] = []

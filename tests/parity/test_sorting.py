@@ -63,7 +63,9 @@ options = st.lists(
 
 
 def determined(command: Command) -> Command:
-    """Replaces STORE with GET if the order is unspecified, so that the servers' data cannot diverge."""
+    """Replaces STORE with GET in a SORT command whose result order is unspecified, so that Starling and
+    redis-server cannot end up with different data.
+    """
     if ties_by_chance(command):
         return tuple(b"GET" if element == b"STORE" else element for element in command)
     return command
@@ -85,8 +87,8 @@ commands = st.one_of(
 
 
 def same(command: Command, ours: Frame, theirs: Frame) -> bool:
-    """Compares replies. An unsorted set comes in hash table order, so only the reply's length is compared
-    then.
+    """Returns whether two replies match. If SORT's order is unspecified (a set with BY, or BY with ALPHA),
+    only the reply's type and length are compared.
     """
     elements = [element.upper() for element in command]
     by_chance = (command[1:2] == (b"set",) and b"BY" in elements) or ties_by_chance(command)

@@ -220,7 +220,9 @@ def test_streams(drive: Drive) -> None:
 
 @pytest.mark.parametrize("protocol", [2, 3])
 def test_long_streams(oracle: Oracle, protocol: int) -> None:
-    """DUMP must stay identical as stream nodes fill up, are trimmed and get deleted entries."""
+    """A stream's DUMP payload must stay identical to Redis's while its listpack nodes fill up, are trimmed
+    and have entries deleted.
+    """
     script: list[Command] = []
     for at in range(1, 701):
         arg = b"%d" % at
@@ -286,7 +288,9 @@ def test_streams_with_groups_travel_both_ways(oracle: Oracle) -> None:
 
 
 def test_newer_commands_are_propagated_as_redis_7_0_commands(oracle: Oracle) -> None:
-    """A redis-server must be able to apply the replication stream or AOF, and to restore the DUMP payload."""
+    """After Starling runs stream commands that Redis 7.0 lacks, redis-server 7.0 must reach the same state
+    both from the propagated commands and from the DUMP payload.
+    """
     local = Local()
     oracle.raw("FLUSHALL")
     for at in range(1, 9):

@@ -34,7 +34,9 @@ GONE = {
     "wait for a key": encoded((b"BLPOP", b"none", LARGE, b"0")),
     "unread replies": encoded((b"SET", b"key", LARGE), *[(b"GET", b"key")] * 9),
 }
-"""Requests that leave memory attached to a client, which then disconnects abruptly."""
+"""Requests that make the server hold memory for a client. The test disconnects after sending each, and checks
+that the memory is freed.
+"""
 
 
 def test_disconnected_clients_leave_no_memory(server: ServerProcess) -> None:

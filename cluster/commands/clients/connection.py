@@ -16,7 +16,9 @@ from starling.cluster.spec.version import REDIS_VERSION
 from starling.protocol.resp.types import OK, PONG, Reply, Status
 
 _SUBSCRIBED: Final = Kind.PUBSUB
-"""Cached because looking up an enum member takes as long as the rest of a PING."""
+"""The client type of a connection in Pub/Sub mode. It is a module constant because looking up an enum member
+takes as long as the rest of a PING.
+"""
 WRONG_PASSWORD = "WRONGPASS invalid username-password pair or user is disabled."
 
 

@@ -73,7 +73,9 @@ def punsubscribe(ctx: Context, *patterns: bytes) -> Reply:
 def _apply_and_confirm(
     ctx: Context, kind: bytes, names: tuple[bytes, ...], act: Callable[[Session, bytes], None]
 ) -> Reply:
-    """Applies `act` to each name and sends a confirmation. With no names, sends one with a null name."""
+    """Subscribes or unsubscribes the client by calling `act` for each channel or pattern in `names`, and
+    sends the confirmation message for each. If `names` is empty, it sends one confirmation with a null name.
+    """
     session = ctx.session
     for name in names:
         act(session, name)
@@ -106,7 +108,9 @@ container("PUBSUB", "Inspects pub/sub channels and patterns", group="pubsub", si
 
 
 def channel_filter(ctx: Context, pattern: tuple[bytes, ...]) -> Callable[[bytes], bool] | None:
-    """Returns a predicate for the optional channel pattern, or None without one. Raises CommandError."""
+    """Returns a function that matches channel names against the optional pattern of PUBSUB CHANNELS or
+    SHARDCHANNELS, or None if no pattern was given. Raises CommandError for more than one.
+    """
     if len(pattern) > 1:
         raise wrong_subcommand(ctx)
     return matcher(pattern[0]) if pattern else None

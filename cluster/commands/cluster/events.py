@@ -1,7 +1,7 @@
 """CLUSTER EVENTS: this node's log of cluster events, such as failures, elections and slot moves.
 
-Redis has no such command, so `since` is a Starling version, just as a Redis module's commands use the
-module's version.
+Redis has no such command, so the `since` field in its COMMAND DOCS is a Starling version, just as a Redis
+module's commands use the module's version.
 """
 
 from __future__ import annotations
@@ -28,7 +28,11 @@ from starling.protocol.resp.types import Reply
     tips=NONDETERMINISTIC,
 )
 def cluster_events(ctx: Context, *args: bytes) -> Reply:
-    """Returns the latest cluster events, or the first ones after an ID, oldest first."""
+    """Returns the latest cluster events, or the first ones after an ID, oldest first.
+
+    Events include node failures, elections and slot moves. COUNT limits their number, and SINCE takes the ID
+    of the last event that the client has seen.
+    """
     core_of(ctx)
     options = {name.upper(): value for name, value in zip(args[::2], args[1::2], strict=False)}
     if len(args) % 2 or not options.keys() <= {b"COUNT", b"SINCE"}:
@@ -42,7 +46,7 @@ def cluster_events(ctx: Context, *args: bytes) -> Reply:
 
 
 def _event_reply(entry: EventRecord) -> Reply:
-    """Builds the reply for one event, omitting empty fields."""
+    """Builds the CLUSTER EVENTS entry for one event, such as a failover, omitting its empty fields."""
     event = entry.event
     details: dict[bytes, Reply] = {
         b"node": event.node_id.encode(),

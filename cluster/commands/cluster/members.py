@@ -1,6 +1,7 @@
 """CLUSTER subcommands for membership, replication roles and epochs.
 
-The handlers parse the arguments and pass an admin command to the cluster core, which runs or rejects it.
+The handlers parse the arguments and pass the request to the node's cluster state machine (`Core`), which
+applies or rejects it.
 """
 
 from __future__ import annotations
@@ -32,14 +33,18 @@ container("CLUSTER", "Inspects and manages the cluster", group="cluster", since=
 
 
 def core_of(ctx: Context) -> Core:
-    """Returns the cluster state machine. Raises CommandError if cluster mode is disabled."""
+    """Returns this node's `Core`, the state machine that tracks cluster membership and slot ownership. Raises
+    CommandError if cluster mode is disabled.
+    """
     if ctx.server.core is None:
         raise CommandError("ERR This instance has cluster support disabled")
     return ctx.server.core
 
 
 def run_admin_command(ctx: Context, admin_command: AdminCommand) -> Reply:
-    """Runs an admin command in the cluster core. Raises CommandError if the core rejects it."""
+    """Passes a parsed CLUSTER subcommand, such as MEET or ADDSLOTS, to the node's cluster state machine, and
+    returns its status reply. Raises CommandError if it is rejected.
+    """
     core = core_of(ctx)
     try:
         # Pass the core's monotonic time as of its last tick. The wall clock that commands use may jump.

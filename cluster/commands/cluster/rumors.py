@@ -1,4 +1,6 @@
-"""CLUSTER RUMORS: a trace of the gossip rumors that this node has received. Redis has no such command."""
+"""CLUSTER RUMORS: lists the rumors that this node has received. A rumor is a gossip update about one node,
+such as its failure or its slots. Redis has no such command.
+"""
 
 from __future__ import annotations
 
@@ -33,17 +35,18 @@ _NAMES: Final[dict[type[Fact], bytes]] = {
 def cluster_rumors(ctx: Context, since: bytes) -> Reply:
     """Lists the gossip updates (rumors) received after a given trace ID, with their senders.
 
-    Tracing starts with the first call and stops one minute after the last call.
+    Each recorded rumor has an increasing ID, so a client polls with the last ID that it has seen. Recording
+    starts with the first call and stops one minute after the last call.
     """
     core = core_of(ctx)
     return [_rumor_reply(rumor) for rumor in core.rumor_trace.read(core.now_ms, integer(since))]
 
 
 def _rumor_reply(rumor: TracedRumor) -> Reply:
-    """Builds the reply for one rumor.
+    """Builds the CLUSTER RUMORS entry for one rumor (a gossip update about one node).
 
-    `from` is omitted if the rumor started on this node. A slot claim includes `primary` if the node is a
-    replica, and otherwise `slots`, the number of slots claimed.
+    The `from` field is omitted if the rumor started on this node. A rumor about a node's role and slots
+    includes `primary` if that node is a replica, and otherwise `slots`, its number of slots.
     """
     fact = rumor.fact
     reply: dict[bytes, Reply] = {

@@ -1,9 +1,10 @@
 """CLUSTERSCAN: iterates over the keys of a whole cluster, slot by slot.
 
-A cursor has the form fingerprint-{tag}-position. The tag hashes to the next slot to scan, so any cluster
-client routes the cursor to the right node. The position within the slot is valid only on the node with that
-fingerprint. After a failover or slot move, the new owner scans the slot from the start. A key that exists for
-the whole scan is therefore returned at least once, and may be returned twice.
+A cursor has the form fingerprint-{tag}-position. The hash tag maps to the next slot to scan, so any cluster
+client routes the cursor to the right node. The fingerprint is a prefix of the run ID of the node that issued
+the cursor, and the position within the slot is valid only on that node. After a failover or slot move, the
+new owner scans the slot from the start. A key that exists for the whole scan is therefore returned at least
+once, and may be returned twice.
 
 Source: https://valkey.io/commands/clusterscan/
 """
@@ -88,7 +89,9 @@ def clusterscan(ctx: Context, cursor: bytes, *args: bytes) -> Reply:
 
 
 def _split_slot_option(args: Sequence[bytes]) -> tuple[Sequence[bytes], int | None]:
-    """Splits the arguments into SCAN's options and the SLOT option's value. Raises CommandError."""
+    """Separates CLUSTERSCAN's SLOT option from the ordinary SCAN options. Returns (the other options, the
+    slot number or None). Raises CommandError if SLOT is invalid or repeated.
+    """
     positions = [pos for pos in range(0, len(args) - 1, 2) if args[pos].upper() == b"SLOT"]
     if not positions:
         return args, None
@@ -110,7 +113,9 @@ def _slot_of_pattern(pattern: bytes | None) -> int | None:
 
 
 def _parse_cursor(cursor: bytes) -> tuple[int, bytes, int]:
-    """Parses a cursor into (slot, fingerprint, position). Raises CommandError."""
+    """Parses a CLUSTERSCAN cursor into (slot, run ID prefix of the node that issued it, position within the
+    slot). Raises CommandError if it is malformed.
+    """
     found = _CURSOR.match(cursor)
     if found is None:
         raise CommandError("ERR Invalid cursor")

@@ -54,7 +54,8 @@ def _slots_of_ranges(ctx: Context, args: tuple[bytes, ...]) -> tuple[int, ...]:
 def _until_duplicate(slots: Iterable[int]) -> tuple[int, ...]:
     """Returns the slots up to and including the first duplicate.
 
-    The core rejects the duplicate, so the remaining slots, which may be very many, need not be expanded.
+    A duplicate makes the whole CLUSTER subcommand fail, so the remaining slot ranges, which may be very
+    large, need not be expanded.
     """
     seen: dict[int, None] = {}
     for slot in slots:
@@ -141,7 +142,10 @@ def _keys_left(ctx: Context, slot: int) -> int:
 
 
 def _deleted_in_doubt(ctx: Context, slot: int) -> Iterator[bytes]:
-    """Yields keys that are deleted here but still need a MIGRATE to delete a stale copy at the target."""
+    """Yields the keys of a migrating or importing slot that are deleted on this node, but that an interrupted
+    MIGRATE may have copied to the other node. They count as still in the slot until another MIGRATE deletes
+    that stale copy.
+    """
     stored = ctx.server.databases[0].stored
     return (key for key in ctx.server.slot_state.keys_in_doubt(slot) if stored(key) is None)
 

@@ -48,7 +48,9 @@ class _Search:
     """
 
     def __init__(self, ctx: Context, key: bytes) -> None:
-        """Looks up the key. Raises CommandError if it is not a sorted set."""
+        """Prepares a geo search of the sorted set at `key`, with default options. Raises a WRONGTYPE error if
+        the key holds another type.
+        """
         self.ctx = ctx
         self.value = ctx.db.typed(key, SortedSet)
         self.centre: tuple[float, ...] = ()
@@ -90,9 +92,11 @@ class _Search:
         self.extent, self.unit_m = (width, height), unit_m(unit)
 
     def parse_options(self, args: Sequence[bytes], *, stores: bool = False, searches: bool = False) -> None:
-        """Parses the options. Raises CommandError.
+        """Parses the options of a GEOSEARCH or GEORADIUS command into this object. Raises CommandError if
+        they are invalid.
 
-        `searches` enables GEOSEARCH's options; `stores` enables GEORADIUS's STORE and STOREDIST.
+        `searches` allows GEOSEARCH's FROM... and BY... options. `stores` allows GEORADIUS's STORE and
+        STOREDIST.
         """
         pos = 0
         while pos < len(args):
@@ -108,7 +112,9 @@ class _Search:
             pos += consumed
 
     def _parse_common(self, arg: bytes, rest: Sequence[bytes]) -> int:
-        """Parses an option common to all searches. Returns the number of arguments used, or 0 if unknown."""
+        """Parses one option that all geo searches share, such as WITHDIST, ASC or COUNT. Returns the number
+        of arguments used, or 0 if `arg` is not such an option.
+        """
         if arg in (b"withdist", b"withhash", b"withcoord"):
             self.with_options.add(arg)
         elif arg in (b"asc", b"desc"):
@@ -171,7 +177,9 @@ class _Search:
         return [self._point_reply(point) for point in points]
 
     def _find_points(self, value: SortedSet) -> list[_Point]:
-        """Returns the matching points, sorted and limited as requested."""
+        """Returns the members within the search area, ordered by distance and cut to COUNT if the options ask
+        for that.
+        """
         points: list[_Point] = []
         for point in _points(value, self._shape()):
             points.append(point)
@@ -218,7 +226,9 @@ def _points(value: SortedSet, shape: Shape) -> Iterator[_Point]:
 
 
 def _members(value: SortedSet, cell: Cell) -> Iterator[tuple[bytes, float]]:
-    """Yields the members of a cell in batches, so that COUNT with ANY can stop early."""
+    """Yields (member, score) for each member in one geohash cell. It reads the sorted set in batches, so that
+    a search with COUNT ANY can stop early.
+    """
     low, high = cell.scores()
     start, stop = value.score_bounds(ScoreRange(low, high, high_exclusive=True))
     for pos in range(start, stop, _BATCH_SIZE):

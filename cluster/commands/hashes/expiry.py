@@ -171,9 +171,11 @@ def _expire(
 def set_field_expiries(
     ctx: Context, key: bytes, value: Hash, fields: Sequence[bytes], at_ms: int, condition: bytes = b""
 ) -> tuple[list[int], list[bytes]]:
-    """Sets the expiry of each field that meets the condition.
+    """Sets the expiry of each hash field that meets `condition` (NX, XX, GT, LT or none). A time in the past
+    deletes the fields.
 
-    Returns one reply code per field and the command to propagate, which is empty if nothing changed.
+    Returns HEXPIRE's reply code for each field, and the HPEXPIREAT or HDEL to send to replicas, which is
+    empty if nothing changed.
     """
     if not isinstance(value, ExpiringHash):
         value = ExpiringHash.of(value)
@@ -216,7 +218,9 @@ def _expire_field(value: ExpiringHash, field: bytes, at_ms: int, condition: byte
 
 
 def _condition_holds(condition: bytes, old_ms: int | None, new_ms: int) -> bool:
-    """Checks NX, XX, GT or LT. A field without an expiry counts as having an infinite TTL."""
+    """Returns whether HEXPIRE's NX, XX, GT or LT option allows the new expiry. A field without an expiry
+    counts as having an infinite TTL.
+    """
     if condition == b"NX":
         return old_ms is None
     if condition == b"XX":

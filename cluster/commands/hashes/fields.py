@@ -23,7 +23,9 @@ from starling.protocol.resp.types import OK, MapReply, Reply
 
 
 def expiry_commands(key: bytes, value: Hash, field: bytes) -> list[list[bytes]]:
-    """Returns a list with the HPEXPIREAT that restores a field's expiry, or an empty list if it has none."""
+    """Returns the commands that restore a field's expiry on a replica after a propagated HSET has cleared it:
+    one HPEXPIREAT, or none if the field has no expiry.
+    """
     at_ms = value.expiries.get(field) if isinstance(value, ExpiringHash) else None
     return [] if at_ms is None else [[b"HPEXPIREAT", key, b"%d" % at_ms, b"FIELDS", b"1", field]]
 

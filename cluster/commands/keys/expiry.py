@@ -142,7 +142,9 @@ def _time_left(ctx: Context, key: bytes) -> int:
 
 
 def _seconds(time_ms: int) -> int:
-    """Rounds milliseconds to the nearest second. NO_KEY and NO_EXPIRY pass through unchanged."""
+    """Rounds milliseconds to the nearest second. The negative replies of TTL (-2 for no key, -1 for no
+    expiry) pass through unchanged.
+    """
     return (time_ms + SECOND_MS // 2) // SECOND_MS if time_ms >= 0 else time_ms
 
 
@@ -183,7 +185,9 @@ def _conditions(args: tuple[bytes, ...]) -> set[bytes]:
 
 
 def _conditions_hold(conditions: set[bytes], old_ms: int, new_ms: int) -> bool:
-    """Checks NX, XX, GT and LT. A key without an expiry (0) counts as having an infinite TTL."""
+    """Returns whether EXPIRE's NX, XX, GT and LT options allow the new expiry. A key without an expiry
+    (`old_ms` is 0) counts as having an infinite TTL.
+    """
     if b"NX" in conditions and old_ms:
         return False
     if b"XX" in conditions and not old_ms:

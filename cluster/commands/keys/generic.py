@@ -167,7 +167,9 @@ def _source(ctx: Context, key: bytes) -> KeyEntry:
 
 
 def _put_moved(target: Keyspace, key: bytes, entry: KeyEntry) -> None:
-    """Stores a deleted entry under `key`, keeping its value, expiry, LFU counter and field expiries."""
+    """Finishes RENAME or MOVE: stores the record removed from the old key under `key` in the `target`
+    database, keeping its value, expiry, LFU counter and hash field expiries.
+    """
     target.put(key, entry.value, entry.expire_ms)
     target.set_frequency(key, entry.frequency)
     target.track_field_expiry(key, entry.value, is_new=True)

@@ -108,7 +108,11 @@ def restore_asking(ctx: Context, key: bytes, ttl_text: bytes, payload: bytes, *a
 
 
 def _is_stale_copy(ctx: Context, key: bytes) -> bool:
-    """Whether a key that a migration target is sending back is a stale copy from an interrupted MIGRATE."""
+    """Returns whether to ignore a key that an importing node is sending back to this one.
+
+    That is the case if an interrupted MIGRATE may have left the copy there, and this node has since deleted
+    the key or certainly holds a newer value.
+    """
     state = ctx.server.slot_state
     is_in_doubt = key in state.in_doubt.get(key_slot(key), ())
     return is_in_doubt and (ctx.db.peek(key) is None or state.may_replace(key))

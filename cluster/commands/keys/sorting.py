@@ -22,7 +22,9 @@ from starling.cluster.store.values.sorting import sort_in_steps
 from starling.protocol.resp.types import Reply
 
 _Lookup = Callable[[bytes], bytes | None]
-"""Substitutes an element into a BY or GET pattern and returns the value found there, or None."""
+"""A function that substitutes an element into SORT's BY or GET pattern, and returns the value of the
+resulting key or hash field, or None if it is missing.
+"""
 
 _OPTION_ARG_COUNTS: Final = {b"limit": 2, b"by": 1, b"get": 1, b"store": 1}
 _C_SPACES = b" \t\n\v\f\r"
@@ -33,7 +35,9 @@ class _SortOptions:
     """The parsed options of SORT."""
 
     def __init__(self, ctx: Context, args: Sequence[bytes], *, stores: bool) -> None:
-        """Parses the options; STORE is allowed only if `stores` is set. Raises CommandError."""
+        """Parses SORT's options. STORE is accepted only if `stores` is true, which it is not for SORT_RO.
+        Raises CommandError for invalid options.
+        """
         self.reverse = False
         self.alpha = False
         self.offset, self.limit = 0, -1
@@ -142,7 +146,9 @@ def _sort(ctx: Context, key: bytes, options: _SortOptions) -> Reply:
 
 
 def _selected(ctx: Context, value: object, options: _SortOptions) -> list[bytes]:
-    """Returns the elements within LIMIT, in the requested order. Raises CommandError."""
+    """Returns the elements of a list, set or sorted set in the order that SORT's options request, cut to
+    LIMIT. Raises CommandError for another type or a non-numeric weight.
+    """
     if value is None:
         return []
     if not isinstance(value, (List, Set, SortedSet)):
@@ -171,7 +177,9 @@ def _slice(value: List | Set | SortedSet, start: int, stop: int) -> list[bytes]:
 
 
 def _sorted(ctx: Context, elements: list[bytes], options: _SortOptions) -> list[bytes]:
-    """Sorts the elements. Raises CommandError if a weight is not a number."""
+    """Returns the elements sorted as SORT's BY, ALPHA and DESC options request. Without ALPHA, raises
+    CommandError if a weight is not a number.
+    """
     find = None if options.by is None else _lookup(ctx.db, options.by)
     if options.alpha:
         order = _alpha_key(find, options)

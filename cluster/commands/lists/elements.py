@@ -88,7 +88,9 @@ def _pop(ctx: Context, key: bytes, count: tuple[bytes, ...], left: bool) -> Repl
 
 
 def pop_elements(ctx: Context, key: bytes, value: List, count: int, *, left: bool) -> list[Reply]:
-    """Pops up to `count` elements from one end, reports the change, and returns them in pop order."""
+    """Pops up to `count` elements from the head or tail of a list, and returns them in pop order. Fires the
+    keyspace event and deletes an emptied key.
+    """
     found: list[Reply] = [value.pop(left) for _ in range(min(count, len(value)))]
     if found:
         report_removed(ctx, key, b"lpop" if left else b"rpop", len(found), value)

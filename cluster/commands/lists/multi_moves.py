@@ -30,10 +30,11 @@ _EACH: Final = "O(N) for N elements moved"
 
 @dataclass(frozen=True, slots=True)
 class _Move:
-    """The parsed arguments of LMOVEM or BLMOVEM.
+    """The parsed arguments of LMOVEM or BLMOVEM, which move several elements between lists.
 
-    `exactly` (EXACTLY) moves all `count` elements or none. `one_by_one` (OBO) pushes each element before
-    popping the next, which reverses their order when both sides are the same. BULK keeps their order.
+    `exactly` (the EXACTLY option) moves all `count` elements or none. `one_by_one` (OBO) pushes each element
+    before popping the next, which reverses their order for LEFT LEFT or RIGHT RIGHT. Otherwise (BULK) their
+    order is kept.
     """
 
     source: bytes
@@ -84,9 +85,10 @@ def _parse_move(source: bytes, destination: bytes, sides: Sequence[bytes], args:
 
 
 def _attempt(ctx: Context, move: _Move) -> Reply:
-    """Moves the elements and returns them in destination order, or returns LATER if there are too few.
+    """Performs an LMOVEM or BLMOVEM and returns the moved elements in destination order. If the source list
+    has too few, it returns LATER, the marker that keeps a client blocked.
 
-    A type error is raised before anything changes.
+    A WRONGTYPE error is raised before anything changes.
     """
     source_list = ctx.db.typed_for_write(move.source, List)
     if source_list is None or (move.exactly and len(source_list) < move.count):

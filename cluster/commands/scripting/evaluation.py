@@ -69,9 +69,8 @@ def key_count(count: bytes, args: tuple[bytes, ...], message: str) -> int:
 
 
 def skip_double_count(ctx: Context, reply: Reply) -> Reply:
-    """Returns a script's reply, marking an error that a command in the script has already counted.
-
-    This keeps INFO errorstats from counting the same error twice.
+    """Returns a script's reply unchanged. If it is an error from a command that the script called, it is
+    marked as already counted, so that INFO errorstats does not count it twice.
     """
     if type(reply) is ErrorReply and ctx.server.scripting.runtime().last_was_counted:
         ctx.server.statistics.counted_error = reply

@@ -1,7 +1,8 @@
-"""Runs Python functions and extension commands that call other commands.
+"""Runs user-written Python code that calls Redis commands: functions invoked with FCALL, and custom commands
+added by extensions.
 
-They get the same guarantees as scripts: they run atomically, and their writes reach replicas and the AOF as
-one transaction.
+This code gets the same guarantees as a Lua script: it runs atomically, and its writes reach replicas and the
+AOF as one transaction.
 """
 
 from __future__ import annotations
@@ -20,7 +21,9 @@ NO_FLAGS: frozenset[str] = frozenset()
 
 
 def run(ctx: Context, body: Callable[[Redis], object]) -> Reply:
-    """Runs `body` atomically as the current command, passing it a `Redis` object for calling commands."""
+    """Runs the Python callable `body` atomically, like a Lua script, and returns its result as the current
+    command's reply. `body` receives a `Redis` object through which it calls commands.
+    """
     name = ctx.argv[0].lower()
     return run_body(ctx, name, NO_FLAGS, body, is_function=False, reads_only=False)
 
@@ -34,7 +37,8 @@ def run_body(
     is_function: bool,
     reads_only: bool,
 ) -> Reply:
-    """Runs `body` as a script called `name`.
+    """Runs the Python callable `body` atomically, like a Lua script, and returns its result as a reply.
+    `name` identifies it in error messages.
 
     An unexpected exception becomes an error reply, and its traceback is logged. Earlier writes are not
     undone.
@@ -62,7 +66,10 @@ def run_body(
 
 
 def _call_from_command(ctx: LibraryContext, argv: list[bytes]) -> Reply:
-    """Runs redis.call() for an extension command, which may also access ctx.db directly."""
+    """Runs a redis.call() made by a custom Python command, and returns its reply. Such a command may also
+    write to ctx.db directly, so a write through redis.call() must first pass the same per-key checks as a
+    direct one.
+    """
     spec = ctx.server.runner.lookup(argv)
     if spec is not None and spec.writes and spec.accepts_argc(len(argv)):
         for key in spec.keys(argv) or [b""]:

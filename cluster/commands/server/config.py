@@ -107,7 +107,9 @@ def _settings(args: tuple[bytes, ...]) -> dict[str, str]:
 
 
 def _apply(ctx: Context, name: str) -> None:
-    """Applies a changed parameter. Raises ChangeRefused on failure, for example if a port is in use."""
+    """Makes the running server use a parameter that CONFIG SET has just changed. Raises ChangeRefused on
+    failure, for example if a new port is in use.
+    """
     server = ctx.server
     if name == "requirepass":
         server.users.require_password(server.options.requirepass)

@@ -100,7 +100,8 @@ def _listpack(ctx: Context, args: Sequence[bytes]) -> Reply:
 def _quicklist_packed_threshold(ctx: Context, args: Sequence[bytes]) -> Reply:
     """Handles DEBUG QUICKLIST-PACKED-THRESHOLD.
 
-    It sets the size from which DUMP writes a list element as its own plain node. 0 restores the default.
+    It sets the size from which DUMP writes a list element as a separate plain quicklist node instead of
+    inside a listpack. 0 restores the default.
     """
     size = parse_memory(args[0].decode(errors="replace") or "0")
     if size is None or size > _PACKED_THRESHOLD_MAX:

@@ -42,7 +42,9 @@ def string_length(ctx: Context, args: Sequence[bytes]) -> Reply:
 
 
 def tables(ctx: Context, args: Sequence[bytes]) -> Reply:
-    """Handles DEBUG HTSTATS. Starling keeps one table per hash slot, so it reports slots, not buckets."""
+    """Handles DEBUG HTSTATS: reports how a database's keys are distributed. Starling keeps one dict per hash
+    slot, so it reports hash slots where Redis reports hash table buckets.
+    """
     index = integer(args[0])
     if not 0 <= index < len(ctx.server.databases):
         raise CommandError("ERR Out of range database")
@@ -64,7 +66,9 @@ def table(ctx: Context, args: Sequence[bytes]) -> Reply:
 
 
 def sizes(_ctx: Context, _args: Sequence[bytes]) -> Reply:
-    """Handles DEBUG STRUCTSIZE: reports the sizes of a keyspace entry, empty bytes and an empty dict."""
+    """Handles DEBUG STRUCTSIZE: reports the memory size of Starling's per-key record, of an empty Python
+    bytes object and of an empty dict.
+    """
     return b"bits:64 entry:%d bytes:%d dict:%d " % (
         getsizeof(Slot().add(b"", b"", 0, 0)),
         getsizeof(b""),

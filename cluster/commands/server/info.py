@@ -88,7 +88,9 @@ _HUMAN_FIELDS = {
     "used_memory_vm_total": "used_memory_vm_total",
     "used_memory_scripts": "used_memory_scripts",
 }
-"""Maps a field to the base name of the *_human field that is printed after it."""
+"""Maps an INFO field to the prefix of the *_human field that is printed after it. For example,
+used_memory_vm_eval is followed by used_memory_lua_human.
+"""
 
 
 def _scripts(ctx: Context) -> Fields:

@@ -222,7 +222,9 @@ def document(spec: CommandSpec) -> Reply:
 
 
 class _Arguments:
-    """Builds the argument entries of COMMAND DOCS, numbering keys in the order of their key specs."""
+    """Builds the "arguments" list of one command's COMMAND DOCS entry. It gives successive key arguments the
+    next key_spec_index, unless they declare their own.
+    """
 
     def __init__(self) -> None:
         self._keys = 0

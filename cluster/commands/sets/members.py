@@ -14,9 +14,8 @@ from starling.cluster.store.values.set import Set
 from starling.protocol.resp.types import Reply, SetReply
 
 SPOP_REBUILD_RATIO = 5
-"""If SPOP removes at least this many times the members that it leaves, Redis rebuilds the set.
-
-The rebuilt set may be an intset again, which OBJECT ENCODING shows.
+"""Redis rebuilds a set when SPOP removes at least this many times as many members as remain. Starling
+imitates that, because the rebuilt set may be an intset again, which OBJECT ENCODING shows.
 """
 
 

@@ -41,7 +41,8 @@ _AGGREGATES: dict[bytes, _Aggregate] = {
 
 
 class _Unscored(Mapping[bytes, float]):
-    """A read-only view that maps each member to the score 1.
+    """Presents a set, or any input of AGGREGATE COUNT, as a read-only mapping in which every member has the
+    score 1.
 
     It avoids copying the members, because an intersection may look up only a few of them.
     """
@@ -65,7 +66,7 @@ class _Unscored(Mapping[bytes, float]):
 
 
 class _Source:
-    """One input of the operation: its member-to-score mapping and its weight."""
+    """One input key of ZUNION, ZINTER or ZDIFF: its member-to-score mapping and its WEIGHTS factor."""
 
     __slots__ = ("scores", "weight")
 
@@ -140,7 +141,9 @@ class _Request:
         self.aggregate = _AGGREGATES[b"sum"]
         self.with_scores = False
         self.counts = False
-        """True for AGGREGATE COUNT: each input that has a member adds its weight and ignores the score."""
+        """True for AGGREGATE COUNT, where a member's result is the sum of the weights of the inputs that
+        contain it, whatever its scores.
+        """
 
     def read_options(self, *, weighted: bool, scored: bool) -> None:
         """Parses WEIGHTS and AGGREGATE if `weighted`, and WITHSCORES if `scored`. Raises CommandError."""

@@ -44,7 +44,9 @@ def _pop(ctx: Context, key: bytes, options: tuple[bytes, ...], *, lowest: bool) 
 def pop_members(
     ctx: Context, key: bytes, value: SortedSet, count: int, *, lowest: bool
 ) -> list[tuple[bytes, float]]:
-    """Pops up to `count` members from one end, reports the change, and returns them in pop order."""
+    """Pops up to `count` members with the lowest or highest scores, and returns the (member, score) pairs in
+    pop order. Fires the keyspace event and deletes an emptied key.
+    """
     size = len(value)
     taken = min(count, size)
     found = value.remove_ranks(0, taken) if lowest else value.remove_ranks(size - taken, size)

@@ -27,7 +27,9 @@ def _rank_range(low: bytes, high: bytes) -> _Range:
 
 
 def _find(value: SortedSet, within: _Range, reverse: bool = False) -> tuple[int, int]:
-    """Returns a range's ranks as a slice (start, stop)."""
+    """Converts a range by rank, score or lexical order to the (start, stop) ranks of the members in it, with
+    `stop` exclusive.
+    """
     if isinstance(within, ScoreRange):
         return value.score_bounds(within)
     if isinstance(within, LexRange):
@@ -42,9 +44,10 @@ _READERS: Final = {"rank": _rank_range, "score": score_range, "lex": lex_range}
 
 
 class _RangeOptions:
-    """The options of a sorted set range command such as ZRANGE.
+    """The parsed options of a sorted set range command such as ZRANGE.
 
-    `by` and `reverse` are None until the command or an option sets them.
+    `by` is "rank", "score" or "lex". `by` and `reverse` are None unless the command implies them, as
+    ZREVRANGEBYSCORE does, or BYSCORE, BYLEX or REV is given.
     """
 
     __slots__ = ("by", "limit", "offset", "reverse", "with_scores")
@@ -75,7 +78,10 @@ class _RangeOptions:
             pos += 1
 
     def within(self, low: bytes, high: bytes) -> _Range:
-        """Validates the combination of options and parses the bounds. Raises CommandError."""
+        """Parses the two bounds of a ZRANGE-style command as ranks, scores or lexical bounds, depending on
+        the options. Raises CommandError for invalid bounds or conflicting options, such as WITHSCORES with
+        BYLEX.
+        """
         by = self.by or "rank"
         if self.limit != -1 and by == "rank":
             raise CommandError(
@@ -88,7 +94,9 @@ class _RangeOptions:
         return _READERS[by](low, high)
 
     def find(self, value: SortedSet, within: _Range) -> tuple[int, int]:
-        """Returns a range's ranks as a slice (start, stop), after applying REV and LIMIT."""
+        """Returns the (start, stop) ranks of the members to return for a range, after applying REV and LIMIT.
+        `stop` is exclusive.
+        """
         start, stop = _find(value, within, bool(self.reverse))
         if self.by in (None, "rank"):
             return (len(value) - stop, len(value) - start) if self.reverse else (start, stop)

@@ -35,7 +35,9 @@ _RELEASED_IDLE_MS: Final = -1
 _TRIES_FACTOR: Final = 10
 """XAUTOCLAIM scans at most this many times COUNT pending entries."""
 _ADDRESSABLE_BYTES: Final = 1 << 47
-"""Redis allocates space for COUNT IDs up front, and fails if that exceeds the address space."""
+"""XAUTOCLAIM fails if COUNT IDs would need this many bytes. Redis allocates that space up front, and the
+allocation fails beyond the address space.
+"""
 
 
 @command("XPENDING", "key group filters=[min-idle-time=[IDLE min-idle-time:integer] start end count:integer"
@@ -104,7 +106,9 @@ def _pending(ctx: Context, ref: GroupRef, query: _Query) -> Reply:
 
 
 def _is_fresh(ctx: Context, pending: PendingEntry, idle_ms: int) -> bool:
-    """Whether an entry has been idle for less than `idle_ms`. False for 0, even if the clock went back."""
+    """Returns whether a pending entry has been idle for less than min-idle-time (`idle_ms`), and so cannot be
+    claimed yet. Always False for 0, even if the clock went back.
+    """
     return idle_ms != 0 and ctx.now_ms - pending.delivered_ms < idle_ms
 
 
@@ -165,7 +169,9 @@ def _owner(ctx: Context, ref: GroupRef, name: bytes, delivered_ms: int) -> Consu
 
 @dataclass(slots=True)
 class _Claim:
-    """XCLAIM's arguments. `deliveries` is RETRYCOUNT or None; `delivered_ms` is a Unix time."""
+    """The parsed arguments of XCLAIM. `idle_ms` is min-idle-time, `delivered_ms` is the Unix time to record
+    as the last delivery, and `deliveries` is RETRYCOUNT or None.
+    """
 
     idle_ms: int
     ids: list[tuple[bytes, int]]

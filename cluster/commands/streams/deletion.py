@@ -44,13 +44,17 @@ class ReferencePolicy(Enum):
 
 
 POLICY_BY_OPTION: Final = {policy.value: policy for policy in ReferencePolicy}
-"""Maps each lowercase option name to its policy."""
+"""Maps the lowercase options KEEPREF, DELREF and ACKED to the `ReferencePolicy`, which says how deleting a
+stream entry treats consumer groups.
+"""
 
 
 def remove(
     key: bytes, stream: Stream, ids: Iterable[int], policy: ReferencePolicy
 ) -> tuple[list[int], list[list[bytes]]]:
-    """Deletes entries. Returns XDELEX's result code for each ID, and the commands to propagate."""
+    """Deletes stream entries under the KEEPREF, DELREF or ACKED policy. Returns XDELEX's result code for each
+    ID, and the XACK and XDEL commands that replicate the effect.
+    """
     found: list[int] = []
     deleted: dict[int, bytes] = {}
     released: dict[bytes, list[bytes]] = {}

@@ -32,11 +32,15 @@ class Delivery:
         self._propagated: list[list[bytes]] = []
 
     def propagate(self) -> None:
-        """Propagates the effects collected so far instead of the request."""
+        """Sends replicas and the AOF the commands that reproduce the deliveries so far (mostly XCLAIM),
+        instead of the XREADGROUP request itself.
+        """
         self._ctx.propagate_instead(self._propagated)
 
     def new(self, ref: GroupRef) -> list[Reply]:
-        """Delivers the idle entries that the CLAIM option selects, followed by entries new to the group."""
+        """Serves XREADGROUP's ">" ID for one stream. Returns the idle pending entries that the CLAIM option
+        takes over, followed by entries that the group has not yet read.
+        """
         consumer, last_id = self._consumer(ref), ref.group.last_id
         entries = self._delivered(ref, consumer)
         if self._request.claimed_idle_ms is not None:
@@ -48,17 +52,21 @@ class Delivery:
         return found
 
     def history(self, ref: GroupRef, low: int) -> list[Reply]:
-        """Redelivers the consumer's pending entries from ID `low`. A deleted entry has a null body."""
+        """Serves XREADGROUP with an explicit ID: returns the consumer's pending entries from ID `low` on. An
+        entry that was deleted from the stream has null fields.
+        """
         entries = self._pending(ref, self._consumer(ref), low)
         return self.budget.fill(ref.key, islice(entries, self._count))
 
     def can_claim(self, ref: GroupRef) -> bool:
-        """Whether the request has the CLAIM option and a pending entry has been idle long enough."""
+        """Returns whether XREADGROUP has the CLAIM option, which takes over idle pending entries, and the
+        group has an entry that has been idle long enough.
+        """
         return next(self._claimable(ref), None) is not None
 
     def wake(self, ref: GroupRef) -> None:
-        """Schedules a retry for blocked clients at the time when the oldest pending entry becomes
-        claimable.
+        """Schedules a wake-up of the clients blocked on the stream, for the time when its oldest pending
+        entry has been idle long enough for XREADGROUP's CLAIM option.
         """
         idle_ms, first = self._request.claimed_idle_ms, next(_pending_by_age(ref), None)
         if idle_ms is not None and first is not None:

@@ -87,7 +87,9 @@ def _next_id(ctx: Context, top_id: int, options: AddTrimOptions) -> int:
 def _added(
     ctx: Context, key: bytes, stream: Stream, options: AddTrimOptions, id_: bytes, message: Message | None
 ) -> None:
-    """Finishes XADD: fires events, trims, and propagates the command with the actual ID and trim result."""
+    """Finishes an XADD whose entry has been appended: fires keyspace events, trims the stream, and rewrites
+    the command for replicas with the actual ID and an exact trim.
+    """
     ctx.changed(key, b"xadd")
     propagated: list[list[bytes]] = []
     if options.trim is not None:

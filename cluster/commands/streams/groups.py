@@ -159,7 +159,9 @@ def set_id_command(ref: GroupRef) -> list[bytes]:
 
 
 def _options(ctx: Context, args: tuple[bytes, ...], *, takes_mkstream: bool) -> tuple[bool, int | None]:
-    """Parses [MKSTREAM] [ENTRIESREAD n]. Raises CommandError."""
+    """Parses the options of XGROUP CREATE or SETID into (whether MKSTREAM was given, ENTRIESREAD or None).
+    Raises CommandError if they are invalid.
+    """
     makes_stream, entries_read = False, -1
     rest = iter(args)
     for arg in rest:

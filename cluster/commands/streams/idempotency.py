@@ -1,7 +1,8 @@
-"""Idempotent XADD (the IDMP and IDMPAUTO options) and its settings (XCFGSET).
+"""Idempotent XADD, which ignores a producer's repeated message (the IDMP and IDMPAUTO options), and its
+settings (XCFGSET).
 
-Redis 7.0 has no idempotency state, and an unknown command makes it abort the whole transaction or AOF load.
-So this state is propagated as an XACK for a reserved group name. Redis ignores that XACK, and Starling
+Redis 7.0 has no such deduplication state, and an unknown command makes it abort the whole transaction or AOF
+load. So this state is propagated as an XACK for a reserved group name. Redis ignores that XACK, and Starling
 applies it.
 
 Source: https://redis.io/docs/latest/develop/data-types/streams/idempotency/
@@ -22,20 +23,26 @@ from starling.protocol.resp.types import OK, Reply
 from starling.protocol.stream_id import format_id, parse_id
 
 RESERVED_GROUP: Final = b"\0producers"
-"""The reserved consumer group name that marks an XACK as an idempotency record."""
+"""XADD's deduplication state is replicated as XACK commands for this reserved consumer group name, which
+Redis 7.0 ignores and Starling applies.
+"""
 
 _SETTINGS_ARG_COUNT: Final = 2
-"""The argument count of a settings record. A message record has more arguments."""
+"""XCFGSET's settings are replicated as an XACK for a reserved group, with this many arguments after the group
+name. An XACK that replicates an idempotent XADD has more.
+"""
 _MESSAGE_ID_BYTES: Final = 16
 _DURATION_MAX_S: Final = 86_400
 _SIZE_MAX: Final = 10_000
 
 Message = tuple[bytes, bytes]
-"""Identifies a message for deduplication: (producer ID, idempotent ID)."""
+"""Identifies a message for XADD's IDMP deduplication: (producer ID, the message's ID within that
+producer).
+"""
 
 
 def message_of(ids: tuple[bytes, bytes | None], items: tuple[bytes, ...]) -> Message:
-    """Returns the (producer ID, idempotent ID) of an XADD.
+    """Returns the (producer ID, idempotent ID) pair by which a repeated XADD is recognised.
 
     For IDMPAUTO, the idempotent ID is a digest of the field-value pairs that ignores their order.
     """
@@ -50,7 +57,9 @@ def message_of(ids: tuple[bytes, bytes | None], items: tuple[bytes, ...]) -> Mes
 
 
 def earlier_entry(ctx: Context, stream: Stream, message: Message) -> int | None:
-    """Returns the ID of the entry that this message already created, or None if it is not a duplicate."""
+    """Returns the ID of the stream entry that an earlier XADD with the same producer ID and idempotent ID
+    created, or None if this XADD is not a duplicate.
+    """
     if stream.producers is None:
         return None
     found = stream.producers.find(*message, ctx.now_ms)
@@ -59,7 +68,9 @@ def earlier_entry(ctx: Context, stream: Stream, message: Message) -> int | None:
 
 
 def remember(ctx: Context, key: bytes, stream: Stream, message: Message) -> list[list[bytes]]:
-    """Records that this message created the stream's last entry. Returns the commands to propagate."""
+    """Records that the XADD with this producer ID and idempotent ID created the stream's last entry, so that
+    a retry is recognised. Returns the commands that replicate this record.
+    """
     propagated: list[list[bytes]] = []
     if stream.producers is None:
         stream.producers = _producers(ctx)
@@ -69,7 +80,9 @@ def remember(ctx: Context, key: bytes, stream: Stream, message: Message) -> list
 
 
 def apply_record(ctx: Context, stream: Stream, args: tuple[bytes, ...]) -> None:
-    """Applies an idempotency record that remember() or XCFGSET has propagated."""
+    """Updates a stream's XADD deduplication state from the special XACK in which a primary or the AOF carries
+    it. `args` holds either XCFGSET's settings or the IDs of one idempotent XADD.
+    """
     stream.producers = stream.producers or _producers(ctx)
     if len(args) == _SETTINGS_ARG_COUNT:
         stream.producers.configure(int(args[0]), int(args[1]))

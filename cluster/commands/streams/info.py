@@ -111,10 +111,10 @@ def _common_fields(stream: Stream, now_ms: int) -> dict[bytes, Reply]:
 
 
 def _idempotency_fields(producers: Producers, now_ms: int) -> dict[bytes, Reply]:
-    """Returns the idempotency fields of XINFO STREAM.
+    """Returns XINFO STREAM's fields about XADD deduplication (the IDMP option).
 
-    Redis 8.6 reports them for every stream. Starling omits them unless the stream uses idempotent XADD, so
-    that other streams look as in Redis 7.0.
+    Redis 8.6 reports them for every stream. Starling omits them unless the stream uses deduplication, so that
+    other streams look as in Redis 7.0.
     """
     tracked, messages = producers.tracked(now_ms)
     return {

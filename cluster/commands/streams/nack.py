@@ -57,7 +57,9 @@ def xnack(ctx: Context, key: bytes, name: bytes, mode: bytes, *args: bytes) -> R
 
 @dataclass(slots=True)
 class _Release:
-    """XNACK's arguments. `count` is RETRYCOUNT, or None if the mode determines the delivery count."""
+    """The parsed arguments of XNACK. `count` is RETRYCOUNT, or None if the mode (SILENT, FAIL or FATAL)
+    determines the new delivery count.
+    """
 
     mode: bytes
     ids: list[tuple[bytes, int]]
@@ -65,7 +67,9 @@ class _Release:
     force: bool = False
 
     def deliveries(self, before: int) -> int:
-        """Returns an entry's new delivery count, given its current one."""
+        """Returns a pending entry's delivery count after XNACK: RETRYCOUNT if given, otherwise one less for
+        SILENT, unchanged for FAIL, and the maximum for FATAL.
+        """
         if self.count is not None:
             return self.count
         return {b"silent": max(0, before - 1), b"fail": before, b"fatal": INT64_MAX}[self.mode]

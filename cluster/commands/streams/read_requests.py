@@ -20,7 +20,9 @@ from starling.protocol.resp.writer import encode
 _UNBALANCED: Final = (
     "ERR Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified."
 )
-"""Redis uses this message for XREADGROUP too, although it names XREAD."""
+"""The error for unequal numbers of stream keys and IDs. It names XREAD, but Redis uses it for
+XREADGROUP too.
+"""
 _ONLY_GROUPS: Final = "ERR The {} option is only supported by XREADGROUP. You called XREAD instead."
 
 
@@ -128,7 +130,9 @@ def _streams(request: ReadRequest, args: tuple[bytes, ...]) -> None:
 
 
 def key_indexes(argv: list[bytes]) -> list[int]:
-    """Returns the indexes of the keys. It skips the options, as a group or consumer may be named STREAMS."""
+    """Returns the argv indexes of the stream keys in XREAD or XREADGROUP. It steps over each option rather
+    than searching for STREAMS, because a group or consumer may have that name.
+    """
     pos = 1
     while pos < len(argv) and argv[pos].lower() in _OPTION_SIZES:
         pos += _OPTION_SIZES[argv[pos].lower()]
@@ -154,12 +158,14 @@ class ReplyBudget:
         self._has_entries = False
 
     def is_full(self) -> bool:
-        """Whether the reply has reached a limit."""
+        """Returns whether the XREAD or XREADGROUP reply has reached its MAXCOUNT or MAXSIZE limit. A reply
+        without entries is never full.
+        """
         return self._has_entries and (self._entries_left <= 0 or self._bytes_left <= 0)
 
     def fill(self, key: bytes, entries: Iterator[Reply]) -> list[Reply]:
-        """Accepts as many of a stream's entries as fit in the reply, leaving the rest of the iterator
-        unread.
+        """Returns as many of a stream's entries as MAXCOUNT and MAXSIZE still allow, and charges them to
+        those limits. The rest of the iterator stays unread.
         """
         if not self.is_limited:
             return list(entries)

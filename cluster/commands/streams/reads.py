@@ -29,7 +29,9 @@ _BLOCKED_COUNT_DEFAULT: Final = 1000
 """The most entries that a blocked client receives on wake-up if it gave no COUNT."""
 
 _NEW: Final = ID_MAX
-"""The ID that XREADGROUP's ">" stands for. As in Redis, passing the maximum ID explicitly means the same."""
+"""The internal value of XREADGROUP's ">" (only new entries), which is the maximum stream ID. As in Redis,
+passing that ID explicitly means the same as ">".
+"""
 
 _DOLLAR: Final = (
     "ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer"
@@ -95,7 +97,9 @@ def _after(text: bytes, stream: Stream | None) -> int:
 
 
 def _entries(budget: ReplyBudget, key: bytes, stream: Stream, low: int, count: int) -> list[Reply]:
-    """Returns the entries from ID `low` that fit in the reply, at most `count` (0: no limit)."""
+    """Returns a stream's entries from ID `low` on for an XREAD reply: at most `count` (0: no limit), and no
+    more than MAXCOUNT and MAXSIZE allow.
+    """
     if not budget.is_limited:
         return stream.range_reply(low, ID_MAX, count or -1)
     found = stream.range(low, ID_MAX, count or -1)
@@ -103,7 +107,9 @@ def _entries(budget: ReplyBudget, key: bytes, stream: Stream, low: int, count: i
 
 
 class _ChangeDetector:
-    """Detects stream changes that can unblock a reader, such as new entries, and ignores other changes."""
+    """Decides whether a client blocked in XREAD or XREADGROUP should retry. As in Redis, only a new entry, a
+    destroyed group or a replaced stream counts as a change.
+    """
 
     __slots__ = ("_ctx", "_seen")
 

@@ -21,7 +21,9 @@ from starling.cluster.store.values.stream import Stream, Trim
 from starling.protocol.stream_id import format_id, parse_id
 
 _PRIMARY: Final = Kind.PRIMARY
-"""Cached because looking up an enum member is slow."""
+"""The client type of a replica's link to its primary. It is a module constant because looking up an enum
+member on every XADD is slow.
+"""
 
 _NODES_MAX: Final = 100
 """The most stream nodes that approximate trimming removes when no LIMIT is given."""
@@ -35,7 +37,7 @@ _LIMIT_WITHOUT_STRATEGY: Final = (
 _NO_STRATEGY: Final = "ERR syntax error, XTRIM must be called with a trimming strategy"
 _LIMIT_EXACT: Final = "ERR syntax error, LIMIT cannot be used without the special ~ option"
 _IDMP_ARG_COUNTS: Final = {b"idmpauto": 1, b"idmp": 2}
-"""The number of arguments that follow each idempotency option."""
+"""The number of arguments that follow each of XADD's deduplication options, IDMP and IDMPAUTO."""
 _MESSAGE_TWICE: Final = "ERR syntax error, IDMP/IDMPAUTO specified multiple times"
 _MESSAGE_WITH_ID: Final = "ERR syntax error, IDMP/IDMPAUTO can be used only with auto-generated IDs"
 
@@ -43,8 +45,8 @@ _MESSAGE_WITH_ID: Final = "ERR syntax error, IDMP/IDMPAUTO can be used only with
 class AddTrimOptions:
     """The parsed options of XADD or XTRIM. The `*_pos` attributes are indexes into argv.
 
-    `id_` is None for "*", and `has_seq` is False for "123-*". `message` is (producer ID, idempotent ID),
-    where the idempotent ID is None for IDMPAUTO.
+    `id_` is None for "*", and `has_seq` is False for "123-*". `message` holds the arguments of XADD's
+    deduplication option IDMP: (producer ID, idempotent ID). For IDMPAUTO, the idempotent ID is None.
     """
 
     __slots__ = (
@@ -73,10 +75,12 @@ class AddTrimOptions:
         self.references: ReferencePolicy | None = None
         self.message: tuple[bytes, bytes | None] | None = None
         self.trim: Trim | None = None
-        """The trim to apply, or None for no trimming."""
+        """The parsed MAXLEN or MINID clause, or None if the command does not trim the stream."""
 
     def rewritten(self, argv: list[bytes], stream: Stream) -> list[bytes]:
-        """Returns the command to propagate, with an approximate trim made exact. Modifies `argv`."""
+        """Returns the XADD or XTRIM to send to replicas and the AOF. An approximate (~) trim is rewritten as
+        the exact trim that took place. Modifies `argv`.
+        """
         if not self.exact:
             by_length = self.length_max is not None
             argv[self.threshold_pos - 1] = b"="
@@ -90,7 +94,9 @@ class AddTrimOptions:
         return self.references is not None or self.message is not None
 
     def _as_redis7_command(self, argv: list[bytes]) -> list[bytes]:
-        """Strips the options that Redis 7.0 lacks, and the whole trim clause if it uses DELREF or ACKED."""
+        """Returns the XADD or XTRIM without the options that a Redis 7.0 replica would reject. With DELREF or
+        ACKED, the whole MAXLEN or MINID clause is removed too.
+        """
         affects_groups = self.references not in (None, ReferencePolicy.KEEPREF)
         trimming = [] if affects_groups else argv[self.strategy_pos : self.threshold_pos + 1]
         return [*argv[:2], *(trimming if self.threshold_pos else []), *argv[self.id_pos :]]
@@ -124,14 +130,17 @@ def parse_options(ctx: Context, adds: bool) -> AddTrimOptions:
 
 @lru_cache(maxsize=64)
 def _capped(length: bytes, is_primary: bool, node_entries: int) -> AddTrimOptions:
-    """Returns cached options for "XADD key MAXLEN ~ length * ...", which applications send repeatedly."""
+    """Returns the parsed options of "XADD key MAXLEN ~ length * ...". The result is cached, because
+    applications send this form repeatedly.
+    """
     return _parse([b"XADD", b"", b"MAXLEN", b"~", length, b"*"], True, is_primary, node_entries)
 
 
 def _parse(argv: list[bytes], adds: bool, is_primary: bool, node_entries: int) -> AddTrimOptions:
-    """Parses the options in `argv`. Raises CommandError.
+    """Parses the options of XADD (if `adds`) or XTRIM. Raises CommandError if they are invalid.
 
-    `is_primary` is true if the command came from our primary. `node_entries` is stream-node-max-entries.
+    `is_primary` is true if this node is a replica and the command came from its primary. `node_entries` is
+    stream-node-max-entries.
     """
     options = AddTrimOptions()
     pos, end = 2, len(argv)
@@ -164,7 +173,9 @@ def _parse(argv: list[bytes], adds: bool, is_primary: bool, node_entries: int) -
 
 
 def _threshold(options: AddTrimOptions, argv: list[bytes], pos: int, by_length: bool) -> int:
-    """Parses MAXLEN or MINID and returns the index of its threshold."""
+    """Parses the MAXLEN or MINID clause at `argv[pos]` into `options`, and returns the argv index of its
+    length or ID argument.
+    """
     if options.threshold_pos:
         raise CommandError(_TWICE)
     options.strategy_pos = pos
@@ -182,7 +193,9 @@ def _threshold(options: AddTrimOptions, argv: list[bytes], pos: int, by_length: 
 
 
 def _message(options: AddTrimOptions, argv: list[bytes], pos: int, arg: bytes) -> int:
-    """Parses IDMP or IDMPAUTO and returns the index of its last argument."""
+    """Parses XADD's deduplication option (IDMP or IDMPAUTO) at `argv[pos]` into `options`, and returns the
+    argv index of its last argument.
+    """
     if options.message is not None:
         raise CommandError(_MESSAGE_TWICE)
     ids = argv[pos + 1 : pos + 1 + _IDMP_ARG_COUNTS[arg]]
@@ -201,7 +214,9 @@ def _not_negative(text: bytes, name: str) -> int:
 
 
 def _new_id(text: bytes) -> tuple[int, bool]:
-    """Parses XADD's ID into (ID, has sequence number). Only "5-*" leaves the sequence to the server."""
+    """Parses XADD's explicit ID into (ID, whether it has a sequence number). Only the form "<ms>-*" has none,
+    and leaves it to the server.
+    """
     c_string = text.partition(b"\0")[0]
     try:
         if c_string.endswith(b"-*") and len(text) < 128:

@@ -34,16 +34,19 @@ class _Field(NamedTuple):
         return self._signed(value) if self.signed else value
 
     def wrap_operand(self, operand: int) -> int:
-        """Returns SET's operand as Redis's overflow check sees it.
+        """Returns the value of a BITFIELD SET operation as Redis's overflow check sees it.
 
-        Redis compares in 64 bits, so a sufficiently negative operand wraps around and overflows upward.
+        Redis compares in 64 bits, so a sufficiently negative value wraps around and counts as too large
+        rather than too small.
         """
         high = self._bounds()[1]
         far_below = operand < 0 if not self.signed else self.bits < 64 and high - operand > INT64_MAX
         return operand + (1 << 64) if far_below else operand
 
     def fit(self, value: int, overflow: bytes) -> int | None:
-        """Applies the OVERFLOW mode to a value. Returns None if it is out of range and the mode is FAIL."""
+        """Fits a value into this bit field's range: WRAP wraps it and SAT clamps it. Returns None if it is
+        out of range and the OVERFLOW mode is FAIL.
+        """
         low, high = self._bounds()
         if low <= value <= high:
             return value
@@ -154,7 +157,9 @@ def bitfield(ctx: Context, key: bytes, *args: bytes) -> Reply:
 
 
 def _execute(operation: _Operation, buffer: bytearray, grown: bool) -> tuple[int | None, bool]:
-    """Runs one operation and returns (reply, changed). If the string grew, every write is a change."""
+    """Runs one GET, SET or INCRBY of a BITFIELD command, and returns (its reply, whether it changed the
+    string). If the command has extended the string (`grown`), every successful write counts as a change.
+    """
     name, field, operand, overflow = operation
     old = field.read(buffer)
     if name == b"get":

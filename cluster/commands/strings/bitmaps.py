@@ -31,9 +31,10 @@ def bit_offset(ctx: Context, text: bytes, width: int = 0) -> int:
 
 
 def writable(ctx: Context, key: bytes, last_bit: int) -> tuple[bytearray, bool]:
-    """Returns the key's string as a buffer, created or extended to hold `last_bit`, and whether it grew.
+    """Returns the key's string as a mutable buffer, and whether it had to grow. The string is created or
+    zero-padded so that it contains bit offset `last_bit`.
 
-    Raises CommandError(WRONG_TYPE).
+    Raises a WRONGTYPE error if the key holds another type.
     """
     entry = ctx.db.lookup_for_write(key)
     value = b"" if entry is None else entry.value

@@ -22,7 +22,9 @@ _DIGITS: Final = 16
 
 
 def compare(condition: bytes, expected: bytes, value: bytes | bytearray) -> bool:
-    """Evaluates IFEQ, IFNE, IFDEQ or IFDNE on a string. Raises CommandError for a malformed digest."""
+    """Returns whether a string meets a condition of SET or DELEX. IFEQ and IFNE compare the value with
+    `expected`, and IFDEQ and IFDNE compare its digest. Raises CommandError for a malformed digest.
+    """
     if condition in (b"IFEQ", b"IFNE"):
         return (value == expected) == (condition == b"IFEQ")
     if len(expected) != _DIGITS:

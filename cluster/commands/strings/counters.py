@@ -74,7 +74,9 @@ def _add(ctx: Context, key: bytes, amount: int) -> int:
 
 
 def stored_float(text: bytes) -> bytes:
-    """Returns the value to store for a floating-point result. As in Redis, it is never int-encoded."""
+    """Returns the string to store for an INCRBYFLOAT result. A whole number is tagged so that OBJECT ENCODING
+    does not report it as "int", as in Redis.
+    """
     return FloatResult(text) if is_integer(text) else text
 
 

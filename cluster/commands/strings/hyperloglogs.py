@@ -32,7 +32,9 @@ def _checked(value: object) -> Sketch:
 
 
 def _writable(entry: KeyEntry) -> EditableSketch:
-    """Converts the entry's HyperLogLog to its mutable form in place and returns it. Raises CommandError."""
+    """Returns a key's HyperLogLog as a mutable object, which replaces the stored bytes. Raises CommandError
+    if the value is not a HyperLogLog.
+    """
     value = _checked(entry.value)
     if not isinstance(value, EditableSketch):
         value = entry.value = EditableSketch(value)
@@ -109,7 +111,9 @@ def pfmerge(ctx: Context, destination: bytes, *sources: bytes) -> Reply:
 
 
 def _merged(ctx: Context, keys: tuple[bytes, ...]) -> tuple[bytes, bool]:
-    """Returns the maximum of each register, and whether any input is dense. Raises CommandError."""
+    """Merges the HyperLogLogs at `keys`, skipping missing keys. Returns the per-register maximums, and
+    whether any input has the dense encoding. Raises CommandError for an invalid value.
+    """
     merged, dense = b"", False
     for key in keys:
         value = ctx.db.get(key)
@@ -126,7 +130,9 @@ def _merged(ctx: Context, keys: tuple[bytes, ...]) -> tuple[bytes, bool]:
 
 
 def _signed(count: int) -> int:
-    """Converts a count to a signed int64, as Redis does if a corrupt value gives 2**63 or more."""
+    """Wraps a cardinality estimate to a signed int64, as Redis does. Only a corrupt HyperLogLog gives an
+    estimate of 2**63 or more.
+    """
     return count - (1 << 64) if count >> 63 else count
 
 
@@ -166,7 +172,9 @@ def _ensure_dense(ctx: Context, sketch: EditableSketch) -> bool:
 
 
 def _mark_dirty(ctx: Context) -> None:
-    """Propagates the command without a keyspace event, for changes that affect only the representation."""
+    """Makes the current command reach replicas and the AOF without firing a keyspace event. It is for changes
+    to a HyperLogLog's internal bytes that leave its count the same.
+    """
     ctx.server.dirty += 1
 
 
@@ -181,7 +189,8 @@ def pfselftest(ctx: Context) -> Reply:
 
 
 def self_test(source: Random, sparse_bytes_max: int) -> str:
-    """Feeds the same random elements to a dense and a sparse HyperLogLog. Returns the failure, or "".
+    """Feeds the same random elements to a dense and a sparse HyperLogLog, and checks that their registers
+    agree and the estimate is accurate. Returns a description of the failure, or "".
 
     An estimate fails if it is off by more than six standard errors, which happens about once in a billion
     runs.

@@ -43,19 +43,23 @@ class _Integers:
     overflow_error = "ERR applied increment would overflow"
 
     def parse(self, text: bytes, name: str) -> _Number:
-        """Parses a number. Raises CommandError, with `name` in the message, if it is invalid."""
+        """Parses the counter's value or a numeric INCREX argument. Raises CommandError, with `name` in the
+        message, if the text is not a valid number.
+        """
         return integer(text, NOT_AN_INTEGER.replace("value", name))
 
     def fit(self, value: _Number) -> _Number | None:
-        """Returns the nearest representable value, or None on overflow."""
+        """Returns the result of an increment as the counter's number type can hold it, or None if it
+        overflows that type.
+        """
         return value if self.low <= value <= self.high else None
 
     def to_reply(self, value: _Number) -> Reply:
-        """Formats a value for the reply."""
+        """Converts a counter value or increment to its form in the INCREX reply."""
         return int(value)
 
     def to_stored(self, value: _Number) -> bytes:
-        """Formats a value for storage in the key."""
+        """Formats the counter's value as the string to store in its key."""
         return b"%d" % value
 
 
@@ -139,7 +143,9 @@ def increx(ctx: Context, key: bytes, *args: bytes) -> Reply:
 
 
 def _options(args: Sequence[bytes]) -> dict[bytes, bytes]:
-    """Maps each option to its argument, or to b"" for a flag. Raises CommandError."""
+    """Parses INCREX's options into a dict from the uppercase option name to its argument (b"" for a flag).
+    Raises CommandError for an unknown, repeated or conflicting option.
+    """
     options: dict[bytes, bytes] = {}
     rest = iter(args)
     for arg in rest:
@@ -154,7 +160,9 @@ def _options(args: Sequence[bytes]) -> dict[bytes, bytes]:
 
 
 def _store_result(ctx: Context, key: bytes, text: bytes, at_ms: int, event: bytes) -> None:
-    """Stores the result and propagates it as SET, so that replicas do not repeat the bounds check."""
+    """Stores the counter's new value and expiry. Replicas receive a plain SET, so that they do not repeat
+    INCREX's bounds check.
+    """
     ctx.db.put(key, text, at_ms)
     ctx.changed(key, event)
     ctx.propagate_instead([[b"SET", key, text, *([b"PXAT", b"%d" % at_ms] if at_ms else [])]])

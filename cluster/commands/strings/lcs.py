@@ -20,7 +20,9 @@ from starling.cluster.store.keyspace import Value
 from starling.protocol.resp.types import Reply
 
 CELL_BYTES: Final = 4
-"""The size of a cell in Redis's table. Only used to refuse the same inputs as Redis."""
+"""The bytes per cell of the dynamic programming table that Redis allocates for LCS. Starling uses it only to
+reject the same oversized inputs.
+"""
 
 
 @dataclass(slots=True)
@@ -143,7 +145,9 @@ def _matches(first: bytes, second: bytes) -> Iterator[tuple[int, int]]:
 
 
 def _runs(matches: Iterator[tuple[int, int]]) -> Iterator[_Range]:
-    """Joins matches that are adjacent in both strings."""
+    """Merges the matched byte positions of an LCS into ranges that are contiguous in both strings, as LCS IDX
+    reports them.
+    """
     run: _Range | None = None
     for one, other in matches:
         if run is not None and (run.first, run.second) == (one + 1, other + 1):

@@ -147,7 +147,9 @@ def set_(ctx: Context, key: bytes, value: bytes, *args: bytes) -> Reply:
 
 
 def _may_set(options: StringOptions, entry: KeyEntry | None) -> bool:
-    """Evaluates SET's condition. Raises CommandError if it compares a value that is not a string."""
+    """Returns whether SET's condition (NX, XX, IFEQ, IFNE, IFDEQ or IFDNE) allows the write. Raises
+    CommandError if it has to compare a value that is not a string.
+    """
     if options.condition in COMPARISONS:
         if entry is None:
             return options.condition in (b"IFNE", b"IFDNE")
@@ -409,7 +411,9 @@ def _string(entry: KeyEntry) -> bytes | bytearray:
 
 
 def _buffer(entry: KeyEntry) -> bytearray:
-    """Converts the entry's string to a bytearray in place and returns it."""
+    """Converts a key's stored string to a mutable bytearray, for APPEND or SETRANGE to modify in place, and
+    returns it.
+    """
     value = _string(entry)
     if type(value) is not bytearray:
         value = entry.value = bytearray(value)
@@ -417,7 +421,9 @@ def _buffer(entry: KeyEntry) -> bytearray:
 
 
 def _entry(ctx: Context, key: bytes) -> KeyEntry:
-    """Returns the entry of a key that the caller has already looked up, without counting another access."""
+    """Returns the keyspace record (value and expiry) of a key that the caller has already found, without
+    counting another access.
+    """
     entry = ctx.db.peek(key)
     assert entry is not None
     return entry

@@ -18,7 +18,7 @@ from tests.support.local import Local
 
 Args = tuple[bytes | str | int, ...]
 FILL_ELEMENTS = 1000
-"""The number of elements that each setup command adds."""
+"""The number of elements added per command when a test collection is being filled."""
 
 SIZES = (100_000, 1_000_000)
 OPERATIONS = 2000
@@ -33,7 +33,7 @@ def scattered(number: int) -> int:
 
 @dataclass(frozen=True)
 class Case:
-    """A command to measure on a collection of type `kind`.
+    """One benchmark case: a command to measure on a collection of type `kind`, such as "hash".
 
     `request(n, size)` builds the nth request for a collection of that size.
     """
@@ -70,7 +70,9 @@ def filled(kind: str, size: int) -> Local:
 
 
 def pick_index(n: int, size: int) -> int:
-    """Returns a pseudo-random element index for the nth request."""
+    """Returns a pseudo-random index below `size`, which is always the same for the same request number
+    `n`.
+    """
     return scattered(n) % size
 
 
@@ -135,7 +137,9 @@ CASES = [
 
 
 def main() -> None:
-    """Prints each case's median request time at both sizes, and the ratio of the two."""
+    """Times each benchmarked command on a small and a large collection, and prints the two median times and
+    their ratio.
+    """
     print(f"{'':24}{f'{SIZES[0]:,}':>12}{f'{SIZES[1]:,}':>12}  ratio   slowest")
     for kind in dict.fromkeys(case.kind for case in CASES):
         for case, (small, large) in _measured(kind):
@@ -148,7 +152,9 @@ def main() -> None:
 
 
 def _measured(kind: str) -> Iterator[tuple[Case, list[list[float]]]]:
-    """Yields each case of this type with its request times in microseconds, one list per size."""
+    """Times each benchmarked command for the collection type `kind`. Yields the command's `Case` with its
+    request times in microseconds, one list per collection size.
+    """
     nodes = [filled(kind, size) for size in SIZES]
     for case in CASES:
         if case.kind == kind:

@@ -52,7 +52,9 @@ writes = st.one_of(
 
 
 def contents(local: Local) -> Iterator[tuple[bytes, object]]:
-    """Yields every key with its contents. Lists and sorted sets keep their order."""
+    """Yields every key in the node's database 0 with its contents as plain Python values. Lists and sorted
+    sets keep their order.
+    """
     keyspace = local.server.databases[0]
     for name in sorted(keyspace.keys()):
         value = keyspace.get(name)

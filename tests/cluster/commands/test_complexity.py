@@ -25,17 +25,22 @@ pytestmark = pytest.mark.skipif(starling.IS_COMPILED, reason="the compiled build
 
 SIZES = (2_000, 20_000)
 WHOLE_MAX = 1_000
-"""Collections above this size are split into several dicts. The test lowers it so that both sizes are split
-and pay the same fixed cost to pick a dict.
+"""Starling splits a collection above a size threshold into several dicts. The test lowers the threshold to
+this value, so that the small and the large collection are both split and pay the same fixed cost to pick a
+dict.
 """
 SCANS = {"set": "SSCAN", "hash": "HSCAN", "zset": "ZSCAN"}
 REQUESTS = 11
 STEPS_RATIO_MAX = 1.5
-"""Logarithmic growth gives log 20,000 / log 2,000 = 1.30, which is within this limit."""
+"""The most that a command's bytecode instruction count may grow when the collection grows from 2,000 to
+20,000 elements. Logarithmic growth gives a factor of 1.30.
+"""
 STEPS_SLACK = 60
 BYTES_RATIO_MAX = 2.0
 BYTES_SLACK = 4000
-"""The collections hold 16,000 and 160,000 bytes of pointers, so this slack cannot hide a full copy."""
+"""The extra peak allocation, in bytes, that a command is allowed on the larger test collection. The two
+collections hold 16,000 and 160,000 bytes of pointers, so this cannot hide a full copy.
+"""
 
 
 class Instructions:
@@ -82,7 +87,10 @@ def peak_bytes(node: Local, case: Case, size: int, first: int) -> float:
 
 @pytest.fixture(scope="module")
 def nodes() -> dict[tuple[str, int], Local]:
-    """Builds one node per type and size, and scans it once so that lazily built scan indexes exist."""
+    """Builds one Starling node per collection type and size, each holding one such collection. Hashes, sets
+    and sorted sets are scanned once, so that their lazily built scan indexes are not counted as a command's
+    cost.
+    """
     found = {}
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(large, "WHOLE_MAX", WHOLE_MAX)
@@ -113,7 +121,9 @@ def test_cost_does_not_grow_with_size(nodes: dict[tuple[str, int], Local], trace
 
 
 def test_the_counters_detect_linear_work() -> None:
-    """Checks the measurement itself: HGETALL's copy and LPOS's linear search must show up in the counters."""
+    """Checks that the measurements can detect O(n) work: HGETALL's copy must show in the peak allocation, and
+    LPOS's search in the instruction count.
+    """
     walk = Case("HGETALL", "hash", lambda n, size: ("HGETALL", "k"))
     scan = Case("LPOS", "list", lambda n, size: ("LPOS", "k", "absent"))
     node = filled("hash", 5000)

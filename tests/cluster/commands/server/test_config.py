@@ -1,4 +1,4 @@
-"""Tests CONFIG GET, SET and REWRITE against a fake host."""
+"""Tests CONFIG GET, SET and REWRITE, with the socket and file operations faked."""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Tests the fault-injecting DEBUG subcommands against a fake host. tests/parity checks their replies."""
+"""Tests the fault-injecting DEBUG subcommands, with process operations such as exit and restart faked.
+tests/parity checks their replies.
+"""
 
 from __future__ import annotations
 

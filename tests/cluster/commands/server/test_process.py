@@ -1,4 +1,4 @@
-"""Tests TIME, SHUTDOWN and the RDB save commands against a fake host."""
+"""Tests TIME, SHUTDOWN and the RDB save commands, with the process and file operations faked."""
 
 from __future__ import annotations
 

@@ -7,7 +7,9 @@ from tests.support.local import Local
 
 
 def read_by(*groups: str) -> Local:
-    """Returns a node with entries 1-1 to 4-1, all pending in each of the given groups."""
+    """Returns a node whose stream "s" has entries 1-1 to 4-1, all pending in each of the given consumer
+    groups.
+    """
     local = Local()
     for n in range(1, 5):
         local.call("XADD", "s", f"{n}-1", "f", "v")

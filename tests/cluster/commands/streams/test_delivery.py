@@ -11,7 +11,9 @@ BLOCKING_READ = "XREADGROUP GROUP g bob BLOCK 0 CLAIM 1000 STREAMS s >"
 
 
 def with_idle_entries() -> Local:
-    """Returns a node where "ann" has had 2-1 pending for two minutes and 1-1 for one; 3-1 is undelivered."""
+    """Returns a node with a stream in which consumer "ann" has had entry 2-1 pending for two minutes and 1-1
+    for one minute. Entry 3-1 is undelivered.
+    """
     local = Local()
     for n in (1, 2, 3):
         local.call("XADD", "s", f"{n}-1", "f", "v")

@@ -14,7 +14,9 @@ def add(local: Local, options: str, *items: str) -> object:
 
 
 def idempotency_fields(local: Local) -> dict[bytes, object]:
-    """Returns the idempotency fields of XINFO STREAM, without their "idmp-", "iids-" or "pids-" prefix."""
+    """Returns the XINFO STREAM fields about XADD deduplication (IDMP), without their "idmp-", "iids-" or
+    "pids-" prefix.
+    """
     info = local.call("XINFO", "STREAM", "s")
     assert isinstance(info, dict)
     return {

@@ -11,7 +11,9 @@ keys = st.lists(digits, min_size=16, max_size=16).map(bytes)
 
 
 def branches(rows: list[bytes], depth: int = 0) -> int:
-    """Counts radix tree nodes by direct recursion, as a reference. A run of shared bytes is one node."""
+    """A simple reference implementation of XINFO STREAM's radix-tree-nodes: recursively counts the tree's
+    nodes for these 16-byte IDs. A sequence of bytes that all IDs share counts as one node.
+    """
     if depth == 16:
         return 1
     shared = depth

@@ -8,9 +8,11 @@ from starling.protocol.resp.types import ErrorReply, Reply
 from tests.support.local import Local
 
 ENTRY_BYTES = 31
-"""The RESP size of one test entry with its ID: *2, $3 1-1, *2, $1 f, $1 v."""
+"""The bytes that one test entry adds to an XREAD reply: the RESP frames *2, $3 1-1, *2, $1 f and $1 v."""
 HEAD_BYTES = 15
-"""The RESP size of a stream's header in the reply: *2, $1 a, *0."""
+"""The bytes that stream "a" adds to an XREAD reply apart from its entries: the RESP frames *2, $1 a and
+*0.
+"""
 
 
 def two_streams() -> Local:

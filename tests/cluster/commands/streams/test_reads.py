@@ -15,7 +15,9 @@ BLOCKING_GROUP_READ = "XREADGROUP GROUP g ann BLOCK 0 STREAMS s >"
 
 
 def waiting(request: str) -> tuple[EngineHarness, Client]:
-    """Returns a server and a client blocked on `request`. The stream holds 1-1, and its group is past it."""
+    """Returns a server and a client that is blocked on `request`. Stream "s" holds the entry 1-1, and its
+    consumer group "g" has no new entries to read.
+    """
     harness = EngineHarness()
     client = Client(harness)
     harness.call("XADD", "s", "1-1", "f", "v")

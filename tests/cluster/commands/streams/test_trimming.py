@@ -80,7 +80,9 @@ def test_invalid_options_are_rejected(options: str, error: str) -> None:
 
 
 def test_cached_xadd_options_use_the_current_stream_node_size() -> None:
-    """Without LIMIT, one command removes at most 100 times stream-node-max-entries entries."""
+    """XADD MAXLEN ~ without LIMIT removes at most 100 times stream-node-max-entries entries. XADD caches its
+    parsed options, but must still see a CONFIG SET of that directive.
+    """
     local = filled(1000)
     for entries, length in ((1, 901), (3, 602)):
         local.call("CONFIG", "SET", "stream-node-max-entries", entries)

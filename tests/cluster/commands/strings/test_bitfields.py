@@ -28,7 +28,9 @@ def test_changed_numbers_are_counted_and_propagated(request_: bytes, count: int)
 
 
 def test_a_string_that_only_grows_is_propagated() -> None:
-    """Redis does not propagate this case, so its replicas never get the key. Starling does propagate it."""
+    """A BITFIELD whose write fails under OVERFLOW FAIL still creates or extends the string. Starling
+    propagates that; Redis does not, so its replicas never get the key.
+    """
     local = Local()
     assert local.call("BITFIELD", "k", "OVERFLOW", "FAIL", "SET", "u8", 0, 256) == [None]
     assert local.call("STRLEN", "k") == 1

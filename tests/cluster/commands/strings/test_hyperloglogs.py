@@ -59,7 +59,9 @@ def test_conversion_to_dense_is_propagated(local: Local) -> None:
 
 
 def test_a_partial_pfadd_to_a_corrupt_value_is_propagated(local: Local) -> None:
-    """The sparse value covers only the first half of the registers, so the second element fails."""
+    """A PFADD that changes a register and then fails must still reach replicas. The corrupt sparse value
+    covers only the first half of the registers, so the second element fails.
+    """
     local.call("SET", "k", b"HYLL\x01" + bytes(11) + b"\x5f\xff")
     local.written.clear()
     elements = sorted((b"%d" % number for number in range(20)), key=hash_element)
@@ -74,7 +76,9 @@ def test_the_self_test_passes() -> None:
 
 @pytest.mark.parametrize("by_bits", [False, True])
 def test_a_hyperloglog_modified_as_a_string_is_parsed_again(local: Local, by_bits: bool) -> None:
-    """SETRANGE and BITFIELD must invalidate the cached positions of the sparse registers."""
+    """Starling caches where each register lies in a sparse HyperLogLog. Overwriting the string with SETRANGE
+    or BITFIELD must invalidate that cache.
+    """
     local.call("PFADD", "k", *range(100))
     local.call("PFADD", "other", *range(1000, 1300))
     expected = local.call("GET", "other")
